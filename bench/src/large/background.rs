@@ -16,6 +16,8 @@ const INTERVAL: Duration = Duration::from_millis(5);
 /// The keys that are written in turn.
 const KEYS: u64 = 10_000;
 const VALUE_BYTES: usize = 256;
+/// What the histogram can hold: an hour.
+const MICROS_MAX: u64 = 3_600_000_000;
 
 /// Writes at a constant rate, whatever the responses take.
 #[derive(Debug)]
@@ -45,7 +47,7 @@ impl Background {
     pub(crate) fn start(cluster: &Cluster) -> anyhow::Result<Self> {
         let state = State {
             begun: Instant::now(),
-            micros: Histogram::new(3)?,
+            micros: Histogram::new_with_max(MICROS_MAX, 3)?,
             waiting: std::collections::BTreeMap::new(),
         };
         let state = Arc::new(Mutex::new(state));

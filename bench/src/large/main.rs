@@ -66,7 +66,7 @@ async fn main() -> anyhow::Result<()> {
     );
     let setup = Setup { keys: args.settings.join("\n"), ..Setup::of_this_build(dir.clone())? };
     let mut cluster = Cluster::start(&setup).await?;
-    let client = cluster.client(Retry::WhenSafe)?;
+    let client = cluster.client(Retry::ExactlyOnce)?;
     data.fill(&client).await?;
 
     let program = Program::new(&setup.server, &dir, &cluster)?;

@@ -42,7 +42,8 @@ impl Steps<'_> {
         table.step("restart", within(30, 5), self.restart()).await;
         table.step("kill", fails_over, self.kill()).await;
         table.step("count", within(20, 10), self.count()).await;
-        table.step("compaction", within(60, 30), self.compact()).await;
+        let rewritten = if table.has("compaction") { self.rewrite().await } else { Ok(0) };
+        table.step("compaction", within(60, 30), self.compact(rewritten)).await;
         table.step("backup", within(20, 20), self.back_up()).await;
         table.step("restore", within(30, 40), self.restore()).await;
         table.step("replacement", within(60, 60), self.replace(writers)).await;
@@ -70,10 +71,17 @@ impl Steps<'_> {
         Ok(format!("{} keys", self.data.keys))
     }
 
-    /// Writes a part of the keys again, and removes the versions before. The space is free at the end.
-    async fn compact(&self) -> anyhow::Result<String> {
+    /// Writes a part of the keys again. Returns the size of the largest store before.
+    async fn rewrite(&self) -> anyhow::Result<u64> {
         let used = DiskUse::largest(&self.dir, NODES)?.store;
         self.data.write(&self.client, 0..(self.data.keys / REWRITTEN).next_multiple_of(32)).await?;
+        Ok(used)
+    }
+
+    /// Removes the versions before. Their space is free at the end: a store that had `used` bytes before they
+    /// were superseded is not much larger.
+    async fn compact(&self, used: anyhow::Result<u64>) -> anyhow::Result<String> {
+        let used = used?;
         let revision = self.client.get("data/".into()).await?.revision.get().to_string();
         let mut arguments = vec!["compact", &revision];
         arguments.extend(COMMAND_TIMEOUT);

@@ -43,6 +43,11 @@ impl Table {
         Self { background, only, missed: Vec::new() }
     }
 
+    /// Whether a step is carried out.
+    pub(crate) fn has(&self, name: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|only| only == name)
+    }
+
     /// Carries out a step, which returns a remark for its row.
     pub(crate) async fn step(
         &mut self,
@@ -50,7 +55,7 @@ impl Table {
         bounds: Bounds,
         work: impl Future<Output = anyhow::Result<String>>,
     ) {
-        if !self.only.is_empty() && !self.only.iter().any(|only| only == name) {
+        if !self.has(name) {
             return;
         }
         tokio::time::sleep(PAUSE).await;
