@@ -64,6 +64,23 @@ if [ "${#missing[@]}" -gt 0 ]; then
     fi
 fi
 
+# Otherwise the build fails after minutes, with an error in a header of RocksDB.
+version_of() {
+    echo __clang_major__ __GNUC__ | "$1" -E -P -x c++ - 2>/dev/null | tail -n 1
+}
+for compiler in clang++ c++; do
+    # As scripts/unity/c++ chooses: clang++ is of no use without the headers of a C++ library.
+    "$compiler" -x c++ -fsyntax-only -include string /dev/null 2>/dev/null || continue
+    read -r clang gcc <<<"$(version_of "$compiler")"
+    if { [ "$clang" = __clang_major__ ] && [ "$gcc" -lt 11 ]; } ||
+        { [ "$clang" != __clang_major__ ] && [ "$clang" -lt 10 ]; }; then
+        echo "$compiler is too old for RocksDB, which needs g++ 11 or clang 10 (C++20):" \
+            "$("$compiler" --version | head -n 1)" >&2
+        exit 1
+    fi
+    break
+done
+
 # With it the tests of raft-storage record system calls.
 if ! command -v strace >/dev/null 2>&1 && ! install_packages strace; then
     echo "strace is missing: tests of power failures are skipped" >&2

@@ -195,8 +195,10 @@ fn log_is_kept_until_a_follower_keeps_up_after_its_snapshot() {
         // For each entry that the follower acknowledges, another one is appended.
         c.advance(Duration::from_millis(400));
         c.propose(1, "add 1");
-        c.deliver(append().to(3));
-        c.deliver(append_response().from(3));
+        for follower in [2, 3] {
+            c.deliver(append().to(follower));
+            c.deliver(append_response().from(follower));
+        }
     }
     let matched = c.status(1).progress[&NodeId(3)].match_index;
     assert!(matched >= LogIndex(9), "what the log held when the snapshot was installed");

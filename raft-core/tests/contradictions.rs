@@ -5,8 +5,8 @@ use std::time::Duration;
 use raft_core::{
     AppendEntries, Body, ClusterId, Config, Effect, Entry, FollowerReads, GroupId, HardState,
     Identity, Incarnation, Input, LogId, LogIndex, LogSlice, Membership, Message, Node, NodeId,
-    Outcome, ReadConsistency, ReadIndexId, ReadIndexResponse, Recovered, Refusal, RequestId, Round,
-    Rpc, Settings, Term, TermRuns, Timestamp,
+    Outcome, PreVoteResponse, ReadConsistency, ReadIndexId, ReadIndexResponse, Recovered, Refusal,
+    RequestId, RequestVoteResponse, RoleKind, Round, Rpc, Settings, Term, TermRuns, Timestamp,
 };
 
 const IDENTITY: Identity = Identity {
@@ -134,4 +134,18 @@ fn follower_that_refuses_the_log_of_its_leader_serves_no_reads_until_a_leader_ag
     follower.append(3, 3, id(1, 3), vec![Entry::empty(id(3, 4))]);
     assert_eq!(follower.node.contradiction(), None);
     assert!(follower.read(ReadConsistency::Linearizable).is_ok());
+}
+
+/// The other nodes follow its log now.
+#[test]
+fn contradiction_ends_when_the_node_is_elected() {
+    let mut follower = Follower::new();
+    follower.append(2, 2, id(1, 1), vec![Entry::empty(id(2, 2))]);
+    assert!(follower.node.contradiction().is_some());
+    follower.step(Input::Campaign);
+    let response = PreVoteResponse { campaign_term: Term(3), granted: true };
+    follower.receive(3, 2, Body::PreVoteResponse(response));
+    follower.receive(3, 3, Body::RequestVoteResponse(RequestVoteResponse { granted: true }));
+    assert_eq!(follower.node.status().role, RoleKind::Leader);
+    assert_eq!(follower.node.contradiction(), None);
 }

@@ -93,6 +93,26 @@ fn restoring_learner_is_not_promoted() {
     c.expect(promoted).is_membership_changed();
 }
 
+/// Its log keeps up, and its state machine will.
+#[test]
+fn promotion_waits_for_a_restoring_learner() {
+    let mut c = with_leader(Cluster::new(3).spares(1));
+    let added = c.add_learner(1, 4);
+    c.deliver_all();
+    c.expect(added).is_membership_changed();
+    restore_slowly(&mut c, 4);
+    heartbeats(&mut c, 1);
+    let promoted = c.promote_when_caught_up(1, 4);
+    for _ in 0..20 {
+        c.propose(1, "add 1");
+        heartbeats(&mut c, 1);
+    }
+    c.expect(promoted).is_pending();
+    c.apply_at_once(4);
+    heartbeats(&mut c, 10);
+    c.expect(promoted).is_membership_changed();
+}
+
 /// It could serve nothing as the leader, and another node can lead.
 #[test]
 fn restoring_node_leaves_elections_to_others() {

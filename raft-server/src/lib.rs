@@ -27,7 +27,7 @@ pub mod space;
 
 pub use node::{
     BoxError, CapturedState, ChangeMembershipError, Consistency, DURATION_BUCKETS,
-    DurationHistogram, EventStream, Freshness, HostFinding, HostInsight, Leadership,
+    DurationHistogram, EventStream, Exclusion, Freshness, HostFinding, HostInsight, Leadership,
     MembershipInForce, Node, NodeBuilder, NodeCounters, NodeExplanation, NodeHandle, NodeStatus,
     NodeTask, NodeThread, ProposeError, QueueDepths, QueueLimits, ReadError, ReadOutput, RefusedBy,
     RestoreError, SimulatedHost, SnapshotOptions, SnapshotRequestError, StartError, StopReason,

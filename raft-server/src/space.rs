@@ -96,7 +96,7 @@ impl SpaceReport {
         };
         let Self { free_bytes, reserve_bytes, .. } = self;
         Some(format!(
-            "the disk has {free_bytes} bytes free and the reserve is {reserve_bytes}: {accepted}"
+            "the disk has {free_bytes} bytes free and storage_reserve_bytes is {reserve_bytes}: {accepted}"
         ))
     }
 }
@@ -107,7 +107,7 @@ impl SpaceReport {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[error(
     "the node's disk has {free_bytes} bytes free, less than the {needed_bytes} that this command \
-     needs: delete keys, compact, or add space"
+     needs: delete keys, compact, add space or, on a small volume, lower storage_reserve_bytes"
 )]
 pub struct NoSpace {
     /// Free bytes at the last sample.
@@ -182,7 +182,8 @@ impl SpaceMonitor {
                     free_bytes,
                     reserve_bytes,
                     level = level.name(),
-                    "the disk has too little free space; a leader refuses commands that need more"
+                    "the disk has too little free space, and a leader refuses commands that need more: add \
+                     space or, on a small volume, lower storage_reserve_bytes"
                 );
             }
             std::cmp::Ordering::Greater => {

@@ -206,20 +206,21 @@ impl Endpoint {
     fn refusal_of(&self, other: &Self) -> Option<(PeerRefusal, String)> {
         let (own, node) = (self.identity, other.identity.node);
         // A node with a configuration that this one lacks may be the leader that has it.
-        if !self.peers.versions.may_lack(other.peers.versions.stated()) {
-            let Some(&admitted) = self.peers.nodes.get(&node) else {
-                let reason = format!("node {node} is not in the peer set of node {}", own.node);
-                return Some((PeerRefusal::NotAPeer, reason));
-            };
-            if let (Some(admitted), Some(found)) = (admitted, other.identity.incarnation)
-                && admitted != found
-            {
-                let reason = format!(
-                    "node {node} is admitted with incarnation {admitted}, and this is incarnation \
-                     {found}"
-                );
-                return Some((PeerRefusal::WrongIncarnation, reason));
-            }
+        let (versions, theirs) = (self.peers.versions, other.peers.versions.stated());
+        let admitted = self.peers.nodes.get(&node);
+        if admitted.is_none() && !versions.accepts_outsider(theirs) {
+            let reason = format!("node {node} is not in the peer set of node {}", own.node);
+            return Some((PeerRefusal::NotAPeer, reason));
+        }
+        if let (Some(Some(admitted)), Some(found)) = (admitted, other.identity.incarnation)
+            && *admitted != found
+            && !versions.may_lack(theirs)
+        {
+            let reason = format!(
+                "node {node} is admitted with incarnation {admitted}, and this is incarnation \
+                 {found}"
+            );
+            return Some((PeerRefusal::WrongIncarnation, reason));
         }
         match (own.bootstrap_fingerprint, other.identity.bootstrap_fingerprint) {
             (Some(ours), Some(theirs)) if ours != theirs => {

@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::admission::{Decision, HandshakePermit, Source};
 use crate::claims::ClaimsRefusal;
-use crate::close::{CloseCode, describe_close};
+use crate::close::{CloseCode, describe_close, is_withdrawn};
 use crate::establish::{self, NewConnection};
 use crate::handshake::{Handshake, HandshakeRuntime};
 use crate::hello_exchange::{HelloError, receive_hello, send_hello};
@@ -77,20 +77,27 @@ fn start_handshake(
                     drop(permit);
                 });
             }
-            Ok(Err(reason)) => shared.refused(remote, &reason),
+            Ok(Err(Some(reason))) => shared.refused(remote, &reason),
+            Ok(Err(None)) => {
+                increment(&shared.accepts.failed);
+                tracing::debug!(address = %remote.address, "the other side has given up its connection");
+            }
             Err(_) => shared.refused(remote, "the handshake was not completed in time"),
         }
     });
 }
 
 /// Completes the handshake and checks that the certificate is the one of another node of the
-/// cluster. Whether that node is a peer depends on its hello.
+/// cluster. Whether that node is a peer depends on its hello. Returns the reason for the log if the
+/// connection is refused, and none if the other side has given it up.
 async fn authenticate(
     shared: &Shared,
     handshake: Handshake,
     connecting: Connecting,
-) -> Result<(Connection, Arc<Peer>), String> {
-    let connection = connecting.await.map_err(|close| describe_close(&close))?;
+) -> Result<(Connection, Arc<Peer>), Option<String>> {
+    let connection = connecting
+        .await
+        .map_err(|close| (!is_withdrawn(&close)).then(|| describe_close(&close)))?;
     match identify(shared, &connection) {
         Ok(peer) => {
             handshake.complete();
@@ -98,7 +105,7 @@ async fn authenticate(
         }
         Err(refusal) => {
             refusal.close(&connection);
-            Err(refusal.to_string())
+            Err(Some(refusal.to_string()))
         }
     }
 }
@@ -163,6 +170,9 @@ async fn establish_accepted(
         Selection::PeerRemoved => {
             establish::close_removed(connection);
             Err(format!("node {node} was removed from the peer set"))
+        }
+        Selection::RunsTwice(other) => {
+            Err(establish::close_second_process(connection, node, other))
         }
     }
 }

@@ -81,8 +81,9 @@ pub(crate) fn check(shared: &Shared, peer: &Peer, theirs: &Claims) -> Result<(),
         return Err(ClaimsRefusal::OtherBootstrap { own, peer, ours, theirs });
     }
     let ours_is_later = ours.membership_version > theirs.membership_version;
-    let may_be_later = shared.membership_versions().may_lack(theirs.membership_version);
-    if !may_be_later && !peer.is_in_set() {
+    let versions = shared.membership_versions();
+    let may_be_later = versions.may_lack(theirs.membership_version);
+    if !peer.is_in_set() && !versions.accepts_outsider(theirs.membership_version) {
         return Err(ClaimsRefusal::NotAPeer { node: peer.node, refused_by: config.node });
     }
     if let (Some(admitted), Some(found)) = (peer.admitted(), theirs.incarnation)

@@ -45,12 +45,28 @@ pub enum CloseCode {
     NotAdmitted = 16,
     /// The two nodes were bootstrapped with different memberships.
     OtherBootstrap = 17,
+    /// The certificate of the side that receives the close has expired or was revoked, or its authority is
+    /// not trusted any more.
+    Certificate = 18,
+    /// Another process runs as the same node.
+    RunsTwice = 19,
 }
 
 impl From<CloseCode> for VarInt {
     fn from(code: CloseCode) -> Self {
         Self::from_u32(code as u32)
     }
+}
+
+/// Whether the other side has given a connection up before the end of its handshake. It needs the connection
+/// no more, as when another one was quicker: this is no failure.
+#[must_use]
+pub fn is_withdrawn(close: &ConnectionError) -> bool {
+    matches!(
+        close,
+        ConnectionError::ConnectionClosed(close)
+            if close.error_code == TransportErrorCode::APPLICATION_ERROR
+    )
 }
 
 /// Whether the peer closed a connection because it prefers another one of the pair.

@@ -1,5 +1,6 @@
 //! The configuration of a transport.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -29,6 +30,10 @@ pub struct QuicConfig {
     pub bootstrap_fingerprint: Option<u64>,
     /// The UDP address to listen on and to dial from.
     pub listen: SocketAddr,
+    /// Further addresses of peers, as from a configuration file. A peer that does not respond at its
+    /// address in the peer set is dialled at this one, in turn. Only its certificate identifies a peer, so
+    /// that a wrong address does no harm.
+    pub further_addresses: BTreeMap<NodeId, String>,
     /// The network that the address belongs to.
     pub network: UdpNetwork,
     /// The certificate of this node, its key, and the trusted authorities.
@@ -90,6 +95,7 @@ impl QuicConfig {
             incarnation: None,
             bootstrap_fingerprint: None,
             listen,
+            further_addresses: BTreeMap::new(),
             network: UdpNetwork::MACHINE,
             tls,
             idle_timeout: Duration::from_secs(5),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quinn::{Connection, ConnectionError};
 use raft_core::ports::PeerRefusal;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::backoff::Backoff;
 use crate::close::{describe_close, refusal_in};
@@ -75,14 +75,28 @@ impl From<&ConnectionError> for DialError {
     }
 }
 
+/// The address for a dial, and how often it was dialled before: that of the peer set or, at every second
+/// attempt, the further one if there is another.
+fn address_of(shared: &Shared, peer: &Peer, attempt: u32) -> Option<(String, u32)> {
+    let address = peer.address()?;
+    let further = shared.config.further_addresses.get(&peer.node);
+    Some(match further.filter(|further| **further != address) {
+        Some(further) if attempt.is_multiple_of(2) => (further.clone(), attempt / 2),
+        Some(_) => (address, attempt / 2),
+        None => (address, attempt),
+    })
+}
+
 /// Dials once. Success means that a connection is in use, this one or another, or that the peer
 /// prefers another one whose hello has not arrived yet.
 async fn dial(shared: &Arc<Shared>, peer: &Arc<Peer>, attempt: u32) -> Result<(), DialError> {
-    let Some(address) = peer.address() else { return Ok(()) };
-    let usable = resolve(&address, shared.local_addr).await?;
-    peer.record_resolved(&usable);
+    let Some((address, turn)) = address_of(shared, peer, attempt) else { return Ok(()) };
+    let limit = shared.config.handshake_timeout;
+    let deadline = Instant::now() + limit;
+    let usable = resolve(shared, &address, deadline).await?;
+    peer.record_resolved(&address, &usable);
     // Successive attempts try the resolved addresses in turn.
-    let socket_address = usable[attempt as usize % usable.len()];
+    let socket_address = usable[turn as usize % usable.len()];
     let (handshake, connecting) = HandshakeRuntime::begin(|| {
         let client_config = shared.client_config.clone();
         shared.endpoint.connect_with(client_config, socket_address, tls::SERVER_NAME)
@@ -90,8 +104,7 @@ async fn dial(shared: &Arc<Shared>, peer: &Arc<Peer>, attempt: u32) -> Result<()
     let connecting =
         connecting.map_err(|error| format!("cannot dial {address} ({socket_address}): {error}"))?;
     let at = format!("at {address} (UDP {socket_address})");
-    let limit = shared.config.handshake_timeout;
-    let established = timeout(limit, async {
+    let established = timeout_at(deadline, async {
         // A connection that the peer dialled may come into use first. This dial is not needed then.
         let mut connected = peer.connected();
         let connection = tokio::select! {
@@ -173,6 +186,9 @@ async fn establish_dialled(
             establish::close_removed(connection);
             Err("the peer was removed from the peer set".to_owned().into())
         }
+        Selection::RunsTwice(other) => {
+            Err(establish::close_second_process(connection, peer.node, other).into())
+        }
     }
 }
 
@@ -181,35 +197,56 @@ async fn establish_dialled(
 const OVERDUE_DIVISOR: u32 = 6;
 
 /// Returns the socket addresses to which `address` resolves and that can be reached: at least one.
-async fn resolve(address: &str, local: SocketAddr) -> Result<Vec<SocketAddr>, String> {
-    let resolved = tokio::net::lookup_host(address)
-        .await
-        .map_err(|error| format!("cannot resolve {address:?}: {error}"))?;
-    // A socket that is bound to an IPv4 address reaches IPv4 addresses only.
-    let usable: Vec<SocketAddr> =
-        resolved.filter(|found| local.is_ipv6() || found.is_ipv4()).collect();
-    if usable.is_empty() {
-        return Err(format!("{address:?} has no address that can be reached from {local}"));
+async fn resolve(
+    shared: &Shared,
+    address: &str,
+    deadline: Instant,
+) -> Result<Vec<SocketAddr>, String> {
+    let resolved = shared.names.resolve(address, deadline).await;
+    usable(address, resolved.map_err(|error| format!("{address:?}: {error}"))?, shared.local_addr)
+}
+
+/// Those that a socket at `local` can reach; an error that names the remedy if there is none.
+fn usable(
+    address: &str,
+    mut resolved: Vec<SocketAddr>,
+    local: SocketAddr,
+) -> Result<Vec<SocketAddr>, String> {
+    resolved.retain(|found| reaches(local, *found));
+    if resolved.is_empty() {
+        let (own, other) = if local.is_ipv4() { ("IPv4", "IPv6") } else { ("IPv6", "IPv4") };
+        return Err(format!(
+            "{address:?} has {other} addresses only, and this node listens at the {own} address {local}: listen at \
+             [::]:{} to reach both",
+            local.port()
+        ));
     }
-    Ok(usable)
+    Ok(resolved)
+}
+
+/// Whether a socket that is bound to `local` can send to an address. One that is bound to `[::]` uses both families.
+fn reaches(local: SocketAddr, remote: SocketAddr) -> bool {
+    local.is_ipv4() == remote.is_ipv4()
+        || local.is_ipv6() && (local.ip().is_unspecified() || local.ip().to_canonical().is_ipv4())
 }
 
 /// Logs failed dials: each new error, and a repeated one at every hundredth dial.
 #[derive(Default)]
 struct FailureLog {
-    last: Option<String>,
+    /// The last two errors: two addresses may be dialled in turn.
+    last: [Option<String>; 2],
     /// The peer may determine the text of an error, so lines are limited by time as well.
     limit: LogLimit,
 }
 
 impl FailureLog {
     fn reset(&mut self) {
-        self.last = None;
+        self.last = [None, None];
     }
 
     fn log(&mut self, shared: &Shared, peer: &Peer, dials: u32, error: &str) {
         const LOGGED_EACH: u32 = 100;
-        let is_new = self.last.as_deref() != Some(error);
+        let is_new = self.last.iter().flatten().all(|last| last != error);
         if (is_new || dials.is_multiple_of(LOGGED_EACH))
             && let Some(suppressed) = self.limit.allow()
         {
@@ -217,7 +254,24 @@ impl FailureLog {
                 node = %shared.config.node, peer = %peer.node, dials, suppressed,
                 "cannot connect to peer {}: {error}", peer.node
             );
-            self.last = Some(error.to_owned());
+            self.last.swap(0, 1);
+            self.last[0] = Some(error.to_owned());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_of_another_family_are_refused_with_the_address_to_listen_at() {
+        let socket = |text: &str| text.parse::<SocketAddr>().unwrap();
+        for (local, remote) in [("127.0.0.1:7", "[::1]:8"), ("[::1]:7", "127.0.0.1:8")] {
+            let error = usable("name:8", vec![socket(remote)], socket(local)).unwrap_err();
+            assert!(error.contains("listen at [::]:7"), "{error}");
+        }
+        let both = vec![socket("127.0.0.1:8"), socket("[::1]:8")];
+        assert_eq!(usable("name:8", both.clone(), socket("[::]:7")), Ok(both));
     }
 }

@@ -1,5 +1,6 @@
 //! Brings a connection into use after the hello of the peer has arrived on it.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quinn::{Connection, SendStream};
@@ -11,7 +12,7 @@ use crate::hello::SUPPORTED;
 use crate::hello_exchange::ReceivedHello;
 use crate::peer::{Peer, Selection};
 use crate::peer_connection::PeerConnection;
-use crate::port_watch::PortWatch;
+use crate::peer_end;
 use crate::send_queue::QueueLimits;
 use crate::shared::Shared;
 use crate::stream_tasks::{self, ControlStreams};
@@ -94,6 +95,20 @@ pub(crate) fn close_removed(connection: &Connection) {
     connection.close(CloseCode::Removed.into(), b"this node is no longer a peer");
 }
 
+/// Closes a connection because another process of the same node is connected. Returns the reason.
+pub(crate) fn close_second_process(
+    connection: &Connection,
+    node: NodeId,
+    other: SocketAddr,
+) -> String {
+    let reason = format!(
+        "another process runs as node {node} at {other}, with the same data or a copy of it: stop one of them and \
+         move its data away; this one is refused until it is started again"
+    );
+    connection.close(CloseCode::RunsTwice.into(), reason.as_bytes());
+    reason
+}
+
 /// Whether the peer closed this connection because it prefers another one of the pair.
 pub(crate) fn was_replaced_by_peer(connection: &Connection) -> bool {
     connection.close_reason().is_some_and(|close| is_replaced(&close))
@@ -110,19 +125,16 @@ pub(crate) fn closed_before_use(connection: &Connection) -> Result<(), String> {
 
 async fn watch_close(shared: Arc<Shared>, peer: Arc<Peer>, peer_connection: Arc<PeerConnection>) {
     let quic = &peer_connection.quic;
-    let mut port = PortWatch::new(&shared.config.network, quic.remote_address());
-    let ended = async {
-        if !port.is_reliable().await {
-            std::future::pending::<()>().await;
-        }
-        port.closed(|| quic.stats().udp_rx.datagrams).await;
-    };
     let (reason, refusal) = tokio::select! {
         close = quic.closed() => (describe_close(&close), refusal_in(&close)),
-        () = ended => {
+        () = peer_end::ended(&shared.config.network, quic) => {
             // There is no process that receives this close.
             quic.close(CloseCode::Shutdown.into(), PORT_CLOSED.as_bytes());
             (PORT_CLOSED.to_owned(), None)
+        }
+        reason = shared.config.tls.until_refused(quic) => {
+            quic.close(CloseCode::Certificate.into(), reason.as_bytes());
+            (reason, None)
         }
     };
     peer_connection.close_queues();

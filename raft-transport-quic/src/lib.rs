@@ -41,10 +41,13 @@ mod hello;
 mod hello_exchange;
 mod log_limit;
 mod metrics;
+mod names;
 mod outgoing;
 mod peer;
 mod peer_connection;
+mod peer_end;
 mod port_watch;
+mod processes;
 mod refusal_log;
 mod send_queue;
 mod shared;
@@ -63,16 +66,17 @@ mod udp_network;
 mod version;
 mod violation;
 
-pub use close::CloseCode;
+pub use close::{CloseCode, is_withdrawn};
 pub use config::{FRAME_BYTES_MAX_DEFAULT, QuicConfig};
 pub use error::TransportError;
 pub use frame::{FRAME_HEADER_BYTES, FrameReader, FrameTooLarge, write_frame};
 pub use handshake::{Handshake, HandshakeRuntime};
 pub use log_limit::LogLimit;
 pub use metrics::{AcceptCounts, PeerCounts, PeerStatus};
+pub use names::Names;
 pub use port_watch::PortWatch;
 pub use transport::QuicTransport;
-pub use udp_network::{SimulatedUdp, UdpNetwork};
+pub use udp_network::{NameLookup, SimulatedUdp, UdpNetwork};
 pub use version::{NoCommonVersion, VersionRange};
 
 #[cfg(doctest)]

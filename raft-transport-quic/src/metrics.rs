@@ -1,5 +1,6 @@
 //! The status and the counters of a transport.
 
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -18,6 +19,8 @@ pub struct PeerStatus {
     pub address: String,
     /// Whether a connection is in use.
     pub connected: bool,
+    /// The address of the peer in the connection in use.
+    pub remote: Option<SocketAddr>,
     /// The estimated round-trip time of the connection in use.
     pub rtt: Option<Duration>,
     /// The protocol version of the connection in use.
@@ -37,6 +40,7 @@ impl PeerStatus {
             node,
             address,
             connected: false,
+            remote: None,
             rtt: None,
             version: None,
             counts: PeerCounts::default(),

@@ -14,6 +14,7 @@ use crate::close::CloseCode;
 use crate::metrics::{PeerMetrics, PeerStatus, increment};
 use crate::outgoing::Outgoing;
 use crate::peer_connection::PeerConnection;
+use crate::processes::{Process, Processes};
 use crate::send_queue::PushError;
 use crate::stream_kind::StreamKind;
 use crate::transfers::PeerTransfers;
@@ -33,6 +34,7 @@ pub(crate) struct Peer {
 #[derive(Default, Debug)]
 struct State {
     connection: Option<Arc<PeerConnection>>,
+    processes: Processes,
     /// The sequence number of the latest hello to the peer. Never falls.
     hello_sequence: u64,
     /// There is an [`Offer`]: this node sends or has sent its hello on a connection that it
@@ -71,6 +73,8 @@ pub(crate) enum Selection {
     Closed,
     /// The peer is not in the set, or the transport is shut down. The caller closes the connection.
     PeerRemoved,
+    /// Another process of the peer is connected from this address. The caller closes the connection.
+    RunsTwice(SocketAddr),
 }
 
 /// The permission to send the hello on a connection that this node dialled. A peer has at most one
@@ -149,7 +153,7 @@ impl Peer {
             let mut state = self.lock();
             // Read under the lock: a later change of the peer set finds this connection in use.
             let versions = membership_versions();
-            let is_accepted = state.address.is_some() || new.may_have_later_configuration(versions);
+            let is_accepted = state.address.is_some() || new.is_accepted_outsider(versions);
             if state.is_shut_down || !is_accepted {
                 return Selection::PeerRemoved;
             }
@@ -169,6 +173,9 @@ impl Peer {
                 state.connection.as_ref().is_some_and(|current| !takes_over(current, new));
             if own_offer_decides || current_stays {
                 return Selection::Superfluous;
+            }
+            if let Err(other) = state.admit_process(self.node, new) {
+                return Selection::RunsTwice(other);
             }
             increment(&self.metrics.connections);
             self.metrics.set_last_error(None);
@@ -257,7 +264,7 @@ impl Peer {
     }
 
     /// Removes the peer from the set, whose new versions are `versions`, and closes its connection
-    /// unless the peer may have a configuration that this node lacks.
+    /// unless it is accepted nevertheless.
     pub(crate) fn remove(&self, versions: MembershipVersions) {
         let connection = {
             let mut state = self.lock();
@@ -268,9 +275,8 @@ impl Peer {
             if let Some(dialler) = state.dialler.take() {
                 dialler.abort();
             }
-            let stays = |connection: &Arc<PeerConnection>| {
-                connection.may_have_later_configuration(versions)
-            };
+            let stays =
+                |connection: &Arc<PeerConnection>| connection.is_accepted_outsider(versions);
             if state.connection.as_ref().is_some_and(stays) {
                 return;
             }
@@ -307,9 +313,13 @@ impl Peer {
         self.lock().address.clone()
     }
 
-    /// Records the addresses to which the configured one was resolved.
-    pub(crate) fn record_resolved(&self, addresses: &[SocketAddr]) {
-        self.lock().resolved = addresses.iter().map(|found| found.ip().into()).collect();
+    /// Records to what `address` was resolved, if it is that of the peer set. At a further address there may be an old
+    /// machine with a copy of the data, which would count as the expected one.
+    pub(crate) fn record_resolved(&self, address: &str, resolved: &[SocketAddr]) {
+        let mut state = self.lock();
+        if state.address.as_deref() == Some(address) {
+            state.resolved = resolved.iter().map(|found| found.ip().into()).collect();
+        }
     }
 
     /// Records that the peer has proved its identity at this address.
@@ -340,6 +350,7 @@ impl Peer {
             node: self.node,
             address: state.address.clone()?,
             connected: state.connection.is_some(),
+            remote: state.connection.as_ref().map(|connection| connection.quic.remote_address()),
             rtt: state.connection.as_ref().map(|connection| connection.quic.rtt()),
             version: state.connection.as_ref().map(|connection| connection.version),
             counts: self.metrics.counts(),
@@ -357,6 +368,20 @@ impl State {
     const fn next_hello_sequence(&mut self) -> u64 {
         self.hello_sequence += 1;
         self.hello_sequence
+    }
+
+    /// Checks that the process that connects is not one of two that run as this peer; else returns the address of
+    /// the other one.
+    fn admit_process(&mut self, peer: NodeId, new: &PeerConnection) -> Result<(), SocketAddr> {
+        let process = |connection: &PeerConnection| {
+            let address = connection.quic.remote_address();
+            let is_expected = self.resolved.contains(&address.ip().into());
+            Process { instance: connection.hello.instance, address, is_expected }
+        };
+        let is_open = |current: &&Arc<PeerConnection>| current.quic.close_reason().is_none();
+        let current = self.connection.as_ref().filter(is_open).map(|current| process(current));
+        let new = process(new);
+        self.processes.admit(peer, new, current)
     }
 }
 

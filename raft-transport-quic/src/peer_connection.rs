@@ -47,10 +47,10 @@ impl PeerConnection {
         self.queue(kind).push(outgoing)
     }
 
-    /// Whether the peer may have had a configuration that this node lacks when it connected, so that
-    /// its connection is accepted in any case.
-    pub(crate) fn may_have_later_configuration(&self, ours: MembershipVersions) -> bool {
-        ours.may_lack(self.hello.claims.membership_version)
+    /// Whether the connection is accepted although the peer is not in the set: it may have had a
+    /// configuration that this node lacks when it connected.
+    pub(crate) fn is_accepted_outsider(&self, ours: MembershipVersions) -> bool {
+        ours.accepts_outsider(self.hello.claims.membership_version)
     }
 
     /// The code and the reason to close this connection with after a change of the peer set, which
@@ -64,7 +64,7 @@ impl PeerConnection {
     ) -> Option<(CloseCode, String)> {
         if let (Some(admitted), Some(found)) = (admitted, self.hello.claims.incarnation)
             && admitted != found
-            && !self.may_have_later_configuration(versions)
+            && !versions.may_lack(self.hello.claims.membership_version)
         {
             let reason = format!(
                 "the peer is admitted with incarnation {admitted}, and this is incarnation {found}"

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use tokio::net::UdpSocket;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::udp_network::UdpNetwork;
 
@@ -16,6 +16,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_millis(800);
 /// Longer than a round trip within a cluster.
 const REPORT_TIME_MAX: Duration = Duration::from_millis(250);
+/// For the response to a ping, in addition to two round trips. QUIC delays an acknowledgement by 25 ms at most.
+const PING_TIME: Duration = Duration::from_millis(50);
 /// Too short for a packet of QUIC: an endpoint drops it.
 const PROBE: [u8; 1] = [0];
 
@@ -27,8 +29,9 @@ const PROBE: [u8; 1] = [0];
 /// Where a firewall drops the messages, the idle timeout remains.
 ///
 /// A proxy or a translation of addresses on the way may accept packets of the connection only, and
-/// report the port as closed for all others. The caller finds that out: with
-/// [`PortWatch::is_reliable`] while the other side is known to run, or by a request after a report.
+/// report the port as closed for all others, and a single report may be wrong. The caller finds that out:
+/// with [`PortWatch::is_reliable`] while the other side is known to run, and with [`PortWatch::responds`]
+/// after a report.
 #[derive(Debug)]
 pub struct PortWatch {
     network: UdpNetwork,
@@ -50,6 +53,7 @@ impl PortWatch {
         let reported = async {
             match self.probe().await {
                 Ok(()) => self.report().await,
+                Err(error) if is_report(&error) => {}
                 Err(_) => pending().await,
             }
         };
@@ -66,10 +70,31 @@ impl PortWatch {
             let now = packets();
             if now != received {
                 (received, pause) = (now, FIRST_PAUSE);
-            } else if reported.is_ok() || self.probe().await.is_err_and(is_report) {
+            } else if reported.is_ok() || self.probe().await.is_err_and(|error| is_report(&error)) {
                 return;
             } else {
                 pause = (pause * 2).min(PAUSE_MAX);
+            }
+        }
+    }
+
+    /// Whether the process at the other side runs although its port was reported as closed. `ping` makes it
+    /// send a packet on the connection, whose round trip takes `rtt`; `packets` is as for
+    /// [`PortWatch::closed`].
+    pub async fn responds(
+        rtt: Duration,
+        mut ping: impl FnMut(),
+        packets: impl Fn() -> u64,
+    ) -> bool {
+        let time = PING_TIME + 2 * rtt;
+        loop {
+            let (before, began) = (packets(), Instant::now());
+            ping();
+            sleep(time).await;
+            let has_arrived = packets() != before;
+            // If the wait ends late, this process itself did not run: a packet may be waiting to be read.
+            if has_arrived || began.elapsed() <= time + time / 2 {
+                return has_arrived;
             }
         }
     }
@@ -90,13 +115,13 @@ impl PortWatch {
     /// Waits for the report that the port is closed. There is none before the first probe.
     async fn report(&self) {
         let Some(socket) = &self.socket else { return pending().await };
-        while !socket.recv(&mut [0]).await.is_err_and(is_report) {
-            tokio::time::sleep(FIRST_PAUSE).await;
+        while !socket.recv(&mut [0]).await.is_err_and(|error| is_report(&error)) {
+            sleep(FIRST_PAUSE).await;
         }
     }
 }
 
-fn is_report(error: std::io::Error) -> bool {
+fn is_report(error: &std::io::Error) -> bool {
     error.kind() == ErrorKind::ConnectionRefused
 }
 

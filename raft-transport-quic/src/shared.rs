@@ -14,6 +14,7 @@ use crate::admission::{Admission, Source};
 use crate::close::CloseCode;
 use crate::config::QuicConfig;
 use crate::metrics::{AcceptMetrics, increment};
+use crate::names::Names;
 use crate::outgoing::LastEntries;
 use crate::peer::Peer;
 use crate::refusal_log::{RefusalLog, RemoteAddress};
@@ -28,6 +29,8 @@ pub(crate) struct Shared {
     pub(crate) inbox: Arc<dyn Inbox>,
     pub(crate) endpoint: Endpoint,
     pub(crate) local_addr: SocketAddr,
+    /// The host names of the peers.
+    pub(crate) names: Names,
     pub(crate) client_config: quinn::ClientConfig,
     /// A random number that distinguishes this process from earlier ones of the same node.
     pub(crate) instance: u64,

@@ -18,6 +18,7 @@ use crate::admission::{Admission, AdmissionLimits};
 use crate::config::QuicConfig;
 use crate::error::TransportError;
 use crate::metrics::{AcceptCounts, AcceptMetrics, PeerStatus};
+use crate::names::Names;
 use crate::outgoing::LastEntries;
 use crate::refusal_log::RefusalLog;
 use crate::shared::Shared;
@@ -73,12 +74,14 @@ impl QuicTransport {
             per_peer_address: config.handshakes_per_peer_max,
         });
         let incoming_snapshots = Arc::new(Semaphore::new(config.snapshots_incoming_max));
+        let names = Names::new(&config.network);
         let shared = Arc::new(Shared {
             config,
             adopted_fingerprint: OnceLock::new(),
             inbox,
             endpoint,
             local_addr,
+            names,
             client_config,
             instance: fastrand::u64(..),
             runtime,

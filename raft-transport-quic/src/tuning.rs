@@ -32,8 +32,8 @@ pub(crate) fn transport_config(
         // One stream can fill its own window; all streams together cannot fill the window of the
         // connection. So a stream that is not read never blocks another one.
         .stream_receive_window(VarInt::from_u32(STREAM_WINDOW_BYTES))
-        .receive_window(VarInt::from_u32(STREAM_WINDOW_BYTES * STREAMS_MAX))
-        .send_window(u64::from(STREAM_WINDOW_BYTES * STREAMS_MAX))
+        .receive_window(VarInt::from_u32(RECEIVE_WINDOW_BYTES))
+        .send_window(u64::from(RECEIVE_WINDOW_BYTES))
         // Without fairness, quinn sends all pending data of a stream that it has begun before data
         // of a stream with a higher priority.
         .send_fairness(true)
@@ -105,6 +105,8 @@ const UNI_STREAMS_MAX: u32 = 4;
 const BIDI_STREAMS_MAX: u32 = 2;
 const STREAMS_MAX: u32 = UNI_STREAMS_MAX + BIDI_STREAMS_MAX;
 const STREAM_WINDOW_BYTES: u32 = 8 * 1024 * 1024;
+/// For all streams of a connection together.
+pub(crate) const RECEIVE_WINDOW_BYTES: u32 = STREAM_WINDOW_BYTES * STREAMS_MAX;
 /// The assumed round-trip time before one is measured, for local networks: a lost first packet is
 /// sent again after 150 ms. The default of QUIC leads to one second.
 const INITIAL_RTT: Duration = Duration::from_millis(50);

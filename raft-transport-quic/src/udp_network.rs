@@ -3,6 +3,7 @@
 use std::fmt;
 use std::io;
 use std::net::{SocketAddr, UdpSocket};
+use std::pin::Pin;
 use std::sync::Arc;
 
 use quinn::{AsyncUdpSocket, Endpoint, EndpointConfig, Runtime, ServerConfig, TokioRuntime};
@@ -14,6 +15,9 @@ use crate::handshake::HandshakeRuntime;
 /// The requested size of each buffer of a socket that accepts connections. It holds a burst of packets
 /// from all peers or clients, which share the socket.
 const SOCKET_BUFFER_BYTES: usize = 4 * 1024 * 1024;
+
+/// The addresses of a name, once they are known.
+pub type NameLookup = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
 
 /// The network of one process in a simulation ([`UdpNetwork::simulated`]).
 ///
@@ -31,6 +35,11 @@ pub trait SimulatedUdp: fmt::Debug + Send + Sync + 'static {
 
     /// The seed of the random numbers of the next endpoint.
     fn endpoint_seed(&self) -> [u8; 32];
+
+    /// Looks up the addresses of `host:port`. By default this machine does, as for its own network.
+    fn lookup(&self, address: &str) -> NameLookup {
+        lookup_on_machine(address)
+    }
 }
 
 /// The UDP network that endpoints use. By default that of this machine.
@@ -103,6 +112,14 @@ impl UdpNetwork {
         }
     }
 
+    /// Looks up the addresses of `host:port`.
+    pub(crate) fn lookup(&self, address: &str) -> NameLookup {
+        match &self.0 {
+            None => lookup_on_machine(address),
+            Some(network) => network.lookup(address),
+        }
+    }
+
     /// Opens an endpoint that only dials.
     ///
     /// # Errors
@@ -116,6 +133,11 @@ impl UdpNetwork {
             }
         }
     }
+}
+
+fn lookup_on_machine(address: &str) -> NameLookup {
+    let address = address.to_owned();
+    Box::pin(async { Ok(tokio::net::lookup_host(address).await?.collect()) })
 }
 
 fn simulated_endpoint(
@@ -137,4 +159,33 @@ fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
     let _ = rustix::net::sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER_BYTES);
     let _ = rustix::net::sockopt::set_socket_send_buffer_size(&socket, SOCKET_BUFFER_BYTES);
     Ok(socket)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Implements only what every simulated network has to.
+    #[derive(Debug)]
+    struct Minimal;
+
+    impl SimulatedUdp for Minimal {
+        fn bind(&self, _: SocketAddr) -> io::Result<Arc<dyn AsyncUdpSocket>> {
+            Err(io::ErrorKind::Unsupported.into())
+        }
+
+        fn reports_closed(&self, _: SocketAddr) -> bool {
+            false
+        }
+
+        fn endpoint_seed(&self) -> [u8; 32] {
+            [0; 32]
+        }
+    }
+
+    #[tokio::test]
+    async fn simulated_network_has_the_names_of_this_machine_by_default() {
+        let found = UdpNetwork::simulated(Minimal).lookup("localhost:7002").await.unwrap();
+        assert!(!found.is_empty() && found.iter().all(|address| address.ip().is_loopback()));
+    }
 }

@@ -9,6 +9,7 @@ mod pairs;
 mod raw;
 mod redial;
 mod refusals;
+mod renewal;
 mod simulated;
 mod snapshots;
 mod urgent;

@@ -1,5 +1,6 @@
 //! Which connection a pair of nodes uses when both have dialled.
 
+use std::net::{Ipv4Addr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,14 +13,14 @@ use tokio::time::timeout;
 
 use crate::authority::{Authority, CLUSTER};
 use crate::raw::{
-    Counting, ONE, TWO, WAIT_MAX, config, configure, frame, hello_after_restart, hello_numbered,
-    raw_dial, send_raw, start, vote,
+    Counting, ONE, TWO, WAIT_MAX, config, configure, frame, hello, hello_after_restart,
+    hello_numbered, raw_dial, raw_dial_from, send_raw, start, vote,
 };
 
 /// An endpoint in the place of the peer, which accepts the dials of the node under test.
 fn listen(ca: &Authority, node: NodeId) -> Endpoint {
     let tls = server_config(&ca.node(node), Protocol::Peer).unwrap();
-    Endpoint::server(tls, (std::net::Ipv4Addr::LOCALHOST, 0).into()).unwrap()
+    Endpoint::server(tls, (Ipv4Addr::LOCALHOST, 0).into()).unwrap()
 }
 
 async fn accept(endpoint: &Endpoint) -> Connection {
@@ -200,6 +201,44 @@ async fn restarted_peer_replaces_the_connection_of_its_earlier_process() {
         assert_replaced(&earlier).await;
         inbox.wait("a message of the later process", |seen| seen.messages == 2);
     }
+}
+
+/// As after a move of node 2, which the configuration file of node 1 does not have yet: the old machine runs again, with a
+/// copy of the data that lacks acknowledged entries.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn member_at_the_address_in_the_peer_set_is_kept_and_not_a_copy_at_the_further_one() {
+    let ca = Authority::new("ours");
+    let (new, old) = (Ipv4Addr::LOCALHOST, Ipv4Addr::new(127, 0, 0, 2));
+    let two = listen(&ca, TWO);
+    let silent = UdpSocket::bind((old, 0)).unwrap();
+    let mut config = config(ONE, ca.node(ONE));
+    config.handshake_timeout = WAIT_MAX;
+    config.further_addresses = [(TWO, silent.local_addr().unwrap().to_string())].into();
+    let one = QuicTransport::start(config, Arc::new(Counting::default())).unwrap();
+    set_peer(&one, TWO, two.local_addr().unwrap());
+    accept(&two).await.close(CloseCode::Shutdown.into(), b"node 2 restarts");
+    silent.set_read_timeout(Some(WAIT_MAX)).unwrap();
+    silent.recv(&mut [0; 2048]).expect("the old machine is dialled next");
+
+    let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: TWO });
+    let connect = async |from, hello: Vec<u8>| {
+        let dialled = raw_dial_from(from, Some(&issued), &ca, Protocol::Peer, one.local_addr());
+        let connection = dialled.await.unwrap();
+        send_raw(&connection, &hello).await.unwrap();
+        let accepted = receive_sequence(&connection).await.map(drop);
+        (connection, accepted)
+    };
+    let (mut member, accepted) = connect(new, hello()).await;
+    accepted.unwrap();
+    for _ in 0..3 {
+        connect(old, hello_after_restart()).await.1.unwrap();
+        let (returned, accepted) = connect(new, hello()).await;
+        accepted.expect("the member is kept");
+        member = returned;
+    }
+    let refusal = connect(old, hello_after_restart()).await.1.expect_err("a copy is accepted");
+    assert!(refusal.to_string().contains("another process runs as node 2"), "{refusal}");
+    assert_eq!(member.close_reason(), None);
 }
 
 /// Sends until one message has arrived, and then many, all of which must arrive.

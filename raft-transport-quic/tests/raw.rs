@@ -85,6 +85,17 @@ pub(crate) async fn raw_dial(
     protocol: Protocol,
     to: SocketAddr,
 ) -> Result<Connection, quinn::ConnectionError> {
+    raw_dial_from(Ipv4Addr::LOCALHOST, issued, ca, protocol, to).await
+}
+
+/// As [`raw_dial`], from this address.
+pub(crate) async fn raw_dial_from(
+    from: Ipv4Addr,
+    issued: Option<&Issued>,
+    ca: &Authority,
+    protocol: Protocol,
+    to: SocketAddr,
+) -> Result<Connection, quinn::ConnectionError> {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(ca.pem().as_bytes()).unwrap()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
@@ -104,7 +115,7 @@ pub(crate) async fn raw_dial(
     config.alpn_protocols = vec![protocol.alpn().to_vec()];
     let crypto = quinn::crypto::rustls::QuicClientConfig::try_from(config).unwrap();
     let config = quinn::ClientConfig::new(Arc::new(crypto));
-    let endpoint = Endpoint::client((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+    let endpoint = Endpoint::client((from, 0).into()).unwrap();
     endpoint.connect_with(config, to, "raft.internal").unwrap().await
 }
 

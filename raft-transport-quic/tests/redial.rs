@@ -43,3 +43,22 @@ async fn pauses_between_dials_grow_while_the_peer_closes_every_connection() {
     let elapsed = first.unwrap().elapsed();
     assert!(elapsed >= full_pauses / 2, "five more dials took {elapsed:?}");
 }
+
+/// As after a move of all members: the address in the peer set leads nowhere, and a configuration file has the new one.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn peer_is_dialled_at_its_further_address_in_turn() {
+    let ca = Authority::new("ours");
+    let tls = server_config(&ca.node(TWO), Protocol::Peer).unwrap();
+    let two = Endpoint::server(tls, (std::net::Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+    let silent = std::net::UdpSocket::bind((std::net::Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let mut config = config(ONE, ca.node(ONE));
+    config.handshake_timeout = Duration::from_millis(100);
+    config.further_addresses = [(TWO, two.local_addr().unwrap().to_string())].into();
+    let inbox = std::sync::Arc::new(crate::raw::Counting::default());
+    let one = QuicTransport::start(config, inbox).unwrap();
+    one.set_peers(&[PeerAddress::new(TWO, silent.local_addr().unwrap().to_string())], None);
+    let dialled = tokio::time::timeout(WAIT_MAX, two.accept()).await;
+    assert!(dialled.unwrap().is_some());
+    silent.set_read_timeout(Some(WAIT_MAX)).unwrap();
+    silent.recv(&mut [0; 2048]).expect("the address in the peer set is dialled as well");
+}

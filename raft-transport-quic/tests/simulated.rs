@@ -41,19 +41,57 @@ fn ip(node: NodeId) -> IpAddr {
     Ipv4Addr::new(10, 0, 0, u8::try_from(node.get()).unwrap()).into()
 }
 
+type Received = mpsc::UnboundedReceiver<Event>;
+
 /// A node with one peer.
 fn join(
     network: &LossyUdp,
     ca: &Authority,
     node: NodeId,
     peer: NodeId,
-) -> (Arc<QuicTransport>, mpsc::UnboundedReceiver<Event>) {
+) -> (Arc<QuicTransport>, Received) {
+    join_at(network, ca, node, peer, address(peer).to_string())
+}
+
+/// As [`join`], with the address under which the peer is known.
+fn join_at(
+    network: &LossyUdp,
+    ca: &Authority,
+    node: NodeId,
+    peer: NodeId,
+    peer_address: String,
+) -> (Arc<QuicTransport>, Received) {
     let (events, received) = mpsc::unbounded_channel();
     let mut config = config(node, ca.node(node));
     (config.listen, config.network) = (address(node), network.at(ip(node)));
     let transport = QuicTransport::start(config, Arc::new(Events(events))).unwrap();
-    transport.set_peers(&[PeerAddress::new(peer, address(peer).to_string())], None);
+    transport.set_peers(&[PeerAddress::new(peer, peer_address)], None);
     (transport, received)
+}
+
+/// Sends messages from the first node to the second one until one arrives.
+async fn connect(one: &QuicTransport, events_of_two: &mut Received) {
+    let sending = async {
+        let mut interval = interval(Duration::from_millis(100));
+        loop {
+            interval.tick().await;
+            one.send(vote(ONE, TWO));
+        }
+    };
+    let delivered = async {
+        loop {
+            match events_of_two.recv().await.expect("the transport runs") {
+                Event::Message(message) => return message,
+                Event::Unreachable(_) => {}
+            }
+        }
+    };
+    tokio::select! {
+        () = sending => unreachable!("it never ends"),
+        message = timeout(Duration::from_secs(60), delivered) => {
+            assert_eq!(*message.expect("one arrives"), vote(ONE, TWO));
+        }
+    }
 }
 
 /// The first part needs handshakes, retransmissions and timers in virtual time. The second one needs the report
@@ -71,17 +109,7 @@ async fn simulated_network_carries_messages_and_reports_the_end_of_a_process() {
     let network = LossyUdp::new(Arc::new(Shared::new(1)), conditions);
     let (one, mut events_of_one) = join(&network, &ca, ONE, TWO);
     let (two, mut events_of_two) = join(&network, &ca, TWO, ONE);
-    let sending = async {
-        let mut interval = interval(Duration::from_millis(100));
-        loop {
-            interval.tick().await;
-            one.send(vote(ONE, TWO));
-        }
-    };
-    tokio::select! {
-        () = sending => unreachable!("it never ends"),
-        event = events_of_two.recv() => assert_eq!(event, Some(Event::Message(Box::new(vote(ONE, TWO))))),
-    }
+    connect(&one, &mut events_of_two).await;
 
     network.set_conditions(Conditions::GOOD);
     // The transport finds out first that it can rely on reports.
@@ -91,4 +119,44 @@ async fn simulated_network_carries_messages_and_reports_the_end_of_a_process() {
     assert_eq!(events_of_one.recv().await, Some(Event::Unreachable(TWO)));
     assert!(ended.elapsed() < Duration::from_secs(3), "{:?}", ended.elapsed());
     drop(two);
+}
+
+/// As when a firewall between the nodes is restarted.
+#[tokio::test(start_paused = true)]
+async fn connection_survives_wrong_reports_that_its_port_is_closed() {
+    let ca = Authority::new("ours");
+    let network = LossyUdp::new(Arc::new(Shared::new(1)), Conditions::GOOD);
+    let (one, mut events_of_one) = join(&network, &ca, ONE, TWO);
+    let (_two, mut events_of_two) = join(&network, &ca, TWO, ONE);
+    connect(&one, &mut events_of_two).await;
+    // The transport relies on reports by then.
+    assert!(timeout(Duration::from_secs(1), events_of_one.recv()).await.is_err());
+    network.misreport(address(TWO));
+    let lost = timeout(Duration::from_secs(60), events_of_one.recv()).await;
+    assert!(lost.is_err(), "the connection was closed: {lost:?}");
+    assert_eq!(one.status()[0].counts.connections, 1);
+}
+
+/// A node whose peers have names connects to them again during an outage of the name server, also to those that
+/// were restarted.
+#[tokio::test(start_paused = true)]
+async fn last_known_address_of_a_peer_is_dialled_while_its_name_is_not_resolved() {
+    const NAMES: [(NodeId, &str); 2] = [(ONE, "node-1:7001"), (TWO, "node-2:7001")];
+    let ca = Authority::new("ours");
+    let network = LossyUdp::new(Arc::new(Shared::new(1)), Conditions::GOOD);
+    for (node, name) in NAMES {
+        network.set_name(name, Some(address(node)));
+    }
+    let (one, mut events_of_one) = join_at(&network, &ca, ONE, TWO, NAMES[1].1.to_owned());
+    let (two, mut events_of_two) = join_at(&network, &ca, TWO, ONE, NAMES[0].1.to_owned());
+    connect(&one, &mut events_of_two).await;
+
+    for (_, name) in NAMES {
+        network.set_name(name, None);
+    }
+    network.leave(ip(TWO));
+    drop(two);
+    assert_eq!(events_of_one.recv().await, Some(Event::Unreachable(TWO)));
+    let (_two, mut events_of_two) = join_at(&network, &ca, TWO, ONE, NAMES[0].1.to_owned());
+    connect(&one, &mut events_of_two).await;
 }

@@ -158,8 +158,7 @@ impl fmt::Display for LeaderFinding {
             Self::Halted => f.write_str("the node has halted"),
             Self::Contradiction(found) => write!(f, "{found}"),
             Self::NoMembership => f.write_str(
-                "the log names no members: the node waits for a leader that adds it, or for a \
-                 bootstrap",
+                "the log names no members: the node waits for a leader that admits it",
             ),
             Self::WithoutVote { participation } => write_participation(f, *participation),
             Self::QuorumOutOfContact { voters, voter_count, needed, in_contact, silent } => {

@@ -1,6 +1,7 @@
 //! Reading a node's state.
 
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::{Node, Status};
 use crate::contradiction::Contradiction;
@@ -55,6 +56,20 @@ impl Node {
     #[must_use]
     pub const fn leader(&self) -> Option<NodeId> {
         self.state.leader()
+    }
+
+    /// The leader of this term, if this node had contact with it within the shortest election timeout, or
+    /// leads itself; cheap. [`leader`](Self::leader) is also one that has stopped: a node that does not
+    /// campaign stays in its term.
+    #[must_use]
+    pub fn leader_in_contact(&self) -> Option<NodeId> {
+        self.state.leader().filter(|_| self.role.has_leader_contact(&self.state))
+    }
+
+    /// The shortest election timeout in force, which may be a setting of the cluster; cheap.
+    #[must_use]
+    pub fn election_timeout_min(&self) -> Duration {
+        self.state.config().election_timeout_min
     }
 
     /// The candidate that it voted for in this term; cheap.

@@ -12,6 +12,16 @@ use crate::types::LogIndex;
 pub struct MembershipVersions {
     in_force: Option<LogIndex>,
     committed: Committed,
+    outsiders: Outsiders,
+}
+
+/// Whether nodes outside of the peer set are accepted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+enum Outsiders {
+    /// Those that may have a configuration that this node lacks.
+    #[default]
+    WithLaterConfiguration,
+    Refused,
 }
 
 /// What a host knows of the last committed configuration.
@@ -29,13 +39,27 @@ impl MembershipVersions {
     /// is committed.
     #[must_use]
     pub const fn in_force(in_force: Option<LogIndex>) -> Self {
-        Self { in_force, committed: Committed::NotStated }
+        Self {
+            in_force,
+            committed: Committed::NotStated,
+            outsiders: Outsiders::WithLaterConfiguration,
+        }
     }
 
     /// The index of the last configuration that is known to be committed; `None` if none is.
     #[must_use]
     pub const fn with_committed(self, committed: Option<LogIndex>) -> Self {
         Self { committed: Committed::Stated(committed), ..self }
+    }
+
+    /// Refuses every node outside of the peer set, whatever configuration it states.
+    ///
+    /// A statement proves nothing: a removed node that still has its key can state any index. A host
+    /// that is in contact with a leader in the peer set needs no other node, because that leader sends
+    /// it every configuration.
+    #[must_use]
+    pub const fn without_outsiders(self) -> Self {
+        Self { outsiders: Outsiders::Refused, ..self }
     }
 
     /// The index that nodes state to each other: that of the configuration in force.
@@ -54,8 +78,16 @@ impl MembershipVersions {
         }
     }
 
+    /// Whether a node outside of the peer set that states the configuration `theirs` is accepted: it
+    /// may have one that this node lacks, and [`without_outsiders`](Self::without_outsiders) does not
+    /// apply.
+    #[must_use]
+    pub fn accepts_outsider(self, theirs: Option<LogIndex>) -> bool {
+        self.outsiders == Outsiders::WithLaterConfiguration && self.may_lack(theirs)
+    }
+
     /// Whether a node that states the configuration `theirs` may have one that this node lacks. It is
-    /// accepted then although it is not in the peer set or is listed with another incarnation.
+    /// accepted then although it is listed with another incarnation.
     ///
     /// A node that states the same index as an uncommitted configuration of this node may have another
     /// one. That is not known if the host has not stated what is committed: equal indexes count as the
@@ -95,5 +127,11 @@ mod tests {
         let not_stated = MembershipVersions::in_force(Some(LogIndex(9)));
         assert_eq!(lacks(not_stated), [false, true, true, false, true]);
         assert_eq!(lacks(MembershipVersions::default()), [false, true, true, true, true]);
+        let accepts = |versions: MembershipVersions| versions.accepts_outsider(Some(LogIndex(10)));
+        assert_eq!(
+            [known(9, 9), known(9, 9).without_outsiders()].map(accepts),
+            [true, false],
+            "a node may state any index"
+        );
     }
 }

@@ -63,10 +63,11 @@ pub trait Transport: Send + Sync + 'static {
     ///
     /// `membership_version` is the index of the configuration that the set follows from; `None` if
     /// the log of this node has no configuration. Nodes state it to each other when they connect. A
-    /// node that may have a configuration that this node lacks ([`MembershipVersions::may_lack`]) is
-    /// accepted although it is not in the set or is listed with another incarnation: it may be the
-    /// leader that has what this node lacks, the configuration in which it leads included (thesis
-    /// §4.1). For the same reason this node is not refused by the set of such a node.
+    /// node that may have a configuration that this node lacks is accepted although it is not in the
+    /// set ([`MembershipVersions::accepts_outsider`]) or is listed with another incarnation
+    /// ([`MembershipVersions::may_lack`]): it may be the leader that has what this node lacks, the
+    /// configuration in which it leads included (thesis §4.1). For the same reason this node is not
+    /// refused by the set of such a node.
     ///
     /// A host that knows which configurations are committed calls
     /// [`set_peers_of`](Self::set_peers_of).

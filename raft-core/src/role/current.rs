@@ -68,6 +68,11 @@ impl Role {
         if !state.config().check_quorum || state.leader() == Some(candidate) {
             return false;
         }
+        self.has_leader_contact(state)
+    }
+
+    /// Whether this node has recent contact with a leader, or is one.
+    pub(crate) fn has_leader_contact(&self, state: &NodeState) -> bool {
         match self {
             Self::Leader(_) => true,
             Self::Follower(follower) => follower.has_recent_contact(state),

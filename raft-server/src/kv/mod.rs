@@ -2,8 +2,10 @@
 //! it, and the client.
 //!
 //! [`client_api`] and [`client`] are the two sides of [`protocol`]; they do not use each other.
-//! [`state_machine`] and [`settings`] use none of the three.
+//! [`access`] decides which of their requests a client may make. [`state_machine`] and [`settings`] use
+//! none of the four.
 
+pub mod access;
 pub mod client;
 pub mod client_api;
 #[cfg(any(test, fuzzing))]

@@ -279,8 +279,9 @@ impl NodeBuilder {
         let usual = RESPONSE_TIME_MAX.max(config.election_timeout_min.saturating_mul(10));
         let response_time_max = self.response_time_max.unwrap_or(usual);
         let requests = PendingRequests::new(self.queues, response_time_max, Arc::clone(&counters));
-        let shared = Arc::new(Shared::new(mailbox, counters, snapshots, refusals, &core));
-        let own = config.identity().node;
+        let identity = config.identity();
+        let shared = Arc::new(Shared::new(identity, mailbox, counters, snapshots, refusals, &core));
+        let own = identity.node;
         let membership = shared.membership.clone();
         let status = core.status();
         let is_committed = status.membership_version <= status.commit_index;

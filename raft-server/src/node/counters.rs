@@ -14,6 +14,12 @@ pub struct NodeCounters {
     pub proposals: u64,
     /// Proposals among them without an output: refused, failed, cancelled or of unknown outcome.
     pub proposals_failed: u64,
+    /// Those among the failed proposals that were refused as busy: a budget was used up.
+    pub proposals_busy: u64,
+    /// Those among the failed proposals that were refused because another node leads.
+    pub proposals_redirected: u64,
+    /// The other failed proposals.
+    pub proposals_failed_otherwise: u64,
     /// Reads that the driver took from its queue, local ones included.
     pub reads: u64,
     /// Reads among them without a result: refused, failed or cancelled.
@@ -45,6 +51,8 @@ pub struct NodeCounters {
     pub acknowledgements_fell: u64,
     /// Changes of the known leader, including changes to none.
     pub leader_changes: u64,
+    /// How often this node has learned of a leader after another one, or after none.
+    pub leaders_seen: u64,
     /// Snapshots of the state machine that were taken.
     pub snapshots_taken: u64,
     /// Snapshots that could not be taken.
@@ -72,7 +80,9 @@ pub(super) struct LogWrite {
 #[derive(Debug, Default)]
 pub(super) struct Counters {
     pub(super) proposals: Count,
-    pub(super) proposals_failed: Count,
+    pub(super) proposals_busy: Count,
+    pub(super) proposals_redirected: Count,
+    pub(super) proposals_failed_otherwise: Count,
     pub(super) reads: Count,
     pub(super) reads_failed: Count,
     pub(super) persists: Count,
@@ -87,6 +97,7 @@ pub(super) struct Counters {
     pub(super) messages_refused: Count,
     pub(super) acknowledgements_fell: Count,
     pub(super) leader_changes: Count,
+    pub(super) leaders_seen: Count,
     pub(super) storage_stalls: Count,
     pub(super) snapshots_taken: Count,
     pub(super) snapshots_failed: Count,
@@ -97,6 +108,8 @@ pub(super) struct Counters {
     pub(super) log_write: Mutex<Option<LogWrite>>,
     /// The number of pending requests: it may fall, and is no part of [`NodeCounters`].
     pub(super) pending: Count,
+    /// The proposals among them.
+    pub(super) pending_proposals: Count,
 }
 
 impl Counters {
@@ -112,9 +125,15 @@ impl Counters {
 
     pub(super) fn values(&self) -> NodeCounters {
         let persist_time = self.persist_time.values();
+        let proposals_busy = self.proposals_busy.get();
+        let proposals_redirected = self.proposals_redirected.get();
+        let proposals_failed_otherwise = self.proposals_failed_otherwise.get();
         NodeCounters {
             proposals: self.proposals.get(),
-            proposals_failed: self.proposals_failed.get(),
+            proposals_failed: proposals_busy + proposals_redirected + proposals_failed_otherwise,
+            proposals_busy,
+            proposals_redirected,
+            proposals_failed_otherwise,
             reads: self.reads.get(),
             reads_failed: self.reads_failed.get(),
             persist_batches: persist_time.count,
@@ -130,6 +149,7 @@ impl Counters {
             messages_refused: self.messages_refused.get(),
             acknowledgements_fell: self.acknowledgements_fell.get(),
             leader_changes: self.leader_changes.get(),
+            leaders_seen: self.leaders_seen.get(),
             storage_stalls: self.storage_stalls.get(),
             snapshots_taken: self.snapshots_taken.get(),
             snapshots_failed: self.snapshots_failed.get(),

@@ -123,7 +123,8 @@ impl Driver {
     async fn receive(&mut self) {
         let core_deadline = self.clock.instant(self.core.deadline());
         let oldest = self.requests.deadline().map(|deadline| self.clock.instant(deadline));
-        let others = [self.drain_deadline, oldest].into_iter().flatten();
+        let peers = self.peers.deadline().map(|deadline| self.clock.instant(deadline));
+        let others = [self.drain_deadline, oldest, peers].into_iter().flatten();
         self.timer.set(others.fold(core_deadline, Instant::min));
         let Self { shared, arrivals, timer, .. } = self;
         poll_fn(|context| match shared.mailbox.poll_take(context, arrivals) {
@@ -283,7 +284,7 @@ impl Driver {
         }
         self.counters.proposals.add(queued.len() as u64);
         if let Some(up_to) = self.core.restoring_to() {
-            self.counters.proposals_failed.add(queued.len() as u64);
+            self.counters.proposals_failed_otherwise.add(queued.len() as u64);
             for proposal in queued.drain(..) {
                 let _ = proposal.outcome.send(Err(ProposeError::Restoring { up_to }));
             }
@@ -345,10 +346,12 @@ impl Driver {
     /// commands return after that, so that their callers find the leadership that they cause.
     fn publish(&mut self, arrivals: &mut Arrivals) {
         self.counters.pending.set(self.requests.len() as u64);
+        self.counters.pending_proposals.set(self.requests.proposals() as u64);
         let leadership = Leadership::of(&self.core);
         if leadership != self.leadership {
             if leadership.leader != self.leadership.leader {
                 self.counters.leader_changes.add(1);
+                self.counters.leaders_seen.add(u64::from(leadership.leader.is_some()));
             }
             self.leadership = leadership;
             self.snapshots.on_role(leadership.role, &*self.transport);
@@ -356,7 +359,7 @@ impl Driver {
         }
         self.publish_contradiction();
         self.snapshots.finish_cycle();
-        self.peers.settle(&self.core);
+        self.peers.observe(&self.core, self.now);
         if !arrivals.status_requests.is_empty() {
             self.shared.status.send_replace(PublishedStatus::of(&self.core, self.now));
         }
@@ -409,6 +412,7 @@ impl Driver {
         }
         self.requests.abandon_all(self.leadership.leader);
         self.counters.pending.set(0);
+        self.counters.pending_proposals.set(0);
         for proposal in remaining.proposals {
             let _ = proposal.outcome.send(Err(ProposeError::Stopped));
         }

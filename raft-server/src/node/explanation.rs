@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use raft_core::NodeId;
 
+use super::exclusion::Exclusion;
 use super::snapshots::{TransferDirection, TransferProgress};
 
 /// What a node waits for at one moment, and why.
@@ -36,6 +37,8 @@ pub enum HostFinding {
         /// The age of what the core finds.
         age: Duration,
     },
+    /// The node takes no part in its cluster.
+    Excluded(Exclusion),
     /// The log store writes.
     LogWrite {
         /// How long the write in progress has taken.
@@ -88,6 +91,7 @@ impl HostFinding {
     pub const fn topic(&self) -> &'static str {
         match self {
             Self::Stopped { .. } | Self::DriverSilent { .. } => "node",
+            Self::Excluded(_) => "membership",
             Self::LogWrite { .. } | Self::SpaceLow { .. } => "disk",
             Self::QueueFills { .. } => "queues",
             Self::SnapshotTransfer(_) => "snapshots",
@@ -103,6 +107,7 @@ impl fmt::Display for HostFinding {
             Self::DriverSilent { age } => {
                 write!(f, "the driver does not respond; this state is {} ms old", age.as_millis())
             }
+            Self::Excluded(exclusion) => write!(f, "{exclusion}"),
             Self::LogWrite { elapsed, changes, bytes } => write!(
                 f,
                 "a write of {changes} changes with {bytes} bytes of entries to the log has taken {} \

@@ -124,11 +124,13 @@ impl NodeHandle {
         let _ = tokio::time::timeout(STATUS_TIME_MAX, receiver).await;
         let status = shared.status.borrow().clone();
         let (inbox, proposals, reads) = shared.mailbox.depths();
-        let pending = usize::try_from(shared.counters.pending.get()).unwrap_or(usize::MAX);
+        let counters = &shared.counters;
+        let [pending, pending_proposals] = [&counters.pending, &counters.pending_proposals]
+            .map(|count| usize::try_from(count.get()).unwrap_or(usize::MAX));
         NodeStatus {
             raft: status.raft,
             raft_age: status.at.elapsed(),
-            queues: QueueDepths { inbox, proposals, reads, pending },
+            queues: QueueDepths { inbox, proposals, reads, pending, pending_proposals },
             counters: shared.counters.values(),
             refused_by: shared.refusals.current(),
             snapshots: shared.snapshots.as_ref().map(|own| own.list()).unwrap_or_default(),

@@ -5,12 +5,13 @@ use std::time::Duration;
 use super::clock::nanos;
 use super::count::Count;
 
-/// Upper bounds of the buckets of a [`DurationHistogram`]: 50 µs, doubling up to 409.6 ms.
+/// Upper bounds of the buckets of a [`DurationHistogram`]: 1 ms, doubling up to 8.192 s. They are those of etcd, so
+/// that its dashboards and alerts apply.
 pub const DURATION_BUCKETS: [Duration; 14] = {
     let mut bounds = [Duration::ZERO; 14];
     let mut bucket = 0;
     while bucket < bounds.len() {
-        bounds[bucket] = Duration::from_micros(50 << bucket);
+        bounds[bucket] = Duration::from_millis(1 << bucket);
         bucket += 1;
     }
     bounds

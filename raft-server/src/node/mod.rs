@@ -30,6 +30,7 @@ mod driver;
 mod error;
 mod event_log;
 mod event_stream;
+mod exclusion;
 mod executor;
 mod explanation;
 mod handle;
@@ -39,6 +40,7 @@ mod inbox;
 mod log_limit;
 mod log_reader;
 mod mailbox;
+mod outsiders;
 mod peer_refusals;
 mod peer_set;
 mod pending_requests;
@@ -60,6 +62,7 @@ pub use error::{
     BoxError, ChangeMembershipError, ProposeError, ReadError, StartError, StopReason, TransferError,
 };
 pub use event_stream::{EventStream, StreamedEvent};
+pub use exclusion::Exclusion;
 pub use explanation::{HostFinding, HostInsight, NodeExplanation};
 pub use handle::NodeHandle;
 pub use histogram::{DURATION_BUCKETS, DurationHistogram};

@@ -2,16 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use raft_core::ports::{MembershipVersions, PeerAddress, Transport};
-use raft_core::{Event, LogIndex, Membership, NodeId, Participation};
+use raft_core::{Event, LogIndex, Membership, NodeId, Participation, Timestamp};
 use tokio::sync::watch;
 
+use super::outsiders::Outsiders;
 use super::status::MembershipInForce;
 
+/// How many election timeouts a node waits for a leader that it knows, and for a removed node to learn of its
+/// removal.
+const PATIENCE_ELECTION_TIMEOUTS: u32 = 10;
+
 /// Sets the peers of a transport to the members of the configuration in force and of the one before
-/// it: a removed node learns of its removal from the leader, which still sends to it. Publishes the
-/// configuration to the handles.
+/// it: a removed node learns of its removal from the leader, which still sends to it. It has
+/// [`PATIENCE_ELECTION_TIMEOUTS`] for that once the removal is committed; then it is refused. Publishes
+/// the configuration to the handles.
 ///
 /// A peer is accepted only under the incarnation that a committed configuration pins, unless it may have
 /// a later configuration. This is an early refusal with a reason for the operator; the core checks every
@@ -31,6 +38,11 @@ pub(super) struct PeerSet {
     /// Whether this node's part in the configuration in force is published. It may change until the
     /// configuration is committed.
     is_settled: bool,
+    /// When the members of `previous` leave the set; known once the current configuration is committed.
+    previous_until: Option<Timestamp>,
+    outsiders: Outsiders,
+    /// The leader that was observed last, and whether it is in the peer set or this node.
+    leader: Option<(Option<NodeId>, bool)>,
 }
 
 /// The transport and its peers.
@@ -55,7 +67,8 @@ impl PeerSet {
             (in_force.version, in_force.membership.clone())
         };
         let previous = Membership::default();
-        let is_committed = is_committed && !current.members().is_empty();
+        let waits = current.members().is_empty();
+        let is_committed = is_committed && !waits;
         let committed = is_committed.then(|| (version, current.clone()));
         let set = Self {
             transport,
@@ -67,6 +80,9 @@ impl PeerSet {
             committed,
             published,
             is_settled: false,
+            previous_until: None,
+            outsiders: if waits { Outsiders::Accepted } else { Outsiders::Refused },
+            leader: None,
         };
         set.apply();
         set
@@ -83,6 +99,8 @@ impl PeerSet {
         self.previous = std::mem::replace(&mut self.current, membership.clone());
         self.version = version;
         self.is_settled = false;
+        self.previous_until = None;
+        self.leader = None;
         self.apply();
         self.published.send_modify(|published| {
             published.version = version;
@@ -90,8 +108,16 @@ impl PeerSet {
         });
     }
 
+    /// Follows the state of the core: whether the configuration in force is committed, and which leader is in
+    /// contact.
+    pub(super) fn observe(&mut self, core: &raft_core::Node, now: Timestamp) {
+        self.settle(core);
+        let patience = core.election_timeout_min().saturating_mul(PATIENCE_ELECTION_TIMEOUTS);
+        self.observe_leader(core.leader_in_contact(), now, patience);
+    }
+
     /// Publishes this node's part in the configuration, if it may have changed.
-    pub(super) fn settle(&mut self, core: &raft_core::Node) {
+    fn settle(&mut self, core: &raft_core::Node) {
         if self.is_settled {
             return;
         }
@@ -118,10 +144,50 @@ impl PeerSet {
         }
     }
 
+    /// Notes which leader is in contact. Refuses a removed node once its time is over, and accepts nodes
+    /// that this node does not know while only they could lead it.
+    fn observe_leader(&mut self, leader: Option<NodeId>, now: Timestamp, patience: Duration) {
+        if self.is_settled && self.previous_until.is_none() {
+            self.previous_until = Some(now.after(patience));
+        }
+        let previous_ends = !self.previous.members().is_empty()
+            && self.previous_until.is_some_and(|until| until <= now);
+        if previous_ends {
+            self.previous = Membership::default();
+            self.leader = None;
+        }
+        let is_known = match self.leader {
+            Some((observed, is_known)) if observed == leader => is_known,
+            Some(_) | None => leader.is_some_and(|leader| self.knows(leader)),
+        };
+        self.leader = Some((leader, is_known));
+        let before = self.outsiders;
+        self.outsiders.observe(is_known, now, patience);
+        let accepts = |outsiders| outsiders == Outsiders::Accepted;
+        if previous_ends || accepts(before) != accepts(self.outsiders) {
+            self.apply();
+        }
+    }
+
+    /// When [`observe`](Self::observe) has to be called again although nothing happens.
+    pub(super) fn deadline(&self) -> Option<Timestamp> {
+        let removal = self.previous_until.filter(|_| !self.previous.members().is_empty());
+        [removal, self.outsiders.deadline()].into_iter().flatten().min()
+    }
+
+    fn knows(&self, leader: NodeId) -> bool {
+        let known = [&self.previous, &self.current];
+        known.into_iter().any(|membership| membership.members().contains(&leader))
+    }
+
     fn apply(&self) {
         let in_force = (!self.current.members().is_empty()).then_some(self.version);
         let committed = self.committed.as_ref().map(|&(version, _)| version);
         let versions = MembershipVersions::in_force(in_force).with_committed(committed);
+        let versions = match self.outsiders {
+            Outsiders::Accepted => versions,
+            Outsiders::Refused | Outsiders::RefusedUntil(_) => versions.without_outsiders(),
+        };
         self.transport.set_peers_of(&self.peers(), versions);
     }
 
@@ -178,6 +244,8 @@ mod tests {
     use raft_core::{Incarnation, MemberInfo, Message};
 
     use super::*;
+
+    const PATIENCE: Duration = Duration::from_nanos(10);
 
     /// A transport that records its peers and the versions of their configurations.
     #[derive(Default)]
@@ -265,6 +333,34 @@ mod tests {
         assert_eq!(recorder.version(), Some(4));
         assert_eq!(published.borrow().version, LogIndex(4));
         assert_eq!(published.borrow().membership, described(&[1, 4], "b", 5));
+    }
+
+    /// Its key proves that it was a member once, and it may state any configuration.
+    #[test]
+    fn removed_node_is_refused_soon_after_its_removal() {
+        let (recorder, mut set, _) = waiting();
+        let accepts =
+            |recorder: &Recorder| recorder.versions().accepts_outsider(Some(LogIndex(u64::MAX)));
+        assert!(accepts(&recorder), "a node without a configuration knows no leader");
+        set.on_membership(LogIndex(2), &described(&[1, 2, 3], "a", 5));
+        set.observe_leader(Some(NodeId(9)), Timestamp(1), PATIENCE);
+        assert!(accepts(&recorder), "node 9 leads, and the log does not name it yet");
+        set.observe_leader(Some(NodeId(2)), Timestamp(2), PATIENCE);
+        assert!(!accepts(&recorder));
+
+        set.on_membership(LogIndex(3), &described(&[1, 2], "a", 5));
+        set.observe_leader(Some(NodeId(2)), Timestamp(30), PATIENCE);
+        assert_eq!((recorder.peers().len(), set.deadline()), (2, None), "not committed");
+        set.on_settled();
+        set.observe_leader(Some(NodeId(2)), Timestamp(40), PATIENCE);
+        assert_eq!((recorder.peers().len(), set.deadline()), (2, Some(Timestamp(50))));
+        set.observe_leader(Some(NodeId(2)), Timestamp(50), PATIENCE);
+        assert_eq!((recorder.peers(), set.deadline()), (vec![peer(2, "a", Some(5))], None));
+
+        set.observe_leader(None, Timestamp(60), PATIENCE);
+        assert!(!accepts(&recorder), "an election");
+        set.observe_leader(None, Timestamp(70), PATIENCE);
+        assert!(accepts(&recorder), "all members that this node knows may have been replaced");
     }
 
     /// The replacement may be rolled back by a leader that is the earlier incarnation.

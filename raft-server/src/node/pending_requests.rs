@@ -32,6 +32,8 @@ const REQUEST_BYTES: u64 = 256;
 #[derive(Debug)]
 pub(super) struct PendingRequests {
     requests: FxHashMap<RequestId, Charged>,
+    /// The proposals among them whose callers wait.
+    proposals: usize,
     /// The sum of the charges.
     bytes: u64,
     /// The last id that was used.
@@ -70,6 +72,12 @@ enum Pending {
     Ended,
 }
 
+impl Pending {
+    const fn is_proposal(&self) -> bool {
+        matches!(self, Self::Proposal(_))
+    }
+}
+
 /// What the driver does next for a read.
 #[derive(Debug)]
 pub(super) enum AdmittedRead {
@@ -84,6 +92,7 @@ impl PendingRequests {
     pub(super) fn new(limits: QueueLimits, time_max: Duration, counters: Arc<Counters>) -> Self {
         Self {
             requests: FxHashMap::default(),
+            proposals: 0,
             bytes: 0,
             last: 0,
             ages: Ages::new(time_max),
@@ -96,6 +105,11 @@ impl PendingRequests {
 
     pub(super) fn len(&self) -> usize {
         self.requests.len()
+    }
+
+    /// The number of pending proposals.
+    pub(super) const fn proposals(&self) -> usize {
+        self.proposals
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -122,7 +136,8 @@ impl PendingRequests {
             }
             match std::mem::replace(request, Pending::Ended) {
                 Pending::Proposal(outcome) => {
-                    self.counters.proposals_failed.add(1);
+                    self.proposals -= 1;
+                    self.counters.proposals_failed_otherwise.add(1);
                     let _ = outcome.send(Err(ProposeError::Unknown { leader }));
                 }
                 Pending::Barrier(outcome) => {
@@ -142,11 +157,11 @@ impl PendingRequests {
     pub(super) fn admit_proposal(&mut self, proposal: QueuedProposal) -> Option<Proposal> {
         let QueuedProposal { command, outcome } = proposal;
         if outcome.is_closed() {
-            self.counters.proposals_failed.add(1);
+            self.counters.proposals_failed_otherwise.add(1);
             return None;
         }
         if !self.has_room_for(0) {
-            self.counters.proposals_failed.add(1);
+            self.counters.proposals_busy.add(1);
             let _ = outcome.send(Err(busy(Budget::Pending).into()));
             return None;
         }
@@ -216,7 +231,7 @@ impl PendingRequests {
         let Charged { request, bytes } = self.remove(id)?;
         match request {
             Pending::Proposal(outcome) => {
-                self.counters.proposals_failed.add(1);
+                self.count_refused_proposal(&result);
                 let _ = outcome.send(Err(propose_error(result)));
             }
             Pending::Barrier(outcome) => {
@@ -259,7 +274,7 @@ impl PendingRequests {
             ApplierReport::Durable(index) => Some(Input::DurablyApplied(index)),
             ApplierReport::Failed { failure, request } => {
                 if let Some(id) = request {
-                    self.counters.proposals_failed.add(1);
+                    self.counters.proposals_failed_otherwise.add(1);
                     let ApplyFailure { index, reason } = failure.clone();
                     self.complete_proposal(id, Err(ProposeError::ApplyFailed { index, reason }));
                 }
@@ -276,7 +291,7 @@ impl PendingRequests {
 
     /// Ends all requests: the node stops. The outcome of a proposal is unknown then.
     pub(super) fn abandon_all(&mut self, leader: Option<NodeId>) {
-        self.bytes = 0;
+        (self.bytes, self.proposals) = (0, 0);
         for (_, Charged { request, .. }) in self.requests.drain() {
             let failed = match request {
                 Pending::Ended => continue,
@@ -290,7 +305,7 @@ impl PendingRequests {
                 }
                 Pending::Proposal(outcome) => {
                     let _ = outcome.send(Err(ProposeError::Unknown { leader }));
-                    &self.counters.proposals_failed
+                    &self.counters.proposals_failed_otherwise
                 }
                 Pending::Barrier(outcome) => {
                     let _ = outcome.send(Err(ReadError::Stopped));
@@ -303,6 +318,17 @@ impl PendingRequests {
             };
             failed.add(1);
         }
+    }
+
+    fn count_refused_proposal(&self, result: &Outcome) {
+        let counter = if let Outcome::Refused(Refusal::Busy { .. }) = result {
+            &self.counters.proposals_busy
+        } else if let Outcome::Refused(Refusal::NotLeader { .. }) = result {
+            &self.counters.proposals_redirected
+        } else {
+            &self.counters.proposals_failed_otherwise
+        };
+        counter.add(1);
     }
 
     fn complete_proposal(&mut self, id: RequestId, result: Result<Bytes, ProposeError>) {
@@ -340,12 +366,14 @@ impl PendingRequests {
 
     fn put(&mut self, id: RequestId, charged: Charged) {
         self.bytes += charged.bytes;
+        self.proposals += usize::from(charged.request.is_proposal());
         self.requests.insert(id, charged);
     }
 
     fn remove(&mut self, id: RequestId) -> Option<Charged> {
         let charged = self.requests.remove(&id)?;
         self.bytes -= charged.bytes;
+        self.proposals -= usize::from(charged.request.is_proposal());
         Some(charged)
     }
 }

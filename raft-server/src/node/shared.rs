@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use raft_core::{Contradiction, Explanation, Timestamp};
+use raft_core::{Contradiction, Explanation, Identity, Timestamp};
 use tokio::sync::watch;
 
 use super::counters::Counters;
@@ -24,6 +24,7 @@ use super::status::{Leadership, MembershipInForce};
 
 /// What a node's handles and its driver share.
 pub(super) struct Shared {
+    pub(super) identity: Identity,
     pub(super) mailbox: Arc<Mailbox>,
     pub(super) counters: Arc<Counters>,
     /// `None` in a node without a snapshot store.
@@ -66,6 +67,7 @@ pub(super) struct StopGuard {
 impl Shared {
     /// The state shared around a core that has not made a step.
     pub(super) fn new(
+        identity: Identity,
         mailbox: Arc<Mailbox>,
         counters: Arc<Counters>,
         snapshots: Option<Arc<Snapshots>>,
@@ -73,6 +75,7 @@ impl Shared {
         core: &raft_core::Node,
     ) -> Self {
         Self {
+            identity,
             mailbox,
             counters,
             snapshots,

@@ -68,6 +68,8 @@ pub struct QueueDepths {
     pub reads: usize,
     /// Requests of every kind that the driver has taken and whose caller has no response yet.
     pub pending: usize,
+    /// The proposals among those.
+    pub pending_proposals: usize,
 }
 
 impl MembershipInForce {

@@ -175,3 +175,14 @@ impl Wake for Unpark {
         self.0.unpark();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn longest_end_time_is_a_valid_time() {
+        let end_time = EndTime::new(Duration::MAX);
+        assert!(end_time.deadline() > Instant::now());
+    }
+}

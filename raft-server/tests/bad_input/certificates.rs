@@ -3,6 +3,10 @@
 use raft_core::NodeId;
 use raft_server::certificates::Validity;
 use raft_transport_quic::tls::PeerIdentity;
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair,
+    SanType,
+};
 
 use super::serve;
 use crate::process::cluster::Cluster;
@@ -41,6 +45,39 @@ fn expired_certificate_is_refused_with_its_date() {
     let holder = PeerIdentity::Node { cluster: cluster.id(), node: NodeId(1) };
     cluster.certify("node-1", &holder, Validity { from_year: 2010, to_year: 2011 });
     serve(&cluster, &["--bootstrap"]).expect(78, &["expired on", "2011", "node-1.pem"]);
+}
+
+/// A node accepts connections and dials.
+#[test]
+fn certificate_without_a_usage_that_a_node_needs_is_reported() {
+    let cluster = Cluster::new(3);
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    let holder = PeerIdentity::Node { cluster: cluster.id(), node: NodeId(1) }.to_string();
+    let mut params = CertificateParams::default();
+    params.subject_alt_names = vec![SanType::URI(holder.try_into().unwrap())];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    let key = KeyPair::generate().unwrap();
+    let certificate = params.signed_by(&key, &authority).unwrap();
+    std::fs::write(cluster.path("ca.pem"), authority.pem()).unwrap();
+    std::fs::write(cluster.path("node-1.pem"), certificate.pem()).unwrap();
+    std::fs::write(cluster.path("node-1.key"), key.serialize_pem()).unwrap();
+    let warning = ["node-1.pem", "restricts its usage and lacks clientAuth"];
+    super::check(&cluster, &[]).expect(0, &warning);
+    // The start ends soon after the warning: its log cannot be created.
+    std::fs::write(cluster.data_dir(1), "no directory").unwrap();
+    let start = serve(&cluster, &["--bootstrap"]);
+    assert!(start.code != Some(0) && start.output.contains(warning[1]), "{}", start.output);
+}
+
+#[test]
+fn unusable_revocation_list_is_named() {
+    let cluster = Cluster::new(3);
+    let flag = format!("--tls-crl={}", cluster.path("ca.pem").display());
+    let expected = ["ca.pem contains no usable revocation list"];
+    super::check(&cluster, &[&flag]).expect(78, &expected);
+    serve(&cluster, &["--bootstrap", &flag]).expect(78, &expected);
 }
 
 #[test]

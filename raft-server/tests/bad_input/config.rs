@@ -23,8 +23,13 @@ fn flag_overrides_the_environment_which_overrides_the_file() {
         command.env("RAFT_SERVER_NODE_ID", variable);
         run(command, b"")
     };
-    with("9", &[]).expect(78, &["node_id is 9 but members names 1, 2, 3"]);
+    with("9", &[]).expect(
+        78,
+        &["node_id is 9 but members names 1, 2, 3", "overrides files: RAFT_SERVER_NODE_ID"],
+    );
+    with("1", &[]).expect(0, &["the environment override the file: RAFT_SERVER_NODE_ID"]);
     with("9", &["--node-id=1"]).expect(0, &["the configuration of node 1"]);
+    with("", &[]).expect(0, &["the configuration of node 1"]);
 }
 
 #[test]
@@ -124,4 +129,46 @@ fn missing_file_is_named() {
     let mut command = std::process::Command::new(BINARY);
     command.args(["serve", "--config", "/nowhere/node.toml"]);
     run(command, b"").expect(78, &["/nowhere/node.toml", "No such file"]);
+}
+
+#[test]
+fn roles_name_clients_and_rights_that_exist() {
+    let cluster = Cluster::new(3);
+    let members = "[[members]]\nid = 1\n";
+    let with = |role: &str| check_with(&cluster, members, &format!("[[roles]]\n{role}\n{members}"));
+    with("clients = ['web']\nread = ['']")
+        .expect(0, &["warning: no role permits to administer the cluster", "is valid"]);
+    with("clients = ['web']\nadminster = true")
+        .expect(78, &["unknown key `adminster`; did you mean `administer`?"]);
+    with("clients = ['a b']\nadminister = true").expect(78, &["`a b` is no name in a certificate"]);
+    with("clients = []\nadminister = true").expect(78, &["a role names no clients"]);
+    with("clients = ['web', 'ops']").expect(78, &["the role of web, ops grants nothing"]);
+    check(&cluster, &["--roles=[{clients = ['web'], reads = []}]"])
+        .expect(2, &["unknown field `reads`", "write a list of tables"]);
+}
+
+/// Otherwise a node starts there, and the first write is refused.
+#[test]
+fn check_warns_of_a_disk_with_less_space_than_the_reserve() {
+    let reserve = format!("--storage-reserve-bytes={}", u64::MAX);
+    check(&Cluster::new(3), &[&reserve])
+        .expect(0, &["MiB free, of which the log takes 141 MiB", "lower storage_reserve_bytes"]);
+}
+
+#[test]
+fn check_warns_of_a_member_that_the_address_family_does_not_reach() {
+    let cluster = Cluster::new(3);
+    let [own, other] = [1, 2].map(|node| cluster.ports(node).peer);
+    let in_ipv6 = format!("[::1]:{}", other.port());
+    let remedy = format!("set listen_peer to [::]:{}", own.port());
+    check_with(&cluster, &other.to_string(), &in_ipv6).expect(0, &["member 2", &in_ipv6, &remedy]);
+}
+
+#[test]
+fn check_warns_of_a_low_limit_of_open_files() {
+    let mut command = std::process::Command::new("sh");
+    command.args(["-c", "ulimit -n 1000 && exec \"$0\" check --config \"$1\"", BINARY]);
+    let cluster = Cluster::new(3);
+    command.arg(cluster.config(1));
+    run(command, b"").expect(0, &["this process may open 1000 files", "LimitNOFILE"]);
 }

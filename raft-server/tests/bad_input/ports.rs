@@ -2,7 +2,7 @@
 
 use std::net::{TcpListener, UdpSocket};
 
-use super::serve;
+use super::{block_on, check, serve};
 use crate::process::cluster::Cluster;
 
 #[test]
@@ -28,4 +28,24 @@ fn http_port_in_use_is_named_with_its_protocol() {
     let _bound = TcpListener::bind(address).unwrap();
     serve(&cluster, &["--bootstrap"])
         .expect(69, &["TCP", &address.to_string(), "in use", "listen_http"]);
+}
+
+/// No errors: the configuration may be one of another machine.
+#[test]
+fn check_warns_of_ports_that_cannot_be_bound() {
+    let mut cluster = Cluster::new(1);
+    let [peer, http] = [cluster.ports(1).peer, cluster.ports(1).http];
+    let bound = (UdpSocket::bind(peer).unwrap(), TcpListener::bind(http).unwrap());
+    let warnings = [format!("UDP {peer} cannot be bound"), format!("TCP {http} cannot be bound")];
+    check(&cluster, &[]).expect(0, &[&warnings[0], &warnings[1], "is valid"]);
+    // An address for documentation, which no machine has.
+    check(&cluster, &["--listen-client=192.0.2.1:7001"])
+        .expect(0, &["warning: UDP 192.0.2.1:7001 cannot be bound", "is valid"]);
+    drop(bound);
+
+    cluster.start(1);
+    block_on(async { cluster.leader(&cluster.client()).await });
+    let of_running = check(&cluster, &[]);
+    assert!(!of_running.output.contains("cannot be bound"), "{}", of_running.output);
+    cluster.stop();
 }

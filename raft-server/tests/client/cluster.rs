@@ -390,7 +390,7 @@ async fn new_client_follows_the_advice_of_a_refusal_on_a_full_disk() {
     let refused = within(cluster.client(1).put(put("a", "2"))).await.unwrap_err();
     assert!(matches!(refused, Error::NoSpace(_)), "{refused:?}");
     let advice = refused.to_string();
-    assert!(advice.contains("delete keys, compact, or add space"), "{advice}");
+    assert!(advice.contains("delete keys, compact"), "{advice}");
     let delete = |key: &'static str| DeleteRange {
         range: KeyRange::Key(Bytes::from_static(key.as_bytes())),
         prev_kv: false,

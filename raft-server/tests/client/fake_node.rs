@@ -2,13 +2,15 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use quinn::{Connection, Endpoint, RecvStream, SendStream};
+use futures_util::FutureExt;
+use quinn::{Connection, ConnectionError, Endpoint, RecvStream, SendStream};
 use raft_core::NodeId;
 use raft_server::kv::protocol::{
-    ClientHello, FrameReader, Refusal, Request, RequestBody, Response, ResponseBody,
+    ClientHello, FrameReader, MemberReport, Refusal, Request, RequestBody, Response, ResponseBody,
     SUPPORTED_VERSIONS, ServerHello, write_frame,
 };
 use raft_server::kv::state_machine::{Outcome, Output, Revision, SessionId};
+use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::{self, Protocol};
 
 use super::raw_client::read_message_from;
@@ -28,6 +30,8 @@ pub(super) struct FakeConnection {
     reader: FrameReader,
     /// The stream of pings, once the client has opened it.
     pings: Option<(SendStream, RecvStream, FrameReader)>,
+    /// The members that it reports, with their addresses for clients.
+    pub(super) members: Vec<(NodeId, String)>,
 }
 
 impl FakeNode {
@@ -37,20 +41,51 @@ impl FakeNode {
         Self { endpoint: Endpoint::server(config, any).unwrap(), node }
     }
 
+    /// As [`FakeNode::new`], in a simulated network.
+    pub(super) fn at(
+        network: &UdpNetwork,
+        address: SocketAddr,
+        issuer: &Issuer,
+        node: u64,
+    ) -> Self {
+        let config = tls::server_config(&issuer.node(node), Protocol::Client).unwrap();
+        let endpoint = network.client_endpoint(address).unwrap();
+        endpoint.set_server_config(Some(config));
+        Self { endpoint, node }
+    }
+
+    /// Ends every handshake from now on: the certificate is one of another authority.
+    pub(super) async fn fail_handshakes(&self, other: &Issuer) {
+        let config = tls::server_config(&other.node(self.node), Protocol::Client).unwrap();
+        self.endpoint.set_server_config(Some(config));
+        while let Some(incoming) = self.endpoint.accept().await {
+            assert!(incoming.await.is_err(), "the client trusts the other authority");
+        }
+    }
+
+    /// Whether a client connects.
+    pub(super) fn has_client(&self) -> bool {
+        self.endpoint.accept().now_or_never().is_some()
+    }
+
     pub(super) fn address(&self) -> String {
         self.endpoint.local_addr().unwrap().to_string()
     }
 
     /// Waits for a client and exchanges hellos with it.
     pub(super) async fn accept(&self) -> FakeConnection {
-        self.accept_with(ServerHello {
+        self.accept_with(self.hello()).await
+    }
+
+    /// The hello of a node with few clients that knows no other node.
+    pub(super) const fn hello(&self) -> ServerHello {
+        ServerHello {
             versions: SUPPORTED_VERSIONS,
             cluster: CLUSTER,
             node: NodeId(self.node),
             in_flight_max: 64,
             members: Vec::new(),
-        })
-        .await
+        }
     }
 
     /// As [`FakeNode::accept`], with another hello.
@@ -58,7 +93,9 @@ impl FakeNode {
         let connection = self.endpoint.accept().await.unwrap().await.unwrap();
         let (send, receive) = connection.accept_bi().await.unwrap();
         let reader = FrameReader::default();
-        let mut accepted = FakeConnection { connection, send, receive, reader, pings: None };
+        let members = server_hello.members.clone();
+        let mut accepted =
+            FakeConnection { connection, send, receive, reader, pings: None, members };
         let hello: ClientHello =
             read_message_from(&mut accepted.receive, &mut accepted.reader).await.unwrap();
         assert_eq!(hello, ClientHello { versions: SUPPORTED_VERSIONS, cluster: Some(CLUSTER) });
@@ -76,7 +113,7 @@ impl FakeNode {
 }
 
 impl FakeConnection {
-    /// The next request. Responds to pings in the meantime.
+    /// The next request. Responds in the meantime to pings, and to requests for the members.
     pub(super) async fn request(&mut self) -> Request {
         self.next_request().await.expect("the client keeps the connection open")
     }
@@ -86,17 +123,37 @@ impl FakeConnection {
         loop {
             let Self { connection, receive, reader, pings, .. } = self;
             tokio::select! {
-                request = read_message_from(receive, reader) => return request,
+                request = read_message_from::<Request>(receive, reader) => {
+                    let request = request?;
+                    if request.body != RequestBody::Members {
+                        return Some(request);
+                    }
+                    let body = ResponseBody::Members(self.reports());
+                    let mut bytes = Vec::new();
+                    write_frame(&mut bytes, &Response { id: request.id, body, leader: None }).unwrap();
+                    // If the client has closed the connection, the stream of requests ends, too.
+                    let _ = self.send.write_all(&bytes).await;
+                }
                 ping = next_ping(connection, pings) => {
                     let mut bytes = Vec::new();
                     let pong = Response { id: ping.id, body: ResponseBody::Pong, leader: None };
                     write_frame(&mut bytes, &pong).unwrap();
                     let (send, ..) = self.pings.as_mut().unwrap();
-                    // If the client has closed the connection, the stream of requests ends, too.
                     let _ = send.write_all(&bytes).await;
                 }
             }
         }
+    }
+
+    fn reports(&self) -> Vec<MemberReport> {
+        let report = |(node, address): &(NodeId, String)| MemberReport {
+            node: *node,
+            voter: true,
+            leader: false,
+            peer_address: None,
+            client_address: Some(address.clone()),
+        };
+        self.members.iter().map(report).collect()
     }
 
     pub(super) async fn respond(&mut self, id: u64, body: ResponseBody) {
@@ -127,6 +184,17 @@ impl FakeConnection {
     /// Sends these bytes on the stream of responses.
     pub(super) async fn send_bytes(&mut self, bytes: &[u8]) {
         self.send.write_all(bytes).await.unwrap();
+    }
+
+    /// Why the connection was closed, once it is.
+    pub(super) async fn closed(&self) -> ConnectionError {
+        self.connection.closed().await
+    }
+
+    /// Ends the responses. The client receives the earlier ones and closes the connection.
+    pub(super) async fn finish(mut self) {
+        self.send.finish().unwrap();
+        self.connection.closed().await;
     }
 
     /// Closes the connection; requests in flight get no response.

@@ -4,16 +4,19 @@ use std::net::Ipv4Addr;
 
 use quinn::{Connection, ConnectionError, Endpoint};
 use raft_core::ClusterId;
+use raft_server::kv::client_api::ClientApiConfig;
 use raft_server::kv::protocol::{
     ClientHello, REQUEST_BYTES_MAX, Request, RequestBody, Response, ResponseBody,
     SUPPORTED_VERSIONS, ServerHello,
 };
+use raft_storage::MemLogStore;
 use raft_transport_quic::tls::{self, Protocol, SERVER_NAME, TlsIdentity};
 use raft_transport_quic::{CloseCode, VersionRange};
 
 use super::cluster::Cluster;
 use super::raw_client::{HELLO, RawClient, dial, frame};
 use super::setup::within;
+use super::single::SingleNode;
 use super::tls::{CLUSTER, Issuer};
 
 async fn connect(cluster: &Cluster, identity: &TlsIdentity) -> Connection {
@@ -145,4 +148,22 @@ async fn client_with_a_certificate_of_another_authority_fails_the_handshake() {
     let address = cluster.members[0].api.address();
     let connected = within(endpoint.connect_with(config, address, SERVER_NAME).unwrap()).await;
     assert!(matches!(connected, Err(ConnectionError::TransportError(_))), "{connected:?}");
+}
+
+/// The authority of the client is not among the renewed ones; the same check finds certificates that have
+/// expired or were revoked.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn connection_ends_when_the_certificate_of_the_client_is_refused() {
+    let mut tls = None;
+    let keep = |config: &mut ClientApiConfig| tls = Some(config.tls.clone());
+    let node = SingleNode::with_log(MemLogStore::default(), keep).await;
+    let mut client = node.raw_client().await;
+    client.ping(1).await;
+    tls.unwrap().renew(&Issuer::new().node(1)).unwrap();
+    let ConnectionError::ApplicationClosed(close) = within(client.connection.closed()).await else {
+        panic!("the node does not close the connection")
+    };
+    assert_eq!(close.error_code, CloseCode::Certificate.into());
+    let reason = String::from_utf8_lossy(&close.reason);
+    assert!(reason.contains("a trusted authority of that name did not sign it"), "{reason}");
 }

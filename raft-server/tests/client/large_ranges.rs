@@ -4,13 +4,13 @@ use futures_util::future::join_all;
 use raft_server::kv::client::{Client, Error, Retry};
 use raft_server::kv::protocol::{Consistency, Request, RequestBody, Response, ResponseBody};
 use raft_server::kv::state_machine::{
-    Command, DeleteRange, KeyRange, Op, Outcome, Projection, Put, RangeRequest, Rules, SessionId,
-    SessionSerial, StoreRefusal, Txn, TxnOp,
+    Command, DeleteRange, KeyRange, Op, Outcome, Projection, Put, QueryResult, QueryResultBody,
+    RangeRequest, Revision, Rules, SessionId, SessionSerial, StoreRefusal, Txn, TxnOp,
 };
 use raft_storage::MemLogStore;
 
 use super::raw_client::RawClient;
-use super::setup::within;
+use super::setup::{Setup, range_result, with_node, within};
 use super::single::SingleNode;
 
 /// One more than a command may visit.
@@ -74,6 +74,38 @@ async fn deletion_that_is_too_large_is_refused_outside_the_log_and_succeeds_in_s
     let counted = within(client.range(counting, Consistency::Linearizable)).await.unwrap();
     assert_eq!(counted.value.count, Some(0));
     assert!(within(client.get("other".into())).await.unwrap().value.is_some());
+}
+
+/// Another client may compact the revision of the read at any time.
+#[tokio::test]
+async fn long_read_begins_again_when_its_revision_is_compacted() {
+    let Setup { node, client } = Setup::new(Retry::WhenSafe);
+    let mut reported = Vec::new();
+    let read = client.long_range(
+        RangeRequest::new(KeyRange::all()),
+        Consistency::Linearizable,
+        |progress| reported.push(progress.to_owned()),
+    );
+    let compacted = StoreRefusal::Compacted { compact_revision: Revision(8) };
+    let result = QueryResult { revision: Revision(9), body: QueryResultBody::Refused(compacted) };
+    let refused = ResponseBody::Range { result, staleness_ms: Some(0) };
+    let responses = async {
+        let mut connection = node.accept().await;
+        for (newest, response) in [(7, refused), (9, range_result(9))] {
+            let request = connection.request().await;
+            connection.respond(request.id, range_result(newest)).await;
+            let request = connection.request().await;
+            let RequestBody::Range { request: range, .. } = request.body else {
+                panic!("{request:?}")
+            };
+            assert_eq!(range.revision, Some(Revision(newest)));
+            connection.respond(request.id, response).await;
+        }
+        connection
+    };
+    let (read, _connection) = with_node(read, responses).await;
+    assert_eq!(read.unwrap().revision, Revision(9));
+    assert!(reported[0].contains("begins again"), "{reported:?}");
 }
 
 async fn apply(client: &mut RawClient, id: u64, command: Command) -> Outcome {

@@ -7,7 +7,10 @@
     reason = "in a test an unexpected value is a failure, whatever it is"
 )]
 
+mod access;
+mod backups;
 mod calls;
+mod close;
 mod cluster;
 mod cold_reads;
 mod fake_node;
@@ -18,6 +21,7 @@ mod hello;
 mod large_ranges;
 mod membership_examples;
 mod operations;
+mod program;
 mod protocol_document;
 pub(crate) mod raw_client;
 mod redirects;

@@ -6,12 +6,15 @@ use std::time::Duration;
 use raft_core::{Incarnation, LogId, LogIndex, Membership, NodeId, Term};
 use raft_server::kv::client::{Error, Retry};
 use raft_server::kv::protocol::{
-    MemberChange, MemberRole, RequestBody, ResponseBody, SnapshotRequest, SnapshotResponse,
+    MemberChange, MemberRole, Request, RequestBody, Response, ResponseBody, SnapshotRequest,
+    SnapshotResponse,
 };
 use raft_server::kv::settings::{SettingChange, SettingValue};
 use raft_storage::MemLogStore;
 
 use super::cluster::Cluster;
+use super::fake_node::FakeConnection;
+use super::raw_client::RawClient;
 use super::setup::{Setup, put, with_node, within};
 use super::single::SingleNode;
 
@@ -56,6 +59,17 @@ async fn captured_state_is_read_in_parts() {
     assert_eq!(second.offset(), download.offset());
 }
 
+/// A captured state keeps the database open.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn store_is_closed_after_a_backup_that_is_not_read_to_its_end() {
+    let node = SingleNode::with_log(MemLogStore::default(), |_| {}).await;
+    let client = node.client();
+    within(client.put(put("a"))).await.unwrap();
+    let download = within(client.save_snapshot(&node.api.address().to_string())).await.unwrap();
+    node.reopen_store().await;
+    drop(download);
+}
+
 #[tokio::test]
 async fn captured_state_with_a_wrong_checksum_is_an_error() {
     let part = b"part".as_slice();
@@ -79,9 +93,7 @@ async fn captured_state_with_a_wrong_checksum_is_an_error() {
                 (read(0), SnapshotResponse::Part(part.into())),
                 (read(4), SnapshotResponse::End { checksum }),
             ] {
-                let request = connection.request().await;
-                assert_eq!(request.body, RequestBody::Snapshot(expected));
-                connection.respond(request.id, ResponseBody::Snapshot(response)).await;
+                respond(&mut connection, expected, response).await;
             }
             connection
         };
@@ -92,6 +104,71 @@ async fn captured_state_with_a_wrong_checksum_is_an_error() {
             assert!(matches!(downloaded, Err(Error::Protocol(_))), "{downloaded:?}");
         }
     }
+}
+
+/// Responds to the next request, which has to be this one.
+async fn respond(
+    connection: &mut FakeConnection,
+    expected: SnapshotRequest,
+    response: SnapshotResponse,
+) {
+    let request = connection.request().await;
+    assert_eq!(request.body, RequestBody::Snapshot(expected));
+    connection.respond(request.id, ResponseBody::Snapshot(response)).await;
+}
+
+/// A process that is paused loses its connections.
+#[tokio::test]
+async fn captured_state_is_read_on_after_the_loss_of_the_connection() {
+    let Setup { node, client } = Setup::new(Retry::WhenSafe);
+    let part = b"part".as_slice();
+    let download = async {
+        let mut download = client.save_snapshot(&node.address()).await?;
+        while download.next().await?.is_some() {}
+        Ok::<u64, Error>(download.offset())
+    };
+    let responses = async {
+        let mut connection = node.accept().await;
+        let (id, last) = (9, LogId::new(Term(1), LogIndex(1)));
+        let membership = (LogIndex(0), Membership::of_voters([NodeId(1)]));
+        let begun = SnapshotResponse::Begun { id, last, membership, size_estimate: None };
+        respond(&mut connection, SnapshotRequest::Begin, begun).await;
+        let read = |offset| SnapshotRequest::Read { id, offset };
+        respond(&mut connection, read(0), SnapshotResponse::Part(part.into())).await;
+        let lost = connection.request().await;
+        assert_eq!(lost.body, RequestBody::Snapshot(read(4)));
+        connection.close();
+        let mut connection = node.accept().await;
+        let end = SnapshotResponse::End { checksum: crc32c::crc32c(part) };
+        respond(&mut connection, read(4), end).await;
+        connection
+    };
+    let (downloaded, _connection) = with_node(download, responses).await;
+    assert_eq!(downloaded.unwrap(), 4);
+}
+
+/// Its response may have been lost with a connection.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn last_part_of_a_captured_state_is_sent_again() {
+    let node = SingleNode::with_log(MemLogStore::default(), |_| {}).await;
+    within(node.client().put(put("a"))).await.unwrap();
+    let request = async |client: &mut RawClient, request| {
+        client.send(&Request { id: 1, body: RequestBody::Snapshot(request) }).await;
+        let response: Response = client.read().await;
+        let ResponseBody::Snapshot(response) = response.body else { panic!("{response:?}") };
+        response
+    };
+    let mut client = node.raw_client().await;
+    let begun = request(&mut client, SnapshotRequest::Begin).await;
+    let SnapshotResponse::Begun { id, .. } = begun else { panic!("{begun:?}") };
+    let read = |offset| SnapshotRequest::Read { id, offset };
+    let first = request(&mut client, read(0)).await;
+    let SnapshotResponse::Part(part) = &first else { panic!("{first:?}") };
+
+    let mut client = node.raw_client().await;
+    assert_eq!(request(&mut client, read(0)).await, first);
+    let end = request(&mut client, read(part.len() as u64)).await;
+    assert_eq!(end, SnapshotResponse::End { checksum: crc32c::crc32c(part) });
 }
 
 #[tokio::test]

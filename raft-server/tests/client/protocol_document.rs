@@ -153,7 +153,7 @@ fn outcomes() -> Vec<Outcome> {
     .collect()
 }
 
-fn status() -> StatusReport {
+pub(super) fn status() -> StatusReport {
     StatusReport {
         release: "0.1.0".to_owned(),
         cluster: CLUSTER,

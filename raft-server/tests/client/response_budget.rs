@@ -9,7 +9,7 @@ use raft_server::kv::protocol::{Consistency, Request, RequestBody, Response, Res
 use raft_server::kv::state_machine::{KeyRange, QueryResultBody, RangeRequest};
 
 use super::raw_client::{RawClient, frame};
-use super::setup::WAIT_MAX;
+use super::setup::{WAIT_MAX, within};
 use super::single::SingleNode;
 
 const MIB: usize = 1 << 20;
@@ -139,4 +139,29 @@ async fn response_larger_than_the_budget_is_produced_alone() {
     pipeline.take(50).await;
     until_nothing_is_charged(&monitor).await;
     assert_eq!(monitor.status().response_bytes_peak, KEYS as u64);
+}
+
+/// The node reads from the disk on a bounded number of threads. The next one that is free may belong to a
+/// request of a connection that waits for its client.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_that_reads_no_responses_does_not_delay_the_ranges_of_others() {
+    // One response is more than QUIC buffers on both sides.
+    let value = Bytes::from(vec![b'v'; 250_000]);
+    let kvs = (0..KEYS).map(|number| (format!("k{number}"), value.clone()));
+    let node = SingleNode::with_cold_store(kvs, |config| config.disk_reads_max = 1).await;
+    let mut unread = Pipeline::open(&node).await;
+    let frames = |unread: &Pipeline| unread.0.connection.stats().frame_rx.stream;
+    let before = frames(&unread);
+    unread.request_all(0..7).await;
+    let writes = async {
+        while frames(&unread) == before {
+            tokio::task::yield_now().await;
+        }
+    };
+    within(writes).await;
+
+    // Less than the time after which the node closes a connection whose client does not read.
+    let other = node.client_with(|config| config.timeout = WAIT_MAX / 3);
+    let read = other.range(RangeRequest::new(KeyRange::all()), Consistency::Serializable).await;
+    assert_eq!(read.unwrap().value.kvs.len(), KEYS);
 }

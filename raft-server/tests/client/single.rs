@@ -19,7 +19,7 @@ use raft_transport_mem::Hub;
 use tempfile::TempDir;
 
 use super::raw_client::RawClient;
-use super::setup::{StoppedOnDrop, within};
+use super::setup::{StoppedOnDrop, WAIT_MAX, within};
 use super::tls::{CLUSTER, Issuer};
 
 const IDENTITY: Identity =
@@ -62,6 +62,14 @@ impl SingleNode {
         let node = leader(machine, MemLogStore::default()).await;
         let (issuer, api) = client_port(&node, read_store.reader(), configure);
         Self { issuer, api, _node: StoppedOnDrop(node), _read_store: Some(read_store), _data: data }
+    }
+
+    /// Ends the client port and the node, and opens the store of the node again.
+    pub(super) async fn reopen_store(self) {
+        let Self { api, _node: node, _data: data, .. } = self;
+        within(api.shutdown(WAIT_MAX)).await;
+        drop(node);
+        drop(KvStateMachine::open(data[0].path(), IDENTITY, &KV).unwrap());
     }
 
     pub(super) fn client(&self) -> Client {

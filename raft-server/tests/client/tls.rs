@@ -1,5 +1,7 @@
 //! Certificates of a test cluster.
 
+use std::path::{Path, PathBuf};
+
 use raft_core::{ClusterId, NodeId};
 use raft_server::certificates::{Authority, Validity};
 use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
@@ -24,6 +26,20 @@ impl Issuer {
 
     pub(super) fn client_of(&self, cluster: ClusterId) -> TlsIdentity {
         self.issue(&PeerIdentity::Client { cluster, name: "tester".to_owned() })
+    }
+
+    pub(super) fn client_named(&self, name: &str) -> TlsIdentity {
+        self.issue(&PeerIdentity::Client { cluster: CLUSTER, name: name.to_owned() })
+    }
+
+    /// Writes the files that a client needs: the authority, the certificate and the key.
+    pub(super) fn client_files(&self, directory: &Path) -> [PathBuf; 3] {
+        let files = ["ca.pem", "client.pem", "client.key"].map(|name| directory.join(name));
+        let holder = PeerIdentity::Client { cluster: CLUSTER, name: "tester".to_owned() };
+        let issued = self.0.issue(&holder, Validity::ten_years()).unwrap();
+        std::fs::write(&files[0], self.0.certificate_pem()).unwrap();
+        issued.write(&files[1], &files[2]).unwrap();
+        files
     }
 
     fn issue(&self, holder: &PeerIdentity) -> TlsIdentity {

@@ -9,7 +9,7 @@ use raft_core::ports::{STATE_CHECK_BYTES, StateMachine, StorageFailure};
 use raft_core::{ClusterId, GroupId, Identity, LogId, LogIndex, NodeId, Term};
 use raft_server::kv::state_machine::{
     CapturedSummary, Command, KeyRange, KvStateMachine, Op, OpenError, QueryResultBody,
-    RangeRequest, Revision,
+    RangeRequest, Revision, StoreRefusal,
 };
 
 use super::store::{IDENTITY, OPTIONS, Store, bytes, delete, key, put};
@@ -443,6 +443,25 @@ fn state_of_another_cluster_is_imported() {
     assert_eq!(store.machine().applied_id(), first);
     assert_eq!(store.machine().durable_applied().unwrap(), first.index);
     assert_eq!(store.get("a").unwrap().value, bytes("1"));
+}
+
+/// What was written after the capture is lost, and clients may remember its revisions.
+#[test]
+fn imported_state_skips_revisions() {
+    let mut source = filled(20);
+    let (at, captured) = (last(&source), capture(&mut source));
+    let saved = source.run(put("a", "1")).revision.get() - 1;
+    let mut store = Store::new();
+    let too_many = store.machine().import_skipping(at, &mut captured.clone(), u64::MAX);
+    assert!(too_many.unwrap_err().reason.contains("skip fewer"));
+    store.machine().import_skipping(at, &mut captured.clone(), 1_000).unwrap();
+    let id = LogId::new(at.term, at.index.next());
+    store.machine().apply(id, &Command::without_session(put("a", "2")).encode()).unwrap();
+    store.machine().flush(id).unwrap();
+    assert_eq!(store.get("a").unwrap().mod_revision, Revision(saved + 1_001));
+    let refused = StoreRefusal::Compacted { compact_revision: Revision(saved + 1_000) };
+    assert_eq!(store.all(Some(Revision(saved + 1))), Err(refused), "it was lost");
+    assert_eq!(store.all(Some(Revision(saved + 1_000))).unwrap().len(), 9);
 }
 
 /// The durable index is that of the last table files: a batch alone does not raise it.

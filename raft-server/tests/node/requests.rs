@@ -89,6 +89,7 @@ async fn a_follower_refuses_requests_and_names_the_leader() {
     assert_eq!(barrier, Err(ReadError::Refused(refusal)));
     let counters = follower.handle.status().await.counters;
     assert_eq!((counters.proposals_failed, counters.reads_failed), (1, 2));
+    assert_eq!((counters.proposals_redirected, counters.proposals_busy), (1, 0));
 }
 
 #[tokio::test]
@@ -212,6 +213,10 @@ async fn a_node_refuses_requests_as_busy_while_too_many_are_pending() {
         let refused = async {
             node.has_taken_requests().await;
             let refused = node.propose("one too many").await;
+            let status = node.handle.status().await;
+            assert_eq!((status.queues.pending, status.queues.pending_proposals), (2, 1));
+            let counters = status.counters;
+            assert_eq!((counters.proposals_failed, counters.proposals_busy), (1, 1));
             node.machine.release();
             refused
         };

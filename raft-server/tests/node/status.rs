@@ -58,6 +58,23 @@ async fn a_status_counts_messages_elections_and_pending_requests() {
     output.expect("acknowledged");
 }
 
+/// As etcd counts: a node that has lost its leader has seen no other one.
+#[tokio::test]
+async fn a_status_counts_leaders_and_losses_of_leaders() {
+    let cluster = Cluster::with_leader(Setup::single_member()).await;
+    let node = cluster.leader();
+    let seen = async || {
+        let counters = node.handle.status().await.counters;
+        (counters.leader_changes, counters.leaders_seen)
+    };
+    assert_eq!(seen().await, (1, 1));
+    node.handle.step_down().await;
+    assert_eq!(seen().await, (2, 1));
+    node.handle.campaign().await;
+    within(node.known_leader(node.id)).await;
+    assert_eq!(seen().await, (3, 2));
+}
+
 #[tokio::test]
 async fn a_stopped_node_reports_its_last_state() {
     let cluster = Cluster::with_leader(Setup::single_member()).await;

@@ -90,6 +90,9 @@ fn demo_exits_by_itself_with_success() {
     let output = Command::new(BINARY)
         .args(["dev", "--demo", "--exit", "--dir"])
         .arg(directory.path())
+        // Those of one node, as its service sets them.
+        .env("RAFT_SERVER_DATA_DIR", directory.path().join("other"))
+        .env("RAFT_SERVER_NODE_ID", "7")
         .stdin(Stdio::null())
         .output()
         .unwrap();

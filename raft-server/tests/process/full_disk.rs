@@ -28,7 +28,7 @@ const EXIT_STORAGE: i32 = 74;
 /// Runs a test with two small file systems, `a` and `b`, in a directory. They need a mount namespace
 /// of their own, in which the test runs itself again. Without the permission to create one it is
 /// skipped.
-fn with_small_file_systems(test_name: &str, test: impl FnOnce(&Path)) {
+pub(super) fn with_small_file_systems(test_name: &str, test: impl FnOnce(&Path)) {
     if let Some(mounts) = std::env::var_os(MOUNTS) {
         return test(Path::new(&mounts));
     }

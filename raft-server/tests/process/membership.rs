@@ -110,6 +110,12 @@ fn wipe_and_replace(cluster: &mut Cluster, runtime: &Runtime, bootstrap: bool) -
     assert!(cluster.log(wiped).contains(&replace.join(" ")), "{}", cluster.log(wiped));
     let readiness = get_from(cluster, wiped, "/readyz");
     assert!(readiness.contains("refuses this node: "), "{readiness}");
+    let address = cluster.ports(wiped).client.to_string();
+    for command in ["status", "explain"] {
+        let shown = run(cluster, &[command, "--endpoints", &address]).stdout;
+        let shown = String::from_utf8_lossy(&shown);
+        assert!(shown.contains(&replace.join(" ")), "{command}: {shown}");
+    }
 
     // Without the third member there is no quorum: the wiped one does not count.
     cluster.kill(other);
@@ -125,9 +131,10 @@ fn wipe_and_replace(cluster: &mut Cluster, runtime: &Runtime, bootstrap: bool) -
     wiped
 }
 
-/// In earlier releases two leaders of one term could commit after this.
+/// The future list is in every file before a rolling restart. If it changed the membership of each node, two leaders
+/// of one term could commit; if it were refused, the cluster would stop.
 #[test]
-fn longer_list_of_members_is_refused_at_each_restart() {
+fn longer_list_of_members_changes_no_membership() {
     let mut cluster = Cluster::new(5);
     for node in 1..=3 {
         cluster.list_members(node, &[1, 2, 3]);
@@ -138,17 +145,24 @@ fn longer_list_of_members_is_refused_at_each_restart() {
         cluster.signal(node, Signal::TERM);
         assert!(cluster.ended(node).success());
         cluster.list_members(node, &[1, 2, 3, 4, 5]);
-        for flags in [&[][..], &["--bootstrap"]] {
-            let (code, printed) = refused(&cluster, node, flags);
-            assert_eq!(code, Some(78), "{printed}");
-            for part in ["1, 2, 3, 4, 5", "members of the cluster are 1, 2, 3", "members add"] {
+        let mut check = Command::new(BINARY);
+        let checked =
+            check.arg("check").arg("--config").arg(cluster.config(node)).output().unwrap();
+        cluster.start_with(node, node == 1);
+        block_on(cluster.until(&cluster.client(), node, |report| report.leader.is_some()));
+        let checked = String::from_utf8(checked.stderr).unwrap();
+        for (printed, known) in [
+            (checked, "at the last start it had 1, 2, 3"),
+            (cluster.log(node), "members of the cluster are 1, 2, 3"),
+        ] {
+            for part in ["1, 2, 3, 4, 5", known, "members add` for 4, 5"] {
                 assert!(printed.contains(part), "{printed}");
             }
         }
-        cluster.list_members(node, &[1, 2, 3]);
-        cluster.start(node);
-        block_on(cluster.until(&cluster.client(), node, |report| report.leader.is_some()));
     }
+    let report = block_on(until_membership(&cluster.client(), |report| report.is_final));
+    let members: Vec<_> = report.members.iter().map(|member| member.node.get()).collect();
+    assert_eq!(members, [1, 2, 3]);
     cluster.stop();
 }
 

@@ -2,7 +2,11 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests, and what they print")]
 
+mod addresses;
+mod certificates;
 pub(crate) mod cluster;
+mod command_ends;
+mod commands;
 mod crash_loop;
 mod dev;
 mod forwarding;
@@ -17,6 +21,7 @@ pub(crate) mod membership;
 pub(crate) mod operations;
 pub(crate) mod poll;
 mod recover;
+mod removed_node;
 mod repeated_recovery;
 mod settings;
 mod shutdown;

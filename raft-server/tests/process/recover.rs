@@ -169,6 +169,8 @@ fn recovery_is_refused_if_it_would_lose_what_is_left() {
     let report = cluster.path("node-2.json");
     std::fs::write(&report, printed).unwrap();
     let report = format!("--report={}", report.display());
+    let inspected = recover(&cluster, 1, &[&report]);
+    expect(&inspected, 78, &["epoch        0", "no plan: 2 of 3 voters have their data"]);
     let refused = recover(&cluster, 1, &[&report, "--apply"]);
     expect(&refused, 78, &["2 of 3 voters have their data"]);
     let refused = recover(&cluster, 1, &[&report, "--apply", "--output=json"]);

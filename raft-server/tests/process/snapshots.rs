@@ -6,6 +6,7 @@ use bytes::Bytes;
 use raft_core::LogIndex;
 
 use super::cluster::{BINARY, Cluster};
+use super::full_disk::with_small_file_systems;
 use super::operations::until_pinned;
 use super::poll;
 use super::small_logs::{
@@ -181,6 +182,14 @@ fn backup_of_an_unchanged_state_succeeds_and_replaces_no_other_file() {
     });
     let directory = cluster.path("backups");
     let arguments = ["backup", "-o", "raw", "--directory", directory.to_str().unwrap()];
+    let into = cluster.path("backups/saved");
+    // It may be that of a volume which is not mounted.
+    for refused in [&arguments[..], &["snapshot", "save", into.to_str().unwrap()]] {
+        let (code, text) = run(&cluster, refused);
+        assert_eq!(code, Some(1), "{text}");
+        assert!(text.contains("there is no such directory") && !directory.exists(), "{text}");
+    }
+    std::fs::create_dir(&directory).unwrap();
     let (code, first) = run(&cluster, &arguments);
     assert_eq!(code, Some(0), "{first}");
     assert_eq!(run(&cluster, &arguments), (code, first.clone()));
@@ -215,6 +224,7 @@ fn new_cluster_continues_from_a_saved_snapshot() {
         assert_eq!(code, Some(78), "{refused}");
         assert!(refused.contains("is not empty"), "{refused}");
     }
+    let before = runtime.block_on(saved.client().get(Bytes::from_static(b"saved/99"))).unwrap();
     for node in restored.ids() {
         restored.start(node);
     }
@@ -224,7 +234,46 @@ fn new_cluster_continues_from_a_saved_snapshot() {
         let found = runtime.block_on(client.get(Bytes::from_static(name.as_bytes()))).unwrap();
         assert!(found.value.is_some(), "{name} is missing");
     }
+    // Clients may remember later revisions of the saved cluster.
+    let found = runtime.block_on(client.get(Bytes::from_static(b"later/0"))).unwrap();
+    let written = found.value.unwrap().mod_revision;
+    assert!(written.get() > before.revision.get() + 1_000_000_000, "{written}");
     assert_stores_are_equal(&runtime, &client, &mut restored);
+}
+
+/// The root of a mounted volume can be neither renamed nor removed, and has a directory of its file system.
+#[test]
+fn snapshot_is_restored_into_the_root_of_a_volume() {
+    with_small_file_systems(
+        "process::snapshots::snapshot_is_restored_into_the_root_of_a_volume",
+        |mounts| {
+            let runtime = runtime();
+            let saved = Cluster::started(1);
+            runtime.block_on(write(&saved.client(), "saved", 10));
+            let path = saved.path("saved.snapshot");
+            let file = path.to_str().unwrap();
+            assert_eq!(run(&saved, &["snapshot", "save", file]).0, Some(0));
+            let mut restored = Cluster::new(1);
+            let volume = mounts.join("a");
+            std::fs::create_dir(volume.join("lost+found")).unwrap();
+            // An earlier attempt was interrupted.
+            std::fs::create_dir_all(volume.join("restoring/store")).unwrap();
+            std::fs::create_dir(volume.join("log")).unwrap();
+            let data_dir = format!("data_dir = {volume:?}\nstorage_reserve_bytes = 1");
+            let text = restored.config_text(1).replace("data_dir = \"node-1\"", &data_dir);
+            std::fs::write(restored.config(1), text).unwrap();
+            let config = restored.config(1);
+            let config = config.to_str().unwrap();
+            let (code, refused) = run(&restored, &["serve", "--config", config]);
+            assert_eq!(code, Some(78), "{refused}");
+            assert!(refused.contains("was interrupted"), "{refused}");
+            let (code, text) = run(&restored, &["snapshot", "restore", file, "--config", config]);
+            assert_eq!(code, Some(0), "{text}");
+            restored.start_with(1, false);
+            let found = runtime.block_on(restored.client().get(Bytes::from_static(b"saved/9")));
+            assert!(found.unwrap().value.is_some());
+        },
+    );
 }
 
 /// Nodes of the saved cluster could join the new one and undo what it has acknowledged.

@@ -1,11 +1,13 @@
 //! A node during its start.
 
 use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
 
+use raft_testkit::preload::PreloadedLibrary;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
 use rustix::process::Signal;
 
-use super::cluster::Cluster;
+use super::cluster::{BINARY, Cluster};
 use super::http::get;
 
 /// The recovery of a long log takes minutes. Here the first read of the data blocks, because the
@@ -49,4 +51,37 @@ fn data_directory_is_closed_to_other_users() {
     cluster.stop();
     assert_eq!(mode(), 0o750, "the node does not change the mode");
     assert!(cluster.log(1).contains(warning), "{}", cluster.log(1));
+}
+
+/// As `faketime` does: its clock needs memory before the program begins, and the allocator of the program needs the
+/// clock.
+#[test]
+fn program_runs_with_a_preloaded_library_that_replaces_the_clock() {
+    const CLOCK: &str = r#"
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <time.h>
+
+static int (*system_clock)(clockid_t, struct timespec *);
+
+int clock_gettime(clockid_t clock, struct timespec *now) {
+    if (!system_clock) {
+        /* The message of the failure needs memory. */
+        dlsym(RTLD_NEXT, "a function that does not exist");
+        system_clock = dlsym(RTLD_NEXT, "clock_gettime");
+    }
+    return system_clock(clock, now);
+}
+
+__attribute__((constructor)) static void begin(void) {
+    struct timespec now;
+    clock_gettime(CLOCK_REALTIME, &now);
+}
+"#;
+    let directory = tempfile::tempdir().unwrap();
+    let clock = PreloadedLibrary::compile(directory.path(), "clock", CLOCK).unwrap();
+    let mut command = Command::new(BINARY);
+    clock.load_in(command.arg("--version"));
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
 }

@@ -1,8 +1,8 @@
 //! Opening a data directory.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Once};
 
 use raft_core::{BrokenMark, Identity};
 use rocksdb::{
@@ -21,6 +21,8 @@ use crate::poison::Poison;
 pub const FORMAT: u32 = 2;
 
 const DATABASE_DIRECTORY: &str = "db";
+/// A second buffer accepts writes while the first is flushed, a third if the disk is slow.
+const WRITE_BUFFERS: i32 = 3;
 /// The first word of the identity file.
 const KIND: &str = "raft-log";
 
@@ -159,7 +161,21 @@ fn check_database_owner(directory: &Path, db: &DB, identity: &Identity) -> Resul
     Ok(())
 }
 
+/// RocksDB is compiled with the instructions that the flags of this crate permit.
+fn warn_of_slow_checksums() {
+    static ONCE: Once = Once::new();
+    if cfg!(all(target_arch = "x86_64", not(target_feature = "sse4.2"))) {
+        ONCE.call_once(|| {
+            tracing::warn!(
+                "RocksDB is compiled without the CRC instructions of the processor: set \
+                 rustflags = [\"-Ctarget-cpu=x86-64-v2\"] in .cargo/config.toml of the program"
+            );
+        });
+    }
+}
+
 fn open_database(path: &Path, options: &RocksOptions, create: bool) -> Result<DB, OpenError> {
+    warn_of_slow_checksums();
     if path.exists() {
         remove_incomplete_writes(path)?;
     }
@@ -200,6 +216,9 @@ fn database_options() -> Options {
     // Few file descriptors: a node opens two databases and many connections.
     options.set_max_open_files(128);
     options.set_max_background_jobs(2);
+    // Table files are written to the disk in small parts. Otherwise a sync of the write-ahead log would wait
+    // for tens of megabytes of them.
+    options.set_bytes_per_sync(1 << 20);
     // The database's own log: warnings and errors, bounded in size.
     options.set_log_level(LogLevel::Warn);
     options.set_max_log_file_size(1 << 20);
@@ -212,6 +231,8 @@ fn small_records_options() -> Options {
     let mut options = Options::default();
     options.set_compression_type(DBCompressionType::None);
     options.set_write_buffer_size(4 << 20);
+    // Both families are flushed together, so the lower number would hold for both.
+    options.set_max_write_buffer_number(WRITE_BUFFERS);
     options
 }
 
@@ -221,12 +242,30 @@ fn log_options(chosen: &RocksOptions) -> Options {
     // machine may compress its commands.
     options.set_compression_type(DBCompressionType::None);
     options.set_write_buffer_size(chosen.write_buffer_bytes);
-    // A second buffer accepts writes while the first is flushed, a third if the disk is slow.
-    options.set_max_write_buffer_number(3);
+    options.set_max_write_buffer_number(WRITE_BUFFERS);
     // Files cover disjoint ranges, so that moving them below level 0 does not rewrite them. Only
     // below level 0 can a compaction of the log drop them as a whole.
     options.set_level_zero_file_num_compaction_trigger(2);
     options.set_target_file_size_base(chosen.write_buffer_bytes as u64);
     options.set_max_bytes_for_level_base(4 * chosen.write_buffer_bytes as u64);
     options
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// RocksDB writes the options of every family to a file.
+    #[test]
+    fn all_families_have_as_many_write_buffers() {
+        let directory = tempfile::tempdir().unwrap();
+        drop(open_database(directory.path(), &RocksOptions::default(), true).unwrap());
+        let files = std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().path());
+        let options =
+            files.filter(|path| path.to_string_lossy().contains("OPTIONS-")).max().unwrap();
+        let text = std::fs::read_to_string(options).unwrap();
+        let is_count = |line: &&str| line.trim().starts_with("max_write_buffer_number=");
+        let counts: Vec<_> = text.lines().filter(is_count).map(str::trim).collect();
+        assert_eq!(counts, ["max_write_buffer_number=3"; 2]);
+    }
 }

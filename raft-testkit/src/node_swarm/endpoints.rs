@@ -50,12 +50,12 @@ impl Endpoint {
 
     /// Why this node refuses the other one.
     fn refusal_of(&self, node: NodeId, other: &Self) -> Option<PeerRefusal> {
-        if self.versions.may_lack(other.versions.stated()) {
-            return None;
-        }
+        let theirs = other.versions.stated();
         match self.peers.get(&node) {
-            None => Some(PeerRefusal::NotAPeer),
-            Some(Some(admitted)) if *admitted != other.incarnation => {
+            None => (!self.versions.accepts_outsider(theirs)).then_some(PeerRefusal::NotAPeer),
+            Some(Some(admitted))
+                if *admitted != other.incarnation && !self.versions.may_lack(theirs) =>
+            {
                 Some(PeerRefusal::WrongIncarnation)
             }
             Some(_) => None,

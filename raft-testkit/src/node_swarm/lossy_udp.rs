@@ -13,7 +13,7 @@ use bytes::Bytes;
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
 use raft_core::Prng;
-use raft_transport_quic::{SimulatedUdp, UdpNetwork};
+use raft_transport_quic::{NameLookup, SimulatedUdp, UdpNetwork};
 use tokio::time::{Sleep, sleep};
 
 use super::conditions::{Conditions, random_delay};
@@ -42,6 +42,10 @@ struct State {
     conditions: Conditions,
     cuts: BTreeSet<(IpAddr, IpAddr)>,
     ports: BTreeMap<SocketAddr, Port>,
+    /// Open ports that are reported as closed.
+    misreported: BTreeSet<SocketAddr>,
+    /// What the name server knows.
+    names: BTreeMap<String, SocketAddr>,
     /// When the last datagram of a link arrives.
     last: BTreeMap<(IpAddr, IpAddr), Duration>,
     /// When a link has sent all that it got.
@@ -76,6 +80,8 @@ impl LossyUdp {
             conditions,
             cuts: BTreeSet::new(),
             ports: BTreeMap::new(),
+            misreported: BTreeSet::new(),
+            names: BTreeMap::new(),
             last: BTreeMap::new(),
             free_at: BTreeMap::new(),
             number: 0,
@@ -96,6 +102,20 @@ impl LossyUdp {
                 port.socket = None;
             }
         }
+    }
+
+    /// From now on probes of a port are followed by the report that it is closed, although it is open.
+    pub fn misreport(&self, port: SocketAddr) {
+        self.state().misreported.insert(port);
+    }
+
+    /// Sets the address that `name`, as in `host:port`, resolves to. With `None` its lookups fail.
+    pub fn set_name(&self, name: &str, address: Option<SocketAddr>) {
+        let mut state = self.state();
+        match address {
+            Some(address) => state.names.insert(name.to_owned(), address),
+            None => state.names.remove(name),
+        };
     }
 
     /// Changes how datagrams are treated from now on.
@@ -208,7 +228,15 @@ impl SimulatedUdp for ProcessUdp {
         let mut state = self.network.state();
         let (there, back) = ((self.address, remote.ip()), (remote.ip(), self.address));
         let is_lost = state.loses(there) || state.loses(back);
-        !is_lost && state.ports.get(&remote).is_none_or(Port::is_free)
+        let is_closed = state.ports.get(&remote).is_none_or(Port::is_free);
+        !is_lost && (is_closed || state.misreported.contains(&remote))
+    }
+
+    fn lookup(&self, name: &str) -> NameLookup {
+        let found = self.network.state().names.get(name).copied();
+        let found = found.map(|address| vec![address]);
+        let found = found.ok_or_else(|| io::Error::from(ErrorKind::TimedOut));
+        Box::pin(std::future::ready(found))
     }
 
     fn endpoint_seed(&self) -> [u8; 32] {

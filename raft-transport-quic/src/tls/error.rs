@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::identity::IdentityError;
+use super::identity::{IdentityError, PeerIdentity};
 
 /// Why certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -66,6 +66,35 @@ pub enum TlsError {
         path: PathBuf,
         /// What is missing.
         source: IdentityError,
+    },
+    /// A renewed certificate names another holder than the one in use.
+    #[error("the renewed certificate names {found}, and the one in use {expected}")]
+    OtherHolder {
+        /// The holder of the certificate in use.
+        expected: PeerIdentity,
+        /// The holder of the renewed certificate.
+        found: PeerIdentity,
+    },
+    /// Two trusted authorities have the same name, and there are revocation lists.
+    #[error(
+        "{path} has two authorities with the name {subject} and different keys, and revocation \
+         lists contain only the name: give the new authority another one"
+    )]
+    SameName {
+        /// The file of the authorities.
+        path: PathBuf,
+        /// The name.
+        subject: String,
+    },
+    /// Renewed files would make the holder of the certificate refuse its own authority.
+    #[error("{ca} does not fit our own certificate {certificate}: {reason}")]
+    OwnAuthorityMissing {
+        /// The file of the authorities.
+        ca: PathBuf,
+        /// The file of the certificate.
+        certificate: PathBuf,
+        /// Why these authorities do not accept the certificate.
+        reason: String,
     },
     /// The TLS library refuses the certificates.
     #[error("the certificates cannot be used: {0}")]

@@ -5,22 +5,32 @@
 //! [`PeerIdentity`] of its holder as a URI. TLS proves that the certificate is genuine;
 //! [`accepted_identity`] and [`dialled_identity`] then check that the holder is the expected one,
 //! before any application data is read.
+//!
+//! Certificates may be renewed while they are in use: [`TlsLoader`] loads changed files, and a connection
+//! ends when the certificate of the other side is refused ([`TlsIdentity::until_refused`]).
 
 mod check;
 mod config;
 mod crypto;
+mod current;
 mod error;
 mod files;
 mod holder;
 mod identity;
+mod loaded;
+mod loader;
 mod negotiated;
+mod own;
 mod protocol;
+mod revocation;
 mod verify;
 
 pub use check::{Refusal, accepted_identity, dialled_identity};
 pub use config::{SERVER_NAME, client_config, server_config};
 pub use error::TlsError;
-pub use files::{TlsFiles, TlsIdentity};
+pub use files::TlsFiles;
 pub use identity::{IdentityError, PeerIdentity};
+pub use loader::TlsLoader;
 pub use negotiated::{negotiated_protocol, peer_identity};
+pub use own::TlsIdentity;
 pub use protocol::Protocol;

@@ -12,13 +12,17 @@ use super::protocol::Protocol;
 /// # Errors
 /// When the certificate contains no identity.
 pub fn peer_identity(connection: &Connection) -> Result<PeerIdentity, IdentityError> {
-    let chain = connection
-        .peer_identity()
-        .and_then(|identity| identity.downcast::<Vec<CertificateDer<'static>>>().ok());
+    let chain = peer_chain(connection);
     match chain.as_ref().and_then(|chain| chain.first()) {
         Some(certificate) => PeerIdentity::from_certificate(certificate),
         None => Err(IdentityError::Unreadable("the other side presented none".to_owned())),
     }
+}
+
+/// The certificate of the other side, followed by any intermediate ones.
+pub(super) fn peer_chain(connection: &Connection) -> Option<Vec<CertificateDer<'static>>> {
+    let chain = connection.peer_identity()?.downcast::<Vec<CertificateDer<'static>>>();
+    chain.ok().map(|chain| *chain)
 }
 
 /// The protocol that an established connection has negotiated; `None` if it is not known here.

@@ -9,25 +9,23 @@ use std::error::Error as StdError;
 use std::fmt;
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::WebPkiClientVerifier;
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore,
-    SignatureScheme,
-};
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use rustls::{CertificateError, Error, OtherError, RootCertStore};
 
 use super::error::TlsError;
 use super::holder::Holder;
+use super::revocation::RevocationLists;
 
 /// Verifies the chain of a dialled node.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     roots: Arc<RootCertStore>,
     provider: Arc<CryptoProvider>,
+    revocation: RevocationLists,
 }
 
 /// Verifies the chain of a dialling node or client. A connection without a certificate is refused.
@@ -37,35 +35,22 @@ pub(super) struct ClientVerifier {
 }
 
 impl ServerVerifier {
-    pub(super) const fn new(roots: Arc<RootCertStore>, provider: Arc<CryptoProvider>) -> Self {
-        Self { roots, provider }
-    }
-}
-
-impl ClientVerifier {
-    pub(super) fn new(
+    pub(super) const fn new(
         roots: Arc<RootCertStore>,
         provider: Arc<CryptoProvider>,
-    ) -> Result<Self, TlsError> {
-        let webpki = WebPkiClientVerifier::builder_with_provider(roots, provider)
-            .build()
-            .map_err(|error| TlsError::Unusable(error.to_string()))?;
-        Ok(Self { webpki })
+        revocation: RevocationLists,
+    ) -> Self {
+        Self { roots, provider, revocation }
     }
-}
 
-impl ServerCertVerifier for ServerVerifier {
-    fn verify_server_cert(
+    pub(super) fn verify(
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        _server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
         now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
+    ) -> Result<(), Error> {
         let explained = |error| explain(error, end_entity);
-        let certificate =
-            rustls::server::ParsedCertificate::try_from(end_entity).map_err(explained)?;
+        let certificate = ParsedCertificate::try_from(end_entity).map_err(explained)?;
         verify_server_cert_signed_by_trust_anchor(
             &certificate,
             &self.roots,
@@ -74,70 +59,32 @@ impl ServerCertVerifier for ServerVerifier {
             self.provider.signature_verification_algorithms.all,
         )
         .map_err(explained)?;
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls12_signature(message, cert, dss, algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, cert, dss, algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
+        self.revocation.check(end_entity, intermediates, &self.roots, now).map_err(explained)
     }
 }
 
-impl ClientCertVerifier for ClientVerifier {
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.webpki.root_hint_subjects()
+impl ClientVerifier {
+    pub(super) fn new(
+        roots: Arc<RootCertStore>,
+        provider: Arc<CryptoProvider>,
+        revocation_lists: Vec<CertificateRevocationListDer<'static>>,
+    ) -> Result<Self, TlsError> {
+        let webpki = WebPkiClientVerifier::builder_with_provider(roots, provider)
+            .with_crls(revocation_lists)
+            .allow_unknown_revocation_status()
+            .build()
+            .map_err(|error| TlsError::Unusable(error.to_string()))?;
+        Ok(Self { webpki })
     }
 
-    fn verify_client_cert(
+    pub(super) fn verify(
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
-        self.webpki
-            .verify_client_cert(end_entity, intermediates, now)
-            .map_err(|error| explain(error, end_entity))
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.webpki.verify_tls12_signature(message, cert, dss)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.webpki.verify_tls13_signature(message, cert, dss)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.webpki.supported_verify_schemes()
+    ) -> Result<(), Error> {
+        let verified = self.webpki.verify_client_cert(end_entity, intermediates, now);
+        verified.map(drop).map_err(|error| explain(error, end_entity))
     }
 }
 
@@ -166,6 +113,14 @@ fn explain(error: Error, certificate: &CertificateDer<'_>) -> Error {
     Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(ChainError(text)))))
 }
 
+/// The text of [`explain`].
+pub(super) fn reason(error: &Error) -> String {
+    if let Error::InvalidCertificate(CertificateError::Other(OtherError(reason))) = error {
+        return reason.to_string();
+    }
+    error.to_string()
+}
+
 #[allow(
     clippy::wildcard_enum_match_arm,
     reason = "an enum of another crate that grows; the rest is described by its own text"
@@ -179,6 +134,9 @@ fn describe(problem: &CertificateError, certificate: &CertificateDer<'_>) -> Str
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
             format!("the certificate of {subject} is not valid before {}", holder.not_before)
+        }
+        CertificateError::Revoked => {
+            format!("the certificate of {subject} is revoked by {}", holder.issuer)
         }
         CertificateError::UnknownIssuer => format!(
             "the certificate of {subject} was issued by {}, which is not a trusted authority here",

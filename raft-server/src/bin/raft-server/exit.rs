@@ -3,6 +3,8 @@
 use std::fmt;
 use std::process::ExitCode;
 
+use crate::stderr::note;
+
 /// The part of `--help` that documents the codes.
 pub(crate) const HELP: &str = "\
 Exit codes of commands that start or inspect a node (those above 63 as in sysexits.h):
@@ -15,7 +17,7 @@ Exit codes of commands that start or inspect a node (those above 63 as in sysexi
   74  the disk failed, or the data on it is damaged
   75  the data directory is in use by another process
   78  invalid configuration: a setting, a certificate, data of another node or
-      release, or members that contradict the log or those of the other nodes";
+      release, or members that differ from those with which the others began";
 
 /// The exit codes, as [`HELP`] documents them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,14 +40,35 @@ pub(crate) enum Exit {
 /// The failure of a command: its message and exit code.
 #[derive(Debug)]
 pub(crate) struct Failure {
-    exit: Exit,
+    code: u8,
     message: String,
+    cause: Cause,
+}
+
+/// What may have caused a failure, beside what its message names.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Cause {
+    /// A setting, or what it names.
+    Settings,
+    /// The addresses or the certificate of a connection.
+    Connection,
+    /// Nothing else.
+    Other,
 }
 
 impl Failure {
     /// A failure with the message of an error.
     pub(crate) fn new(exit: Exit, error: impl fmt::Display) -> Self {
-        Self { exit, message: error.to_string() }
+        let cause = match exit {
+            Exit::Port | Exit::Storage | Exit::Locked | Exit::Config => Cause::Settings,
+            Exit::Failure | Exit::Halted => Cause::Other,
+        };
+        Self::with_code(exit as u8, error, cause)
+    }
+
+    /// A failure with an exit code of the commands that send requests.
+    pub(crate) fn with_code(code: u8, error: impl fmt::Display, cause: Cause) -> Self {
+        Self { code, message: error.to_string(), cause }
     }
 
     /// A failure with the messages of an error and of its sources.
@@ -59,7 +82,7 @@ impl Failure {
             }
             source = error.source();
         }
-        Self { exit, message }
+        Self::new(exit, message)
     }
 
     /// The same failure with a context before its message.
@@ -67,9 +90,37 @@ impl Failure {
         Self { message: format!("{context}: {}", self.message), ..self }
     }
 
-    /// Prints the message to stderr and returns the exit code.
-    pub(crate) fn report(&self) -> ExitCode {
-        eprintln!("raft-server: {}", self.message);
-        ExitCode::from(self.exit as u8)
+    /// The same failure with its cause or remedy after the message, if it is one of the storage.
+    pub(crate) fn because(self, cause: Option<String>) -> Self {
+        match cause {
+            Some(cause) if self.code == Exit::Storage as u8 => {
+                Self { message: format!("{}; {cause}", self.message), ..self }
+            }
+            Some(_) | None => self,
+        }
+    }
+
+    /// Prints the message to stderr and returns the exit code. Names the `variables` that the command has
+    /// values from if one of them may be the cause: nothing else shows that they override a file.
+    pub(crate) fn report(&self, variables: &[String]) -> ExitCode {
+        let remedy = if self.message.contains("Too many open files") {
+            "; raise the limit of open files (`ulimit -Hn`, or LimitNOFILE of a systemd service)"
+        } else {
+            ""
+        };
+        note(format_args!("{}{remedy}", self.message));
+        let may_be_cause = |variable: &&String| match self.cause {
+            Cause::Settings => true,
+            Cause::Connection => !["RAFT_CLIENT", "RAFT_TIMEOUT"].contains(&variable.as_str()),
+            Cause::Other => false,
+        };
+        let named: Vec<&str> = variables.iter().filter(may_be_cause).map(String::as_str).collect();
+        if !named.is_empty() {
+            note(format_args!(
+                "set in the environment, which overrides files: {}",
+                named.join(", ")
+            ));
+        }
+        ExitCode::from(self.code)
     }
 }

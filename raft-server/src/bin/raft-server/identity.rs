@@ -1,15 +1,16 @@
 //! The certificate of the node, checked against its configuration.
 
 use raft_core::{ClusterId, NodeId};
-use raft_transport_quic::tls::{PeerIdentity, TlsError, TlsIdentity};
+use raft_transport_quic::tls::{PeerIdentity, TlsError, TlsLoader};
 
 use crate::config::Config;
+use crate::printable::one_line;
 
 /// A certificate that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum IdentityError {
-    /// A file cannot be read or is invalid.
-    #[error(transparent)]
+    /// A file cannot be read or is invalid. The message may contain text of the certificate.
+    #[error("{}", one_line(.0))]
     Tls(#[from] TlsError),
     /// The certificate names another holder.
     #[error(
@@ -29,17 +30,18 @@ pub(crate) enum IdentityError {
 }
 
 /// Reads and checks the certificate, its key and the authorities.
-pub(crate) fn load(config: &Config) -> Result<TlsIdentity, IdentityError> {
-    let identity = TlsIdentity::load(&config.tls)?;
+pub(crate) fn load(config: &Config) -> Result<TlsLoader, IdentityError> {
+    let loader = TlsLoader::load(config.tls.clone(), config.revocation_lists.clone())?;
     let expected = PeerIdentity::Node { cluster: config.cluster, node: config.node };
-    if *identity.identity() == expected {
-        Ok(identity)
+    let holder = loader.identity().identity();
+    if *holder == expected {
+        Ok(loader)
     } else {
         Err(IdentityError::NotOurs {
             cluster: config.cluster,
             node: config.node,
             path: config.tls.certificate.display().to_string(),
-            holder: identity.identity().clone(),
+            holder: holder.clone(),
         })
     }
 }

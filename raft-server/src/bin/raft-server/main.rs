@@ -10,9 +10,14 @@ mod http;
 mod identity;
 mod node_log;
 mod node_record;
+mod ownership;
+mod printable;
 mod progress;
+mod saved_text;
 mod server;
 mod signals;
+mod start_conditions;
+mod stderr;
 mod telemetry;
 
 use std::process::ExitCode;

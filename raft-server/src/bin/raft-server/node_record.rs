@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
 use raft_core::{Identity, LogId, LogIndex, NodeId, Term};
 use raft_storage::data_directory::{DirectoryError, IdentityFile, IdentityRecord, Stage};
@@ -11,12 +12,20 @@ use crate::config::Member;
 
 /// The first word of the file.
 const KIND: &str = "raft-server";
+/// The name of the file.
+pub(crate) const IDENTITY_FILE: &str = "IDENTITY";
+/// The directory in a data directory in which a restore is prepared.
+pub(crate) const DRAFT_DIRECTORY: &str = "restoring";
 /// The format of the file.
 const FORMAT: u32 = 1;
 /// The value of a fact that does not apply.
 const NONE: &str = "none";
 /// The fact that a recovery adds.
 const RECOVERED_AT: &str = "recovered_at";
+/// The fact with the addresses of the members.
+const ADDRESSES: &str = "addresses";
+/// Held while a running node changes its record.
+static UPDATE: Mutex<()> = Mutex::new(());
 
 /// What the identity file of a data directory states. It is written before the log and the
 /// key-value store are created, and is the only record of the incarnation then.
@@ -38,6 +47,9 @@ pub(crate) struct NodeRecord {
     pub(crate) recovered_at: Option<LogId>,
     /// The ids in `members` of the configuration at the last start.
     pub(crate) members: BTreeSet<NodeId>,
+    /// The addresses that these members have in the membership, as far as the configuration has had them. Empty
+    /// if release 0.1.0 wrote the record.
+    pub(crate) addresses: Vec<Member>,
 }
 
 impl NodeRecord {
@@ -52,6 +64,20 @@ impl NodeRecord {
         parsed.map(Some).map_err(|detail| DirectoryError::Damaged { path: file.path(), detail })
     }
 
+    /// Changes the record of a running node, if there is one; durable on return.
+    ///
+    /// # Errors
+    /// When the file cannot be read or written.
+    pub(crate) fn update(
+        data_dir: &Path,
+        change: impl FnOnce(&mut Self),
+    ) -> Result<(), DirectoryError> {
+        let _lock = UPDATE.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(mut record) = Self::read(data_dir)? else { return Ok(()) };
+        change(&mut record);
+        record.write(data_dir)
+    }
+
     /// Writes the record; durable on return.
     ///
     /// # Errors
@@ -60,11 +86,15 @@ impl NodeRecord {
         let members: Vec<_> = self.members.iter().map(ToString::to_string).collect();
         let bootstrap = self.bootstrap.map_or_else(|| NONE.to_owned(), |it| format!("{it:016x}"));
         let recovered_at = self.recovered_at.map(|last| format!("{} {}", last.term, last.index));
+        let addresses = self.addresses.iter().map(ToString::to_string);
+        // An address in the log may be any text.
+        let addresses: Vec<_> = addresses.filter(|it| !it.contains(char::is_whitespace)).collect();
         let facts = [
             Some(("bootstrap", bootstrap)),
             Some(("epoch", self.epoch.to_string())),
             recovered_at.map(|last| (RECOVERED_AT, last)),
             Some(("members", members.join(" "))),
+            (!addresses.is_empty()).then(|| (ADDRESSES, addresses.join(" "))),
         ];
         let facts = facts.into_iter().flatten();
         file(data_dir).write_record(&IdentityRecord {
@@ -96,6 +126,7 @@ impl NodeRecord {
             Some(last) => Some(log_id(last).ok_or_else(|| wrong(RECOVERED_AT, last))?),
         };
         let (epoch, members) = (fact("epoch")?, fact("members")?);
+        let addresses = record.fact(ADDRESSES).unwrap_or_default();
         let ids = members.split_whitespace().map(|id| id.parse().map(NodeId));
         Ok(Self {
             identity: record.identity,
@@ -104,6 +135,7 @@ impl NodeRecord {
             epoch: epoch.parse().map_err(|_| wrong("epoch", epoch))?,
             recovered_at,
             members: ids.collect::<Result<_, _>>().map_err(|_| wrong("members", members))?,
+            addresses: addresses.split_whitespace().filter_map(|it| it.parse().ok()).collect(),
         })
     }
 }
@@ -120,6 +152,20 @@ pub(crate) fn fingerprint_of(members: &[Member]) -> u64 {
     const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     let lines: String = members.iter().map(|member| format!("{member}\n")).collect();
     fnv(BASIS, lines.as_bytes())
+}
+
+/// The fingerprint of a cluster that was restored from a snapshot. Members that skip another number of revisions
+/// would differ in what they store, so they must refuse each other.
+pub(crate) fn restored_fingerprint(members: &[Member], skipped_revisions: u64) -> u64 {
+    match skipped_revisions {
+        0 => fingerprint_of(members),
+        skipped => fnv(fingerprint_of(members), &skipped.to_be_bytes()),
+    }
+}
+
+/// Whether a restore into a data directory has begun and is not complete. The record comes last.
+pub(crate) fn is_restoring(data_dir: &Path) -> bool {
+    data_dir.join(DRAFT_DIRECTORY).exists() && !data_dir.join(IDENTITY_FILE).exists()
 }
 
 fn fnv(basis: u64, bytes: &[u8]) -> u64 {
@@ -146,6 +192,7 @@ mod tests {
             epoch: 0,
             recovered_at: None,
             members: [1, 2, 3].map(NodeId).into(),
+            addresses: Vec::new(),
         }
     }
 
@@ -154,7 +201,9 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         assert_eq!(NodeRecord::read(directory.path()).unwrap(), None);
         let recovered_at = Some(LogId::new(Term(4), LogIndex(17)));
-        let recovered = NodeRecord { bootstrap: None, epoch: 3, recovered_at, ..record() };
+        let addresses = vec!["1=a:1/a:2".parse().unwrap(), "2=[::1]:1/b:2".parse().unwrap()];
+        let recovered =
+            NodeRecord { bootstrap: None, epoch: 3, recovered_at, addresses, ..record() };
         for record in [record(), recovered] {
             record.write(directory.path()).unwrap();
             assert_eq!(NodeRecord::read(directory.path()).unwrap(), Some(record));

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 /// How long an attempt may run before the next one begins in parallel (RFC 8305 §5).
 const ATTEMPT_DELAY_MAX: Duration = Duration::from_millis(100);
@@ -16,28 +16,6 @@ pub(super) struct FailedAttempt<E> {
     pub(super) address: SocketAddr,
     /// Why it failed; `None` if it was still running when the time expired.
     pub(super) error: Option<E>,
-}
-
-/// The addresses of `host:port` without duplicates, in the order in which they are tried.
-///
-/// # Errors
-/// Why the name cannot be resolved, or that it was not resolved before `deadline`.
-pub(super) async fn resolve(address: &str, deadline: Instant) -> Result<Vec<SocketAddr>, String> {
-    if let Ok(address) = address.parse() {
-        return Ok(vec![address]);
-    }
-    let found = match timeout_at(deadline, tokio::net::lookup_host(address)).await {
-        Ok(Ok(found)) => found,
-        Ok(Err(error)) => return Err(format!("cannot be resolved as host:port: {error}")),
-        Err(_) => return Err("the name was not resolved in time".to_owned()),
-    };
-    let mut addresses = Vec::new();
-    for address in found {
-        if !addresses.contains(&address) {
-            addresses.push(address);
-        }
-    }
-    if addresses.is_empty() { Err("the name has no address".to_owned()) } else { Ok(addresses) }
 }
 
 /// Tries the addresses in order until one attempt succeeds. The next attempt begins when one fails,
@@ -155,14 +133,6 @@ mod tests {
         let failed = connect_to_any(&addresses, TIME, async |_| Err::<(), _>("refused"));
         assert_eq!(failed.await.map_err(|failures| failures.len()), Err(3));
         assert!(began.elapsed() < TIME);
-    }
-
-    #[tokio::test]
-    async fn name_is_resolved_to_distinct_addresses() {
-        let found = resolve("localhost:7002", Instant::now() + TIME).await.unwrap();
-        assert!(found.iter().all(|address| address.ip().is_loopback() && address.port() == 7002));
-        let distinct: std::collections::BTreeSet<_> = found.iter().collect();
-        assert_eq!(distinct.len(), found.len());
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,13 +1,14 @@
 //! One call: attempts at one node after another, until one succeeds or the timeout expires.
 
-use std::sync::{Mutex, PoisonError};
+use std::pin::pin;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::debug;
 
 use super::config::{ClientConfig, Retry};
-use super::connection::RequestError;
+use super::connection::{NodeConnection, RequestError};
 use super::dial::{Dialler, no_response};
 use super::error::Error;
 use super::nodes::{NodeIndex, Nodes, Target};
@@ -20,6 +21,7 @@ use crate::kv::state_machine::SessionId;
 pub(super) struct Caller {
     nodes: Nodes,
     timeout: Duration,
+    disk_timeout: Duration,
     silence_timeout: Duration,
     retry: Retry,
     idle_sessions: Mutex<Vec<IdleSession>>,
@@ -41,6 +43,8 @@ enum Attempt {
     Lost(String),
     /// The request does not fit in a frame and was not sent.
     TooLarge(FrameError),
+    /// It did not begin: a connection was established meanwhile, perhaps to another node.
+    Superseded,
 }
 
 impl Caller {
@@ -51,12 +55,18 @@ impl Caller {
         }
         let dialler = Dialler::new(&config)?;
         Ok(Self {
-            nodes: Nodes::new(dialler, &config.endpoints),
+            nodes: Nodes::new(dialler, &config.endpoints, config.timeout),
             timeout: config.timeout,
+            disk_timeout: config.disk_time_max(),
             silence_timeout: config.silence_timeout,
             retry: config.retry,
             idle_sessions: Mutex::default(),
         })
+    }
+
+    /// Closes every connection, and returns once the nodes were sent the closes.
+    pub(super) async fn close(&self) {
+        self.nodes.close_and_send().await;
     }
 
     pub(super) const fn retry(&self) -> Retry {
@@ -66,6 +76,16 @@ impl Caller {
     /// The deadline of a call that begins now.
     pub(super) fn deadline(&self) -> Instant {
         Instant::now() + self.timeout
+    }
+
+    /// The time limit of a request that waits for the disk of a node.
+    pub(super) const fn disk_timeout(&self) -> Duration {
+        self.disk_timeout
+    }
+
+    /// Whether no node can be reached, and another attempt would fail in the same way.
+    pub(super) fn cannot_connect(&self) -> bool {
+        self.nodes.permanent_failures().is_some()
     }
 
     /// Calls the leader.
@@ -91,6 +111,25 @@ impl Caller {
         address: &str,
         body: RequestBody,
     ) -> Result<ResponseBody, Error> {
+        self.call_at_for(address, body, self.timeout).await
+    }
+
+    /// As [`Self::call_at`], for a request that waits for the disk of the node. The loss of the connection reports a
+    /// node that does not run.
+    pub(super) async fn call_disk_at(
+        &self,
+        address: &str,
+        body: RequestBody,
+    ) -> Result<ResponseBody, Error> {
+        self.call_at_for(address, body, self.disk_timeout).await
+    }
+
+    async fn call_at_for(
+        &self,
+        address: &str,
+        body: RequestBody,
+        time_max: Duration,
+    ) -> Result<ResponseBody, Error> {
         let node = self.nodes.index_of(address);
         let deadline = self.deadline();
         let unavailable = |reason| Error::Unavailable { reason };
@@ -98,7 +137,10 @@ impl Caller {
             Ok(dialled) => dialled.map_err(|error| unavailable(error.reason))?,
             Err(_) => return Err(unavailable(format!("{address} does not respond in time"))),
         };
-        match timeout_at(deadline, connection.request(body)).await {
+        match timeout(time_max, connection.request(body)).await {
+            Ok(Ok(Response {
+                body: ResponseBody::Refused(Refusal::Invalid { reason }), ..
+            })) => Err(Error::Invalid { reason }),
             Ok(Ok(Response { body: ResponseBody::Refused(refusal), .. })) => {
                 Err(unavailable(refusal.to_string()))
             }
@@ -109,7 +151,10 @@ impl Caller {
             Ok(Err(RequestError::Frame(error))) => {
                 Err(Error::Invalid { reason: error.to_string() })
             }
-            Err(_) => Err(unavailable(format!("{address} does not respond in time"))),
+            Err(_) => {
+                let seconds = time_max.as_secs_f64();
+                Err(unavailable(format!("{address} does not respond within {seconds} seconds")))
+            }
         }
     }
 
@@ -132,7 +177,7 @@ impl Caller {
         let mut progress = Progress::new(retry_safety);
         loop {
             let node = self.nodes.pick(target);
-            match self.attempt(node, body.clone(), deadline).await {
+            match self.attempt((target, node), body.clone(), &mut progress, deadline).await {
                 Attempt::Response(response) => {
                     if let Some(response) =
                         self.on_response(target, node, response, &mut progress)?
@@ -156,30 +201,118 @@ impl Caller {
                 Attempt::TooLarge(error) => {
                     return Err(progress.error(Error::Invalid { reason: error.to_string() }));
                 }
+                Attempt::Superseded => {}
             }
             let pause = progress.take_pause();
             if Instant::now() + pause >= deadline {
                 return Err(progress.timed_out());
             }
             if !pause.is_zero() {
-                tokio::time::sleep(pause).await;
+                sleep(pause).await;
             }
         }
     }
 
-    async fn attempt(&self, node: NodeIndex, body: RequestBody, deadline: Instant) -> Attempt {
-        let dial_deadline = deadline.min(Instant::now() + self.silence_timeout);
-        let connection = match timeout_at(dial_deadline, self.nodes.connection(node)).await {
-            Ok(Ok(connection)) => connection,
-            Ok(Err(error)) => return Attempt::NotSent(error.reason),
-            Err(_) => return Attempt::NotSent(no_response(&self.nodes.address(node))),
+    async fn attempt(
+        &self,
+        (target, node): (Target, NodeIndex),
+        body: RequestBody,
+        progress: &mut Progress,
+        deadline: Instant,
+    ) -> Attempt {
+        let connection = match self.nodes.established(node) {
+            Some(connection) => connection,
+            None => {
+                if progress.is_first_connection() && self.connects_meanwhile(target, deadline).await
+                {
+                    return Attempt::Superseded;
+                }
+                match self.connect(node, deadline).await {
+                    Ok(connection) => connection,
+                    Err(reason) => return Attempt::NotSent(reason),
+                }
+            }
         };
-        match timeout_at(deadline, connection.request(body)).await {
+        let is_responsive = connection.is_responsive()
+            || tokio::select! {
+                biased;
+                () = connection.responsive() => true,
+                () = self.gives_way(node, &connection) => false,
+                () = sleep_until(deadline) => false,
+            };
+        if !is_responsive {
+            return Attempt::NotSent(no_response(&self.nodes.address(node)));
+        }
+        let mut response = pin!(connection.request(body));
+        let soon = deadline.min(Instant::now() + self.silence_timeout);
+        let received = timeout_at(soon, &mut response).await;
+        let received = match received {
+            Ok(received) => Ok(received),
+            // Only a node that takes this long can be silent.
+            Err(_) if progress.may_repeat() => tokio::select! {
+                biased;
+                received = timeout_at(deadline, response) => received,
+                () = self.gives_way(node, &connection) => {
+                    return Attempt::Lost(no_response(&self.nodes.address(node)));
+                }
+            },
+            Err(_) => timeout_at(deadline, response).await,
+        };
+        match received {
             Ok(Ok(response)) => Attempt::Response(response),
             Ok(Err(RequestError::NotSent(reason))) => Attempt::NotSent(reason),
             Ok(Err(RequestError::Lost(reason))) => Attempt::Lost(reason),
             Ok(Err(RequestError::Frame(error))) => Attempt::TooLarge(error),
             Err(_) => Attempt::Lost("no response arrived in time".to_owned()),
+        }
+    }
+
+    /// Waits before a connection is established, if nodes have many clients. Returns true as soon as there is one
+    /// that can be used instead.
+    async fn connects_meanwhile(&self, target: Target, deadline: Instant) -> bool {
+        let pause = self.nodes.pause_before_dial();
+        if pause.is_zero() {
+            return false;
+        }
+        let time_left = deadline.saturating_duration_since(Instant::now());
+        let is_connected = || self.nodes.established(self.nodes.pick(target)).is_some();
+        timeout(pause.min(time_left / 2), self.nodes.wait_until(is_connected)).await.is_ok()
+    }
+
+    /// Establishes a connection, or waits for the one that is being established.
+    async fn connect(
+        &self,
+        node: NodeIndex,
+        deadline: Instant,
+    ) -> Result<Arc<NodeConnection>, String> {
+        let deadline = deadline.min(Instant::now() + self.silence_timeout);
+        match timeout_at(deadline, self.nodes.connection(node)).await {
+            Ok(dialled) => dialled.map_err(|error| error.reason),
+            Err(_) => Err(no_response(&self.nodes.address(node))),
+        }
+    }
+
+    /// Returns when requests should go to another node, because this one is silent.
+    ///
+    /// Most silent nodes have only paused. If all clients of a node that has many connected to another one
+    /// meanwhile, that one would be busy with handshakes for longer than the pause.
+    async fn gives_way(&self, node: NodeIndex, connection: &NodeConnection) {
+        loop {
+            connection.silent().await;
+            let patience = match self.nodes.other_than(node) {
+                None => Duration::MAX,
+                Some(false) if connection.is_one_of_many() => {
+                    self.silence_timeout.mul_f64(2.5 + 7.5 * fastrand::f64())
+                }
+                Some(_) => return,
+            };
+            let is_connected = || self.nodes.other_than(node) == Some(true);
+            tokio::select! {
+                biased;
+                () = connection.responsive() => {}
+                () = self.nodes.wait_until(is_connected) => return,
+                () = sleep(patience) => return,
+            }
         }
     }
 

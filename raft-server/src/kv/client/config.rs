@@ -5,6 +5,11 @@ use std::time::Duration;
 use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::TlsIdentity;
 
+/// The default of [`ClientConfig::timeout`].
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The default of [`ClientConfig::disk_timeout`].
+const DISK_TIMEOUT: Duration = Duration::from_secs(600);
+
 /// How a client reaches its cluster, and its timeouts.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -19,9 +24,15 @@ pub struct ClientConfig {
     pub tls: TlsIdentity,
     /// The most time that a call may take, retries included.
     pub timeout: Duration,
-    /// The connection to a node is closed if a response is outstanding and nothing was received
-    /// from the node for this long, not even the response to a ping. Also the time after which a
-    /// call tries another node while a connection is being established.
+    /// The most time that a node may take to compact its log, to capture its state or to read a part of it. It writes
+    /// what is in memory to its disk first, which may be slow. `None` stands for `timeout`, or for 600 seconds if
+    /// `timeout` has its default.
+    pub disk_timeout: Option<Duration>,
+    /// A node is silent if a response is outstanding and nothing was received from it for this long, not
+    /// even the response to a ping. Requests then go to another node, except writes that must not be
+    /// repeated. The connection is closed after three times as long, or ten times if the node has many
+    /// clients: one that has only paused responds late. Also the time after which a call tries another node
+    /// while a connection is being established.
     pub silence_timeout: Duration,
     /// The most time that establishing a connection may take.
     pub dial_timeout: Duration,
@@ -49,10 +60,17 @@ impl ClientConfig {
             endpoints,
             network: UdpNetwork::MACHINE,
             tls,
-            timeout: Duration::from_secs(5),
+            timeout: TIMEOUT,
+            disk_timeout: None,
             silence_timeout: Duration::from_millis(400),
             dial_timeout: Duration::from_secs(2),
             retry: Retry::default(),
         }
+    }
+
+    /// The time limit of a request that waits for the disk of a node.
+    pub(super) fn disk_time_max(&self) -> Duration {
+        let default = if self.timeout == TIMEOUT { DISK_TIMEOUT } else { self.timeout };
+        self.disk_timeout.unwrap_or(default)
     }
 }

@@ -4,15 +4,12 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::FutureExt;
 use quinn::{RecvStream, SendStream};
-use raft_transport_quic::{PortWatch, UdpNetwork};
-use tokio::sync::{Notify, Semaphore, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
+use super::reported_members::ReportedMembers;
 use crate::kv::protocol::{
     FrameError, FrameReader, REQUEST_BYTES_MAX, Request, RequestBody, Response, ServerHello,
     read_message, write_frame_within,
@@ -20,8 +17,8 @@ use crate::kv::protocol::{
 
 /// How many chunks one read takes from the stream.
 const READ_CHUNKS_MAX: usize = 32;
-/// The request id of pings. They are the only requests on their stream.
-const PING_ID: u64 = 0;
+/// How many requests in flight a node permits on each connection if it has many.
+const IN_FLIGHT_MAX_OF_MANY: u32 = 32;
 
 /// Why a request has no response.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -45,6 +42,10 @@ pub(super) struct NodeConnection {
     busy: Notify,
     /// Counts the reads that returned data.
     received: AtomicU64,
+    /// Whether a response is due and nothing was received for the silence timeout.
+    silent: watch::Sender<bool>,
+    /// The members that the node has reported since its hello.
+    members: ReportedMembers,
     in_flight: Semaphore,
 }
 
@@ -57,35 +58,93 @@ struct State {
 }
 
 impl NodeConnection {
-    /// Starts the tasks of a connection after the hello exchange. `reader` contains the bytes that
+    /// Starts to send requests on a connection after the hello exchange. `reader` contains the bytes that
     /// followed the hello of the node.
     pub(super) fn start(
-        network: &UdpNetwork,
         connection: quinn::Connection,
         server_hello: ServerHello,
         (send, receive): (SendStream, RecvStream),
         reader: FrameReader,
-        silence_timeout: Duration,
     ) -> Arc<Self> {
-        let port = PortWatch::new(network, connection.remote_address());
         let connection = Arc::new(Self {
             connection,
             state: Mutex::default(),
             outgoing_ready: Notify::new(),
             busy: Notify::new(),
             received: AtomicU64::new(0),
+            silent: watch::Sender::new(false),
+            members: ReportedMembers::default(),
             in_flight: Semaphore::new(server_hello.in_flight_max.max(1) as usize),
             server_hello,
         });
         tokio::spawn(write(Arc::clone(&connection), send));
         tokio::spawn(read(Arc::clone(&connection), receive, reader));
-        tokio::spawn(watch_liveness(Arc::clone(&connection), port, silence_timeout));
         connection
     }
 
     /// Whether the connection is usable.
     pub(super) fn is_open(&self) -> bool {
         self.state().lost.is_none()
+    }
+
+    /// Whether the connection is usable and the node responds.
+    pub(super) fn is_responsive(&self) -> bool {
+        self.is_open() && !*self.silent.borrow()
+    }
+
+    /// Returns when the node is silent, at once if it is.
+    pub(super) async fn silent(&self) {
+        // The sender exists as long as the connection.
+        let _ = self.silent.subscribe().wait_for(|silent| *silent).await;
+    }
+
+    /// Returns when the node is not silent, or the connection is lost.
+    pub(super) async fn responsive(&self) {
+        let _ = self.silent.subscribe().wait_for(|silent| !silent).await;
+    }
+
+    /// Marks the node as silent, or as not silent. Has no effect once the connection is lost: nothing would end
+    /// that silence, and requests would wait for it.
+    pub(super) fn set_silent(&self, silent: bool) {
+        let state = self.state();
+        let silent = silent && state.lost.is_none();
+        self.silent.send_if_modified(|now| std::mem::replace(now, silent) != silent);
+        drop(state);
+    }
+
+    /// Whether the node has many clients. They must not all connect to another one at the same time:
+    /// handshakes cost a node much more than requests.
+    pub(super) const fn is_one_of_many(&self) -> bool {
+        self.server_hello.in_flight_max == IN_FLIGHT_MAX_OF_MANY
+    }
+
+    /// The QUIC connection.
+    pub(super) const fn quic(&self) -> &quinn::Connection {
+        &self.connection
+    }
+
+    /// What the node has reported since its hello.
+    pub(super) const fn members(&self) -> &ReportedMembers {
+        &self.members
+    }
+
+    /// A number that rises with what is received.
+    pub(super) fn received(&self) -> u64 {
+        self.received.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn record_received(&self) {
+        self.received.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Whether a response is due.
+    pub(super) fn is_waiting(&self) -> bool {
+        !self.state().waiting.is_empty()
+    }
+
+    /// Returns when a request is sent, or the connection is lost.
+    pub(super) async fn busy(&self) {
+        self.busy.notified().await;
     }
 
     /// The hello of the node.
@@ -140,25 +199,6 @@ impl NodeConnection {
         Ok(PendingResponse { connection: self, id })
     }
 
-    /// Sends a ping on a stream of its own: pings do not wait behind requests that the node has not
-    /// read yet. Its response only counts as received data.
-    fn ping(self: &Arc<Self>, pings: &mut Option<SendStream>) {
-        if pings.is_none()
-            && let Some(Ok((send, receive))) = self.connection.open_bi().now_or_never()
-        {
-            tokio::spawn(read_pings(Arc::clone(self), receive));
-            *pings = Some(send);
-        }
-        let mut frame = Vec::new();
-        let request = Request { id: PING_ID, body: RequestBody::Ping };
-        if let Some(send) = pings
-            && write_frame_within(&mut frame, &request, REQUEST_BYTES_MAX).is_ok()
-        {
-            // A stream that has no space for these bytes already contains unread pings.
-            let _ = send.write_all(&frame).now_or_never();
-        }
-    }
-
     fn complete(&self, response: Response) {
         let waiting = self.state().waiting.remove(&response.id);
         if let Some(waiting) = waiting {
@@ -167,7 +207,8 @@ impl NodeConnection {
         }
     }
 
-    fn lose(&self, reason: String) {
+    /// Ends the requests in flight and sends no further ones.
+    pub(super) fn lose(&self, reason: String) {
         let waiting = {
             let mut state = self.state();
             if state.lost.is_none() {
@@ -177,6 +218,7 @@ impl NodeConnection {
             }
             std::mem::take(&mut state.waiting)
         };
+        self.set_silent(false);
         self.in_flight.close();
         self.outgoing_ready.notify_one();
         self.busy.notify_one();
@@ -241,7 +283,7 @@ async fn read(connection: Arc<NodeConnection>, mut receive: RecvStream, mut read
         }
         match receive.read_chunks(&mut chunks).await {
             Ok(Some(filled)) => {
-                connection.received.fetch_add(1, Ordering::Relaxed);
+                connection.record_received();
                 for chunk in &mut chunks[..filled] {
                     reader.extend(&std::mem::take(chunk));
                 }
@@ -252,71 +294,23 @@ async fn read(connection: Arc<NodeConnection>, mut receive: RecvStream, mut read
     }
 }
 
-/// Reads the responses to pings.
-async fn read_pings(connection: Arc<NodeConnection>, mut receive: RecvStream) {
-    while let Ok(Some(_)) = receive.read_chunk(usize::MAX, true).await {
-        connection.received.fetch_add(1, Ordering::Relaxed);
-    }
-}
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
 
-/// Closes the connection if responses are outstanding and nothing is received from the node, or its port
-/// is closed. QUIC detects that only after its longer idle timeout. A node that is only slow responds to
-/// pings.
-async fn watch_liveness(
-    connection: Arc<NodeConnection>,
-    port: PortWatch,
-    silence_timeout: Duration,
-) {
-    const INTERVALS: u32 = 4;
-    /// For the response to a ping, after a report that the port of the node is closed.
-    const PING_TIME_MAX: Duration = Duration::from_millis(50);
-    let interval = silence_timeout / INTERVALS;
-    let mut port = Some(port);
-    let mut pings = None;
-    let mut silent_intervals = 0;
-    let mut received_before = connection.received.load(Ordering::Relaxed);
-    loop {
-        if !connection.is_open() {
-            return;
-        }
-        if connection.state().waiting.is_empty() {
-            silent_intervals = 0;
-            connection.busy.notified().await;
-        }
-        let began = Instant::now();
-        let count = || connection.received.load(Ordering::Relaxed);
-        let closed = async {
-            match &mut port {
-                // Responses of a loaded node take longer than the pause before a probe.
-                Some(port) if silent_intervals > 0 => port.closed(count).await,
-                Some(_) | None => std::future::pending().await,
-            }
-        };
-        if timeout(interval, closed).await.is_ok() {
-            let before = count();
-            connection.ping(&mut pings);
-            tokio::time::sleep(PING_TIME_MAX).await;
-            if count() == before {
-                return connection.close("no process receives at the address of the node");
-            }
-            // Something on the way accepts packets of this connection only.
-            port = None;
-        }
-        // If the interval ends late, this process itself did not run: data from the node may be
-        // waiting to be read. Such an interval does not count.
-        let late = began.elapsed() > interval + interval / 2;
-        let received = connection.received.load(Ordering::Relaxed);
-        if received != received_before || connection.state().waiting.is_empty() {
-            received_before = received;
-            silent_intervals = 0;
-            continue;
-        }
-        if !late {
-            silent_intervals += 1;
-        }
-        if silent_intervals >= INTERVALS {
-            return connection.close("nothing was received from the node in time");
-        }
-        connection.ping(&mut pings);
+    use super::super::dial::tests::{accept_one, node_and_dialler};
+
+    #[tokio::test]
+    async fn lost_connection_does_not_become_silent() {
+        let (endpoint, dialler) = node_and_dialler();
+        let address = endpoint.local_addr().unwrap().to_string();
+        let node = tokio::spawn(accept_one(endpoint));
+        let connection = dialler.dial(&address).await.unwrap();
+        connection.set_silent(true);
+        assert_eq!(connection.responsive().now_or_never(), None);
+        connection.close("the test is done");
+        connection.set_silent(true);
+        assert_eq!(connection.responsive().now_or_never(), Some(()));
+        node.await.unwrap();
     }
 }

@@ -1,18 +1,21 @@
 //! Establishes connections.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{ConnectError, Connection, ConnectionError, Endpoint, IdleTimeout, TransportConfig};
+use quinn::{ConnectError, Connection, ConnectionError, IdleTimeout, TransportConfig};
 use raft_transport_quic::tls::{self, Protocol, SERVER_NAME};
-use raft_transport_quic::{CloseCode, UdpNetwork};
+use raft_transport_quic::{CloseCode, Names, PortWatch, UdpNetwork};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::addresses::{self, FailedAttempt, connect_to_any};
+use super::addresses::{FailedAttempt, connect_to_any};
 use super::config::ClientConfig;
 use super::connection::NodeConnection;
 use super::error::Error;
+use super::local_ports::{CLOSED, LocalPorts};
+use super::{liveness, members_watch};
 use crate::kv::protocol::{
     ClientHello, FrameReader, SUPPORTED_VERSIONS, ServerHello, negotiate, read_extensible,
     write_frame,
@@ -50,8 +53,10 @@ pub(super) struct Dialler {
     hello: ClientHello,
     dial_timeout: Duration,
     silence_timeout: Duration,
-    v4: OnceLock<Endpoint>,
-    v6: OnceLock<Endpoint>,
+    names: Names,
+    ports: LocalPorts,
+    /// Changes with each new connection.
+    connected: watch::Sender<()>,
 }
 
 impl Dialler {
@@ -70,12 +75,13 @@ impl Dialler {
         let cluster = config.tls.identity().cluster();
         Ok(Self {
             network: config.network.clone(),
+            names: Names::new(&config.network),
+            ports: LocalPorts::new(&config.network),
             client,
             hello: ClientHello { versions: SUPPORTED_VERSIONS, cluster: Some(cluster) },
             dial_timeout: config.dial_timeout,
             silence_timeout: config.silence_timeout,
-            v4: OnceLock::new(),
-            v6: OnceLock::new(),
+            connected: watch::Sender::new(()),
         })
     }
 
@@ -83,7 +89,7 @@ impl Dialler {
     /// belongs to the cluster, and exchanges hellos.
     pub(super) async fn dial(&self, address: &str) -> Result<Arc<NodeConnection>, DialError> {
         let deadline = Instant::now() + self.dial_timeout;
-        let resolved = addresses::resolve(address, deadline).await.map_err(|reason| DialError {
+        let resolved = self.names.resolve(address, deadline).await.map_err(|reason| DialError {
             reason: format!("{address}: {reason}"),
             permanent: false,
         })?;
@@ -102,8 +108,12 @@ impl Dialler {
     }
 
     async fn connect(&self, address: SocketAddr) -> Result<Arc<NodeConnection>, DialFault> {
-        let connecting = self
-            .endpoint(address)?
+        let port = self
+            .ports
+            .to(address)
+            .map_err(|error| DialFault::Transient(format!("cannot open a UDP port: {error}")))?
+            .ok_or_else(|| DialFault::Permanent(CLOSED.to_owned()))?;
+        let connecting = port
             .connect_with(self.client.clone(), address, SERVER_NAME)
             .map_err(|error: ConnectError| DialFault::Permanent(error.to_string()))?;
         let connection = connecting.await.map_err(fault)?;
@@ -149,31 +159,31 @@ impl Dialler {
             connection.close(CloseCode::Protocol.into(), mismatch.to_string().as_bytes());
             return Err(DialFault::Permanent(mismatch.to_string()));
         }
-        let streams = (send, receive);
-        Ok(NodeConnection::start(
-            &self.network,
-            connection.clone(),
-            server_hello,
-            streams,
-            reader,
-            self.silence_timeout,
-        ))
+        let port = PortWatch::new(&self.network, connection.remote_address());
+        let connection =
+            NodeConnection::start(connection.clone(), server_hello, (send, receive), reader);
+        tokio::spawn(liveness::watch(Arc::clone(&connection), port, self.silence_timeout));
+        tokio::spawn(members_watch::watch(Arc::clone(&connection)));
+        Ok(connection)
     }
 
-    /// The local endpoint for an address family, opened when it is first needed.
-    fn endpoint(&self, to: SocketAddr) -> Result<&Endpoint, DialFault> {
-        let (cell, local) = match to {
-            SocketAddr::V4(_) => (&self.v4, SocketAddr::from(([0; 4], 0))),
-            SocketAddr::V6(_) => (&self.v6, SocketAddr::from(([0_u16; 8], 0))),
-        };
-        if let Some(endpoint) = cell.get() {
-            return Ok(endpoint);
-        }
-        let opened = self
-            .network
-            .client_endpoint(local)
-            .map_err(|error| DialFault::Transient(format!("cannot open a UDP port: {error}")))?;
-        Ok(cell.get_or_init(|| opened))
+    /// Notifies the requests that wait for a connection.
+    pub(super) fn notify_connected(&self) {
+        self.connected.send_replace(());
+    }
+
+    /// Changes once a new connection is ready for use.
+    pub(super) fn connected(&self) -> watch::Receiver<()> {
+        self.connected.subscribe()
+    }
+
+    /// Closes all connections and begins no further ones.
+    pub(super) fn close(&self) {
+        self.ports.close();
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.ports.is_closed()
     }
 }
 
@@ -252,6 +262,7 @@ fn fault(error: ConnectionError) -> DialFault {
 pub(super) mod tests {
     use std::net::{Ipv4Addr, UdpSocket};
 
+    use quinn::Endpoint;
     use raft_core::{ClusterId, NodeId};
     use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
 
@@ -325,8 +336,9 @@ pub(super) mod tests {
         (Endpoint::server(node, any).unwrap(), dialler)
     }
 
-    /// Accepts one connection and responds to its hello.
+    /// Accepts one connection and responds to its hello. The node reports its own address.
     pub(in crate::kv::client) async fn accept_one(endpoint: Endpoint) -> Connection {
+        let address = endpoint.local_addr().unwrap().to_string();
         let connection = endpoint.accept().await.unwrap().await.unwrap();
         let (mut send, _receive) = connection.accept_bi().await.unwrap();
         let server_hello = ServerHello {
@@ -334,7 +346,7 @@ pub(super) mod tests {
             cluster: CLUSTER,
             node: NodeId(1),
             in_flight_max: 1,
-            members: Vec::new(),
+            members: vec![(NodeId(1), address)],
         };
         let mut bytes = Vec::new();
         write_frame(&mut bytes, &server_hello).unwrap();

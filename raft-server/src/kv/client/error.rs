@@ -35,7 +35,8 @@ pub enum Error {
         /// How long to wait before a retry.
         retry_after: Duration,
     },
-    /// The request exceeds a limit or is malformed. It was not applied. A retry does not help.
+    /// The request exceeds a limit, is malformed, or the certificate of the client has no right to make it. It
+    /// was not applied. A retry does not help.
     #[error("{reason}")]
     Invalid {
         /// What is wrong and what to do.

@@ -70,6 +70,15 @@ impl Client {
         Ok(client)
     }
 
+    /// Closes the connections of this client and of its clones: call it before the process ends. Nodes then
+    /// free what they keep for them at once, and not after 10 seconds. Returns as soon as the closes are
+    /// sent, without waiting for a response.
+    ///
+    /// Requests in flight lose their responses, and later ones fail.
+    pub async fn close(&self) {
+        self.caller.close().await;
+    }
+
     /// Sets a key. Returns its previous version if `prev_kv` requests it.
     ///
     /// # Errors
@@ -250,6 +259,13 @@ impl Client {
         snapshots::compact_log(&self.caller, endpoint).await
     }
 
+    /// Whether no node can be reached, and another attempt would fail in the same way, as with a certificate that the
+    /// nodes refuse.
+    #[must_use]
+    pub fn cannot_connect(&self) -> bool {
+        self.caller.cannot_connect()
+    }
+
     /// The membership with its version, from any node that responds: it may be an earlier one.
     ///
     /// # Errors
@@ -293,15 +309,17 @@ impl Client {
         Ok(version)
     }
 
-    /// Sends a command, in a session if the configuration requires it.
+    /// Sends a command, in a session if it writes and the configuration requires it.
     pub(super) async fn command(&self, op: Op) -> Result<Output, Error> {
         let output = match self.caller.retry() {
-            Retry::WhenSafe => {
+            Retry::ExactlyOnce if op.writes() => session::command(&self.caller, op).await?,
+            Retry::ExactlyOnce | Retry::WhenSafe => {
+                let retry_safety =
+                    if op.writes() { RetrySafety::Unsafe } else { RetrySafety::Idempotent };
                 let body = RequestBody::Command(Command::without_session(op));
                 let deadline = self.caller.deadline();
-                output(self.caller.call_leader(body, RetrySafety::Unsafe, deadline).await?.0)?
+                output(self.caller.call_leader(body, retry_safety, deadline).await?.0)?
             }
-            Retry::ExactlyOnce => session::command(&self.caller, op).await?,
         };
         if let Outcome::Refused(refusal) = output.outcome {
             return Err(Error::Refused(refusal));

@@ -13,6 +13,8 @@ use crate::kv::state_machine::{
     RangeResult, Revision, StoreRefusal, Txn, TxnOp, TxnOpResult,
 };
 
+/// How often a read begins again because its revision was compacted.
+const RESTARTS_MAX: u32 = 5;
 /// Keys that one command of a deletion in steps deletes.
 const KEYS_PER_COMMAND: usize = 100;
 /// Keys that are read at a time; concurrent commands delete them.
@@ -25,12 +27,34 @@ impl Client {
     /// The whole range is read at one revision, that of the request or else the newest, which the result names.
     ///
     /// # Errors
-    /// As [`Client::range`], and [`Error::Refused`] if the revision is compacted meanwhile.
+    /// As [`Client::range`], and [`Error::Refused`] if the revision is compacted meanwhile. Without a revision in
+    /// the request it begins again then, at the newest one, a few times.
     pub async fn long_range(
+        &self,
+        request: RangeRequest,
+        consistency: Consistency,
+        mut on_progress: impl FnMut(&str),
+    ) -> Result<Read<RangeResult>, Error> {
+        for _ in 0..RESTARTS_MAX {
+            match self.long_range_once(request.clone(), consistency, &mut on_progress).await {
+                Err(Error::Refused(StoreRefusal::Compacted { .. }))
+                    if request.revision.is_none() =>
+                {
+                    on_progress(
+                        "the revision was compacted: the read begins again at the newest one",
+                    );
+                }
+                ended => return ended,
+            }
+        }
+        self.long_range_once(request, consistency, &mut on_progress).await
+    }
+
+    async fn long_range_once(
         &self,
         mut request: RangeRequest,
         consistency: Consistency,
-        mut on_progress: impl FnMut(&str),
+        on_progress: &mut impl FnMut(&str),
     ) -> Result<Read<RangeResult>, Error> {
         let newest = match request.revision {
             Some(_) => None,

@@ -4,20 +4,25 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use raft_core::NodeId;
-use tokio::sync::watch::{self, error::SendError};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::connection::NodeConnection;
 use super::dial::{DialError, Dialler};
+use super::local_ports::CLOSED;
+use super::node_entry::{ConnectionState, Dialled, NodeEntry};
 use crate::kv::protocol::LeaderHint;
 
 /// The most nodes in the list; hints beyond that are ignored.
 const NODES_MAX: usize = 128;
-/// How long other nodes are preferred to a node that failed, at first and at most. `AVOID_MIN` is
-/// also the least interval between two attempts to connect to a node.
-const AVOID_MIN: Duration = Duration::from_millis(100);
-const AVOID_MAX: Duration = Duration::from_secs(2);
+/// If nodes have many clients, these connect at random times within so long: the first time if a request waits
+/// for the connection, and the second one if it only saves a way over the network. Handshakes cost a node much
+/// more than requests.
+const SPREAD_OF_CONNECTS: Duration = Duration::from_secs(2);
+const SPREAD_OF_REDIRECTS: Duration = Duration::from_secs(10);
+/// The most time for the last packets of the connections.
+const CLOSE_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// The index of a node in the list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -44,38 +49,24 @@ struct State {
     entries: Vec<NodeEntry>,
     leader: Option<usize>,
     next: usize,
+    /// Whether the nodes have many clients.
+    is_one_of_many: bool,
+    /// As [`SPREAD_OF_CONNECTS`], and a small part of the time that a request has.
+    spread_of_connects: Duration,
 }
-
-#[derive(Debug)]
-struct NodeEntry {
-    address: String,
-    node: Option<NodeId>,
-    connection: ConnectionState,
-    failures: u32,
-    avoid_until: Option<Instant>,
-    /// When the latest attempt to connect began.
-    dialled_at: Option<Instant>,
-    permanent_failure: Option<String>,
-}
-
-#[derive(Debug)]
-enum ConnectionState {
-    Disconnected,
-    Connecting(watch::Receiver<Option<Dialled>>),
-    Connected(Arc<NodeConnection>),
-}
-
-type Dialled = Result<Arc<NodeConnection>, DialError>;
 
 impl Nodes {
-    pub(super) fn new(dialler: Dialler, addresses: &[String]) -> Self {
+    /// `timeout` is that of a request.
+    pub(super) fn new(dialler: Dialler, addresses: &[String], timeout: Duration) -> Self {
         let mut entries: Vec<NodeEntry> = Vec::new();
         for address in addresses {
             if entries.iter().all(|other| other.address != *address) {
-                entries.push(NodeEntry::new(address.clone(), None));
+                entries.push(NodeEntry::endpoint(address.clone()));
             }
         }
-        let state = State { entries, leader: None, next: 0 };
+        let spread_of_connects = SPREAD_OF_CONNECTS.min(timeout / 4);
+        let state =
+            State { entries, leader: None, next: 0, is_one_of_many: false, spread_of_connects };
         Self { dialler: Arc::new(dialler), state: Mutex::new(state) }
     }
 
@@ -114,11 +105,23 @@ impl Nodes {
     /// The index of the node at an address; adds it to the list if it is new.
     pub(super) fn index_of(&self, address: &str) -> NodeIndex {
         let mut state = self.state();
-        let found = state.entries.iter().position(|entry| entry.address == address);
+        let found = state.entries.iter().position(|entry| entry.is_only_at(address));
         NodeIndex(found.unwrap_or_else(|| {
-            state.entries.push(NodeEntry::new(address.to_owned(), None));
+            state.entries.push(NodeEntry::endpoint(address.to_owned()));
             state.entries.len() - 1
         }))
+    }
+
+    /// The connection to a node, if there is one.
+    pub(super) fn established(&self, index: NodeIndex) -> Option<Arc<NodeConnection>> {
+        match &self.updated_state(Instant::now()).entries[index.0].connection {
+            ConnectionState::Connected(connection) if connection.is_open() => {
+                Some(Arc::clone(connection))
+            }
+            ConnectionState::Connected(_)
+            | ConnectionState::Connecting(_)
+            | ConnectionState::Disconnected => None,
+        }
     }
 
     /// The connection to a node, new if need be. If the future is dropped, the attempt to connect
@@ -163,11 +166,10 @@ impl Nodes {
             let entry = &state.entries[*leader];
             entry.is_connected() && !entry.is_avoided(now)
         });
-        if let (Some(leader), None) = (leader, state.leader) {
-            let entry = &mut state.entries[leader];
-            if !entry.is_avoided(now) && entry.may_dial(now) {
-                entry.dial(&self.dialler, now);
-            }
+        if let (Some(leader), None) = (leader, state.leader)
+            && !state.entries[leader].is_avoided(now)
+        {
+            state.connect_in_background(leader, &self.dialler, now, SPREAD_OF_REDIRECTS);
         }
     }
 
@@ -187,21 +189,20 @@ impl Nodes {
         let now = Instant::now();
         let mut state = self.updated_state(now);
         state.entries[index.0].succeeded();
+        let spread = state.spread_of_connects;
         let target = hint.and_then(|hint| state.find(hint)).filter(|target| *target != index.0);
         if let Some(target) = target {
-            let entry = &mut state.entries[target];
+            let entry = &state.entries[target];
             let usable = entry.is_connected() || entry.failures == 0;
             if usable && !entry.is_avoided(now) {
                 state.leader = Some(target);
                 return true;
             }
-            if entry.may_dial(now) {
-                entry.dial(&self.dialler, now);
-            }
+            state.connect_in_background(target, &self.dialler, now, spread);
         }
-        for entry in &mut state.entries {
-            if !entry.is_avoided(now) && entry.may_dial(now) {
-                entry.dial(&self.dialler, now);
+        for other in 0..state.entries.len() {
+            if !state.entries[other].is_avoided(now) {
+                state.connect_in_background(other, &self.dialler, now, spread);
             }
         }
         state.deselect(index.0);
@@ -216,8 +217,41 @@ impl Nodes {
         state.entries[index.0].failed(now);
     }
 
+    /// Whether there is another node, and if so, whether a connection to one is established.
+    pub(super) fn other_than(&self, index: NodeIndex) -> Option<bool> {
+        let state = self.updated_state(Instant::now());
+        let own = &state.entries[index.0];
+        let is_other = |(other, entry): &(usize, &NodeEntry)| {
+            *other != index.0 && (own.node.is_none() || entry.node != own.node)
+        };
+        let others = state.entries.iter().enumerate().filter(is_other);
+        others.map(|(_, entry)| entry.is_connected()).max()
+    }
+
+    /// Returns when the condition holds, which is checked at once and after each new connection.
+    pub(super) async fn wait_until(&self, is_met: impl Fn() -> bool + Send) {
+        let mut connected = self.dialler.connected();
+        while !is_met() {
+            // The sender exists as long as the dialler.
+            let _ = connected.changed().await;
+        }
+    }
+
+    /// How long a request waits before a connection is established for it: many clients may have lost theirs
+    /// at the same time.
+    pub(super) fn pause_before_dial(&self) -> Duration {
+        if self.state().is_one_of_many {
+            SPREAD_OF_CONNECTS.mul_f64(fastrand::f64())
+        } else {
+            Duration::ZERO
+        }
+    }
+
     /// The reasons why no node can be reached, if the failure of every node is permanent.
     pub(super) fn permanent_failures(&self) -> Option<String> {
+        if self.dialler.is_closed() {
+            return Some(CLOSED.to_owned());
+        }
         let state = self.state();
         let reasons: Option<Vec<&str>> =
             state.entries.iter().map(|entry| entry.permanent_failure.as_deref()).collect();
@@ -228,24 +262,42 @@ impl Nodes {
     pub(super) fn close(&self) {
         for entry in &self.updated_state(Instant::now()).entries {
             if let ConnectionState::Connected(connection) = &entry.connection {
-                connection.close("the client is closed");
+                connection.close(CLOSED);
             }
         }
+    }
+
+    /// Closes every connection, those that are being established included, and returns once the nodes were
+    /// sent the closes. No further connection is established.
+    pub(super) async fn close_and_send(&self) {
+        let ends: Vec<_> = {
+            let state = self.updated_state(Instant::now());
+            state.entries.iter().filter_map(NodeEntry::close_with_port).collect()
+        };
+        self.dialler.close();
+        let _ = timeout(CLOSE_TIME_MAX, join_all(ends)).await;
     }
 
     /// The state, updated with the results of the attempts to connect that have ended.
     fn updated_state(&self, now: Instant) -> MutexGuard<'_, State> {
         let mut state = self.state();
         for index in 0..state.entries.len() {
-            let ConnectionState::Connecting(dialling) = &state.entries[index].connection else {
-                continue;
-            };
-            let ended = dialling.has_changed().is_err();
-            let dialled = dialling.borrow().clone();
-            if let Some(dialled) = dialled {
-                state.dialled(index, dialled, now);
-            } else if ended {
-                state.dialled(index, Err(DialError::interrupted()), now);
+            match &state.entries[index].connection {
+                ConnectionState::Connecting(dialling) => {
+                    let ended = dialling.has_changed().is_err();
+                    let dialled = dialling.borrow().clone();
+                    if let Some(dialled) = dialled {
+                        state.dialled(index, dialled, now);
+                    } else if ended {
+                        state.dialled(index, Err(DialError::interrupted()), now);
+                    }
+                }
+                ConnectionState::Connected(connection) => {
+                    if let Some(members) = connection.members().take() {
+                        state.record_members(&members);
+                    }
+                }
+                ConnectionState::Disconnected => {}
             }
         }
         state
@@ -262,34 +314,81 @@ impl State {
     fn dialled(&mut self, index: usize, dialled: Dialled, now: Instant) {
         match dialled {
             Ok(connection) => {
-                for (node, address) in &connection.server_hello().members {
-                    self.find(&LeaderHint { node: *node, address: Some(address.clone()) });
-                }
                 let entry = &mut self.entries[index];
-                entry.node = Some(connection.server_hello().node);
-                entry.permanent_failure = None;
-                entry.avoid_until = None;
-                entry.connection = ConnectionState::Connected(connection);
+                entry.connected(Arc::clone(&connection));
+                self.is_one_of_many = connection.is_one_of_many();
+                self.record_members(&connection.server_hello().members);
             }
-            Err(error) => {
-                let entry = &mut self.entries[index];
-                entry.connection = ConnectionState::Disconnected;
-                entry.permanent_failure = error.permanent.then_some(error.reason);
-                entry.failed(now);
-            }
+            Err(error) => self.entries[index].not_connected(error, now),
         }
     }
 
-    /// The index of the hinted node; adds its address to the list if it is new.
+    /// The index of the hinted node; records its address. A connection that exists is preferred to the
+    /// reported address, which clients elsewhere may be unable to reach.
     fn find(&mut self, hint: &LeaderHint) -> Option<usize> {
-        let by_id = self.entries.iter().position(|entry| entry.node == Some(hint.node));
-        let Some(address) = &hint.address else { return by_id };
-        let by_address = self.entries.iter().position(|entry| entry.address == *address);
-        if by_address.or(by_id).is_none() && self.entries.len() < NODES_MAX {
-            self.entries.push(NodeEntry::new(address.clone(), Some(hint.node)));
-            return Some(self.entries.len() - 1);
+        let recorded = hint.address.as_ref().and_then(|address| self.record(hint.node, address));
+        let of_node = |entry: &NodeEntry| entry.node == Some(hint.node);
+        let connected = |entry: &NodeEntry| of_node(entry) && entry.is_connected();
+        let found = self.entries.iter().position(connected).or(recorded);
+        found.or_else(|| self.entries.iter().position(of_node))
+    }
+
+    fn record_members(&mut self, members: &[(NodeId, String)]) {
+        for (node, address) in members {
+            self.record(*node, address);
         }
-        by_address.or(by_id)
+    }
+
+    /// Records the address that a member reports for a node. Returns the index of the node at that address;
+    /// `None` if the list is full.
+    fn record(&mut self, node: NodeId, address: &str) -> Option<usize> {
+        let is_there = |entry: &NodeEntry| entry.may_reach(node, address);
+        if let Some(index) = self.entries.iter().position(is_there) {
+            let entry = &mut self.entries[index];
+            if !entry.is_connected() {
+                entry.node = Some(node);
+            }
+            return Some(index);
+        }
+        // A node has one place in the list besides those of the endpoints.
+        let is_moved = |entry: &NodeEntry| !entry.is_endpoint && entry.node == Some(node);
+        if let Some(index) = self.entries.iter().position(is_moved) {
+            self.entries[index].moved_to(address.to_owned());
+            return Some(index);
+        }
+        if self.entries.len() >= NODES_MAX {
+            return None;
+        }
+        self.entries.push(NodeEntry::member(node, address.to_owned()));
+        Some(self.entries.len() - 1)
+    }
+
+    /// Has a connection established while requests go to other nodes, unless there is one to the same node. If
+    /// nodes have many clients, the attempt begins at a random time within `spread`.
+    fn connect_in_background(
+        &mut self,
+        index: usize,
+        dialler: &Arc<Dialler>,
+        now: Instant,
+        spread: Duration,
+    ) {
+        let entry = &self.entries[index];
+        let reaches_it = |other: &NodeEntry| other.node == entry.node && other.is_connected();
+        let is_reached = entry.node.is_some() && self.entries.iter().any(reaches_it);
+        if is_reached || !entry.may_dial(now) {
+            return;
+        }
+        let entry = &mut self.entries[index];
+        let spread = if self.is_one_of_many { spread } else { Duration::ZERO };
+        // Times that are long past would let all clients begin now.
+        let is_valid =
+            |at: &Instant| *at <= now + spread && now.duration_since(*at) <= SPREAD_OF_REDIRECTS;
+        let at = entry.dial_at.filter(is_valid);
+        let at = at.unwrap_or_else(|| now + spread.mul_f64(fastrand::f64()));
+        entry.dial_at = Some(at);
+        if now >= at {
+            entry.dial(dialler, now);
+        }
     }
 
     fn deselect(&mut self, index: usize) {
@@ -302,90 +401,17 @@ impl State {
     }
 }
 
-impl NodeEntry {
-    const fn new(address: String, node: Option<NodeId>) -> Self {
-        Self {
-            address,
-            node,
-            connection: ConnectionState::Disconnected,
-            failures: 0,
-            avoid_until: None,
-            dialled_at: None,
-            permanent_failure: None,
-        }
-    }
-
-    /// Begins an attempt to connect. The receiver holds the result once the attempt has ended.
-    fn dial(&mut self, dialler: &Arc<Dialler>, now: Instant) -> watch::Receiver<Option<Dialled>> {
-        let (done, dialling) = watch::channel(None);
-        let (dialler, address) = (Arc::clone(dialler), self.address.clone());
-        tokio::spawn(async move {
-            tracing::debug!(address, "connecting");
-            let dialled = tokio::select! {
-                dialled = dialler.dial(&address) => dialled,
-                () = done.closed() => return,
-            };
-            match &dialled {
-                Ok(_) => tracing::debug!(address, "connected"),
-                Err(error) => tracing::debug!(address, reason = error.reason, "not connected"),
-            }
-            // Without a receiver the client is dropped, and the tasks of the connection would keep
-            // it open.
-            if let Err(SendError(Some(Ok(connection)))) = done.send(Some(dialled)) {
-                connection.close("the client is closed");
-            }
-        });
-        self.connection = ConnectionState::Connecting(dialling.clone());
-        self.dialled_at = Some(now);
-        dialling
-    }
-
-    fn is_connected(&self) -> bool {
-        match &self.connection {
-            ConnectionState::Connected(connection) => connection.is_open(),
-            ConnectionState::Connecting(_) | ConnectionState::Disconnected => false,
-        }
-    }
-
-    /// Whether there is no connection, no attempt in progress, and none has begun within
-    /// [`AVOID_MIN`].
-    fn may_dial(&self, now: Instant) -> bool {
-        let idle = match &self.connection {
-            ConnectionState::Connected(connection) => !connection.is_open(),
-            ConnectionState::Connecting(_) => false,
-            ConnectionState::Disconnected => true,
-        };
-        idle && self.dialled_at.is_none_or(|at| now.duration_since(at) >= AVOID_MIN)
-    }
-
-    /// Records a failure. A failure that several callers observe counts once.
-    fn failed(&mut self, now: Instant) {
-        if self.is_avoided(now) {
-            return;
-        }
-        let wait = AVOID_MIN.saturating_mul(1 << self.failures.min(5)).min(AVOID_MAX);
-        self.failures = self.failures.saturating_add(1);
-        self.avoid_until = Some(now + wait.mul_f64(0.75 + fastrand::f64() / 2.0));
-    }
-
-    fn is_avoided(&self, now: Instant) -> bool {
-        self.avoid_until.is_some_and(|until| now < until)
-    }
-
-    const fn succeeded(&mut self) {
-        self.failures = 0;
-        self.avoid_until = None;
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::dial::tests::{accept_one, node_and_dialler};
     use super::*;
 
+    const TIMEOUT: Duration = Duration::from_secs(5);
+
     fn nodes() -> Nodes {
         // Nothing listens there.
-        Nodes::new(node_and_dialler().1, &[1, 2, 3].map(|port| format!("127.0.0.1:{port}")))
+        let addresses = [1, 2, 3].map(|port| format!("127.0.0.1:{port}"));
+        Nodes::new(node_and_dialler().1, &addresses, TIMEOUT)
     }
 
     fn hint(port: u64) -> LeaderHint {
@@ -394,38 +420,6 @@ mod tests {
 
     fn is_dialled(nodes: &Nodes, index: usize) -> bool {
         nodes.state().entries[index].dialled_at.is_some()
-    }
-
-    #[test]
-    fn node_is_avoided_for_longer_after_each_failure() {
-        let mut entry = NodeEntry::new(String::new(), None);
-        let mut now = Instant::now();
-        for millis in [100, 200, 400, 800, 1_600, 2_000, 2_000] {
-            entry.failed(now);
-            let until = entry.avoid_until.unwrap();
-            let (wait, took) = (Duration::from_millis(millis), until - now);
-            assert!(took >= wait * 3 / 4 && took <= wait * 5 / 4, "{took:?}, {wait:?}");
-            let last = until - Duration::from_nanos(1);
-            assert!(entry.is_avoided(last) && !entry.is_avoided(until));
-            // Another caller notices the same failure.
-            entry.failed(last);
-            assert_eq!(entry.avoid_until, Some(until));
-            now = until;
-        }
-        entry.succeeded();
-        assert!(!entry.is_avoided(now));
-        entry.failed(now);
-        assert!(entry.avoid_until.unwrap() - now <= AVOID_MIN * 5 / 4);
-    }
-
-    #[test]
-    fn attempts_to_connect_have_a_least_interval() {
-        let mut entry = NodeEntry::new(String::new(), None);
-        let now = Instant::now();
-        assert!(entry.may_dial(now));
-        entry.dialled_at = Some(now);
-        let next = now + AVOID_MIN;
-        assert!(!entry.may_dial(next - Duration::from_nanos(1)) && entry.may_dial(next));
     }
 
     #[tokio::test]
@@ -481,7 +475,7 @@ mod tests {
     async fn leader_behind_another_node_gets_the_next_request_once_it_is_connected() {
         let (endpoint, dialler) = node_and_dialler();
         let address = endpoint.local_addr().unwrap().to_string();
-        let nodes = Nodes::new(dialler, &["127.0.0.1:1".to_owned(), address.clone()]);
+        let nodes = Nodes::new(dialler, &["127.0.0.1:1".to_owned(), address.clone()], TIMEOUT);
         let leader = tokio::spawn(accept_one(endpoint));
         nodes.connection(NodeIndex(1)).await.unwrap();
         let hint = LeaderHint { node: NodeId(1), address: Some(address) };
@@ -489,6 +483,70 @@ mod tests {
         assert_eq!(nodes.pick(Target::Leader).0, 1);
         nodes.close();
         leader.await.unwrap();
+    }
+
+    /// Requests wait for these connections, other than for one that only saves a way over the network.
+    #[tokio::test]
+    async fn clients_of_a_node_that_cannot_serve_connect_to_the_others_long_before_their_timeout() {
+        let nodes = nodes();
+        let now = Instant::now();
+        {
+            let mut state = nodes.state();
+            state.is_one_of_many = true;
+            for entry in &mut state.entries {
+                entry.dial_at = Some(now + SPREAD_OF_REDIRECTS);
+            }
+        }
+        assert!(!nodes.redirected(NodeIndex(0), None));
+        let latest = Instant::now() + TIMEOUT / 4;
+        for entry in &nodes.state().entries {
+            assert!(entry.dial_at.is_none_or(|at| at <= latest), "{:?}", entry.dial_at);
+        }
+    }
+
+    /// Otherwise all clients connect to a new leader at the same time.
+    #[tokio::test]
+    async fn random_time_of_a_connect_is_not_used_for_a_later_leader() {
+        let nodes = nodes();
+        let mut state = nodes.state();
+        state.is_one_of_many = true;
+        let now = Instant::now();
+        let later = now + 3 * SPREAD_OF_REDIRECTS;
+        for now in [now, later] {
+            state.connect_in_background(1, &nodes.dialler, now, SPREAD_OF_REDIRECTS);
+        }
+        let at = state.entries[1].dial_at;
+        assert!(at.is_some_and(|at| at > later), "{at:?}, {later:?}");
+    }
+
+    #[tokio::test]
+    async fn node_is_found_at_the_earlier_address_of_another() {
+        let nodes = nodes();
+        let mut state = nodes.state();
+        for (node, address) in [(1, "a:1"), (2, "b:1"), (2, "d:1"), (1, "b:1")] {
+            state.record(NodeId(node), address);
+        }
+        let members = state.entries.iter().filter_map(|entry| Some((entry.node?, &*entry.address)));
+        assert_eq!(members.collect::<Vec<_>>(), [(NodeId(1), "b:1"), (NodeId(2), "d:1")]);
+    }
+
+    /// A connection to the earlier address of a node may reach another process than the new address.
+    #[tokio::test]
+    async fn call_at_an_address_uses_no_connection_to_another_address() {
+        let (endpoint, dialler) = node_and_dialler();
+        let address = endpoint.local_addr().unwrap().to_string();
+        let nodes = Nodes::new(dialler, &["127.0.0.1:1".to_owned()], TIMEOUT);
+        let node = tokio::spawn(accept_one(endpoint));
+        let index = nodes.state().record(NodeId(1), "127.0.0.1:2").map(NodeIndex).unwrap();
+        nodes.state().record(NodeId(1), &address);
+        assert_ne!(nodes.index_of(&address), index, "the node may be at either address");
+        nodes.connection(index).await.unwrap();
+        // The node itself has confirmed its address.
+        assert_eq!(nodes.index_of(&address), index);
+        nodes.state().record(NodeId(1), "127.0.0.1:3");
+        assert_ne!(nodes.index_of("127.0.0.1:3"), index);
+        nodes.close();
+        node.await.unwrap();
     }
 
     #[tokio::test]

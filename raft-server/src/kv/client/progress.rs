@@ -41,6 +41,7 @@ pub(super) struct Progress {
     redirects: u32,
     pauses: u32,
     pause: Option<Duration>,
+    has_connected: bool,
     /// Why the last attempt failed.
     reason: String,
     /// When the node of the last attempt accepts requests again, if it refused that as busy.
@@ -55,6 +56,7 @@ impl Progress {
             redirects: 0,
             pauses: 0,
             pause: None,
+            has_connected: false,
             reason: "the timeout expired before the first attempt".to_owned(),
             busy: None,
         }
@@ -62,6 +64,16 @@ impl Progress {
 
     pub(super) const fn attempts(&self) -> Attempts {
         self.attempts
+    }
+
+    /// Whether the request may be sent again although its response is lost.
+    pub(super) fn may_repeat(&self) -> bool {
+        self.retry_safety != RetrySafety::Unsafe
+    }
+
+    /// Whether the call establishes a connection for the first time.
+    pub(super) const fn is_first_connection(&mut self) -> bool {
+        !std::mem::replace(&mut self.has_connected, true)
     }
 
     /// The pause before the next attempt.

@@ -2,14 +2,21 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{LogId, LogIndex, Membership};
+use tokio::time::{Instant, sleep};
 
 use super::call::Caller;
 use super::error::Error;
 use super::outputs::unexpected;
 use crate::kv::protocol::{RequestBody, ResponseBody, SnapshotRequest, SnapshotResponse};
+
+/// How long a node keeps a captured state for the next request.
+const KEPT_TIME: Duration = Duration::from_secs(30);
+/// The pause before a part is requested again.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// The captured state of a node while it is read. The node keeps it until its end was read, or until
 /// no part was read for 30 seconds.
@@ -28,6 +35,7 @@ impl SnapshotDownload {
     /// Captures the state of the node at an endpoint.
     pub(super) async fn begin(caller: Arc<Caller>, endpoint: &str) -> Result<Self, Error> {
         let response = request(&caller, endpoint, SnapshotRequest::Begin).await?;
+        let response = checked(endpoint, response)?;
         let SnapshotResponse::Begun { id, last, membership, size_estimate } = response else {
             return Err(unexpected(&ResponseBody::Snapshot(response)));
         };
@@ -60,14 +68,31 @@ impl SnapshotDownload {
         self.offset
     }
 
-    /// Reads the next part; `None` at the end, once the checksum of all parts is verified.
+    /// Reads the next part; `None` at the end, once the checksum of all parts is verified. After the loss of the
+    /// connection the part is requested again for as long as the node keeps the state, and
+    /// [`ClientConfig::disk_timeout`](super::ClientConfig::disk_timeout) permits.
     ///
     /// # Errors
-    /// When the node does not respond in time, cannot read the state, or the checksum is wrong:
+    /// When the node does not respond in time, no longer keeps the state, cannot read it, or the checksum is wrong:
     /// begin again.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         let read = SnapshotRequest::Read { id: self.id, offset: self.offset };
-        match request(&self.caller, &self.endpoint, read).await? {
+        let end = Instant::now() + self.caller.disk_timeout();
+        let mut deadline = None;
+        let response = loop {
+            match request(&self.caller, &self.endpoint, read.clone()).await {
+                Err(Error::Unavailable { reason }) => {
+                    let deadline =
+                        *deadline.get_or_insert_with(|| end.min(Instant::now() + KEPT_TIME));
+                    if Instant::now() + RETRY_PAUSE >= deadline {
+                        return Err(Error::Unavailable { reason });
+                    }
+                    sleep(RETRY_PAUSE).await;
+                }
+                ended => break ended?,
+            }
+        };
+        match checked(&self.endpoint, response)? {
             SnapshotResponse::Part(part) => {
                 self.offset += part.len() as u64;
                 self.checksum = crc32c::crc32c_append(self.checksum, &part);
@@ -88,6 +113,7 @@ impl SnapshotDownload {
 /// Compacts the log of the node at an endpoint. Returns the index of its first entry.
 pub(super) async fn compact_log(caller: &Caller, endpoint: &str) -> Result<LogIndex, Error> {
     let response = request(caller, endpoint, SnapshotRequest::CompactLog).await?;
+    let response = checked(endpoint, response)?;
     let SnapshotResponse::Compacted { first_index } = response else {
         return Err(unexpected(&ResponseBody::Snapshot(response)));
     };
@@ -99,8 +125,14 @@ async fn request(
     endpoint: &str,
     request: SnapshotRequest,
 ) -> Result<SnapshotResponse, Error> {
-    let body = caller.call_at(endpoint, RequestBody::Snapshot(request)).await?;
+    let body = RequestBody::Snapshot(request);
+    let body = caller.call_disk_at(endpoint, body).await?;
     let ResponseBody::Snapshot(response) = body else { return Err(unexpected(&body)) };
+    Ok(response)
+}
+
+/// The response, unless the node could not carry out the request.
+fn checked(endpoint: &str, response: SnapshotResponse) -> Result<SnapshotResponse, Error> {
     if let SnapshotResponse::Failed { reason } = response {
         return Err(Error::Unavailable { reason: format!("{endpoint}: {reason}") });
     }

@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use quinn::{Connecting, Connection, Endpoint, Incoming};
 use raft_transport_quic::tls::{self, PeerIdentity, Protocol};
-use raft_transport_quic::{CloseCode, Handshake, HandshakeRuntime};
+use raft_transport_quic::{CloseCode, Handshake, HandshakeRuntime, is_withdrawn};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tracing::{debug, warn};
 
 use super::connection;
 use super::context::{ConnectionSlot, Context};
+use super::error::ConnectionError;
 
 /// The most time that a handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -80,10 +81,21 @@ fn begin(
                 let runtime = context.runtime.clone();
                 runtime.spawn(serve(connection, identity, slot, stop));
             }
-            Ok(Err(reason)) => context.log_refusal(from, &reason),
-            Err(_) => context.log_refusal(from, &"the handshake took too long"),
+            Ok(Err(Unserved::Refused(reason))) => context.log_refusal(from, &reason),
+            // A client connects to several nodes, and ends once one of them has responded.
+            Ok(Err(Unserved::Withdrawn)) | Err(_) => {
+                debug!(%from, "a client did not complete its handshake");
+            }
         }
     });
+}
+
+/// Why a connection is not served.
+enum Unserved {
+    /// The client has given it up.
+    Withdrawn,
+    /// The node refuses it.
+    Refused(String),
 }
 
 /// Completes the handshake, checks the certificate and acquires a slot for the connection.
@@ -91,16 +103,22 @@ async fn authenticate(
     context: &Arc<Context>,
     handshake: Handshake,
     connecting: Connecting,
-) -> Result<(Connection, PeerIdentity, ConnectionSlot), String> {
-    let connection = connecting.await.map_err(|error| error.to_string())?;
+) -> Result<(Connection, PeerIdentity, ConnectionSlot), Unserved> {
+    let connection = connecting.await.map_err(|error| {
+        if is_withdrawn(&error) {
+            Unserved::Withdrawn
+        } else {
+            Unserved::Refused(error.to_string())
+        }
+    })?;
     let identity = tls::accepted_identity(&connection, Protocol::Client, context.config.cluster)
         .map_err(|refusal| {
             refusal.close(&connection);
-            refusal.to_string()
+            Unserved::Refused(refusal.to_string())
         })?;
     let Some(slot) = ConnectionSlot::acquire(context) else {
         connection.close(CloseCode::Overloaded.into(), TOO_MANY.as_bytes());
-        return Err(TOO_MANY.to_owned());
+        return Err(Unserved::Refused(TOO_MANY.to_owned()));
     };
     handshake.complete();
     Ok((connection, identity, slot))
@@ -116,8 +134,14 @@ async fn serve(
     let from = connection.remote_address();
     debug!(%from, client = %identity, "a client connected");
     let buffers = context.buffers.of(&connection);
-    let served =
-        connection::serve(&connection, identity.clone(), context, buffers.sizes, stop).await;
+    let served = tokio::select! {
+        biased;
+        served =
+            connection::serve(&connection, identity.clone(), context, buffers.sizes, stop) => served,
+        reason = context.config.tls.until_refused(&connection) => {
+            Err(ConnectionError::Certificate(reason))
+        }
+    };
     if let Err(error) = served {
         if let Some(suppressed) = context.close_log.allow() {
             warn!(%from, client = %identity, %error, suppressed, "closing a client's connection");

@@ -158,6 +158,11 @@ impl Budgets {
 }
 
 impl ConnectionBudget<'_> {
+    /// The identity of the client.
+    pub(super) const fn identity(&self) -> &PeerIdentity {
+        &self.identity
+    }
+
     /// The space for large requests of the identity.
     pub(super) fn requests(&self) -> RequestBudget {
         self.requests.clone()

@@ -9,6 +9,7 @@ use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::TlsIdentity;
 
 use super::disk_reads;
+use crate::kv::access::Access;
 use crate::kv::state_machine::Limits;
 use crate::space::SpaceMonitor;
 
@@ -35,6 +36,8 @@ pub struct ClientApiConfig {
     pub node: NodeId,
     /// The certificate of the node, its key and the trusted authorities.
     pub tls: TlsIdentity,
+    /// What clients may do. By default every certificate of the cluster has every right.
+    pub access: Access,
     /// The addresses of members to which the membership in force gives none, for redirects.
     pub members: BTreeMap<NodeId, MemberAddresses>,
     /// The largest command.
@@ -94,6 +97,7 @@ impl ClientApiConfig {
             cluster,
             node,
             tls,
+            access: Access::default(),
             members: BTreeMap::new(),
             limits: Limits::default(),
             connections_max: CONNECTIONS_MAX_DEFAULT,

@@ -3,7 +3,12 @@
 //! One task does all of this. Responses that are ready together are sent in one write. The task
 //! reads nothing while it writes or while too many requests are in flight: flow control then stops
 //! a client that does not read its responses.
+//!
+//! Requests in flight continue during a write. Some hold what all clients share, such as a thread that reads
+//! from the disk, or are the next to get it: they must not wait for a client that does not read.
 
+use std::collections::VecDeque;
+use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -14,13 +19,14 @@ use raft_transport_quic::tls::PeerIdentity;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::budget::{Charge, ConnectionBudget, ReservedSpace};
+use super::budget::{Charge, ConnectionBudget};
 use super::buffers::BufferSizes;
 use super::context::Context;
 use super::error::{ConnectionError, HELLO_TIMEOUT};
 use super::incoming::Incoming;
 use super::pings;
 use super::service::ChargedResponse;
+use crate::kv::access::Grants;
 use crate::kv::protocol::{
     ClientHello, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, Refusal, Request,
     Response, ResponseBody, negotiate, read_extensible, read_shared_message, write_frame,
@@ -49,12 +55,15 @@ pub(super) async fn serve(
     else {
         return Ok(());
     };
+    let grants = context.config.access.grants(&identity);
     let budget = context.budgets.connection(identity);
     let mut requests = RequestStream {
         context,
+        grants: &grants,
         budget: &budget,
         buffers,
         send,
+        ready: VecDeque::new(),
         out: Vec::new(),
         charges: Vec::new(),
     };
@@ -112,9 +121,13 @@ async fn exchange_hellos(
 /// The stream of requests after the hello exchange.
 struct RequestStream<'a> {
     context: &'a Context,
+    /// What the client may do.
+    grants: &'a Grants,
     budget: &'a ConnectionBudget<'a>,
     buffers: BufferSizes,
     send: SendStream,
+    /// The requests that were served during the last write.
+    ready: VecDeque<Served<'a>>,
     out: Vec<u8>,
     /// The charges of the responses in `out`.
     charges: Vec<Charge<'a>>,
@@ -123,10 +136,8 @@ struct RequestStream<'a> {
 /// A served request.
 struct Served<'a> {
     id: u64,
-    /// Its size in bytes, unless it has space of its own.
+    /// Its size in bytes, unless it had space of its own.
     bytes: usize,
-    /// The space of a large request.
-    space: Option<ReservedSpace>,
     response: ChargedResponse<'a>,
 }
 
@@ -136,12 +147,13 @@ impl<'a> RequestStream<'a> {
         mut incoming: Incoming,
         stop: &mut watch::Receiver<bool>,
     ) -> Result<(), ConnectionError> {
-        let (context, budget, buffers) = (self.context, self.budget, self.buffers);
+        let (context, buffers) = (self.context, self.buffers);
+        let (grants, budget) = (self.grants, self.budget);
         let mut in_flight = FuturesUnordered::new();
         let mut in_flight_bytes = 0;
         let mut open = !*stop.borrow();
         loop {
-            let requests_max = buffers.requests_max as usize;
+            let requests_max = buffers.requests_max as usize - self.ready.len();
             while open
                 && in_flight.len() < requests_max
                 && in_flight_bytes < buffers.request_bytes_max
@@ -150,12 +162,15 @@ impl<'a> RequestStream<'a> {
                 let bytes = if space.is_some() { 0 } else { frame.len() };
                 let Request { id, body } = read_shared_message(&frame)?;
                 in_flight_bytes += bytes;
-                let served = context.service.serve(body, budget);
-                in_flight.push(served.map(move |response| Served { id, bytes, space, response }));
+                let served = context.service.serve(body, grants, budget);
+                in_flight.push(served.map(move |response| {
+                    drop(space);
+                    Served { id, bytes, response }
+                }));
             }
             let is_below_limits =
                 in_flight.len() < requests_max && in_flight_bytes < buffers.request_bytes_max;
-            if !open && in_flight.is_empty() {
+            if !open && in_flight.is_empty() && self.ready.is_empty() {
                 return Ok(());
             }
             if !is_below_limits {
@@ -163,14 +178,15 @@ impl<'a> RequestStream<'a> {
             }
             tokio::select! {
                 biased;
-                Some(served) = in_flight.next() => {
+                Some(served) = next_served(&mut self.ready, &mut in_flight) => {
                     in_flight_bytes -= self.respond(served)?;
                     while self.out.len() < WRITE_BYTES
-                        && let Some(Some(served)) = in_flight.next().now_or_never()
+                        && let Some(Some(served)) =
+                            next_served(&mut self.ready, &mut in_flight).now_or_never()
                     {
                         in_flight_bytes -= self.respond(served)?;
                     }
-                    self.flush().await?;
+                    self.flush(&mut in_flight).await?;
                 }
                 () = stop_requested(stop), if open => open = false,
                 received = incoming.receive(), if open && is_below_limits => open = received?,
@@ -180,8 +196,7 @@ impl<'a> RequestStream<'a> {
 
     /// Adds a response to the next write. Returns the size of its request.
     fn respond(&mut self, served: Served<'a>) -> Result<usize, FrameError> {
-        let Served { id, bytes, space, response: (body, charge) } = served;
-        drop(space);
+        let Served { id, bytes, response: (body, charge) } = served;
         self.charges.extend(charge);
         let leader = self.context.service.other_leader();
         let response = Response { id, body, leader };
@@ -196,8 +211,21 @@ impl<'a> RequestStream<'a> {
         Ok(bytes)
     }
 
-    async fn flush(&mut self) -> Result<(), ConnectionError> {
-        let written = timeout(WRITE_TIMEOUT, self.send.write_all(&self.out)).await;
+    /// Writes the responses, and has the requests in flight served meanwhile.
+    async fn flush(
+        &mut self,
+        in_flight: &mut FuturesUnordered<impl Future<Output = Served<'a>>>,
+    ) -> Result<(), ConnectionError> {
+        let written = {
+            let mut writing = pin!(timeout(WRITE_TIMEOUT, self.send.write_all(&self.out)));
+            loop {
+                tokio::select! {
+                    biased;
+                    written = &mut writing => break written,
+                    Some(served) = in_flight.next() => self.ready.push_back(served),
+                }
+            }
+        };
         self.out.clear();
         self.out.shrink_to(2 * WRITE_BYTES);
         self.charges.clear();
@@ -211,5 +239,16 @@ impl<'a> RequestStream<'a> {
             let _ = timeout(FINISH_TIMEOUT, self.send.stopped()).await;
         }
         connection.close(CloseCode::Shutdown.into(), b"the node shuts down");
+    }
+}
+
+/// The next request that is served, if there is one in flight.
+async fn next_served<'a>(
+    ready: &mut VecDeque<Served<'a>>,
+    in_flight: &mut FuturesUnordered<impl Future<Output = Served<'a>>>,
+) -> Option<Served<'a>> {
+    match ready.pop_front() {
+        Some(served) => Some(served),
+        None => in_flight.next().await,
     }
 }

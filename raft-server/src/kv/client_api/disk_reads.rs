@@ -13,7 +13,7 @@ use super::interrupted::InterruptedRanges;
 use crate::kv::protocol::Refusal;
 use crate::kv::state_machine::{
     KeyRange, KvReader, LongRange, Op, QueryResult, RangeRequest, RangeTurn, ReadError,
-    StoreRefusal, Waiting, Work,
+    SessionLimits, StoreRefusal, Waiting, Work,
 };
 
 /// The bounds of the default number of concurrent disk reads.
@@ -95,6 +95,11 @@ impl DiskReads {
             },
         };
         self.read_on(request, range, began).await
+    }
+
+    /// The bounds of the sessions in force.
+    pub(super) async fn session_limits(&self) -> Result<SessionLimits, Refusal> {
+        self.run(&self.keys, |reader, _| reader.session_limits()).await
     }
 
     /// The refusal of an operation that is too much work for the log.

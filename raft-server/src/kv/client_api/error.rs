@@ -48,6 +48,8 @@ pub(super) enum ConnectionError {
     NotAPing,
     #[error("a request of {bytes} bytes did not arrive within {} s", REQUEST_TIMEOUT.as_secs())]
     RequestTimeout { bytes: usize },
+    #[error("{0}")]
+    Certificate(String),
     #[error("the client does not read its responses")]
     WriteTimeout,
     #[error("the stream failed: {0}")]
@@ -68,6 +70,7 @@ impl ConnectionError {
                 CloseCode::Malformed
             }
             Self::RequestTimeout { .. } | Self::WriteTimeout => CloseCode::Overloaded,
+            Self::Certificate(_) => CloseCode::Certificate,
             Self::Read(_) | Self::Write(_) => CloseCode::Shutdown,
         }
     }

@@ -113,6 +113,9 @@ impl ClientApi {
         let _ = self.stopping.send(true);
         let drained = tokio::time::timeout(grace, async {
             self.stopping.closed().await;
+            let saves = self.context.service.saves();
+            saves.end();
+            saves.ended().await;
             self.endpoint.wait_idle().await;
         });
         if drained.await.is_err() {
@@ -124,6 +127,7 @@ impl ClientApi {
 impl Drop for ClientApi {
     fn drop(&mut self) {
         self.endpoint.close(CloseCode::Shutdown.into(), b"the node shuts down");
+        self.context.service.saves().end();
         if let Some(space_watch) = &self.space_watch {
             space_watch.abort();
         }

@@ -1,6 +1,7 @@
 //! The members of the cluster: their addresses, reports about them, and changes.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::{PoisonError, RwLock};
 
 use raft_core::{
@@ -22,6 +23,18 @@ use crate::{MembershipInForce, NodeHandle, NodeStatus};
 pub(super) struct Members {
     in_force: watch::Receiver<MembershipInForce>,
     listed: RwLock<BTreeMap<NodeId, MemberAddresses>>,
+}
+
+/// An address that is not of one port only.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub(super) enum SharedAddress {
+    #[error("{0} is named for peers and for clients: each needs a port of its own")]
+    PeersAndClients(String),
+    #[error(
+        "node {by} has the address {address} already: name another one, remove node {by} first if it is \
+         gone, or correct its address in the configuration of the leader if it has moved"
+    )]
+    Taken { address: String, by: NodeId },
 }
 
 impl Members {
@@ -96,6 +109,39 @@ impl Members {
         }
     }
 
+    /// Checks that no two addresses of the members would be the same after a change: messages for one node
+    /// would reach the other. Members that have exchanged their addresses are updated one after the other: what the
+    /// configuration contradicts is not taken.
+    pub(super) fn check_addresses(&self, change: &MemberChange) -> Result<(), SharedAddress> {
+        let (MemberChange::Add { node, peer_address, client_address, .. }
+        | MemberChange::Update { node, peer_address, client_address }) = change
+        else {
+            return Ok(());
+        };
+        if is_same(peer_address, client_address) {
+            return Err(SharedAddress::PeersAndClients(peer_address.clone()));
+        }
+        let in_force = self.in_force.borrow();
+        for other in in_force.membership.members().into_iter().filter(|other| other != node) {
+            let peer = self.address(
+                &in_force.membership,
+                other,
+                |info| &info.peer_address,
+                |listed| &listed.peer,
+            );
+            let of_other = [peer, self.client_of(&in_force, other)];
+            let listed = self.listed.read().unwrap_or_else(PoisonError::into_inner);
+            let listed =
+                listed.get(&other).filter(|_| matches!(change, MemberChange::Update { .. }));
+            for address in [peer_address, client_address] {
+                if is_taken(address, &of_other, listed) {
+                    return Err(SharedAddress::Taken { address: address.clone(), by: other });
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn client_of(&self, in_force: &MembershipInForce, node: NodeId) -> Option<String> {
         self.client_in(&in_force.membership, node)
     }
@@ -116,6 +162,27 @@ impl Members {
             let listed = self.listed.read().unwrap_or_else(PoisonError::into_inner);
             listed.get(&node).map(|listed| of_listed(listed).clone())
         })
+    }
+}
+
+/// Whether an address is one of a member: its address for peers or for clients.
+fn is_taken(
+    address: &str,
+    of_member: &[Option<String>; 2],
+    listed: Option<&MemberAddresses>,
+) -> bool {
+    let listed = listed.map_or([None; 2], |listed| [Some(&listed.peer), Some(&listed.client)]);
+    of_member.iter().zip(listed).any(|(known, listed)| {
+        let is_current = |known: &String| listed.is_none_or(|listed| is_same(listed, known));
+        known.as_ref().is_some_and(|known| is_same(known, address) && is_current(known))
+    })
+}
+
+/// Whether two texts are one address: names have no case, and IPv6 has several forms.
+fn is_same(one: &str, other: &str) -> bool {
+    match (one.parse::<SocketAddr>(), other.parse::<SocketAddr>()) {
+        (Ok(one), Ok(other)) => one == other,
+        (Ok(_) | Err(_), _) => !one.is_empty() && one.eq_ignore_ascii_case(other),
     }
 }
 
@@ -160,6 +227,9 @@ pub(super) fn refusal_of(refusal: MembershipRefusal) -> Refusal {
     let reason = if let MembershipRefusal::Invalid(MembershipError::InvalidSettings(rule)) = refusal
     {
         BrokenRule::from(rule).to_string()
+    } else if let MembershipRefusal::NotAMember(node) = refusal {
+        // The core advises to add the node, which is wrong where a member is to be removed.
+        format!("node {node} is not a member: compare the id with those of the members")
     } else {
         refusal.to_string()
     };
@@ -179,5 +249,24 @@ pub(super) fn refusal_of(refusal: MembershipRefusal) -> Refusal {
         | MembershipRefusal::ReplacesLeader(_)
         | MembershipRefusal::Invalid(_)
         | _ => Refusal::MembershipNotChanged { reason },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn address_that_a_member_has_left_is_free() {
+        let known = ["10.0.0.1:1", "10.0.0.1:2"].map(|address| Some(address.to_owned()));
+        let listed =
+            |host: &str| MemberAddresses { peer: format!("{host}:1"), client: format!("{host}:2") };
+        let (same, moved) = (listed("10.0.0.1"), listed("10.0.0.2"));
+        for address in ["10.0.0.1:1", "10.0.0.1:2"] {
+            assert!(is_taken(address, &known, None));
+            assert!(is_taken(address, &known, Some(&same)));
+            assert!(!is_taken(address, &known, Some(&moved)));
+        }
+        assert!(!is_taken("10.0.0.3:1", &known, Some(&same)));
     }
 }

@@ -24,6 +24,7 @@ mod response_size;
 mod saves;
 mod service;
 mod settings;
+mod status;
 
 pub use config::{
     CONNECTION_RESPONSE_BYTES_MAX_DEFAULT, CONNECTIONS_MAX_DEFAULT, ClientApiConfig,

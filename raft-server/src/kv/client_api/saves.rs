@@ -1,4 +1,6 @@
 //! Captured states that clients read in parts, for backups.
+//!
+//! Each belongs to the certificate identity of a client: another one can neither read nor end it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,7 +8,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{SnapshotSource, StorageFailure};
-use tokio::sync::{mpsc, oneshot};
+use raft_transport_quic::UdpNetwork;
+use raft_transport_quic::tls::PeerIdentity;
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use crate::kv::protocol::SnapshotResponse;
@@ -15,20 +19,36 @@ use crate::{CapturedState, NodeHandle};
 /// Bytes of one part.
 pub(super) const PART_BYTES: usize = 1 << 20;
 /// Captured states at a time: each keeps files of the database that it has replaced.
-const SAVES_MAX: usize = 2;
+const SAVES_MAX: usize = 4;
+/// Those of one identity, so that it leaves places to others.
+const SAVES_OF_IDENTITY_MAX: usize = 2;
 /// How long a captured state is kept for the next request.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 
+const NOT_KEPT: &str = "the captured state is no longer kept: no part was requested for 30 seconds, or the node was restarted";
+
 /// The captured states that clients read.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct Saves {
     state: Arc<Mutex<State>>,
+    /// Simulated networks have no separate threads.
+    network: UdpNetwork,
+    /// Each captured state has a receiver until its files are closed.
+    held: watch::Sender<()>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    last_id: u64,
-    open: BTreeMap<u64, mpsc::Sender<ReadPart>>,
+    /// By their ids, which are random: a client that continues after a restart of the node must not get a part
+    /// of another state.
+    open: BTreeMap<u64, Open>,
+}
+
+/// A captured state that is kept for its client.
+#[derive(Debug)]
+struct Open {
+    client: PeerIdentity,
+    requests: mpsc::Sender<ReadPart>,
 }
 
 /// A request for the part that begins at this offset.
@@ -43,44 +63,72 @@ struct Save {
     source: Box<dyn SnapshotSource>,
     offset: u64,
     checksum: u32,
+    /// The last part, whose response may have been lost.
+    last: Bytes,
 }
 
 impl Saves {
-    /// Captures the state machine of the node.
-    pub(super) async fn begin(&self, node: &NodeHandle) -> SnapshotResponse {
+    pub(super) fn new(network: UdpNetwork) -> Self {
+        Self { state: Arc::default(), network, held: watch::Sender::new(()) }
+    }
+
+    /// Gives all captured states up, also while a client reads one.
+    pub(super) fn end(&self) {
+        self.state().open.clear();
+    }
+
+    /// Waits until the files of all captured states are closed.
+    pub(super) async fn ended(&self) {
+        self.held.closed().await;
+    }
+
+    /// Captures the state machine of the node for a client.
+    pub(super) async fn begin(&self, client: &PeerIdentity, node: &NodeHandle) -> SnapshotResponse {
         let (sender, requests) = mpsc::channel(1);
         let id = {
             let mut state = self.state();
-            if state.open.len() >= SAVES_MAX {
-                return failed("too many snapshots are being saved; try again later");
+            if let Some(refused) = state.refusal(client) {
+                return failed(refused);
             }
-            state.last_id += 1;
-            let id = state.last_id;
-            state.open.insert(id, sender);
+            let id = fastrand::u64(..);
+            state.open.insert(id, Open { client: client.clone(), requests: sender });
             id
         };
         // Removes it from the map if this request is cancelled as well.
-        let slot = Slot { saves: self.clone(), id };
+        let slot = Slot { saves: self.clone(), id, _held: self.held.subscribe() };
         match node.capture().await {
             Ok(CapturedState { last, membership, source }) => {
                 let size_estimate = source.size_estimate();
-                tokio::spawn(serve(slot, Save { source, offset: 0, checksum: 0 }, requests));
+                tokio::spawn(serve(
+                    slot,
+                    Save { source, offset: 0, checksum: 0, last: Bytes::new() },
+                    requests,
+                ));
                 SnapshotResponse::Begun { id, last, membership, size_estimate }
             }
             Err(error) => failed(&error.to_string()),
         }
     }
 
-    /// Reads the next part.
-    pub(super) async fn read(&self, id: u64, offset: u64) -> SnapshotResponse {
-        let save = self.state().open.get(&id).cloned();
+    /// Reads the next part for the client that began.
+    pub(super) async fn read(
+        &self,
+        client: &PeerIdentity,
+        id: u64,
+        offset: u64,
+    ) -> SnapshotResponse {
+        let save = {
+            let state = self.state();
+            let open = state.open.get(&id).filter(|open| open.client == *client);
+            open.map(|open| open.requests.clone())
+        };
         let (response, receiver) = oneshot::channel();
         let sent = match save {
             Some(save) => save.send(ReadPart { offset, response }).await.is_ok(),
             None => false,
         };
         let part = if sent { receiver.await.ok() } else { None };
-        part.unwrap_or_else(|| failed("the captured state is no longer kept: begin again"))
+        part.unwrap_or_else(|| failed(NOT_KEPT))
     }
 
     /// The map changes as a whole, so it is consistent after a panic under the lock.
@@ -89,10 +137,26 @@ impl Saves {
     }
 }
 
+impl State {
+    /// Why a client cannot have another state captured.
+    fn refusal(&self, client: &PeerIdentity) -> Option<&'static str> {
+        let of_client = self.open.values().filter(|open| open.client == *client).count();
+        if of_client >= SAVES_OF_IDENTITY_MAX {
+            return Some(
+                "this client saves two snapshots already: try again when one is complete, or 30 seconds after it \
+                 was given up",
+            );
+        }
+        (self.open.len() >= SAVES_MAX)
+            .then_some("too many snapshots are being saved; try again later")
+    }
+}
+
 /// A place in the map, until it is dropped.
 struct Slot {
     saves: Saves,
     id: u64,
+    _held: watch::Receiver<()>,
 }
 
 impl Drop for Slot {
@@ -103,6 +167,7 @@ impl Drop for Slot {
 
 /// Serves the reads of one captured state, until its end or until no client reads it.
 async fn serve(slot: Slot, save: Save, mut requests: mpsc::Receiver<ReadPart>) {
+    let network = slot.saves.network.clone();
     let mut kept = Some(save);
     while let Some(save) = kept.take() {
         let Ok(Some(ReadPart { offset, response })) = timeout(IDLE_TIME_MAX, requests.recv()).await
@@ -110,6 +175,12 @@ async fn serve(slot: Slot, save: Save, mut requests: mpsc::Receiver<ReadPart>) {
             kept = Some(save);
             break;
         };
+        let is_repeated = save.offset.checked_sub(save.last.len() as u64) == Some(offset);
+        if is_repeated && !save.last.is_empty() {
+            let _ = response.send(SnapshotResponse::Part(save.last.clone()));
+            kept = Some(save);
+            continue;
+        }
         if offset != save.offset {
             let _ = response.send(failed("the parts of a captured state are read in order"));
             kept = Some(save);
@@ -117,13 +188,13 @@ async fn serve(slot: Slot, save: Save, mut requests: mpsc::Receiver<ReadPart>) {
         }
         // A runtime that shuts down does not run it. A source that is at its end is dropped there:
         // removing what it holds may wait for the disk.
-        let Ok((next, part)) = tokio::task::spawn_blocking(move || save.next()).await else {
+        let Ok((next, part)) = network.spawn_blocking(async { save.next() }).await else {
             break;
         };
         kept = next;
         let _ = response.send(part);
     }
-    tokio::task::spawn_blocking(move || drop(kept));
+    let _ = network.spawn_blocking(async { drop(kept) }).await;
     drop(slot);
 }
 
@@ -134,7 +205,10 @@ impl Save {
             Ok(part) if part.is_empty() => {
                 (None, SnapshotResponse::End { checksum: self.checksum })
             }
-            Ok(part) => (Some(self), SnapshotResponse::Part(part)),
+            Ok(part) => {
+                self.last = part.clone();
+                (Some(self), SnapshotResponse::Part(part))
+            }
             Err(failure) => (None, failed(&failure.reason)),
         }
     }
@@ -157,4 +231,28 @@ impl Save {
 
 fn failed(reason: &str) -> SnapshotResponse {
     SnapshotResponse::Failed { reason: reason.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::ClusterId;
+
+    use super::*;
+
+    /// A client that begins backups and completes none leaves places to others.
+    #[test]
+    fn one_client_gets_a_part_of_the_places() {
+        let client =
+            |name: &str| PeerIdentity::Client { cluster: ClusterId(1), name: name.to_owned() };
+        let mut state = State::default();
+        let mut begun = [0; 3];
+        for (id, number) in (0..).zip([0, 0, 0, 1, 1, 1, 2]) {
+            let client = client(&number.to_string());
+            if state.refusal(&client).is_none() {
+                state.open.insert(id, Open { client, requests: mpsc::channel(1).0 });
+                begun[number] += 1;
+            }
+        }
+        assert_eq!(begun, [2, 2, 0]);
+    }
 }

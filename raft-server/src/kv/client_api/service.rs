@@ -16,20 +16,17 @@ use super::members::{Members, change_of, refusal_of};
 use super::response_size::{output_bytes_max, range_bytes_max, response_bytes};
 use super::saves::{PART_BYTES, Saves};
 use super::settings;
+use super::status::status;
+use crate::kv::access::Grants;
 use crate::kv::protocol::{
-    Consistency, FollowerReport, LeaderHint, Refusal, RequestBody, ResponseBody, SnapshotRequest,
-    SnapshotResponse, StatusReport, TransferReport,
+    Consistency, LeaderHint, MemberChange, Refusal, RequestBody, ResponseBody, SnapshotRequest,
+    SnapshotResponse,
 };
 use crate::kv::settings::SettingChange;
 use crate::kv::state_machine::{
-    Command, KvReader, LimitExceeded, Limits, Op, Outcome, Output, RangeRequest, Revision,
-    StoreRefusal,
+    Command, KvReader, Limits, Op, Outcome, Output, RangeRequest, Revision, StoreRefusal,
 };
-use crate::space::SpaceReport;
-use crate::{
-    ChangeMembershipError, NodeHandle, ProposeError, ReadError, TransferDirection, TransferError,
-    TransferProgress,
-};
+use crate::{ChangeMembershipError, NodeHandle, ProposeError, ReadError, TransferError};
 
 /// A response and its charge to the budgets of its connection.
 pub(super) type ChargedResponse<'b> = (ResponseBody, Option<Charge<'b>>);
@@ -65,7 +62,7 @@ impl Service {
                 config.disk_reads_max,
             ),
             reader,
-            saves: Saves::default(),
+            saves: Saves::new(config.network.clone()),
         }
     }
 
@@ -77,24 +74,43 @@ impl Service {
         &self.disk_reads
     }
 
+    pub(super) const fn saves(&self) -> &Saves {
+        &self.saves
+    }
+
     /// The client addresses of the members.
     pub(super) fn client_addresses(&self) -> Vec<(NodeId, String)> {
         self.members.client_addresses()
     }
 
-    /// Serves one request. The memory of the response is charged to the budget until the charge is
-    /// dropped.
+    /// Serves one request, if the client may make it. The memory of the response is charged to the budget
+    /// until the charge is dropped.
     pub(super) async fn serve<'b>(
         &self,
         body: RequestBody,
+        grants: &Grants,
         budget: &'b ConnectionBudget<'_>,
     ) -> ChargedResponse<'b> {
+        if let Err(denied) = grants.permit(&body) {
+            return (invalid(&denied), None);
+        }
         match body {
-            RequestBody::Command(command) => self.command(command, budget).await,
+            RequestBody::Command(command) => match self.command(command, budget).await {
+                (ResponseBody::Output(output), charge) => match grants.permit_output(&output) {
+                    Ok(()) => (ResponseBody::Output(output), charge),
+                    Err(denied) => (invalid(&denied), None),
+                },
+                other => other,
+            },
             RequestBody::Range { request, consistency } => {
                 self.range(request, consistency, budget).await
             }
-            RequestBody::Status => (ResponseBody::Status(Box::new(self.status().await)), None),
+            RequestBody::Status => (
+                ResponseBody::Status(Box::new(
+                    status(self.cluster, &self.node, &self.reader, &self.disk_space).await,
+                )),
+                None,
+            ),
             RequestBody::Members => {
                 let status = self.node.status().await;
                 (ResponseBody::Members(self.members.reports(&status)), None)
@@ -104,11 +120,10 @@ impl Service {
                 (ResponseBody::Membership(self.members.report(&status)), None)
             }
             RequestBody::ChangeMembership { change, if_version } => {
-                let changed = self.node.change_membership(change_of(change), if_version).await;
-                (self.membership_changed(changed), None)
+                (self.change_membership(change, if_version).await, None)
             }
             RequestBody::Settings => {
-                let report = settings::report(&self.node, &self.reader).await;
+                let report = settings::report(&self.node, &self.disk_reads).await;
                 (report.map_or_else(ResponseBody::Refused, ResponseBody::Settings), None)
             }
             RequestBody::ChangeSettings { changes, if_version } => {
@@ -191,10 +206,10 @@ impl Service {
                 };
                 (response, None)
             }
-            SnapshotRequest::Begin => (self.saves.begin(&self.node).await, None),
+            SnapshotRequest::Begin => (self.saves.begin(budget.identity(), &self.node).await, None),
             SnapshotRequest::Read { id, offset } => {
                 let charge = budget.charge(PART_BYTES as u64).await;
-                (self.saves.read(id, offset).await, charge)
+                (self.saves.read(budget.identity(), id, offset).await, charge)
             }
         };
         corrected(ResponseBody::Snapshot(response), charge)
@@ -274,6 +289,22 @@ impl Service {
         }
     }
 
+    async fn change_membership(
+        &self,
+        change: MemberChange,
+        if_version: Option<LogIndex>,
+    ) -> ResponseBody {
+        // Only the leader knows the membership that the change is made to.
+        if self.node.leadership().role == RoleKind::Leader
+            && let Err(shared) = self.members.check_addresses(&change)
+        {
+            let reason = shared.to_string();
+            return ResponseBody::Refused(Refusal::MembershipNotChanged { reason });
+        }
+        let changed = self.node.change_membership(change_of(change), if_version).await;
+        self.membership_changed(changed)
+    }
+
     async fn change_settings(
         &self,
         changes: &[SettingChange],
@@ -334,44 +365,6 @@ impl Service {
         Some(self.hint(leader))
     }
 
-    async fn status(&self) -> StatusReport {
-        let status = self.node.status().await;
-        let space = self.disk_space.report();
-        let problem = match (&status.stopped, status.raft.apply_failed_at) {
-            (Some(reason), _) => Some(format!("the node has stopped: {reason}")),
-            (None, Some(index)) => Some(format!("the state machine failed at entry {index}")),
-            (None, None) => self
-                .node
-                .contradiction()
-                .map(|found| found.to_string())
-                .or_else(|| space.as_ref().and_then(SpaceReport::problem)),
-        };
-        let raft = &status.raft;
-        let followers = raft.progress.iter().filter(|(node, _)| **node != self.node_id);
-        StatusReport {
-            release: env!("CARGO_PKG_VERSION").to_owned(),
-            cluster: self.cluster,
-            node: self.node_id,
-            role: raft.role.into(),
-            term: raft.term,
-            leader: raft.leader,
-            first_index: raft.first_index,
-            last_log: raft.last_log,
-            commit_index: raft.commit_index,
-            applied_index: raft.applied_index,
-            revision: Some(self.reader.revision()),
-            followers: followers
-                .map(|(node, progress)| FollowerReport {
-                    node: *node,
-                    match_index: progress.match_index,
-                })
-                .collect(),
-            problem,
-            space,
-            transfers: status.transfers.iter().map(transfer_report).collect(),
-        }
-    }
-
     fn refusal(&self, refusal: raft_core::Refusal) -> Refusal {
         match refusal {
             raft_core::Refusal::NotLeader { leader } => {
@@ -404,12 +397,6 @@ impl Service {
     }
 }
 
-fn transfer_report(transfer: &TransferProgress) -> TransferReport {
-    let TransferProgress { peer, last_index, bytes, size_bytes, .. } = *transfer;
-    let sends = transfer.direction == TransferDirection::Sending;
-    TransferReport { peer, sends, last_index, bytes, size_bytes }
-}
-
 /// Corrects the charge from the largest possible size to the size of the response.
 fn corrected(response: ResponseBody, mut charge: Option<Charge<'_>>) -> ChargedResponse<'_> {
     if let Some(charge) = &mut charge {
@@ -423,8 +410,8 @@ fn whole_millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
-fn invalid(exceeded: &LimitExceeded) -> ResponseBody {
-    ResponseBody::Refused(Refusal::Invalid { reason: exceeded.to_string() })
+fn invalid(reason: &dyn std::fmt::Display) -> ResponseBody {
+    ResponseBody::Refused(Refusal::Invalid { reason: reason.to_string() })
 }
 
 #[cfg(test)]
@@ -436,19 +423,5 @@ mod tests {
         let ages = [0, 1, 1_000, 2_001].map(|micros| whole_millis(Duration::from_micros(micros)));
         assert_eq!(ages, [0, 1, 1, 3]);
         assert_eq!(whole_millis(Duration::MAX), u64::MAX);
-    }
-
-    #[test]
-    fn report_of_a_transfer_has_its_direction() {
-        for (direction, sends) in
-            [(TransferDirection::Sending, true), (TransferDirection::Receiving, false)]
-        {
-            let transfer = TransferProgress::new(NodeId(2), direction, LogIndex(7), 100);
-            let report = transfer_report(&transfer);
-            assert_eq!(
-                (report.sends, report.last_index, report.size_bytes),
-                (sends, LogIndex(7), 100)
-            );
-        }
     }
 }

@@ -2,21 +2,17 @@
 
 use raft_core::LogIndex;
 
-use super::disk_reads::unreadable;
+use super::disk_reads::DiskReads;
 use crate::kv::protocol::{Refusal, SettingReport, SettingsReport};
 use crate::kv::settings::{self, SettingChange, SettingError, store_settings};
-use crate::kv::state_machine::KvReader;
 use crate::{ChangeMembershipError, NodeHandle};
 
 /// The settings in force at this node.
 pub(super) async fn report(
     node: &NodeHandle,
-    reader: &KvReader,
+    reads: &DiskReads,
 ) -> Result<SettingsReport, Refusal> {
-    let reader = reader.clone();
-    // A runtime that shuts down does not run it.
-    let limits = tokio::task::spawn_blocking(move || reader.session_limits()).await;
-    let limits = limits.map_err(|_| Refusal::Stopped)?.map_err(|error| unreadable(&error))?;
+    let limits = reads.session_limits().await?;
     let raft = node.status().await.raft;
     let of_nodes = settings::settings(&raft.settings, &raft.membership.settings);
     Ok(SettingsReport {

@@ -241,7 +241,8 @@ pub enum Refusal {
     /// The node is stopping or has stopped: retry at another one.
     #[error("the node has stopped")]
     Stopped,
-    /// The request exceeds a limit or is malformed. A retry does not help.
+    /// The request exceeds a limit, is malformed, or the client has no right to make it. A retry does not
+    /// help.
     #[error("{reason}")]
     Invalid {
         /// What is wrong and what to do.

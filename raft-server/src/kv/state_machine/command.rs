@@ -144,6 +144,16 @@ pub enum TxnOp {
 }
 
 impl Op {
+    /// Whether it may change the store. Without a change it may be applied twice.
+    pub(crate) fn writes(&self) -> bool {
+        let Self::Txn(txn) = self else { return true };
+        let writes = |op: &TxnOp| match op {
+            TxnOp::Put(_) | TxnOp::DeleteRange(_) => true,
+            TxnOp::Range(_) => false,
+        };
+        txn.then.iter().chain(&txn.otherwise).any(writes)
+    }
+
     /// Whether it reads a past revision.
     pub(super) fn reads_the_past(&self) -> bool {
         let Self::Txn(txn) = self else { return false };

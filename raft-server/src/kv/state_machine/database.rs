@@ -142,13 +142,13 @@ impl Database {
     }
 
     /// Makes the restored records and their state record durable, and publishes that state. It
-    /// contains no version that a sweep would remove.
-    pub(super) fn finish_restore(&self, state: State) -> Result<(), ReadError> {
+    /// contains no version that a sweep up to `swept` would remove.
+    pub(super) fn finish_restore(&self, state: State, swept: Revision) -> Result<(), ReadError> {
         let mut batch = WriteBatch::default();
         batch.put(STATE_KEY, state.encode());
         self.write_restored(batch)?;
         self.publish(state)?;
-        self.end_sweep(state.compact_revision)
+        self.end_sweep(swept)
     }
 
     /// The compact revision that the last completed sweep has recorded.

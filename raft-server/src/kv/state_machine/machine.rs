@@ -203,7 +203,21 @@ impl KvStateMachine {
         applied: LogId,
         source: &mut dyn SnapshotSource,
     ) -> Result<(), StorageFailure> {
-        self.replace_state(applied, source, Origin::AnyCluster)
+        self.import_skipping(applied, source, 0)
+    }
+
+    /// As [`import`](Self::import), and skips as many revisions: the next write has the one after them. Unless
+    /// it is zero, all earlier revisions are compacted. Every member of the new cluster must skip the same number.
+    ///
+    /// # Errors
+    /// As for [`import`](Self::import), and when no revisions would be left.
+    pub fn import_skipping(
+        &mut self,
+        applied: LogId,
+        source: &mut dyn SnapshotSource,
+        skipped_revisions: u64,
+    ) -> Result<(), StorageFailure> {
+        self.replace_state(applied, source, Origin::AnyCluster { skipped_revisions })
     }
 
     fn replace_state(

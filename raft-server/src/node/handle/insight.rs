@@ -4,6 +4,7 @@ use std::sync::{Arc, PoisonError};
 
 use super::{NodeHandle, STATUS_TIME_MAX};
 use crate::node::event_stream::EventStream;
+use crate::node::exclusion::Exclusion;
 use crate::node::explanation::{HostFinding, HostInsight, NodeExplanation};
 
 impl NodeHandle {
@@ -22,6 +23,7 @@ impl NodeHandle {
         } else if status.raft_age >= STATUS_TIME_MAX {
             host.push(HostFinding::DriverSilent { age: status.raft_age });
         }
+        host.extend(self.exclusion().map(HostFinding::Excluded));
         if let Some(write) = shared.counters.log_write() {
             let (elapsed, changes, bytes) = (write.began.elapsed(), write.changes, write.bytes);
             host.push(HostFinding::LogWrite { elapsed, changes, bytes });
@@ -46,6 +48,16 @@ impl NodeHandle {
         }
         let raft = shared.status.borrow().explanation.clone();
         NodeExplanation { raft, host }
+    }
+
+    /// Why the node takes no part in its cluster, if it does not: it was removed, is not added yet, or has
+    /// lost its data.
+    #[must_use]
+    pub fn exclusion(&self) -> Option<Exclusion> {
+        let shared = self.shared();
+        let participation = shared.membership.borrow().participation;
+        let leader = self.leadership().leader;
+        Exclusion::of(shared.identity, participation, leader, &shared.refusals.current())
     }
 
     /// Adds a part of the host to what [`explain`](Self::explain) returns.

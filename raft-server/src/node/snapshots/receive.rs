@@ -243,4 +243,16 @@ mod tests {
         assert_eq!(receive(&restarted, 80, 0), 3 << 20);
         assert_eq!(receive(&restarted, 90, 0), 0);
     }
+
+    /// The core would reset the log to it. The node may have removed it since it was offered.
+    #[test]
+    fn snapshot_that_is_not_in_the_store_is_not_passed_to_the_core() {
+        let directory = TempDir::new().expect("a temporary directory");
+        let snapshots = on_small_disk(&directory);
+        let SnapshotOffer { message, last, .. } = offer(70);
+        for _ in 0..2 {
+            let refused = snapshots.deliver(last, message.clone());
+            assert!(matches!(refused, Err(SnapshotRefusal::Busy)), "{refused:?}");
+        }
+    }
 }

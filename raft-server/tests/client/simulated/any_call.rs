@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_core::{LogIndex, NodeId};
-use raft_server::kv::client::Error;
+use raft_server::kv::client::{Client, Error};
 use raft_server::kv::protocol::{Consistency, RequestBody, SnapshotRequest};
 use raft_server::kv::state_machine::{DeleteRange, KeyRange, Op, RangeRequest, StoreRefusal};
 use tokio::sync::Notify;
@@ -149,9 +149,6 @@ impl Caller {
     }
 
     /// Requests of operators. None of them changes which nodes are members.
-    ///
-    /// Backups and the report of the settings are missing: nodes read them on threads of the runtime, so that runs
-    /// with them are not repeated exactly.
     async fn administrate(&mut self) {
         let (client, coverage) = (self.client.clone(), &self.run.coverage);
         let prng = &mut self.prng;
@@ -177,11 +174,16 @@ impl Caller {
                 count(RequestBody::Explain);
                 let _ = client.explain(&endpoint).await;
             }
-            5 | 6 => {
+            5 => {
                 count(RequestBody::Snapshot(SnapshotRequest::CompactLog));
                 let _ = client.compact_log(&endpoint).await;
             }
-            7 | 12 => {
+            6 => {
+                count(RequestBody::Snapshot(SnapshotRequest::Begin));
+                count(RequestBody::Snapshot(SnapshotRequest::Read { id: 0, offset: 0 }));
+                let _ = save(&client, &endpoint).await;
+            }
+            7 => {
                 count(RequestBody::Membership);
                 let _ = client.membership().await;
             }
@@ -189,6 +191,10 @@ impl Caller {
                 let (change, if_version) = requests::refused_change(prng);
                 count(RequestBody::ChangeMembership { change: change.clone(), if_version });
                 let _ = client.change_membership(change, if_version).await;
+            }
+            12 => {
+                count(RequestBody::Settings);
+                let _ = client.settings().await;
             }
             13..15 => {
                 let changes = requests::setting(prng);
@@ -203,4 +209,11 @@ impl Caller {
             }
         }
     }
+}
+
+/// Reads the state of a node to its end.
+async fn save(client: &Client, endpoint: &str) -> Result<(), Error> {
+    let mut snapshot = client.save_snapshot(endpoint).await?;
+    while snapshot.next().await?.is_some() {}
+    Ok(())
 }

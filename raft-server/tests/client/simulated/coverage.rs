@@ -36,6 +36,7 @@ const TABLE: &[(&str, &[&str])] = &[
             "snapshot",
             "membership",
             "change membership",
+            "settings",
             "change settings",
         ],
     ),
@@ -64,7 +65,7 @@ const TABLE: &[(&str, &[&str])] = &[
     ("range: versions of a key", &["1", "some", "more than are stepped over"]),
     ("deletion in steps", &["complete", "ended before the first step", "ended between steps"]),
     ("transfer: to", OPTIONAL),
-    ("snapshot", &["compact the log"]),
+    ("snapshot", &["compact the log", "begin", "read"]),
     (
         "change membership",
         &["add", "promote", "demote", "remove", "replace", "update", "set priority"],

@@ -50,6 +50,7 @@ macro_rules! transport_suite {
             reports_that_a_node_is_not_a_peer
             accepts_every_node_of_a_later_configuration
             accepts_every_leader_that_may_replace_the_configuration
+            refuses_every_outsider_if_the_host_does
             follows_a_peer_to_its_new_address
         );
         $crate::transport_suite!(@rules snapshot_rules, $factory;

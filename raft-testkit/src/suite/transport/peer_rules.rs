@@ -174,6 +174,22 @@ pub fn accepts_every_leader_that_may_replace_the_configuration<F: TransportFacto
     });
 }
 
+/// The holder of a removed node's key can state any configuration, so a host that has a leader accepts no
+/// node outside of the set.
+pub fn refuses_every_outsider_if_the_host_does<F: TransportFactory>(mut factory: F) {
+    let versions = MembershipVersions::in_force(Some(LogIndex(3)));
+    let member = start(&mut factory, ONE);
+    let removed = start(&mut factory, TWO);
+    removed.transport.set_peers(&[factory.address(ONE)], Some(LogIndex(u64::MAX)));
+    member.transport.set_peers_of(&[], versions);
+    removed.reach(F::CLUSTER, &member);
+    removed.inbox.record().refusals.clear();
+    member.transport.set_peers_of(&[], versions.without_outsiders());
+    removed.inbox.wait_until("the removed node has learned that it is no peer", |r| {
+        r.is_refused(ONE, PeerRefusal::NotAPeer)
+    });
+}
+
 /// The peer is dialled at its new address although a node still responds at the old one, and the
 /// connections to other peers stay. Both instances of node 2 cannot dial node 1 themselves.
 pub fn follows_a_peer_to_its_new_address<F: TransportFactory>(mut factory: F) {

@@ -1,28 +1,70 @@
-//! `raft-server check`: validates a configuration without starting a node.
+//! `raft-server check`: finds what a start would refuse, and starts nothing.
+
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::time::{Duration, SystemTime};
+
+use raft_storage::data_directory::wait_until_unlocked;
 
 use super::config_args::ConfigArgs;
+use crate::config::Config;
 use crate::exit::{Exit, Failure};
-use crate::{data_dir, identity};
+use crate::stderr::lines;
+use crate::{identity, server, start_conditions};
 
-/// Checks settings and certificates, and prints the warnings that a start would log.
-pub(super) fn run(args: ConfigArgs) -> Result<(), Failure> {
+/// Checks settings, certificates and the data directory, and prints the warnings that a start would log.
+/// `variables` are those that have values for settings.
+pub(super) fn run(args: ConfigArgs, variables: &[String]) -> Result<(), Failure> {
     let (config, warnings) = args.load()?;
     for warning in &warnings {
-        eprintln!("warning: {warning}");
+        lines(format_args!("warning: {warning}"));
     }
     if let Some(warning) = config.tls.key_warning() {
-        eprintln!("warning: {warning}");
+        lines(format_args!("warning: {warning}"));
     }
-    if let Some(warning) = data_dir::warning(&config.data_dir) {
-        eprintln!("warning: {warning}");
+    for warning in start_conditions::warnings(&config) {
+        lines(format_args!("warning: {warning}"));
     }
-    identity::load(&config).map_err(|error| Failure::new(Exit::Config, error))?;
-    eprintln!(
+    let loader = identity::load(&config).map_err(|error| Failure::new(Exit::Config, error))?;
+    let certificate = loader.identity();
+    let expiry = certificate.expiry_warning(SystemTime::now());
+    for warning in [certificate.usage_warning(), expiry].into_iter().flatten() {
+        lines(format_args!("warning: {warning}"));
+    }
+    server::check_data(&config)?;
+    for warning in port_warnings(&config) {
+        lines(format_args!("warning: {warning}"));
+    }
+    if !variables.is_empty() {
+        lines(format_args!(
+            "values of the environment override the file: {}",
+            variables.join(", ")
+        ));
+    }
+    lines(format_args!(
         "the configuration of node {} of cluster {} is valid: {} members, data in {}",
         config.node,
         config.cluster,
         config.members.len(),
         config.data_dir.display()
-    );
+    ));
     Ok(())
+}
+
+/// The ports that cannot be bound now. No error: the configuration may be one of another machine.
+fn port_warnings(config: &Config) -> Vec<String> {
+    let udp = |address: SocketAddr| ("UDP", address, UdpSocket::bind(address).err());
+    let tcp = |address: SocketAddr| ("TCP", address, TcpListener::bind(address).err());
+    let listen = &config.listen;
+    let ports = [Some(udp(listen.peer)), Some(udp(listen.client)), listen.http.map(tcp)];
+    let log = config.data_dir.join(server::LOG_DIRECTORY);
+    let node_runs = || !wait_until_unlocked(&log, Duration::from_millis(100));
+    let warning = |(protocol, address, error): (&str, SocketAddr, Option<std::io::Error>)| {
+        let error = error?;
+        if error.kind() == ErrorKind::AddrInUse && node_runs() {
+            return None;
+        }
+        Some(format!("{protocol} {address} cannot be bound, so that a start here fails: {error}"))
+    };
+    ports.into_iter().flatten().filter_map(warning).collect()
 }

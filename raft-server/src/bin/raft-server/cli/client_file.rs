@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use raft_transport_quic::tls::TlsFiles;
 use serde::{Deserialize, Serialize};
 
+use crate::saved_text;
+
 /// Everything that a command needs to connect to a cluster. Paths in the file are relative to the
 /// directory of the file.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -32,7 +34,7 @@ pub(crate) enum ClientFileError {
 impl ClientFile {
     /// Reads a client file. The returned paths are absolute or relative to the working directory.
     pub(crate) fn read(path: &Path) -> Result<Self, ClientFileError> {
-        let text = std::fs::read_to_string(path)
+        let text = saved_text::read(path)
             .map_err(|source| ClientFileError::Unreadable { path: path.to_owned(), source })?;
         let mut file: Self = toml::from_str(&text).map_err(|error| ClientFileError::Malformed {
             path: path.to_owned(),

@@ -1,12 +1,14 @@
 //! The commands of the program.
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use super::config_args::ConfigArgs;
-use super::{check, config, dev, log, recover, serve, snapshot, verbs};
-use crate::exit;
+use super::{check, config, dev, log, recover, serve, snapshot, variables, verbs};
+use crate::exit::{self, Failure};
+use crate::stderr::note;
 
 /// A replicated key-value store on Raft.
 #[derive(Parser, Debug)]
@@ -42,26 +44,56 @@ enum Command {
 
 /// Runs the command of this process's arguments.
 pub(crate) fn run() -> ExitCode {
-    let outcome = match Cli::parse().command {
-        Command::Serve(args) => serve::run(*args),
-        Command::Dev(args) => dev::run(&args),
-        Command::Check(args) => check::run(*args),
-        Command::Config(command) => config::run(&command),
-        Command::Log(command) => log::run(&command),
-        Command::Snapshot(command) => return snapshot::run(command),
-        Command::Recover(args) => recover::run(&args),
-        Command::Verb(verb) => return verb.run(),
+    let arguments: Vec<OsString> = std::env::args_os().collect();
+    let command = variables::without_empty(Cli::command());
+    let parsed = command.clone().try_get_matches_from(&arguments).and_then(|matches| {
+        let variables = variables::in_effect(&command, &matches);
+        Ok((Cli::from_arg_matches(&matches)?.command, variables))
+    });
+    let (command, variables) = match parsed {
+        Ok(parsed) => parsed,
+        Err(error) => return usage(&command, &error, &arguments),
     };
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(),
+    match outcome(command, &variables) {
+        Ok(code) => code,
+        Err(failure) => failure.report(&variables),
     }
+}
+
+fn outcome(command: Command, variables: &[String]) -> Result<ExitCode, Failure> {
+    match command {
+        Command::Serve(args) => serve::run(*args)?,
+        Command::Dev(args) => dev::run(&args)?,
+        Command::Check(args) => check::run(*args, variables)?,
+        Command::Config(command) => config::run(&command)?,
+        Command::Log(command) => log::run(&command)?,
+        Command::Snapshot(command) => return snapshot::run(command),
+        Command::Recover(args) => recover::run(&args)?,
+        Command::Verb(verb) => return verb.run(),
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Prints the error of the parser, or the help or version that was requested.
+fn usage(command: &clap::Command, error: &clap::Error, arguments: &[OsString]) -> ExitCode {
+    let is_request = |argument: &OsString| {
+        ["-h", "--help", "help", "-V", "--version"].iter().any(|request| argument == request)
+    };
+    // `-hello` contains the flag `-h`.
+    if !error.use_stderr() && !arguments.iter().any(is_request) {
+        note("a key or value begins with `-`: write `--` before the keys and values");
+        return ExitCode::from(2);
+    }
+    // A reader that has closed the pipe is not an error.
+    let _ = error.print();
+    if let Some(variable) = variables::blamed(command, error, arguments) {
+        note(format_args!("the value is that of the variable {variable}"));
+    }
+    ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
 }
 
 #[cfg(test)]
 mod tests {
-    use clap::CommandFactory;
-
     use super::*;
 
     #[test]

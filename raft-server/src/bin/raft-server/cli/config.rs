@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 
-use super::output::show;
+use super::output::print_text;
 use crate::config::reference;
 use crate::exit::Failure;
 
@@ -16,7 +16,6 @@ pub(super) enum ConfigCommand {
 /// Runs a command on the configuration.
 pub(super) fn run(command: &ConfigCommand) -> Result<(), Failure> {
     match command {
-        ConfigCommand::Reference => show(reference().trim_end()),
+        ConfigCommand::Reference => print_text(reference().trim_end()),
     }
-    Ok(())
 }

@@ -7,9 +7,10 @@ use raft_core::BrokenMark;
 use serde_json::{Value, json};
 
 use super::data_dir_args::DataDirArgs;
-use super::output::{Format, show};
+use super::output::{Format, print_json, print_text};
 use crate::exit::{Exit, Failure};
 use crate::node_log::{self, LogStoreKind};
+use crate::ownership::KeptOwner;
 use crate::server::{LOG_DIRECTORY, open_failure};
 
 /// The commands on a log.
@@ -32,8 +33,11 @@ pub(super) struct LogArgs {
 }
 
 impl LogArgs {
-    fn directory(&self) -> Result<PathBuf, Failure> {
-        Ok(self.directory.resolve()?.join(LOG_DIRECTORY))
+    /// The log, and the owner that its files keep.
+    fn directory(&self) -> Result<(PathBuf, KeptOwner), Failure> {
+        let log = self.directory.resolve()?.join(LOG_DIRECTORY);
+        let kept = KeptOwner::of(&log);
+        Ok((log, kept))
     }
 }
 
@@ -46,7 +50,7 @@ pub(super) fn run(command: &LogCommand) -> Result<(), Failure> {
 }
 
 fn status(args: &LogArgs) -> Result<(), Failure> {
-    let directory = args.directory()?;
+    let (directory, _kept) = args.directory()?;
     let identity = node_log::identity_of(&directory).map_err(|error| open_failure(&error))?;
     let Some(identity) = identity else {
         return Err(Failure::new(Exit::Config, format!("{} holds no log", directory.display())));
@@ -67,14 +71,13 @@ fn status(args: &LogArgs) -> Result<(), Failure> {
             "last_term": last.term.get(),
             "broken": mark(recovered.broken.as_ref()),
         });
-        show(&status.to_string());
-        return Ok(());
+        return print_json(&status);
     }
     let broken = recovered.broken.map_or_else(
         || "no".to_owned(),
         |mark| format!("at entry {}: {}", mark.index, mark.reason.escape_debug()),
     );
-    show(&format!(
+    print_text(&format!(
         "cluster      {}\nnode         {}\nincarnation  {}\nterm         {}\nfirst index  {}\n\
          last entry   {}\nbroken       {broken}",
         identity.cluster,
@@ -83,8 +86,7 @@ fn status(args: &LogArgs) -> Result<(), Failure> {
         recovered.hard_state.term,
         recovered.base.index.next(),
         last,
-    ));
-    Ok(())
+    ))
 }
 
 fn mark(mark: Option<&BrokenMark>) -> Value {
@@ -92,18 +94,17 @@ fn mark(mark: Option<&BrokenMark>) -> Value {
 }
 
 fn mark_fixed(args: &LogArgs) -> Result<(), Failure> {
-    let fixed = node_log::mark_fixed(&args.directory()?).map_err(|error| open_failure(&error))?;
+    let (directory, _kept) = args.directory()?;
+    let fixed = node_log::mark_fixed(&directory).map_err(|error| open_failure(&error))?;
     if args.output == Format::Json {
-        show(&json!({ "fixed": mark(fixed.as_ref()) }).to_string());
-        return Ok(());
+        return print_json(&json!({ "fixed": mark(fixed.as_ref()) }));
     }
     match fixed {
-        Some(mark) => show(&format!(
+        Some(mark) => print_text(&format!(
             "marked fixed; the node will apply entry {} again (the failure was: {})",
             mark.index,
             mark.reason.escape_debug()
         )),
-        None => show("the log was not marked broken"),
+        None => print_text("the log was not marked broken"),
     }
-    Ok(())
 }

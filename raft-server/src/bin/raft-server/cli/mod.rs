@@ -12,6 +12,8 @@ mod output;
 mod recover;
 mod serve;
 mod snapshot;
+mod sourced;
+mod variables;
 mod verbs;
 
 pub(crate) use command::run;

@@ -7,8 +7,9 @@ use rustix::thread::disable_transparent_huge_pages;
 
 use super::config_args::ConfigArgs;
 use crate::exit::{Exit, Failure};
+use crate::ownership::KeptOwner;
 use crate::signals::Signals;
-use crate::{server, telemetry};
+use crate::{server, start_conditions, telemetry};
 
 /// The arguments of `serve`.
 #[derive(Args, Debug)]
@@ -36,7 +37,13 @@ pub(super) fn run(args: ServeArgs) -> Result<(), Failure> {
     if let Err(error) = disable_transparent_huge_pages(true) {
         tracing::debug!(%error, "huge pages remain enabled");
     }
+    start_conditions::raise_open_files();
+    if let Some(warning) = start_conditions::few_open_files() {
+        tracing::warn!("{warning}");
+    }
     let (grace, data_dir) = (config.shutdown_grace, config.data_dir.clone());
+    // Dropped after the stores are closed.
+    let _kept = KeptOwner::of(&data_dir);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(config.runtime_threads)
         .enable_all()

@@ -9,9 +9,9 @@ use raft_server::kv::state_machine::CapturedSummary;
 use serde_json::json;
 
 use super::config_args::ConfigArgs;
-use super::output::{Format, Printer, show};
+use super::output::{Format, Printer, print_json, print_text, written};
 use super::verbs;
-use crate::exit::{Exit, Failure};
+use crate::exit::Failure;
 use crate::progress::ShownSource;
 use crate::server::{self, ClusterIdRule};
 
@@ -49,6 +49,10 @@ pub(super) struct RestoreArgs {
     /// Give the new cluster the id of the saved one, whose nodes are all gone for good
     #[arg(long)]
     same_cluster_id: bool,
+    /// Revisions to skip, the same number for each member. Clients may remember revisions that were written after
+    /// the snapshot: no later write gets them again. Unless it is 0, earlier revisions count as compacted
+    #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
+    bump_revision: u64,
     /// Output format
     #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     output: Format,
@@ -57,16 +61,13 @@ pub(super) struct RestoreArgs {
 }
 
 /// Runs a command on snapshots.
-pub(super) fn run(command: SnapshotCommand) -> ExitCode {
-    let outcome = match command {
+pub(super) fn run(command: SnapshotCommand) -> Result<ExitCode, Failure> {
+    match command {
         SnapshotCommand::Save(args) => return verbs::exit_code(verbs::save(*args)),
-        SnapshotCommand::Status(args) => status(&args),
-        SnapshotCommand::Restore(args) => restore(*args),
-    };
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(),
+        SnapshotCommand::Status(args) => status(&args)?,
+        SnapshotCommand::Restore(args) => restore(*args)?,
     }
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Reads the whole file: every checksum in it is verified.
@@ -77,32 +78,29 @@ fn status(args: &StatusArgs) -> Result<(), Failure> {
     let summary = CapturedSummary::read(&mut shown)
         .map_err(|failure| server::unusable(&args.file, &failure))?;
     drop(shown);
-    let printed = Printer::new(args.output).snapshot(reader.metadata(), &summary);
-    printed
-        .map_err(|error| Failure::new(Exit::Failure, format!("cannot write the result: {error}")))
+    written(Printer::new(args.output).snapshot(reader.metadata(), &summary))
 }
 
 fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let (config, _) = args.config.load()?;
     let rule = if args.same_cluster_id { ClusterIdRule::Same } else { ClusterIdRule::New };
-    let summary = server::restore(&config, &args.file, rule)?;
+    let summary = server::restore(&config, &args.file, rule, args.bump_revision)?;
+    let revision = summary.revision.get().saturating_add(args.bump_revision);
     if args.output == Format::Json {
         let restored = json!({
             "data_dir": config.data_dir.display().to_string(),
             "last_index": summary.applied.index.get(),
             "last_term": summary.applied.term.get(),
-            "revision": summary.revision.get(),
+            "revision": revision,
             "keys": summary.keys,
         });
-        show(&restored.to_string());
-        return Ok(());
+        return print_json(&restored);
     }
-    show(&format!(
-        "{} holds the state after entry {} with {} keys; restore the other members from the same \
-         file, then start all of them",
+    print_text(&format!(
+        "{} holds the state after entry {} with {} keys, at revision {revision}; restore the other members from \
+         the same file, then start all of them",
         config.data_dir.display(),
         summary.applied,
         summary.keys
-    ));
-    Ok(())
+    ))
 }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use raft_core::{ClusterId, NodeId, Settings as RaftSettings};
+use raft_server::kv::access::Access;
 use raft_transport_quic::tls::TlsFiles;
 
 use super::log::LogSettings;
@@ -31,6 +32,10 @@ pub(crate) struct Config {
     pub(crate) listen: Listen,
     /// The files of the node's certificate.
     pub(crate) tls: TlsFiles,
+    /// The file of the certificate revocation lists.
+    pub(crate) revocation_lists: Option<PathBuf>,
+    /// What clients may do.
+    pub(crate) access: Access,
     /// Timing, policies and limits of the algorithm.
     pub(crate) raft: RaftSettings,
     /// Free bytes on the disk below which writes are refused; zero disables the check.

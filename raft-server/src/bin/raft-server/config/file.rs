@@ -6,7 +6,9 @@ use raft_server::kv::settings::nearest;
 use toml::de::{DeTable, DeValue};
 
 use super::member::MEMBER_KEYS;
+use super::role::ROLE_KEYS;
 use super::settings::{KEYS, Settings};
+use crate::saved_text;
 
 /// A configuration file that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -54,7 +56,7 @@ fn hint(nearest: &Option<&'static str>, valid: &[&str]) -> String {
 
 /// Reads a file. Paths in it are relative to its directory.
 pub(crate) fn read(path: &Path) -> Result<Settings, FileError> {
-    let text = std::fs::read_to_string(path)
+    let text = saved_text::read(path)
         .map_err(|source| FileError::Read { path: path.to_owned(), source })?;
     let settings = parse(path, &text)?;
     Ok(settings.relative_to(path.parent().unwrap_or_else(|| Path::new(""))))
@@ -68,11 +70,12 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<Settings, FileError> {
     };
     let table = DeTable::parse(text).map_err(malformed)?;
     check_keys(path, text, table.get_ref(), KEYS)?;
-    let members = table.get_ref().iter().find(|(key, _)| key.get_ref() == "members");
-    if let Some(DeValue::Array(members)) = members.map(|(_, value)| value.get_ref()) {
-        for member in members.iter() {
-            if let DeValue::Table(member) = member.get_ref() {
-                check_keys(path, text, member, &MEMBER_KEYS)?;
+    for (name, valid) in [("members", &MEMBER_KEYS[..]), ("roles", &ROLE_KEYS[..])] {
+        let list = table.get_ref().iter().find(|(key, _)| key.get_ref() == name);
+        let Some(DeValue::Array(list)) = list.map(|(_, value)| value.get_ref()) else { continue };
+        for entry in list.iter() {
+            if let DeValue::Table(entry) = entry.get_ref() {
+                check_keys(path, text, entry, valid)?;
             }
         }
     }
@@ -123,6 +126,10 @@ mod tests {
         assert_eq!(
             message("node_id = 1\n[[members]]\nid = 1\n  peeer = \"x\"\n"),
             "node.toml, line 4, column 3: unknown key `peeer`; did you mean `peer`?"
+        );
+        assert_eq!(
+            message("[[roles]]\nclients = ['web']\nreads = ['a/']\n"),
+            "node.toml, line 3, column 1: unknown key `reads`; did you mean `read`?"
         );
         let nothing_like_it = message("zzz = 1\n");
         assert!(nothing_like_it.contains("the keys are cluster_id, node_id"), "{nothing_like_it}");

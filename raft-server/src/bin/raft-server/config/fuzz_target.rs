@@ -34,6 +34,12 @@ log_level = 'info,raft_core=debug'
 listen_http = 'off'
 log_store = 'files'
 
+[[roles]]
+clients = ['web', 'node/2']
+read = ['']
+write = ['app/']
+administer = false
+
 [[members]]
 id = 1
 peer = '127.0.0.1:7001'

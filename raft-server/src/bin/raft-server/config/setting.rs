@@ -12,6 +12,7 @@ pub(super) enum Kind {
     File,
     Address,
     Members,
+    Roles,
     LogStore,
     LogFormat,
     LogFilter,
@@ -30,6 +31,7 @@ impl Kind {
             Self::File => "FILE",
             Self::Address => "IP:PORT",
             Self::Members => "ID=PEER/CLIENT,...",
+            Self::Roles => "TABLES",
             Self::LogStore => "STORE",
             Self::LogFormat => "FORMAT",
             Self::LogFilter => "FILTER",
@@ -49,7 +51,7 @@ impl Kind {
             Self::Duration => "string with a unit",
             Self::Boolean => "boolean",
             Self::Directory | Self::File => "string, a path",
-            Self::Members => "array of tables",
+            Self::Members | Self::Roles => "array of tables",
         }
     }
 
@@ -65,6 +67,7 @@ impl Kind {
             | Self::File
             | Self::Address
             | Self::Members
+            | Self::Roles
             | Self::LogStore
             | Self::LogFormat
             | Self::LogFilter => "-",

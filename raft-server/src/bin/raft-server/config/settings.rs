@@ -19,6 +19,7 @@ use super::defaults::{
 use super::log::{LogFilter, LogFormat};
 use super::member::Members;
 use super::quantity::{Size, Span};
+use super::role::Roles;
 use super::setting::{DefaultValue, Group, Kind, Setting};
 use crate::node_log::LogStoreKind;
 
@@ -81,6 +82,15 @@ macro_rules! settings {
     };
 }
 
+/// The variables of the settings that no two nodes share, or that belong to one cluster.
+pub(crate) fn variables_of_one_node() -> impl Iterator<Item = &'static str> {
+    let of_one = groups().into_iter().filter(|group| OF_ONE_NODE.contains(&group.name));
+    of_one.flat_map(|group| group.settings).map(|setting| setting.variable)
+}
+
+/// The groups of these settings.
+const OF_ONE_NODE: [&str; 3] = ["Node", "Network", "Certificates"];
+
 settings! {
     "Node" {
         /// The cluster of this node, the same on every node.
@@ -120,6 +130,17 @@ settings! {
         tls_certificate: PathBuf, "RAFT_SERVER_TLS_CERTIFICATE", File, required, "-";
         /// The private key of this node's certificate (PEM).
         tls_key: PathBuf, "RAFT_SERVER_TLS_KEY", File, required, "-";
+        /// The certificate revocation lists of the authorities (PEM). An authority without a list has revoked
+        /// no certificate.
+        tls_crl: PathBuf, "RAFT_SERVER_TLS_CRL", File, text("no certificate is revoked"), "-";
+    }
+    "Rights of clients" {
+        /// The roles of clients. Without any, every certificate of the cluster has every right; with roles, a
+        /// certificate has the rights of the roles that name it. Each is a table `[[roles]]` with the keys
+        /// `clients` (names in certificates, or `*` for all), `read` and `write` (prefixes of keys; an empty
+        /// one permits all keys) and `administer` (a boolean). In a flag or variable: `[{clients = ["web"],
+        /// read = ["app/"]}]`. Set the same on every node.
+        roles: Roles, "RAFT_SERVER_ROLES", Roles, text("every client has every right"), "-";
     }
     "Raft" {
         /// The shortest time without contact with a leader after which a node campaigns. Each
@@ -315,8 +336,13 @@ fn help(key: &str) -> String {
 impl Settings {
     /// The same settings with paths relative to a directory.
     pub(crate) fn relative_to(mut self, directory: &Path) -> Self {
-        let paths =
-            [&mut self.data_dir, &mut self.tls_ca, &mut self.tls_certificate, &mut self.tls_key];
+        let paths = [
+            &mut self.data_dir,
+            &mut self.tls_ca,
+            &mut self.tls_certificate,
+            &mut self.tls_key,
+            &mut self.tls_crl,
+        ];
         for path in paths.into_iter().flatten() {
             *path = directory.join(&path);
         }

@@ -5,11 +5,13 @@ use std::sync::{Arc, OnceLock};
 use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Json, Response};
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use serde::Serialize;
 
 use super::watched::Watched;
 use super::{metrics, probe, status};
+use crate::printable::{printable, printable_json, printable_lines};
 
 /// The node that the pages describe; empty until it has started.
 pub(super) type StartedNode = Arc<OnceLock<Watched>>;
@@ -30,6 +32,15 @@ pub(super) fn router(started: StartedNode) -> Router {
                 "no such page; the pages are /livez /readyz /metrics /explain /v1/status /v1/explain\n",
             )
         })
+        .with_state(started)
+}
+
+/// The router of connections for probes alone.
+pub(super) fn probes(started: StartedNode) -> Router {
+    Router::new()
+        .route("/livez", get(livez))
+        .route("/readyz", get(readyz))
+        .fallback(|| async { verdict_response(Err(OCCUPIED.to_owned())) })
         .with_state(started)
 }
 
@@ -58,7 +69,9 @@ async fn readyz(State(started): State<StartedNode>) -> Response {
 fn verdict_response(verdict: Result<(), String>) -> Response {
     match verdict {
         Ok(()) => (StatusCode::OK, "ok\n").into_response(),
-        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response(),
+        Err(reason) => {
+            (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", printable(&reason))).into_response()
+        }
     }
 }
 
@@ -72,23 +85,38 @@ async fn metrics_page(State(started): State<StartedNode>) -> Response {
 
 async fn status_page(State(started): State<StartedNode>) -> Response {
     match started.get() {
-        Some(watched) => Json(status::view(watched).await).into_response(),
+        Some(watched) => json_response(&status::view(watched).await),
         None => verdict_response(Err(STARTING.to_owned())),
     }
 }
 
 async fn explain_page(State(started): State<StartedNode>) -> Response {
     match started.get() {
-        Some(watched) => format!("{}\n", watched.node.explain().await).into_response(),
+        Some(watched) => {
+            let text = format!("{}\n", watched.node.explain().await);
+            printable_lines(&text).into_owned().into_response()
+        }
         None => verdict_response(Err(STARTING.to_owned())),
     }
 }
 
 async fn explain_json(State(started): State<StartedNode>) -> Response {
     match started.get() {
-        Some(watched) => Json(watched.node.explain().await).into_response(),
+        Some(watched) => json_response(&watched.node.explain().await),
         None => verdict_response(Err(STARTING.to_owned())),
     }
 }
 
+fn json_response(value: &impl Serialize) -> Response {
+    match serde_json::to_string(value) {
+        Ok(json) => {
+            let json = printable_json(&json).into_owned();
+            ([(header::CONTENT_TYPE, "application/json")], json).into_response()
+        }
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
+
+const OCCUPIED: &str = "too many HTTP connections are open: until some are closed, this port serves only /livez and \
+                        /readyz";
 const STARTING: &str = "starting: the data is being opened and recovered";

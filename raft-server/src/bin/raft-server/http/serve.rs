@@ -1,9 +1,14 @@
 //! Serves HTTP connections within limits.
+//!
+//! A supervisor restarts a node whose probes fail. So there are connections for probes alone: clients that
+//! occupy all others, such as scrapers that hang, do not end a healthy node.
 
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
@@ -13,11 +18,16 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
-use super::pages::{StartedNode, router};
+use super::pages::{StartedNode, probes, router};
 
-/// Concurrent connections; further ones wait in the system's queue.
+/// Concurrent connections for all pages.
 const CONNECTIONS_MAX: usize = 128;
+/// Further connections, for probes alone. The oldest one is closed when another one needs its place: a probe
+/// takes milliseconds.
+const PROBES_MAX: usize = 32;
 /// Bytes of a request's head; the smallest limit that hyper supports.
 const HEAD_BYTES_MAX: usize = 8192;
 /// Headers of a request.
@@ -26,6 +36,8 @@ const HEADERS_MAX: usize = 64;
 const HEAD_TIME_MAX: Duration = Duration::from_secs(10);
 /// The longest lifetime of a connection.
 const CONNECTION_TIME_MAX: Duration = Duration::from_secs(120);
+/// The longest lifetime of a connection for probes alone. A node that hangs responds after a second.
+const PROBE_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// An HTTP port that cannot be served.
 #[derive(Debug, thiserror::Error)]
@@ -71,41 +83,58 @@ impl HttpPort {
 
     /// Serves until the task is dropped.
     pub(crate) async fn serve(self, started: StartedNode) {
-        let loopback = self.address.ip().is_loopback();
-        let mut pages = router(started);
-        if loopback {
-            pages = pages.layer(middleware::from_fn_with_state(self.address.ip(), local_host_only));
-        }
-        let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let (pages, probes) = (router(Arc::clone(&started)), probes(started));
+        let (pages, probes) = (self.for_local_hosts(pages), self.for_local_hosts(probes));
+        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let mut probing = VecDeque::<JoinHandle<()>>::new();
         loop {
-            let Ok(permit) = Arc::clone(&connections).acquire_owned().await else { return };
-            match self.listener.accept().await {
-                Ok((stream, _)) => {
-                    let service = TowerToHyperService::new(pages.clone());
-                    tokio::spawn(async move {
-                        let _held = permit;
-                        let _ =
-                            tokio::time::timeout(CONNECTION_TIME_MAX, connection(stream, service))
-                                .await;
-                    });
-                }
+            let stream = match self.listener.accept().await {
+                Ok((stream, _)) => stream,
                 Err(error) => {
                     // The process is likely out of file descriptors until connections close.
                     tracing::warn!(%error, "cannot accept an HTTP connection");
                     tokio::time::sleep(Duration::from_millis(100)).await;
+                    continue;
                 }
+            };
+            if let Ok(place) = Arc::clone(&places).try_acquire_owned() {
+                let served = timeout(CONNECTION_TIME_MAX, connection(stream, pages.clone(), true));
+                tokio::spawn(async move {
+                    let _held = place;
+                    let _ = served.await;
+                });
+                continue;
             }
+            probing.retain(|probe| !probe.is_finished());
+            if probing.len() >= PROBES_MAX
+                && let Some(oldest) = probing.pop_front()
+            {
+                oldest.abort();
+            }
+            let served = timeout(PROBE_TIME_MAX, connection(stream, probes.clone(), false));
+            probing.push_back(tokio::spawn(async move { drop(served.await) }));
+        }
+    }
+
+    /// On a loopback address the pages are for local hosts only.
+    fn for_local_hosts(&self, pages: Router) -> Router {
+        let own = self.address.ip();
+        if own.is_loopback() {
+            pages.layer(middleware::from_fn_with_state(own, local_host_only))
+        } else {
+            pages
         }
     }
 }
 
-async fn connection(stream: TcpStream, service: TowerToHyperService<axum::Router>) {
+async fn connection(stream: TcpStream, pages: Router, keep_alive: bool) {
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
+        .keep_alive(keep_alive)
         .header_read_timeout(HEAD_TIME_MAX)
         .max_buf_size(HEAD_BYTES_MAX)
         .max_headers(HEADERS_MAX)
-        .serve_connection(TokioIo::new(stream), service)
+        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(pages))
         .await;
     if let Err(error) = served {
         tracing::debug!(%error, "an HTTP connection ended early");
@@ -135,7 +164,41 @@ fn is_local(host: &str, own: IpAddr) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{Read, Write};
+    use std::net::Ipv4Addr;
+
     use super::*;
+
+    async fn get(address: SocketAddr, path: &'static str) -> String {
+        let request = move || {
+            let mut stream = std::net::TcpStream::connect(address)?;
+            write!(stream, "GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
+            let mut response = String::new();
+            stream.read_to_string(&mut response)?;
+            std::io::Result::Ok(response)
+        };
+        tokio::task::spawn_blocking(request).await.unwrap().unwrap()
+    }
+
+    #[tokio::test]
+    async fn probes_succeed_while_clients_occupy_all_connections() {
+        let port = HttpPort::bind((Ipv4Addr::LOCALHOST, 0).into()).await.unwrap();
+        let address = port.address();
+        let serving = tokio::spawn(port.serve(StartedNode::default()));
+        // These send nothing.
+        let mut clients = Vec::new();
+        for _ in 0..CONNECTIONS_MAX + 2 * PROBES_MAX {
+            clients.push(TcpStream::connect(address).await.unwrap());
+        }
+        let live = get(address, "/livez").await;
+        assert!(live.starts_with("HTTP/1.1 200"), "{live}");
+        let other = get(address, "/metrics").await;
+        assert!(other.contains("serves only /livez"), "{other}");
+
+        drop(clients);
+        while get(address, "/metrics").await.contains("serves only") {}
+        serving.abort();
+    }
 
     #[test]
     fn only_loopback_addresses_and_localhost_are_local() {

@@ -8,6 +8,7 @@ use raft_server::NodeHandle;
 use raft_server::kv::client_api::ClientApiMonitor;
 use raft_server::space::SpaceMonitor;
 use raft_transport_quic::QuicTransport;
+use raft_transport_quic::tls::TlsIdentity;
 
 use crate::config::Member;
 
@@ -26,7 +27,7 @@ pub(crate) struct Watched {
     pub(crate) about: About,
 }
 
-/// The facts that do not change while a node runs.
+/// The facts that do not change while a node runs, and its certificate, which may be renewed.
 #[derive(Debug)]
 pub(crate) struct About {
     /// The node and its incarnation.
@@ -35,8 +36,8 @@ pub(crate) struct About {
     pub(crate) members: Vec<Member>,
     /// The data directory.
     pub(crate) data_dir: PathBuf,
-    /// The expiry of the node's certificate.
-    pub(crate) certificate_expires: SystemTime,
+    /// The certificate of the node.
+    pub(crate) certificate: TlsIdentity,
     /// The time of the start.
     pub(crate) started: Instant,
 }

@@ -25,8 +25,7 @@ pub(super) async fn keep(node: NodeHandle, transport: Arc<QuicTransport>, data_d
         }
     };
     let written = tokio::task::spawn_blocking(move || {
-        let Some(record) = NodeRecord::read(&data_dir)? else { return Ok(()) };
-        NodeRecord { bootstrap: Some(fingerprint), ..record }.write(&data_dir)
+        NodeRecord::update(&data_dir, |record| record.bootstrap = Some(fingerprint))
     });
     if let Ok(Err(error)) = written.await {
         let error: &dyn std::error::Error = &error;

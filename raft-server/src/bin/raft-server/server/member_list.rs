@@ -1,45 +1,66 @@
-//! Compares `members` of the configuration with the membership in the log.
+//! Compares `members` of the configuration with the members of the cluster.
 
 use std::collections::BTreeSet;
 
-use raft_core::{Membership, NodeId};
+use raft_core::NodeId;
 
-use crate::config::Config;
-use crate::exit::{Exit, Failure};
-
-/// Checks that a list of members was not edited in order to change the membership: that would have
-/// no effect on this node, and other nodes would not follow it.
-///
-/// The list of the last start is accepted, although the cluster may have changed since: it names
-/// addresses to try. A new list must name the nodes that are members now.
-///
-/// # Errors
-/// A list that contradicts the membership; the message names both.
-pub(super) fn check(
-    config: &Config,
-    last_start: &BTreeSet<NodeId>,
-    membership: Option<&Membership>,
-) -> Result<(), Failure> {
-    let listed = config.member_ids();
-    let Some(membership) = membership else { return Ok(()) };
-    let members = membership.members();
-    if listed == *last_start || listed == members {
-        return Ok(());
-    }
-    let message = format!(
-        "members lists the nodes {}, but the members of the cluster are {}, and the list of the \
-         last start was {}: members of a running cluster are changed with `raft-server members \
-         add`, `remove` and `replace`, not with this setting; list the nodes {} and use these \
-         commands",
-        text(&listed),
-        text(&members),
-        text(last_start),
-        text(&members),
-    );
-    Err(Failure::new(Exit::Config, message))
+/// Where the members with which a list is compared are from.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum MembersOf {
+    /// The membership in the log.
+    Cluster,
+    /// The list of the last start. The cluster may have changed since.
+    LastStart,
 }
 
-fn text(nodes: &BTreeSet<NodeId>) -> String {
-    let nodes: Vec<_> = nodes.iter().map(ToString::to_string).collect();
+/// What to notice about a list that names other nodes than `members`; `None` if it names the same.
+///
+/// Such a list is no error: it names addresses to try, and may be ahead of the membership or behind it. But an
+/// operator may expect that it changes the membership.
+pub(crate) fn difference(
+    listed: &BTreeSet<NodeId>,
+    members: &BTreeSet<NodeId>,
+    of: MembersOf,
+) -> Option<String> {
+    let commands = [(listed, members, "add"), (members, listed, "remove")];
+    let command = |(from, in_other, verb): (&BTreeSet<NodeId>, &BTreeSet<NodeId>, &str)| {
+        let nodes: Vec<_> = from.difference(in_other).copied().collect();
+        (!nodes.is_empty()).then(|| format!("`raft-server members {verb}` for {}", text(&nodes)))
+    };
+    let commands: Vec<_> = commands.into_iter().filter_map(command).collect();
+    let (known, condition) = match of {
+        MembersOf::Cluster => ("the members of the cluster are", ""),
+        MembersOf::LastStart => {
+            ("at the last start it had", "unless the cluster has changed since, ")
+        }
+    };
+    (!commands.is_empty()).then(|| {
+        format!(
+            "members lists the nodes {}, and {known} {}: the list changes no membership; {condition}use {}",
+            text(listed),
+            text(members),
+            commands.join(" and ")
+        )
+    })
+}
+
+fn text<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
+    let nodes: Vec<_> = nodes.into_iter().map(ToString::to_string).collect();
     nodes.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn difference_names_the_commands_that_change_the_membership() {
+        let nodes = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
+        let of = MembersOf::Cluster;
+        assert_eq!(difference(&nodes(&[1, 2, 3]), &nodes(&[1, 2, 3]), of), None);
+        let text = difference(&nodes(&[1, 2, 4]), &nodes(&[1, 2, 3]), of).unwrap();
+        for part in ["nodes 1, 2, 4", "members add` for 4", "members remove` for 3"] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+    }
 }

@@ -11,13 +11,15 @@ use raft_storage::data_directory::{self, DirectoryLock, Stage, wait_until_unlock
 use raft_storage::{FileSnapshotStore, OpenError, new_identity};
 
 use super::failure::{open_failure, store_failure};
-use super::member_list;
+use super::member_list::{MembersOf, difference};
+use super::moved_members;
 use super::recovered_log::RecoveredLog;
 use crate::config::Config;
 use crate::data_dir;
 use crate::exit::{Exit, Failure};
 use crate::node_log;
-use crate::node_record::{NodeRecord, fingerprint_of};
+use crate::node_record::{NodeRecord, fingerprint_of, is_restoring};
+use crate::ownership;
 
 /// The directory of the log inside the data directory.
 pub(crate) const LOG_DIRECTORY: &str = "log";
@@ -58,6 +60,11 @@ impl Opened {
     /// of a member of a new cluster; the cluster refuses it if it has admitted another incarnation of
     /// this node. Without, the node waits for a leader that adds it.
     pub(super) fn open(config: &Config) -> Result<Self, Failure> {
+        Self::open_all(config)
+            .map_err(|failure| failure.because(ownership::cause_of_failure(&config.data_dir)))
+    }
+
+    fn open_all(config: &Config) -> Result<Self, Failure> {
         let log_dir = config.data_dir.join(LOG_DIRECTORY);
         let mut record = claim(config, &log_dir)?;
         if let Some(warning) = data_dir::warning(&config.data_dir) {
@@ -86,9 +93,16 @@ impl Opened {
                 if config.bootstrap {
                     tracing::warn!("bootstrap has no effect: the data directory holds data");
                 }
-                member_list::check(config, &record.members, log.membership())?;
-                if record.members != config.member_ids() {
-                    record.members = config.member_ids();
+                let listed = config.member_ids();
+                if record.members != listed
+                    && let Some(members) = log.membership().map(Membership::members)
+                    && let Some(found) = difference(&listed, &members, MembersOf::Cluster)
+                {
+                    tracing::warn!("{found}");
+                }
+                let addresses = moved_members::recorded(&record, log.membership(), &config.members);
+                if (&record.members, &record.addresses) != (&listed, &addresses) {
+                    (record.members, record.addresses) = (listed, addresses);
                     write(&record, &config.data_dir)?;
                 }
             }
@@ -107,11 +121,37 @@ pub(crate) fn check_formats(data_dir: &Path, identity: &Identity) -> Result<(), 
         .map_err(|error| open_failure(&error))
 }
 
+/// Checks that a start would accept the data directory: its owner and its formats. Writes nothing, and
+/// reads only what this user may read.
+pub(crate) fn check_data(config: &Config) -> Result<(), Failure> {
+    let access = std::fs::read_dir(&config.data_dir);
+    if access.is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied) {
+        return Ok(());
+    }
+    match find(config, &config.data_dir.join(LOG_DIRECTORY))? {
+        Some(record) => check_formats(&config.data_dir, &record.identity),
+        None => Ok(()),
+    }
+}
+
 /// The record of a data directory, which is created if the directory is empty. It belongs to the
 /// node of the configuration.
 fn claim(config: &Config, log_dir: &Path) -> Result<NodeRecord, Failure> {
+    find(config, log_dir)?.map_or_else(|| create(config), Ok)
+}
+
+/// The record of a data directory; `None` if the directory is empty. It belongs to the node of the
+/// configuration.
+fn find(config: &Config, log_dir: &Path) -> Result<Option<NodeRecord>, Failure> {
     let data_dir = &config.data_dir;
     let found = read(data_dir)?;
+    if is_restoring(data_dir) {
+        let message = format!(
+            "a restore into {} was interrupted: run `raft-server snapshot restore` again",
+            data_dir.display()
+        );
+        return Err(Failure::new(Exit::Config, message));
+    }
     let log = node_log::identity_of(log_dir).map_err(|error| open_failure(&error))?;
     let identity = found.as_ref().map(|found| found.identity).or(log);
     if let Some(found) = identity
@@ -128,12 +168,12 @@ fn claim(config: &Config, log_dir: &Path) -> Result<NodeRecord, Failure> {
     match (found, log) {
         (Some(record), _) if record.stage == Stage::Creating => {
             check_same_creation(config, &record)?;
-            Ok(record)
+            Ok(Some(record))
         }
-        (Some(record), Some(_)) => Ok(record),
+        (Some(record), Some(_)) => Ok(Some(record)),
         (Some(_), None) => Err(damaged(log_dir, "the log is missing")),
         (None, Some(_)) => Err(damaged(data_dir, "there is a log, but no identity file")),
-        (None, None) => create(config),
+        (None, None) => Ok(None),
     }
 }
 
@@ -164,6 +204,7 @@ pub(super) fn new_record(config: &Config, bootstrap: Option<u64>) -> NodeRecord 
         epoch: 0,
         recovered_at: None,
         members: config.member_ids(),
+        addresses: config.members.clone(),
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::fmt::Display;
 use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+use std::io::ErrorKind;
+use std::path::Path;
 
 use raft_core::ports::{HardState, LogReset, SnapshotReader};
 use raft_core::{Entries, LogId, Persist, PersistId};
@@ -16,7 +17,8 @@ use super::open::{LOG_DIRECTORY, STORE_DIRECTORY, first_membership, new_record};
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::node_log;
-use crate::node_record::fingerprint_of;
+use crate::node_record::{DRAFT_DIRECTORY, IDENTITY_FILE, is_restoring, restored_fingerprint};
+use crate::ownership::{self, KeptOwner, LOST_AND_FOUND};
 use crate::progress::ShownSource;
 
 /// Whether the new cluster may have the id of the saved one.
@@ -28,8 +30,9 @@ pub(crate) enum ClusterIdRule {
     Same,
 }
 
-/// Creates the data directory that the configuration names. It appears when it is complete. Returns
-/// what the snapshot contains.
+/// Creates the content of the data directory that the configuration names, which may be the root of a mounted
+/// volume. No node can start there before it is complete. The revisions of the new cluster begin after
+/// `skipped_revisions` further ones. Returns what the snapshot contains.
 ///
 /// # Errors
 /// When the data directory holds anything, the snapshot is damaged, or the disk fails.
@@ -37,8 +40,12 @@ pub(crate) fn restore(
     config: &Config,
     file: &Path,
     rule: ClusterIdRule,
+    skipped_revisions: u64,
 ) -> Result<CapturedSummary, Failure> {
-    check_empty(&config.data_dir)?;
+    let data_dir = &config.data_dir;
+    // Dropped after the stores are closed.
+    let _kept = KeptOwner::of(data_dir);
+    check_empty(data_dir)?;
     let mut reader = open_saved(file)?;
     // The whole file is verified before anything is written.
     let size_bytes = reader.metadata().size_bytes;
@@ -49,10 +56,10 @@ pub(crate) fn restore(
     check_space(config, size_bytes)?;
     reader.seek(0).map_err(|error| unusable(file, &error))?;
 
-    let draft = draft_of(&config.data_dir);
-    remove(&draft)?;
-    write(&draft, config, &mut *reader)?;
-    publish(&draft, &config.data_dir)
+    remove_interrupted(data_dir)?;
+    let draft = data_dir.join(DRAFT_DIRECTORY);
+    write(&draft, config, &mut *reader, skipped_revisions)?;
+    publish(&draft, data_dir)
         .map_err(|error| Failure::new(Exit::Storage, failed("renaming", &draft, &error)))?;
     Ok(summary)
 }
@@ -80,9 +87,11 @@ fn write(
     directory: &Path,
     config: &Config,
     reader: &mut dyn SnapshotReader,
+    skipped_revisions: u64,
 ) -> Result<(), Failure> {
     let last = reader.metadata().last;
-    let mut record = new_record(config, Some(fingerprint_of(&config.members)));
+    let fingerprint = restored_fingerprint(&config.members, skipped_revisions);
+    let mut record = new_record(config, Some(fingerprint));
     record.stage = Stage::Ready;
     let identity = record.identity;
     data_directory::create(directory).map_err(|error| open_failure(&error.into()))?;
@@ -93,7 +102,7 @@ fn write(
         .map_err(|error| store_failure(&error))?;
     let size_bytes = reader.metadata().size_bytes;
     let mut shown = ShownSource::new("restoring", reader, size_bytes);
-    let imported = store.import(last, &mut shown);
+    let imported = store.import_skipping(last, &mut shown, skipped_revisions);
     drop(shown);
     imported.map_err(|failure| Failure::with_sources(Exit::Storage, &failure))?;
     let unwritable = |error| Failure::with_sources(Exit::Storage, &error);
@@ -115,14 +124,24 @@ fn beginning_after(last: LogId, config: &Config) -> Persist {
     }
 }
 
+/// The root of a volume holds files of its file system, and an interrupted restore has left a part.
 fn check_empty(data_dir: &Path) -> Result<(), Failure> {
-    let is_empty = fs::read_dir(data_dir).map_or(true, |mut entries| entries.next().is_none());
-    if is_empty {
-        return Ok(());
-    }
+    let entries = match fs::read_dir(data_dir) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(Failure::new(Exit::Storage, failed("reading", data_dir, &error))),
+    };
+    let is_interrupted = is_restoring(data_dir);
+    let is_known = |name: &str| {
+        name == LOST_AND_FOUND
+            || name.starts_with('.')
+            || is_interrupted && [DRAFT_DIRECTORY, LOG_DIRECTORY, STORE_DIRECTORY].contains(&name)
+    };
+    let mut names = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
+    let Some(found) = names.find(|name| !is_known(name)) else { return Ok(()) };
     let message = format!(
-        "{} is not empty: restore into a new data directory, and keep the old one until the new \
-         cluster works",
+        "{} is not empty: it holds {found}; restore into a new data directory, and keep the old one until the \
+         new cluster works",
         data_dir.display()
     );
     Err(Failure::new(Exit::Config, message))
@@ -147,50 +166,47 @@ fn check_cluster(
 
 /// The new database takes about the size of the snapshot.
 fn check_space(config: &Config, size_bytes: u64) -> Result<(), Failure> {
-    let parent = parent_of(&config.data_dir);
-    let free_bytes = match space::free_bytes(&parent) {
+    let disk = ownership::existing(&config.data_dir).unwrap_or_else(|| Path::new("/"));
+    let free_bytes = match space::free_bytes(disk) {
         Ok(free_bytes) => free_bytes,
-        Err(error) => return Err(Failure::new(Exit::Storage, failed("reading", &parent, &error))),
+        Err(error) => return Err(Failure::new(Exit::Storage, failed("reading", disk, &error))),
     };
     if free_bytes >= size_bytes {
         return Ok(());
     }
     let message = format!(
         "the disk of {} has {free_bytes} bytes free, and the snapshot has {size_bytes}",
-        parent.display()
+        disk.display()
     );
     Err(Failure::new(Exit::Storage, message))
 }
 
-fn draft_of(data_dir: &Path) -> PathBuf {
-    let mut name = data_dir.as_os_str().to_owned();
-    name.push(".restoring");
-    PathBuf::from(name)
-}
-
-fn parent_of(path: &Path) -> PathBuf {
-    match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent.to_owned(),
-        Some(_) | None => PathBuf::from("."),
-    }
-}
-
 /// Removes what an interrupted restore has left.
-fn remove(draft: &Path) -> Result<(), Failure> {
-    match fs::remove_dir_all(draft) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(Failure::new(Exit::Storage, failed("removing", draft, &error)))
+fn remove_interrupted(data_dir: &Path) -> Result<(), Failure> {
+    // The draft comes last: it marks the others.
+    for name in [LOG_DIRECTORY, STORE_DIRECTORY, DRAFT_DIRECTORY] {
+        let path = data_dir.join(name);
+        match fs::remove_dir_all(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                return Err(Failure::new(Exit::Storage, failed("removing", &path, &error)));
+            }
+            Ok(()) | Err(_) => {}
         }
-        Ok(()) | Err(_) => Ok(()),
     }
+    Ok(())
 }
 
+/// Moves the content of the draft to the data directory. The identity file comes last: without it no node
+/// starts.
 fn publish(draft: &Path, data_dir: &Path) -> std::io::Result<()> {
-    if data_dir.exists() {
-        fs::remove_dir(data_dir)?;
+    let sync = || File::open(data_dir)?.sync_all();
+    for name in [LOG_DIRECTORY, STORE_DIRECTORY] {
+        fs::rename(draft.join(name), data_dir.join(name))?;
     }
-    fs::rename(draft, data_dir)?;
-    File::open(parent_of(data_dir))?.sync_all()
+    sync()?;
+    fs::rename(draft.join(IDENTITY_FILE), data_dir.join(IDENTITY_FILE))?;
+    sync()?;
+    fs::remove_dir_all(draft)
 }
 
 fn failed(operation: &str, path: &Path, error: &std::io::Error) -> String {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, Hasher, RandomState};
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -14,10 +15,11 @@ use raft_transport_quic::tls::TlsIdentity;
 use raft_transport_quic::{QuicConfig, QuicTransport};
 
 use super::failure::{client_api_failure, start_failure};
+use super::moved_members::MovedMembers;
 use super::open::Opened;
 use super::run::{Http, Server};
-use super::{cluster_mark, insights, snapshots};
-use crate::config::Config;
+use super::{certificates, cluster_mark, insights, snapshots};
+use crate::config::{Config, Member};
 use crate::exit::{Exit, Failure};
 use crate::http::{About, HttpPort, Watched};
 use crate::identity;
@@ -28,7 +30,9 @@ pub(crate) async fn start(
     config: Config,
     signals: &mut Signals,
 ) -> Result<Option<Server>, Failure> {
-    let tls = identity::load(&config).map_err(|error| Failure::new(Exit::Config, error))?;
+    let loader = identity::load(&config).map_err(|error| Failure::new(Exit::Config, error))?;
+    let tls = loader.identity().clone();
+    tokio::spawn(certificates::renew(loader));
     let watched = Arc::<OnceLock<Watched>>::default();
     let http = match config.listen.http {
         Some(address) => {
@@ -76,6 +80,7 @@ async fn bring_up(
     let has_joined = opened.record.bootstrap.is_none();
     let first_voters = opened.log.first_voters().map_or(0, BTreeSet::len);
     let reader = opened.store.reader();
+    let recorded = opened.record.addresses.clone();
     let (node, transport) = start_node(config, opened, &tls).await?;
     let space = space_monitor(config);
     insights::add(&node, &transport, &space);
@@ -102,11 +107,12 @@ async fn bring_up(
     if first_voters > 1 {
         tracing::info!("{EMPTY_LOG}");
     }
+    follow_moves(config, (&node, &transport), clients.address(), recorded);
     let about = About {
         identity,
         members: config.members.clone(),
         data_dir: config.data_dir.clone(),
-        certificate_expires: tls.not_after(),
+        certificate: tls,
         started: Instant::now(),
     };
     // Only this function sets it.
@@ -129,6 +135,24 @@ async fn bring_up(
     })
 }
 
+/// Updates the addresses of members that were changed since these were recorded.
+fn follow_moves(
+    config: &Config,
+    (node, transport): (&NodeHandle, &Arc<QuicTransport>),
+    client: SocketAddr,
+    recorded: Vec<Member>,
+) {
+    let moved = MovedMembers {
+        node: node.clone(),
+        own: config.node,
+        transport: Arc::clone(transport),
+        client,
+        listed: config.members.clone(),
+        data_dir: config.data_dir.clone(),
+    };
+    tokio::spawn(moved.follow(recorded));
+}
+
 async fn start_node(
     config: &Config,
     opened: Opened,
@@ -137,6 +161,9 @@ async fn start_node(
     let mut quic = QuicConfig::new(config.cluster, config.node, config.listen.peer, tls.clone());
     quic.incarnation = Some(opened.record.identity.incarnation);
     quic.bootstrap_fingerprint = opened.record.fingerprint();
+    let others = config.members.iter().filter(|member| NodeId(member.id) != config.node);
+    quic.further_addresses =
+        others.map(|member| (NodeId(member.id), member.peer.clone())).collect();
     let peers = config
         .members
         .iter()
@@ -201,6 +228,7 @@ fn space_monitor(config: &Config) -> Arc<SpaceMonitor> {
 fn client_api(config: &Config, tls: TlsIdentity, space: Arc<SpaceMonitor>) -> ClientApiConfig {
     let mut api = ClientApiConfig::new(config.listen.client, config.cluster, config.node, tls);
     api.space = Some(space);
+    api.access = config.access.clone();
     api.retries_commands = config.raft.follower_proposals == FollowerProposals::Forward;
     let command_bytes_max = usize::try_from(config.raft.limits.command_bytes_max);
     api.limits.command_bytes_max =

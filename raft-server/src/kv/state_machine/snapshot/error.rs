@@ -33,6 +33,8 @@ pub(in super::super) enum RestoreError {
     Truncated { at: u64 },
     #[error("the captured state is damaged before byte {at}: {detail}")]
     Damaged { at: u64, detail: String },
+    #[error("a store that skips {skipped} revisions has none left: skip fewer")]
+    NoRevisions { skipped: u64 },
     #[error(transparent)]
     Open(Box<OpenError>),
     #[error(transparent)]

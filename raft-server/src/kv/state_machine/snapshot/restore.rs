@@ -25,8 +25,29 @@ pub(in super::super) enum Origin {
     /// The cluster and group of this node.
     SameCluster,
     /// Any cluster: the state is the beginning of a new one.
-    AnyCluster,
+    AnyCluster {
+        /// The revisions between the last one of the state and the first one of the new cluster.
+        skipped_revisions: u64,
+    },
 }
+
+impl Origin {
+    /// The state with which the new store begins. The skipped revisions may have been written after the state was
+    /// captured: a read of one would show something else.
+    fn first(self, captured: State) -> Result<State, RestoreError> {
+        let skipped = match self {
+            Self::SameCluster | Self::AnyCluster { skipped_revisions: 0 } => return Ok(captured),
+            Self::AnyCluster { skipped_revisions } => skipped_revisions,
+        };
+        let revision =
+            captured.revision.get().checked_add(skipped).filter(|it| *it <= REVISION_MAX);
+        let revision = Revision(revision.ok_or(RestoreError::NoRevisions { skipped })?);
+        Ok(State { revision, compact_revision: revision, ..captured })
+    }
+}
+
+/// The highest revision that a restore may begin with.
+const REVISION_MAX: u64 = u64::MAX / 2;
 
 /// Builds a database in a directory that does not exist yet. The captured state must be of the
 /// permitted origin, and of the entry `applied`. On return the database is durable.
@@ -47,8 +68,9 @@ pub(in super::super) fn restore(
     let mut batch = WriteBatch::default();
     session_index::put_state(&mut batch, &header.state);
     database.write_restored(batch)?;
-    database.finish_restore(header.state)?;
-    Ok((database, header.state))
+    let state = origin.first(header.state)?;
+    database.finish_restore(state, header.state.compact_revision)?;
+    Ok((database, state))
 }
 
 /// Checks the header at the beginning of a state that another node of the cluster has captured at the entry

@@ -11,7 +11,9 @@ use raft_transport_quic::tls::TlsIdentity;
 use super::directory::{ClusterOptions, DevDirectory, DirectoryError};
 use super::nodes::{self, Ended, Nodes};
 use crate::cli::client_file::ClientFile;
+use crate::config::{self, Settings};
 use crate::exit::{Exit, Failure};
+use crate::start_conditions;
 
 /// The time limit for a first leader, and for a restarted node to catch up.
 pub(super) const READY_TIME_MAX: Duration = Duration::from_secs(30);
@@ -31,6 +33,7 @@ impl DevCluster {
     /// Opens or creates the directory and starts all nodes.
     pub(super) fn start(path: &Path, options: ClusterOptions) -> Result<Self, Failure> {
         let directory = DevDirectory::open(path, options).map_err(directory_failure)?;
+        directory.check_ports().map_err(directory_failure)?;
         let program = std::env::current_exe().map_err(|error| {
             Failure::new(Exit::Failure, format!("cannot find the path of this program: {error}"))
         })?;
@@ -45,6 +48,13 @@ impl DevCluster {
     /// The directory of the cluster.
     pub(super) const fn directory(&self) -> &DevDirectory {
         &self.directory
+    }
+
+    /// A warning if the nodes refuse writes because their disk is small.
+    pub(super) fn little_space(&self) -> Option<String> {
+        let path = self.directory.config(self.directory.nodes().first()?.id);
+        let (config, _) = config::load(Settings::default(), Some(&path)).ok()?;
+        start_conditions::little_space(&config)
     }
 
     /// This program.
@@ -147,7 +157,8 @@ fn client(directory: &DevDirectory) -> Result<Client, Failure> {
 
 #[allow(clippy::needless_pass_by_value, reason = "used with map_err")]
 fn directory_failure(error: DirectoryError) -> Failure {
-    Failure::new(Exit::Config, error)
+    let is_port = matches!(error, DirectoryError::PortInUse { .. });
+    Failure::new(if is_port { Exit::Port } else { Exit::Config }, error)
 }
 
 fn start_failure(id: u64, error: &std::io::Error) -> Failure {

@@ -1,7 +1,7 @@
 //! The directory of a development cluster: its nodes with their certificates, configurations, data
 //! and logs. Created once and reused by later starts.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use raft_core::{ClusterId, MEMBERS_MAX, NodeId};
@@ -87,6 +87,12 @@ pub(super) enum DirectoryError {
     BasePort(u16),
     #[error("no free ports: {0}")]
     Ports(std::io::Error),
+    #[error(
+        "{address} of node {node} is in use, probably by another `raft-server dev` or by a node of this \
+         cluster that runs already: stop it first, or create a new cluster with --dir, and with another \
+         --base-port if you choose the ports ({source})"
+    )]
+    PortInUse { address: String, node: u64, source: std::io::Error },
     #[error(transparent)]
     Certificate(#[from] CertificateError),
 }
@@ -142,6 +148,22 @@ impl DevDirectory {
     /// Whether empty data directories may be initialised: until all nodes have been up once.
     pub(super) const fn may_bootstrap(&self) -> bool {
         !self.cluster.bootstrapped
+    }
+
+    /// Checks that the ports of all nodes are free. Otherwise the processes that use them would respond to
+    /// the client, in the place of these nodes.
+    pub(super) fn check_ports(&self) -> Result<(), DirectoryError> {
+        for DevNode { id: node, peer, client, http } in self.nodes() {
+            let in_use = |protocol: &str, address: &SocketAddr, source: std::io::Error| {
+                let address = format!("{protocol} {address}");
+                DirectoryError::PortInUse { address, node: *node, source }
+            };
+            for address in [peer, client] {
+                UdpSocket::bind(address).map_err(|error| in_use("UDP", address, error))?;
+            }
+            TcpListener::bind(http).map_err(|error| in_use("TCP", http, error))?;
+        }
+        Ok(())
     }
 
     /// Records that every node has data.
@@ -308,6 +330,18 @@ mod tests {
             DevDirectory::open(directory.path(), five),
             Err(DirectoryError::OtherSize { .. })
         ));
+    }
+
+    /// The client would reach the nodes of the other cluster, and `dev` report them as its own.
+    #[test]
+    fn ports_of_a_running_cluster_are_reported() {
+        let directory = tempfile::tempdir().unwrap();
+        let dev = DevDirectory::open(directory.path(), ANY).unwrap();
+        dev.check_ports().unwrap();
+        let _running = UdpSocket::bind(dev.nodes()[1].client).unwrap();
+        let error = dev.check_ports().unwrap_err().to_string();
+        assert!(error.contains("of node 2 is in use"), "{error}");
+        assert!(error.contains("another `raft-server dev`"), "{error}");
     }
 
     #[test]

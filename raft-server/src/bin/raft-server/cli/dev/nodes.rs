@@ -12,6 +12,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::directory::{DevDirectory, DevNode};
+use crate::config::variables_of_one_node;
+use crate::stderr::lines;
 
 /// The time that nodes have to exit after SIGTERM before they are killed.
 const GRACE: Duration = Duration::from_secs(10);
@@ -68,6 +70,10 @@ impl Nodes {
         if directory.may_bootstrap() {
             command.arg("--bootstrap");
         }
+        // They are meant for another node, and would override the files of all of these.
+        for variable in variables_of_one_node() {
+            command.env_remove(variable);
+        }
         let child = command.spawn()?;
         let pid = pid_of(&child)?;
         let waiting = tokio::spawn(wait(node.id, child, self.end_sender.clone()));
@@ -111,7 +117,7 @@ impl Nodes {
         };
         if tokio::time::timeout(GRACE, all).await.is_err() {
             for running in self.running.drain(..) {
-                eprintln!("node {} did not stop in time and is killed", running.id);
+                lines(format_args!("node {} did not stop in time and is killed", running.id));
                 running.waiting.abort();
             }
         }

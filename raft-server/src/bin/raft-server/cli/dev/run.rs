@@ -13,6 +13,7 @@ use super::{demo, instructions};
 use crate::cli::output::show;
 use crate::exit::{Exit, Failure};
 use crate::signals::Signals;
+use crate::stderr::lines;
 
 /// The time between the end of a killed node and its restart.
 const RESTART_DELAY: Duration = Duration::from_secs(3);
@@ -71,6 +72,9 @@ pub(crate) fn run(args: &DevArgs) -> Result<(), Failure> {
 async fn supervise(cluster: &mut DevCluster, args: &DevArgs) -> Result<(), Failure> {
     let leader = cluster.ready().await?;
     show(&instructions::overview(cluster, leader));
+    if let Some(warning) = cluster.little_space() {
+        lines(format_args!("warning: {warning}"));
+    }
     let leader = if args.demo { demo::run(cluster).await? } else { leader };
     if args.exit {
         show(&instructions::how_to_continue(cluster));

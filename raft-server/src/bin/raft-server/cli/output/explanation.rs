@@ -6,6 +6,7 @@ use raft_server::kv::protocol::{ExplanationReport, FindingReport};
 use serde_json::{Value, json};
 
 use super::text::role;
+use crate::printable::printable;
 
 /// The explanation of each endpoint, or why there is none.
 type Reports = [(String, Result<ExplanationReport, String>)];
@@ -17,7 +18,7 @@ pub(super) fn text(reports: &Reports) -> String {
         match report {
             Ok(report) => {
                 let ExplanationReport { node, term, .. } = report;
-                let role = role(report.role);
+                let (role, endpoint) = (role(report.role), printable(endpoint));
                 let leader = match report.leader {
                     Some(leader) if leader == *node => String::new(),
                     Some(leader) => format!(", node {leader} leads"),
@@ -27,11 +28,11 @@ pub(super) fn text(reports: &Reports) -> String {
                 let _ =
                     writeln!(text, "node {node} ({endpoint}): {role} in term {term}{leader}{rest}");
                 for FindingReport { topic, text: found } in &report.findings {
-                    let _ = writeln!(text, "  {topic}: {found}");
+                    let _ = writeln!(text, "  {}: {}", printable(topic), printable(found));
                 }
             }
             Err(error) => {
-                let _ = writeln!(text, "{endpoint}: {error}");
+                let _ = writeln!(text, "{}: {}", printable(endpoint), printable(error));
             }
         }
     }
@@ -82,6 +83,17 @@ mod tests {
         let expected = "node 1 (h1:1): candidate in term 4, no leader is known\n  leader: 2 of 3 \
                         voters are needed\nh2:1: no response\n";
         assert_eq!(text(&reports()), expected);
+    }
+
+    #[test]
+    fn findings_have_one_line_whatever_they_contain() {
+        let mut reports = reports();
+        let finding = &mut reports[0].1.as_mut().unwrap().findings[0];
+        finding.text = "peer sent \u{1b}]0;x\u{7}\nnode 9 leads".to_owned();
+        reports[1].1 = Err("\r\u{1b}[A".to_owned());
+        let text = text(&reports);
+        assert!(text.contains("sent \\u{1b}]0;x\\u{7}\\nnode 9 leads\n"), "{text}");
+        assert!(text.ends_with("h2:1: \\r\\u{1b}[A\n"), "{text}");
     }
 
     #[test]

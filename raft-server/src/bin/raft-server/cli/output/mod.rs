@@ -9,4 +9,4 @@ mod stdout;
 mod text;
 
 pub(super) use printer::{Format, Printer};
-pub(super) use stdout::show;
+pub(super) use stdout::{print_json, print_text, show, written};

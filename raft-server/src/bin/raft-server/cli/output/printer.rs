@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 use clap::ValueEnum;
 use raft_core::ports::SnapshotMetadata;
@@ -14,8 +15,9 @@ use raft_server::kv::state_machine::{
 };
 use serde_json::{Value, json};
 
-use super::stdout::write;
+use super::stdout::{json_line, write};
 use super::{explanation, json as values, settings, text};
+use crate::printable::printable;
 
 /// The format of results.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
@@ -25,7 +27,7 @@ pub(crate) enum Format {
     Table,
     /// One line of JSON; bytes that are not UTF-8 are in `key_hex` and `value_hex`
     Json,
-    /// The bytes of the values, and nothing else
+    /// The bytes of the values, and nothing else; what has no values is printed as in a table
     Raw,
 }
 
@@ -40,6 +42,14 @@ impl Printer {
         Self { format }
     }
 
+    /// The printer of a result that has no values, because none were requested.
+    pub(crate) const fn without_values(self) -> Self {
+        match self.format {
+            Format::Table | Format::Raw => Self { format: Format::Table },
+            Format::Json => self,
+        }
+    }
+
     pub(crate) fn put(self, revision: Revision, prev: Option<&KeyValue>) -> io::Result<()> {
         write(&match self.format {
             Format::Table => {
@@ -50,7 +60,7 @@ impl Printer {
                 }
                 text.into_bytes()
             }
-            Format::Json => line(&json!({
+            Format::Json => json_line(&json!({
                 "revision": revision.get(),
                 "prev": prev.map(|prev| values::key_value(prev, Projection::KeysAndValues)),
             })),
@@ -59,27 +69,35 @@ impl Printer {
     }
 
     /// Prints the result of a read of one key that does not exist.
-    pub(crate) fn nothing(self, revision: Revision) -> io::Result<()> {
+    pub(crate) fn nothing(self, revision: Revision, age: Option<Duration>) -> io::Result<()> {
         match self.format {
             Format::Json => {
-                self.range(revision, &RangeResult::default(), Projection::KeysAndValues)
+                self.range(revision, &RangeResult::default(), Projection::KeysAndValues, age)
             }
             Format::Table | Format::Raw => Ok(()),
         }
     }
 
+    /// Prints keys. `age` is how old the state may be, if the request limits that.
     pub(crate) fn range(
         self,
         revision: Revision,
         found: &RangeResult,
         projection: Projection,
+        age: Option<Duration>,
     ) -> io::Result<()> {
         write(&match self.format {
-            Format::Table if projection == Projection::CountOnly => {
+            Format::Table | Format::Raw if projection == Projection::CountOnly => {
                 format!("{}\n", found.count.unwrap_or_default()).into_bytes()
             }
             Format::Table => text::key_table(&found.kvs, projection).into_bytes(),
-            Format::Json => line(&values::range(revision, found, projection)),
+            Format::Json => {
+                let mut value = values::range(revision, found, projection);
+                if let Some(age) = age {
+                    value["age_ms"] = json!(age.as_millis());
+                }
+                json_line(&value)
+            }
             Format::Raw => found.kvs.iter().flat_map(|kv| kv.value.clone()).collect(),
         })
     }
@@ -90,18 +108,23 @@ impl Printer {
             Format::Json => {
                 let mut value = values::deleted(deleted);
                 value["revision"] = revision.get().into();
-                line(&value)
+                json_line(&value)
             }
             Format::Raw => deleted.prev_kvs.iter().flat_map(|kv| kv.value.clone()).collect(),
         })
     }
 
-    pub(crate) fn txn(self, revision: Revision, result: &TxnResult) -> io::Result<()> {
+    pub(crate) fn txn(
+        self,
+        revision: Revision,
+        result: &TxnResult,
+        is_conditional: bool,
+    ) -> io::Result<()> {
         write(&match self.format {
-            Format::Table => text::txn_text(revision, result).into_bytes(),
+            Format::Table => text::txn_text(revision, result, is_conditional).into_bytes(),
             Format::Json => {
                 let results: Vec<Value> = result.results.iter().map(values::txn_op).collect();
-                line(&json!({
+                json_line(&json!({
                     "revision": revision.get(),
                     "succeeded": result.succeeded,
                     "results": results,
@@ -113,9 +136,10 @@ impl Printer {
 
     pub(crate) fn compacted(self, revision: Revision) -> io::Result<()> {
         write(&match self.format {
-            Format::Table => format!("compacted; the store is at revision {revision}\n").into(),
-            Format::Json => line(&json!({ "revision": revision.get() })),
-            Format::Raw => Vec::new(),
+            Format::Table | Format::Raw => {
+                format!("compacted; the store is at revision {revision}\n").into()
+            }
+            Format::Json => json_line(&json!({ "revision": revision.get() })),
         })
     }
 
@@ -125,10 +149,13 @@ impl Printer {
         results: &[(String, Result<LogIndex, String>)],
     ) -> io::Result<()> {
         write(&match self.format {
-            Format::Table => {
-                let line = |(endpoint, result): &(String, Result<LogIndex, String>)| match result {
-                    Ok(first) => format!("{endpoint}  the log begins at entry {first}\n"),
-                    Err(error) => format!("{endpoint}  {error}\n"),
+            Format::Table | Format::Raw => {
+                let line = |(endpoint, result): &(String, Result<LogIndex, String>)| {
+                    let endpoint = printable(endpoint);
+                    match result {
+                        Ok(first) => format!("{endpoint}  the log begins at entry {first}\n"),
+                        Err(error) => format!("{endpoint}  {}\n", printable(error)),
+                    }
                 };
                 results.iter().map(line).collect::<String>().into_bytes()
             }
@@ -137,9 +164,8 @@ impl Printer {
                     Ok(first) => json!({ "endpoint": endpoint, "first_index": first.get() }),
                     Err(error) => json!({ "endpoint": endpoint, "error": error }),
                 };
-                line(&Value::Array(results.iter().map(value).collect()))
+                json_line(&Value::Array(results.iter().map(value).collect()))
             }
-            Format::Raw => Vec::new(),
         })
     }
 
@@ -149,7 +175,7 @@ impl Printer {
             Format::Json => {
                 let mut value = values::snapshot(metadata);
                 value["file"] = path.display().to_string().into();
-                line(&value)
+                json_line(&value)
             }
             Format::Raw => format!("{}\n", path.display()).into_bytes(),
         })
@@ -169,16 +195,15 @@ impl Printer {
                 value["keys"] = summary.keys.into();
                 value["superseded"] = summary.superseded.into();
                 value["sessions"] = summary.sessions.into();
-                line(&value)
+                json_line(&value)
             }
         })
     }
 
     pub(crate) fn transferred(self, leader: NodeId) -> io::Result<()> {
         write(&match self.format {
-            Format::Table => format!("node {leader} leads\n").into(),
-            Format::Json => line(&json!({ "leader": leader.get() })),
-            Format::Raw => Vec::new(),
+            Format::Table | Format::Raw => format!("node {leader} leads\n").into(),
+            Format::Json => json_line(&json!({ "leader": leader.get() })),
         })
     }
 
@@ -195,7 +220,7 @@ impl Printer {
                         Ok(report) => values::status(endpoint, report),
                         Err(error) => json!({ "endpoint": endpoint, "error": error }),
                     };
-                line(&Value::Array(reports.iter().map(value).collect()))
+                json_line(&Value::Array(reports.iter().map(value).collect()))
             }
         })
     }
@@ -207,21 +232,21 @@ impl Printer {
     ) -> io::Result<()> {
         write(&match self.format {
             Format::Table | Format::Raw => explanation::text(reports).into_bytes(),
-            Format::Json => line(&explanation::json(reports)),
+            Format::Json => json_line(&explanation::json(reports)),
         })
     }
 
     pub(crate) fn membership(self, report: &MembershipReport) -> io::Result<()> {
         write(&match self.format {
             Format::Table | Format::Raw => text::membership(report).into_bytes(),
-            Format::Json => line(&values::membership(report)),
+            Format::Json => json_line(&values::membership(report)),
         })
     }
 
     pub(crate) fn settings(self, report: &SettingsReport) -> io::Result<()> {
         write(&match self.format {
             Format::Table | Format::Raw => settings::text(report).into_bytes(),
-            Format::Json => line(&settings::json(report)),
+            Format::Json => json_line(&settings::json(report)),
         })
     }
 
@@ -229,29 +254,23 @@ impl Printer {
     pub(crate) fn store_settings(self, settings: &[SettingReport]) -> io::Result<()> {
         write(&match self.format {
             Format::Table | Format::Raw => settings::rows(settings).into_bytes(),
-            Format::Json => line(&json!({ "settings": settings::values(settings) })),
+            Format::Json => json_line(&json!({ "settings": settings::values(settings) })),
         })
     }
 
     pub(crate) fn settings_changed(self, version: LogIndex) -> io::Result<()> {
         write(&match self.format {
-            Format::Table => format!("the settings have version {version}\n").into(),
-            Format::Json => line(&json!({ "version": version.get() })),
-            Format::Raw => Vec::new(),
+            Format::Table | Format::Raw => format!("the settings have version {version}\n").into(),
+            Format::Json => json_line(&json!({ "version": version.get() })),
         })
     }
 
     pub(crate) fn membership_changed(self, version: LogIndex) -> io::Result<()> {
         write(&match self.format {
-            Format::Table => format!("the membership has version {version}\n").into(),
-            Format::Json => line(&json!({ "version": version.get() })),
-            Format::Raw => Vec::new(),
+            Format::Table | Format::Raw => format!("the membership has version {version}\n").into(),
+            Format::Json => json_line(&json!({ "version": version.get() })),
         })
     }
-}
-
-fn line(value: &Value) -> Vec<u8> {
-    format!("{value}\n").into_bytes()
 }
 
 fn txn_values(result: &TxnResult) -> Vec<u8> {

@@ -2,6 +2,11 @@
 
 use std::io::{self, Write};
 
+use serde_json::Value;
+
+use crate::exit::{Exit, Failure};
+use crate::printable::{printable_json, printable_lines};
+
 /// Writes bytes and flushes them. A reader that has closed the pipe is not an error.
 pub(super) fn write(bytes: &[u8]) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
@@ -11,8 +16,27 @@ pub(super) fn write(bytes: &[u8]) -> io::Result<()> {
     }
 }
 
-/// Writes a line of text. The commands that use it have no other result: a failure to write is
-/// ignored.
+/// Writes lines of text for people, with control characters escaped.
+pub(crate) fn print_text(text: &str) -> Result<(), Failure> {
+    written(write(format!("{}\n", printable_lines(text)).as_bytes()))
+}
+
+/// Writes a value as one line of JSON.
+pub(crate) fn print_json(value: &Value) -> Result<(), Failure> {
+    written(write(&json_line(value)))
+}
+
+/// A value as one line of JSON.
+pub(super) fn json_line(value: &Value) -> Vec<u8> {
+    format!("{}\n", printable_json(&value.to_string())).into_bytes()
+}
+
+/// What a command returns whose result cannot be written, as on a full disk.
+pub(crate) fn written(result: io::Result<()>) -> Result<(), Failure> {
+    result.map_err(|error| Failure::new(Exit::Failure, format!("cannot write the result: {error}")))
+}
+
+/// Writes lines of text that are no result: a failure to write them is ignored.
 pub(crate) fn show(text: &str) {
-    let _ = write(format!("{text}\n").as_bytes());
+    let _ = print_text(text);
 }

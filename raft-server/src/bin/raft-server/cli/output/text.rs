@@ -12,6 +12,8 @@ use raft_server::kv::state_machine::{
 };
 use raft_server::{TransferDirection, TransferProgress};
 
+use crate::printable::printable;
+
 pub(super) fn deleted_text(revision: Revision, deleted: &Deleted) -> String {
     let count = deleted.count;
     let keys = if count == 1 { "key" } else { "keys" };
@@ -22,9 +24,12 @@ pub(super) fn deleted_text(revision: Revision, deleted: &Deleted) -> String {
     text
 }
 
-pub(super) fn txn_text(revision: Revision, result: &TxnResult) -> String {
-    let held =
-        if result.succeeded { "the comparisons held" } else { "the comparisons did not hold" };
+pub(super) fn txn_text(revision: Revision, result: &TxnResult, is_conditional: bool) -> String {
+    let held = match (is_conditional, result.succeeded) {
+        (false, _) => "done",
+        (true, true) => "the comparisons held",
+        (true, false) => "the comparisons did not hold",
+    };
     let mut text = format!("{held}; the store is at revision {revision}\n");
     for (number, result) in result.results.iter().enumerate() {
         let number = number + 1;
@@ -79,7 +84,8 @@ pub(super) fn key_table<'a>(
 /// One line about a saved snapshot.
 pub(super) fn saved(path: &Path, metadata: &SnapshotMetadata) -> String {
     let SnapshotMetadata { last, size_bytes, checksum, .. } = metadata;
-    let path = path.display();
+    let path = path.display().to_string();
+    let path = printable(&path);
     format!("{path}: entry {last}, {size_bytes} bytes, crc32c {checksum:08x}\n")
 }
 
@@ -200,10 +206,12 @@ pub(super) fn membership(report: &MembershipReport) -> String {
     format!("version {}{state}\n{}", report.version, table(&head, rows))
 }
 
-/// Columns as wide as their widest cell, with two blanks between them and none at a line's end.
+/// Columns as wide as their widest cell, with two blanks between them and none at a line's end. The cells
+/// may contain text of others.
 pub(super) fn table(head: &[&str], rows: Vec<Vec<String>>) -> String {
     let mut all = vec![head.iter().map(|&cell| cell.to_owned()).collect::<Vec<_>>()];
-    all.extend(rows);
+    let shown = |cell: String| printable(&cell).into_owned();
+    all.extend(rows.into_iter().map(|row| row.into_iter().map(shown).collect::<Vec<_>>()));
     let widths: Vec<usize> = (0..head.len())
         .map(|column| all.iter().map(|row| row[column].chars().count()).max().unwrap_or(0))
         .collect();
@@ -343,7 +351,9 @@ the comparisons did not hold; the store is at revision 12
 KEY  VALUE  VERSION  CREATED  MODIFIED
 a    1      2        3        12
 ";
-        assert_eq!(txn_text(Revision(12), &result), expected);
+        assert_eq!(txn_text(Revision(12), &result, true), expected);
+        let unconditional = expected.replace("the comparisons did not hold", "done");
+        assert_eq!(txn_text(Revision(12), &result, false), unconditional);
     }
 
     #[test]
@@ -359,6 +369,22 @@ ENDPOINT     NODE  ROLE    TERM  LEADER  LOG  COMMITTED  APPLIED  REVISION  FREE
 node 1 sends the snapshot up to entry 80 to node 3: 25 %, 3.0 of 12.0 MiB
 ";
         assert_eq!(status_table(&reports), expected);
+    }
+
+    /// Nodes, and those who add them, write addresses and problems.
+    #[test]
+    fn control_characters_of_others_are_escaped_in_every_cell() {
+        let problem = Some("\u{1b}[2J\nENDPOINT".to_owned());
+        let reports = vec![
+            ("h\u{7}:1".to_owned(), Ok(StatusReport { problem, ..report() })),
+            ("h:2".to_owned(), Err("\u{9b}31m".to_owned())),
+        ];
+        let text = status_table(&reports);
+        assert_eq!(text.lines().count(), 4, "{text}");
+        assert!(text.contains("h\\u{7}:1") && text.contains("\\u{1b}[2J\\nENDPOINT\n"), "{text}");
+        assert!(text.contains("\\u{9b}31m"), "{text}");
+        let value = key_table(&[kv(b"k", "\u{202e}gpj".as_bytes())], Projection::KeysAndValues);
+        assert!(value.contains("\\u{202e}gpj"), "{value}");
     }
 
     #[test]

@@ -14,6 +14,7 @@ use crate::cli::data_dir_args::DataDirArgs;
 use crate::cli::output::{self, Format};
 use crate::config::{Member, Members};
 use crate::exit::{Exit, Failure};
+use crate::ownership::KeptOwner;
 
 /// The data directory, the reports of other nodes, and what to do.
 #[derive(Args, Debug)]
@@ -42,6 +43,8 @@ pub(in crate::cli) struct RecoverArgs {
 /// Inspects a data directory, prints what it holds and the plan, and carries it out if requested.
 pub(in crate::cli) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let data_dir = args.directory.resolve()?;
+    // Dropped after the stores are closed.
+    let _kept = KeptOwner::of(&data_dir);
     let mut inspected = Inspected::open(&data_dir)?;
     let others: Vec<Report> =
         args.report.iter().map(|path| Report::read(path)).collect::<Result<_, _>>()?;
@@ -57,7 +60,7 @@ pub(in crate::cli) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     };
     let objection = plan.as_ref().err().map(ToString::to_string);
     if args.output != Format::Json {
-        output::show(&text::inspection(&inspected.report, plan.as_ref(), args.apply));
+        output::print_text(&text::inspection(&inspected.report, plan.as_ref(), args.apply))?;
     }
     let applied = match &plan {
         Ok(plan) if args.apply => {
@@ -73,15 +76,16 @@ pub(in crate::cli) fn run(args: &RecoverArgs) -> Result<(), Failure> {
             if let Some(pending) = report.pending {
                 printed["pending"] = json!(pending);
             }
-            output::show(&printed.to_string());
+            output::print_json(&printed)?;
         }
-        Format::Table | Format::Raw if applied => output::show(text::APPLIED),
+        Format::Table | Format::Raw if applied => output::print_text(text::APPLIED)?,
         Format::Table | Format::Raw => {}
     }
-    match plan {
-        Err(objection) if args.apply => Err(Failure::new(Exit::Config, objection)),
-        Ok(_) | Err(_) => Ok(()),
+    // The report of one node, which the others need, is complete without a plan.
+    if args.output == Format::Json && args.report.is_empty() && !args.apply {
+        return Ok(());
     }
+    plan.map(drop).map_err(|objection| Failure::new(Exit::Config, objection))
 }
 
 /// The survivors; this node alone if none are named.

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::exit::{Exit, Failure};
+use crate::saved_text;
 
 /// The format of a report.
 const FORMAT: u32 = 1;
@@ -90,7 +91,7 @@ impl Report {
             );
             Failure::new(Exit::Config, message)
         };
-        let text = std::fs::read_to_string(path).map_err(|error| failure(error.to_string()))?;
+        let text = saved_text::read(path).map_err(|error| failure(error.to_string()))?;
         let printed: Printed =
             serde_json::from_str(&text).map_err(|error| failure(error.to_string()))?;
         if printed.report.format == FORMAT {

@@ -1,12 +1,12 @@
-//! `compact`, `compact-log`, `status` and `transfer`.
+//! `compact`, `compact-log`, `status`, `explain` and `transfer`.
 
 use clap::Args;
 use raft_core::NodeId;
-use raft_server::kv::client::Client;
 use raft_server::kv::state_machine::Revision;
 
 use super::cluster_args::ClusterArgs;
-use super::outcome::{Ended, VerbError, failure_at};
+use super::each_node::{Responses, at_each_node};
+use super::outcome::{Ended, VerbError};
 use crate::cli::output::Printer;
 
 #[derive(Args, Debug)]
@@ -40,15 +40,8 @@ pub(crate) async fn transfer(args: TransferArgs) -> Result<Ended, VerbError> {
 }
 
 pub(crate) async fn compact_log(args: ClusterArgs) -> Result<Ended, VerbError> {
-    let config = args.connection.client_config()?;
-    let endpoints = config.endpoints.clone();
-    let client = Client::new(config)?;
-    let mut results = Vec::new();
-    for endpoint in endpoints {
-        let compacted = client.compact_log(&endpoint).await;
-        let compacted = compacted.map_err(|error| failure_at(&endpoint, &error));
-        results.push((endpoint, compacted));
-    }
+    let results =
+        at_each_node(&args, async |client, address| client.compact_log(address).await).await?;
     Printer::new(args.output).logs_compacted(&results).map_err(VerbError::Print)?;
     match results.iter().filter(|(_, result)| result.is_err()).count() {
         0 => Ok(Ended::Done),
@@ -57,25 +50,32 @@ pub(crate) async fn compact_log(args: ClusterArgs) -> Result<Ended, VerbError> {
 }
 
 pub(crate) async fn status(args: ClusterArgs) -> Result<Ended, VerbError> {
-    let config = args.connection.client_config()?;
-    let endpoints = config.endpoints.clone();
-    let client = Client::new(config)?;
-    let mut requests = tokio::task::JoinSet::new();
-    for (position, endpoint) in endpoints.iter().cloned().enumerate() {
-        let client = client.clone();
-        requests.spawn(async move {
-            let report = client.status_of(&endpoint).await;
-            let report = report.map_err(|error| failure_at(&endpoint, &error));
-            (position, endpoint, report)
-        });
-    }
-    let mut reports = requests.join_all().await;
-    reports.sort_by_key(|(position, ..)| *position);
-    let reports: Vec<_> =
-        reports.into_iter().map(|(_, endpoint, report)| (endpoint, report)).collect();
+    let reports =
+        at_each_node(&args, async |client, address| client.status_of(address).await).await?;
     Printer::new(args.output).status(&reports).map_err(VerbError::Print)?;
-    if reports.iter().all(|(_, report)| report.is_err()) {
+    led(&reports, |report| report.leader)
+}
+
+/// Requests the explanations of all nodes, and prints them in their order.
+pub(crate) async fn explain(args: ClusterArgs) -> Result<Ended, VerbError> {
+    let reports =
+        at_each_node(&args, async |client, address| client.explain(address).await).await?;
+    Printer::new(args.output).explanations(&reports).map_err(VerbError::Print)?;
+    led(&reports, |report| report.leader)
+}
+
+/// Fails if no node knows a leader: scripts wait for the cluster in this way.
+fn led<T>(
+    reports: &Responses<T>,
+    leader: impl Fn(&T) -> Option<NodeId>,
+) -> Result<Ended, VerbError> {
+    let mut responses = reports.iter().filter_map(|(_, report)| report.as_ref().ok()).peekable();
+    if responses.peek().is_none() {
         return Err(VerbError::NoResponse);
     }
-    Ok(Ended::Done)
+    if responses.any(|report| leader(report).is_some()) {
+        Ok(Ended::Done)
+    } else {
+        Err(VerbError::NoLeader)
+    }
 }

@@ -3,6 +3,7 @@
 use clap::Args;
 use raft_server::kv::client::Client;
 
+use super::clients;
 use super::connection::ConnectionArgs;
 use super::outcome::VerbError;
 use crate::cli::output::{Format, Printer};
@@ -27,6 +28,6 @@ pub(crate) struct ClusterArgs {
 impl ClusterArgs {
     /// A client of the cluster and a printer for its results.
     pub(crate) fn client(&self) -> Result<(Client, Printer), VerbError> {
-        Ok((Client::new(self.connection.client_config()?)?, Printer::new(self.output)))
+        Ok((clients::open(self.connection.client_config()?)?, Printer::new(self.output)))
     }
 }

@@ -1,5 +1,6 @@
 //! The connection of a command: the endpoints of a cluster and the client's certificate.
 
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -8,19 +9,25 @@ use raft_server::kv::client::ClientConfig;
 use raft_transport_quic::tls::{TlsError, TlsIdentity};
 
 use crate::cli::client_file::{ClientFile, ClientFileError};
+use crate::cli::sourced::Sourced;
+use crate::printable::one_line;
 
 /// The client file that `raft-server dev` writes by default.
 const DEFAULT_FILE: &str = "raft-dev/client.toml";
+const ENDPOINTS: &str = "endpoints";
+
+/// The arguments that select the cluster, and whether they are flags or variables.
+pub(crate) type ConnectionArgs = Sourced<ConnectionValues>;
 
 /// Flags that select the cluster. Each overrides a value of the client file.
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Connection")]
-pub(crate) struct ConnectionArgs {
+pub(crate) struct ConnectionValues {
     /// Client file, as written by `raft-server dev` [default: raft-dev/client.toml]
     #[arg(long = "client", value_name = "FILE", env = "RAFT_CLIENT")]
     client_file: Option<PathBuf>,
     /// Client addresses of the nodes, HOST:PORT, separated by commas
-    #[arg(long, value_delimiter = ',', value_name = "ADDRESS", env = "RAFT_ENDPOINTS")]
+    #[arg(id = ENDPOINTS, long, value_delimiter = ',', value_name = "ADDRESS", env = "RAFT_ENDPOINTS")]
     endpoints: Vec<String>,
     /// Certificates of the authorities (PEM)
     #[arg(long, value_name = "FILE", env = "RAFT_CACERT")]
@@ -31,9 +38,9 @@ pub(crate) struct ConnectionArgs {
     /// Private key of this client (PEM)
     #[arg(id = "tls_key", long = "key", value_name = "FILE", env = "RAFT_KEY")]
     tls_key: Option<PathBuf>,
-    /// Time limit of the command, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 5.0, env = "RAFT_TIMEOUT")]
-    timeout: f64,
+    /// Time limit of the command, in seconds [default: 5; 600 for `compact-log` and backups]
+    #[arg(long, value_name = "SECONDS", env = "RAFT_TIMEOUT")]
+    timeout: Option<f64>,
 }
 
 /// The failure to determine the cluster or the certificate.
@@ -46,52 +53,139 @@ pub(crate) enum ConnectionError {
     NoFile,
     #[error(transparent)]
     File(#[from] ClientFileError),
+    #[error(
+        "{}`{text}` is not the address of a node: write HOST:PORT with the client port of the node, such \
+         as 10.0.0.1:7001", .file.as_ref().map(|file| format!("{}: ", file.display())).unwrap_or_default()
+    )]
+    Endpoint { text: String, file: Option<PathBuf> },
+    #[error("{}: endpoints names no node: write HOST:PORT for each", .0.display())]
+    NoEndpoint(PathBuf),
     #[error("the timeout must be above 0 and at most 3600 seconds, not {0}")]
     Timeout(f64),
-    #[error(transparent)]
+    #[error("{}", one_line(.0))]
     Tls(#[from] TlsError),
 }
 
 impl ConnectionArgs {
     /// The client's configuration: flags override the environment, which overrides the client file.
     pub(crate) fn client_config(&self) -> Result<ClientConfig, ConnectionError> {
-        if !(self.timeout > 0.0 && self.timeout <= 3600.0) {
-            return Err(ConnectionError::Timeout(self.timeout));
+        if let Some(seconds) = self.args.timeout
+            && !(seconds > 0.0 && seconds <= 3600.0)
+        {
+            return Err(ConnectionError::Timeout(seconds));
         }
         let file = self.file()?;
         let tls = TlsIdentity::load(&file.tls_files())?;
         let mut config = ClientConfig::new(file.endpoints, tls);
-        config.timeout = Duration::from_secs_f64(self.timeout);
+        if let Some(seconds) = self.args.timeout {
+            config.timeout = Duration::from_secs_f64(seconds);
+            config.disk_timeout = Some(config.timeout);
+        }
         Ok(config)
     }
 
+    /// Whether the command line names the nodes that the command is about. A variable or a file names
+    /// some nodes of the cluster.
+    pub(crate) fn names_nodes(&self) -> bool {
+        self.is_flag(ENDPOINTS)
+    }
+
     fn file(&self) -> Result<ClientFile, ConnectionError> {
+        let ConnectionValues { client_file, cacert, cert, tls_key, .. } = &self.args;
+        let given = endpoints(&self.args.endpoints, None)?;
+        if self.names_nodes() && given.is_empty() {
+            return Err(ConnectionError::Endpoint { text: String::new(), file: None });
+        }
         if let (false, Some(ca), Some(certificate), Some(key)) =
-            (self.endpoints.is_empty(), &self.cacert, &self.cert, &self.tls_key)
+            (given.is_empty(), cacert, cert, tls_key)
         {
-            let endpoints = self.endpoints.clone();
             let (ca, certificate, key) = (ca.clone(), certificate.clone(), key.clone());
-            return Ok(ClientFile { endpoints, ca, certificate, key });
+            return Ok(ClientFile { endpoints: given, ca, certificate, key });
         }
         let default = Path::new(DEFAULT_FILE);
-        let path = match &self.client_file {
+        let path = match client_file {
             Some(path) => path,
             None if default.exists() => default,
             None => return Err(ConnectionError::NoFile),
         };
         let mut file = ClientFile::read(path)?;
-        if !self.endpoints.is_empty() {
-            file.endpoints.clone_from(&self.endpoints);
+        file.endpoints =
+            if given.is_empty() { endpoints(&file.endpoints, Some(path))? } else { given };
+        if file.endpoints.is_empty() {
+            return Err(ConnectionError::NoEndpoint(path.to_owned()));
         }
-        for (set, flag) in [
-            (&mut file.ca, &self.cacert),
-            (&mut file.certificate, &self.cert),
-            (&mut file.key, &self.tls_key),
-        ] {
+        for (set, flag) in
+            [(&mut file.ca, cacert), (&mut file.certificate, cert), (&mut file.key, tls_key)]
+        {
             if let Some(flag) = flag {
                 set.clone_from(flag);
             }
         }
         Ok(file)
+    }
+}
+
+/// The addresses without blanks around them, and without empty ones after a comma. An address in the form
+/// of another program would be looked up as a name until the time is over.
+fn endpoints(texts: &[String], file: Option<&Path>) -> Result<Vec<String>, ConnectionError> {
+    let trimmed = texts.iter().map(|text| text.trim()).filter(|text| !text.is_empty());
+    let checked = trimmed.map(|text| {
+        // With the scope of an IPv6 address, too.
+        if text.parse::<SocketAddr>().is_ok_and(|address| address.port() > 0) {
+            return Ok(text.to_owned());
+        }
+        let is_port = |port: &str| port.parse::<u16>().is_ok_and(|port| port > 0);
+        match text.rsplit_once(':') {
+            Some((host, port)) if is_host(host) && is_port(port) => Ok(text.to_owned()),
+            Some(_) | None => Err(ConnectionError::Endpoint {
+                text: text.to_owned(),
+                file: file.map(Path::to_owned),
+            }),
+        }
+    });
+    checked.collect()
+}
+
+/// Whether a text can be a name or an IP address.
+fn is_host(text: &str) -> bool {
+    if text.contains(':') {
+        let inside = text.strip_prefix('[').and_then(|text| text.strip_suffix(']'));
+        return inside.unwrap_or(text).parse::<Ipv6Addr>().is_ok();
+    }
+    !text.is_empty() && !text.contains(|c: char| c.is_whitespace() || c.is_control() || c == '/')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn checked(text: &str) -> Result<Vec<String>, String> {
+        let texts: Vec<String> = text.split(',').map(str::to_owned).collect();
+        endpoints(&texts, None).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn endpoint_in_the_form_of_another_program_is_refused() {
+        for other in [
+            "http://127.0.0.1:9",
+            "a:1/",
+            "127.0.0.1",
+            "a:0",
+            "a:99999",
+            ":1",
+            "a b:1",
+            "a:1,b",
+            "::1",
+        ] {
+            let error = checked(other).unwrap_err();
+            assert!(error.contains("HOST:PORT"), "{other}: {error}");
+        }
+    }
+
+    #[test]
+    fn endpoints_are_read_as_they_are_typed() {
+        let expected = ["a:1", "[::1]:2", "node-2.example:3", "[fe80::1%2]:4"].map(str::to_owned);
+        let typed = "a:1, [::1]:2 ,node-2.example:3,[fe80::1%2]:4,\r\n";
+        assert_eq!(checked(typed).unwrap(), expected);
     }
 }

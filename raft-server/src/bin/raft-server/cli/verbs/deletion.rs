@@ -3,6 +3,8 @@
 use raft_server::kv::client::{Client, Error, Revisioned};
 use raft_server::kv::state_machine::{DeleteRange, Deleted, KeyRange, Revision, StoreRefusal};
 
+use crate::stderr::note;
+
 /// Deleted keys between two reports of the progress.
 const KEYS_PER_REPORT: u64 = 100_000;
 
@@ -16,10 +18,7 @@ pub(super) async fn delete(
         Err(Error::Refused(StoreRefusal::TooManyKeys { .. } | StoreRefusal::TooLarge { .. }))
             if !matches!(delete.range, KeyRange::Key(_)) && !delete.prev_kv =>
         {
-            eprintln!(
-                "raft-server: the range is too large for one command; deleting it in steps, not \
-                 atomically"
-            );
+            note("the range is too large for one command; deleting it in steps, not atomically");
             in_steps(client, delete).await
         }
         deleted => deleted,
@@ -34,14 +33,14 @@ async fn in_steps(client: &Client, delete: DeleteRange) -> Result<Revisioned<Del
         whole.value.count += step.value.count;
         whole.value.prev_kvs.extend(step.value.prev_kvs);
         if whole.value.count / KEYS_PER_REPORT > before / KEYS_PER_REPORT {
-            eprintln!("raft-server: {} keys are deleted", whole.value.count);
+            note(format_args!("{} keys are deleted", whole.value.count));
         }
     });
     if let Err(error) = deleted.await {
-        eprintln!(
-            "raft-server: {} keys were deleted before the error; the same command continues",
-            whole.value.count
-        );
+        let count = whole.value.count;
+        note(format_args!(
+            "{count} keys were deleted before the error; the same command continues"
+        ));
         return Err(error);
     }
     Ok(whole)

@@ -6,23 +6,29 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
-use raft_server::kv::client::{Client, Read, Revisioned};
+use raft_server::kv::client::{Client, Error, Read, Revisioned};
 use raft_server::kv::protocol::Consistency;
 use raft_server::kv::state_machine::{
-    DeleteRange, KeyRange, Projection, Put, RangeRequest, RangeResult, Revision,
+    DeleteRange, KeyRange, Limits, Projection, Put, RangeRequest, RangeResult, Revision,
+    StoreRefusal,
 };
 
 use super::cluster_args::ClusterArgs;
 use super::deletion;
 use super::outcome::{Ended, VerbError};
-use super::stdin;
+use super::repeat::repeat;
+use super::stdin::{self, Wanted};
+use crate::cli::output::Format;
 use crate::config::Span;
+use crate::stderr::note;
 
 #[derive(Args, Debug)]
 pub(crate) struct PutArgs {
     /// The key
+    #[arg(allow_negative_numbers = true)]
     key: OsString,
     /// The value [default: standard input]
+    #[arg(allow_negative_numbers = true)]
     value: Option<OsString>,
     /// Print the previous version of the key
     #[arg(long)]
@@ -34,6 +40,7 @@ pub(crate) struct PutArgs {
 #[derive(Args, Debug)]
 pub(crate) struct GetArgs {
     /// The key
+    #[arg(allow_negative_numbers = true)]
     key: OsString,
     #[command(flatten)]
     read: ReadArgs,
@@ -44,10 +51,12 @@ pub(crate) struct GetArgs {
 #[derive(Args, Debug)]
 pub(crate) struct DelArgs {
     /// The key, or the start of the range
-    key: OsString,
-    /// Delete all keys that start with KEY; if they are too many for one command, in steps
-    #[arg(long, conflicts_with = "range_end")]
-    prefix: bool,
+    #[arg(required_unless_present = "prefix", allow_negative_numbers = true)]
+    key: Option<OsString>,
+    /// Delete all keys that start with PREFIX or, without it, with KEY; if they are too many for one
+    /// command, in steps
+    #[arg(long, value_name = "PREFIX", num_args = 0..=1, conflicts_with = "range_end")]
+    prefix: Option<Option<OsString>>,
     /// Delete all keys from KEY to END, without END; if they are too many, in steps
     #[arg(long, value_name = "END")]
     range_end: Option<OsString>,
@@ -61,12 +70,14 @@ pub(crate) struct DelArgs {
 #[derive(Args, Debug)]
 pub(crate) struct RangeArgs {
     /// The first key [default: the first key of the store]
+    #[arg(allow_negative_numbers = true)]
     start: Option<OsString>,
     /// The end of the range, excluded [default: the end of the store]
+    #[arg(allow_negative_numbers = true)]
     end: Option<OsString>,
-    /// Get all keys that start with PREFIX
-    #[arg(long, value_name = "PREFIX", conflicts_with = "start")]
-    prefix: Option<OsString>,
+    /// Get all keys that start with PREFIX or, without it, with START
+    #[arg(long, value_name = "PREFIX", num_args = 0..=1, conflicts_with = "end")]
+    prefix: Option<Option<OsString>>,
     /// Maximum number of keys
     #[arg(long, value_name = "N")]
     limit: Option<u64>,
@@ -112,20 +123,25 @@ impl ReadArgs {
         }
     }
 
-    /// Reports the age of a state that may be old.
-    fn report_age(&self, staleness: Option<Duration>) {
-        if let (Some(_), Some(age)) = (self.staleness_max, staleness) {
-            eprintln!("raft-server: the state may be {} ms old", age.as_millis());
-        }
+    /// Reports how old the state may be, if there is a limit to that, and returns it.
+    fn report_age(&self, staleness: Option<Duration>) -> Option<Duration> {
+        let age = self.staleness_max.and(staleness)?;
+        note(format_args!("the state may be {} ms old", age.as_millis()));
+        Some(age)
     }
 }
 
 pub(crate) async fn put(args: PutArgs) -> Result<Ended, VerbError> {
     let value = match args.value {
         Some(value) => bytes(value),
-        None => Bytes::from(stdin::read()?),
+        None => Bytes::from(stdin::read(Wanted {
+            what: "the value",
+            bytes_max: Limits::default().value_bytes_max,
+            remedy: "split it over several keys",
+        })?),
     };
     let (client, printer) = args.cluster.client()?;
+    let printer = if args.prev { printer } else { printer.without_values() };
     let put = Put { key: bytes(args.key), value, prev_kv: args.prev };
     let Revisioned { revision, value } = client.put(put).await?;
     printer.put(revision, value.as_ref()).map_err(VerbError::Print)?;
@@ -138,37 +154,58 @@ pub(crate) async fn get(args: GetArgs) -> Result<Ended, VerbError> {
     request.revision = args.read.revision.map(Revision);
     let read = client.range(request, args.read.consistency()).await?;
     let Read { revision, value, staleness } = read;
-    args.read.report_age(staleness);
+    let age = args.read.report_age(staleness);
     if value.kvs.is_empty() {
-        printer.nothing(revision).map_err(VerbError::Print)?;
-        eprintln!("raft-server: no such key");
+        printer.nothing(revision, age).map_err(VerbError::Print)?;
+        note("no such key");
         return Ok(Ended::No);
     }
-    printer.range(revision, &value, Projection::KeysAndValues).map_err(VerbError::Print)?;
+    printer.range(revision, &value, Projection::KeysAndValues, age).map_err(VerbError::Print)?;
     Ok(Ended::Done)
 }
 
 pub(crate) async fn del(args: DelArgs) -> Result<Ended, VerbError> {
     let (client, printer) = args.cluster.client()?;
-    let key = bytes(args.key);
-    let range = match args.range_end {
-        Some(end) => KeyRange::Span { start: key, end: bytes(end) },
-        None if args.prefix => KeyRange::Prefix(key),
-        None => KeyRange::Key(key),
+    let range = match (args.key, args.range_end) {
+        (Some(key), Some(end)) => KeyRange::Span { start: bytes(key), end: bytes(end) },
+        (key, _) => match args.prefix {
+            Some(prefix) => prefix_of(key, prefix)?,
+            None => KeyRange::Key(bytes(key.unwrap_or_default())),
+        },
     };
     let Revisioned { revision, value } =
         deletion::delete(&client, DeleteRange { range, prev_kv: args.prev }).await?;
+    let printer = if args.prev { printer } else { printer.without_values() };
     printer.deleted(revision, &value).map_err(VerbError::Print)?;
     Ok(Ended::Done)
 }
 
+/// The prefix, which is the value of the flag or an argument of its own.
+fn prefix_of(key: Option<OsString>, prefix: Option<OsString>) -> Result<KeyRange, VerbError> {
+    match (key, prefix) {
+        (Some(prefix), None) | (None, Some(prefix)) => Ok(KeyRange::Prefix(bytes(prefix))),
+        (None, None) => Err(VerbError::Usage("--prefix needs the prefix".to_owned())),
+        (Some(key), Some(prefix)) => {
+            let (key, prefix) = (key.to_string_lossy(), prefix.to_string_lossy());
+            let message =
+                format!("which one is the prefix, `{key}` or `{prefix}`? Name one of them");
+            Err(VerbError::Usage(message))
+        }
+    }
+}
+
 pub(crate) async fn range(args: RangeArgs) -> Result<Ended, VerbError> {
+    if args.keys_only && args.cluster.output == Format::Raw {
+        let message =
+            "--output raw prints values, and --keys-only requests none: use --output json";
+        return Err(VerbError::Usage(message.to_owned()));
+    }
     let (client, printer) = args.cluster.client()?;
-    let range = match (args.start, args.end, args.prefix) {
-        (_, _, Some(prefix)) => KeyRange::Prefix(bytes(prefix)),
-        (Some(start), Some(end), None) => KeyRange::Span { start: bytes(start), end: bytes(end) },
-        (Some(start), None, None) => KeyRange::From(bytes(start)),
-        (None, _, None) => KeyRange::all(),
+    let range = match (args.prefix, args.start, args.end) {
+        (Some(prefix), start, _) => prefix_of(start, prefix)?,
+        (None, Some(start), Some(end)) => KeyRange::Span { start: bytes(start), end: bytes(end) },
+        (None, Some(start), None) => KeyRange::From(bytes(start)),
+        (None, None, _) => KeyRange::all(),
     };
     let projection = match (args.keys_only, args.count_only) {
         (_, true) => Projection::CountOnly,
@@ -179,16 +216,35 @@ pub(crate) async fn range(args: RangeArgs) -> Result<Ended, VerbError> {
     let request = RangeRequest { range, revision, limit: args.limit, projection };
     let read = read_on(&client, request, args.read.consistency()).await?;
     let Read { revision, value, staleness } = read;
-    args.read.report_age(staleness);
-    printer.range(revision, &value, projection).map_err(VerbError::Print)?;
+    let age = args.read.report_age(staleness);
+    printer.range(revision, &value, projection, age).map_err(VerbError::Print)?;
     if value.more && projection != Projection::CountOnly {
-        eprintln!("raft-server: {} keys shown, there are more", value.kvs.len());
+        note(format_args!("{} keys shown, there are more", value.kvs.len()));
     }
     Ok(Ended::Done)
 }
 
-/// Reads a range to its end or to the limit, at one revision, with as many requests as it takes.
+/// Reads a range to its end or to the limit, at one revision. If none is requested, another command may compact that
+/// revision meanwhile.
 async fn read_on(
+    client: &Client,
+    request: RangeRequest,
+    consistency: Consistency,
+) -> Result<Read<RangeResult>, VerbError> {
+    let is_newest = request.revision.is_none();
+    let interruption = |error: &VerbError| {
+        if let VerbError::Client(Error::Refused(refusal @ StoreRefusal::Compacted { .. })) = error
+            && is_newest
+        {
+            return Some(refusal.to_string());
+        }
+        None
+    };
+    repeat(interruption, async || read_once(client, request.clone(), consistency).await).await
+}
+
+/// Reads a range at one revision, with as many requests as it takes.
+async fn read_once(
     client: &Client,
     request: RangeRequest,
     consistency: Consistency,
@@ -222,7 +278,7 @@ async fn read_on(
 
 /// Reports how far a long range is read.
 fn report(progress: &str) {
-    eprintln!("raft-server: {progress}");
+    note(progress);
 }
 
 /// The bytes of an argument.

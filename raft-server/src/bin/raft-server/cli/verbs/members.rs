@@ -11,7 +11,9 @@ use tokio::time::Instant;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{Ended, VerbError};
 use crate::config::{Member, MemberError, check_advertised};
+use crate::printable::one_line;
 use crate::progress::{Progress, Reached};
+use crate::stderr::{lines, note};
 
 /// The pause between two attempts to promote a learner that lags.
 const PROMOTION_PAUSE: Duration = Duration::from_millis(100);
@@ -219,7 +221,7 @@ async fn promoted(
 ) -> Result<LogIndex, VerbError> {
     let deadline = Instant::now() + Duration::from_secs(args.wait);
     let mut progress = Progress::new(format!("node {node} catches up"));
-    let mut shown = None;
+    let (mut shown, mut waits) = (None, false);
     loop {
         let promote = MemberChange::Promote { node };
         match client.change_membership(promote, if_version).await {
@@ -229,9 +231,21 @@ async fn promoted(
                     let entries = Reached::Entries(match_index.get(), last_index.get());
                     progress.update(snapshot.unwrap_or(entries));
                 } else if shown.replace(match_index) != Some(match_index) {
-                    eprintln!("node {node} has entry {match_index} of {last_index}");
+                    lines(format_args!("node {node} has entry {match_index} of {last_index}"));
                 }
+                waits = true;
                 tokio::time::sleep(PROMOTION_PAUSE).await;
+            }
+            // Another leader is elected, or this process was paused.
+            Err(Error::Unavailable { reason })
+                if waits && Instant::now() < deadline && !client.cannot_connect() =>
+            {
+                note(format_args!("still waiting for node {node}: {}", one_line(reason)));
+                tokio::time::sleep(PROMOTION_PAUSE).await;
+            }
+            Err(Error::Lagging { reason, match_index, last_index }) => {
+                let reason = format!("{reason}; --wait {} is over", args.wait);
+                return Err(Error::Lagging { reason, match_index, last_index }.into());
             }
             outcome => return Ok(outcome?),
         }

@@ -1,13 +1,15 @@
 //! The commands that send requests to a cluster.
 
+mod clients;
 mod cluster;
 mod cluster_args;
 mod connection;
 mod deletion;
-mod explain;
+mod each_node;
 mod keys;
 mod members;
 mod outcome;
+mod repeat;
 mod settings;
 mod snapshot;
 mod stdin;

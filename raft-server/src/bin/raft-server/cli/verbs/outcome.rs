@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use raft_server::kv::client::Error;
 
 use super::connection::ConnectionError;
+use crate::exit::{Cause, Failure};
+use crate::printable::printable;
 
 /// The part of `--help` that documents the exit codes of these commands.
 pub(crate) const EXIT_CODES: &str = "\
@@ -13,7 +15,8 @@ Exit codes of commands that send requests to a cluster:
    1  any other error
    2  invalid command line
    3  `get` found no such key, or the comparisons of `txn` were false
-   4  refused, or no node accepted the request in time: it had no effect
+   4  refused, or no node accepted the request in time: it had no effect;
+      `status` and `explain`: no node leads
    5  the outcome is unknown: the write may or may not take effect";
 
 /// How a command ended that did not fail.
@@ -36,14 +39,20 @@ pub(crate) enum VerbError {
     Usage(String),
     #[error("cannot read standard input: {0}")]
     Stdin(std::io::Error),
+    #[error("{what} has more than {bytes_max} bytes, the most that is allowed: {remedy}")]
+    TooMuchInput { what: &'static str, bytes_max: usize, remedy: &'static str },
     #[error("cannot write {}: {reason}", path.display())]
     File { path: PathBuf, reason: String },
     #[error("cannot write the result: {0}")]
     Print(std::io::Error),
     #[error("the logs of {failed} of {nodes} nodes are not compacted")]
     LogsNotCompacted { failed: usize, nodes: usize },
+    #[error("the backup was interrupted each time: {0}")]
+    Interrupted(String),
     #[error("no node responds")]
     NoResponse,
+    #[error("no node leads, so that nothing is written; `raft-server explain` shows why")]
+    NoLeader,
     #[error("cannot start the asynchronous runtime: {0}")]
     Runtime(std::io::Error),
 }
@@ -59,8 +68,11 @@ impl VerbError {
     /// The exit code, as [`EXIT_CODES`] documents it.
     pub(super) const fn code(&self) -> u8 {
         match self {
-            Self::Usage(_) => 2,
+            Self::Usage(_) | Self::Connection(ConnectionError::Endpoint { file: None, .. }) => 2,
             Self::NoResponse
+            | Self::Interrupted(_)
+            | Self::NoLeader
+            | Self::TooMuchInput { .. }
             | Self::Client(
                 Error::Unavailable { .. }
                 | Error::Busy { .. }
@@ -88,6 +100,32 @@ impl VerbError {
                 | _,
             ) => 1,
         }
+    }
+}
+
+impl From<VerbError> for Failure {
+    fn from(error: VerbError) -> Self {
+        let cause = match &error {
+            VerbError::Connection(_) => Cause::Settings,
+            VerbError::NoResponse | VerbError::Client(Error::Unavailable { .. }) => {
+                Cause::Connection
+            }
+            VerbError::Client(_)
+            | VerbError::Usage(_)
+            | VerbError::Stdin(_)
+            | VerbError::TooMuchInput { .. }
+            | VerbError::File { .. }
+            | VerbError::Print(_)
+            | VerbError::LogsNotCompacted { .. }
+            | VerbError::Interrupted(_)
+            | VerbError::NoLeader
+            | VerbError::Runtime(_) => Cause::Other,
+        };
+        let text = error.to_string();
+        // A node may have written the reason: it gets no lines of its own.
+        let is_of_node = matches!(error, VerbError::Client(_));
+        let text = if is_of_node { printable(&text).into_owned() } else { text };
+        Self::with_code(error.code(), text, cause)
     }
 }
 

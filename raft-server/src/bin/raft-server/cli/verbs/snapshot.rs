@@ -3,11 +3,13 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use raft_server::kv::client::{Client, Error, SnapshotDownload};
+use raft_server::kv::client::{Error, SnapshotDownload};
 use raft_storage::{SnapshotFileWriter, open_snapshot_file};
 
+use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{Ended, VerbError};
+use super::repeat::repeat;
 use crate::cli::output::Printer;
 use crate::progress::{Progress, Reached};
 
@@ -31,11 +33,32 @@ pub(crate) struct BackupArgs {
 pub(crate) async fn save(args: SaveArgs) -> Result<Ended, VerbError> {
     // Before the node captures its state.
     check_new(&args.file)?;
-    let download = begin(&args.cluster).await?;
-    write(download, &args.file, &args.cluster).await
+    let save = async || {
+        let download = begin(&args.cluster).await?;
+        write(download, &args.file, &args.cluster).await
+    };
+    repeat(interruption, save).await
+}
+
+/// This process or the node may have been paused for longer than the node keeps a captured state.
+fn interruption(error: &VerbError) -> Option<String> {
+    if let VerbError::Interrupted(reason) = error { Some(reason.clone()) } else { None }
+}
+
+/// The next part of a state, unless the transfer is interrupted.
+async fn next(download: &mut SnapshotDownload) -> Result<Option<bytes::Bytes>, VerbError> {
+    match download.next().await {
+        Err(Error::Unavailable { reason }) => Err(VerbError::Interrupted(reason)),
+        ended => Ok(ended?),
+    }
 }
 
 pub(crate) async fn backup(args: BackupArgs) -> Result<Ended, VerbError> {
+    check_directory(&args.directory)?;
+    repeat(interruption, async || backup_once(&args).await).await
+}
+
+async fn backup_once(args: &BackupArgs) -> Result<Ended, VerbError> {
     let download = begin(&args.cluster).await?;
     let last = download.last();
     let file = args.directory.join(format!("raft-{}-{}.snapshot", last.index, last.term));
@@ -50,7 +73,7 @@ pub(crate) async fn backup(args: BackupArgs) -> Result<Ended, VerbError> {
 async fn begin(cluster: &ClusterArgs) -> Result<SnapshotDownload, VerbError> {
     let config = cluster.connection.client_config()?;
     let endpoints = config.endpoints.clone();
-    let client = Client::new(config)?;
+    let client = clients::open(config)?;
     let mut failure = VerbError::NoResponse;
     for endpoint in endpoints {
         match client.save_snapshot(&endpoint).await {
@@ -70,7 +93,7 @@ async fn compare(
 ) -> Result<Ended, VerbError> {
     let mut checksum = 0;
     let mut progress = Progress::new("comparing");
-    while let Some(part) = download.next().await? {
+    while let Some(part) = next(&mut download).await? {
         checksum = crc32c::crc32c_append(checksum, &part);
         progress.update(Reached::Bytes(download.offset(), download.size_estimate()));
     }
@@ -86,7 +109,18 @@ async fn compare(
 }
 
 fn check_new(path: &Path) -> Result<(), VerbError> {
-    if path.exists() { Err(file_error(path, &"it exists already")) } else { Ok(()) }
+    if path.exists() {
+        return Err(file_error(path, &"it exists already"));
+    }
+    check_directory(path.parent().unwrap_or(path))
+}
+
+/// A directory that is missing may be that of a volume which is not mounted: a backup would fill another disk.
+fn check_directory(path: &Path) -> Result<(), VerbError> {
+    if path.as_os_str().is_empty() || path.is_dir() {
+        return Ok(());
+    }
+    Err(file_error(path, &"there is no such directory: create it, or mount its volume"))
 }
 
 fn file_error(path: &Path, reason: &dyn std::fmt::Display) -> VerbError {
@@ -104,7 +138,7 @@ async fn write(
     let mut file = SnapshotFileWriter::create(path, download.last(), membership)
         .map_err(|error| failed(&error))?;
     let mut progress = Progress::new("saving");
-    while let Some(part) = download.next().await? {
+    while let Some(part) = next(&mut download).await? {
         file.write(&part).map_err(|error| failed(&error))?;
         progress.update(Reached::Bytes(download.offset(), download.size_estimate()));
     }

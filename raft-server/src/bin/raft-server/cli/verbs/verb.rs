@@ -4,9 +4,11 @@ use std::process::ExitCode;
 
 use clap::Subcommand;
 
+use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{EXIT_CODES, Ended, VerbError};
-use super::{cluster, explain, keys, members, settings, snapshot, txn};
+use super::{cluster, keys, members, settings, snapshot, txn};
+use crate::exit::Failure;
 
 /// A command that sends requests to a cluster.
 #[derive(Subcommand, Debug)]
@@ -29,16 +31,16 @@ pub(crate) enum Verb {
     /// Discard superseded versions up to a revision
     #[command(after_help = EXIT_CODES)]
     Compact(cluster::CompactArgs),
-    /// Compact the log of each node now, whatever its settings keep
+    /// Compact the log of each member now, whatever its settings keep
     #[command(after_help = EXIT_CODES)]
     CompactLog(ClusterArgs),
     /// Save the state of a node to a file whose name contains the index
     #[command(after_help = EXIT_CODES)]
     Backup(snapshot::BackupArgs),
-    /// Show the status of each node
+    /// Show the status of each member, or of the nodes that --endpoints names
     #[command(after_help = EXIT_CODES)]
     Status(ClusterArgs),
-    /// Show what each node waits for, and why: no leader, no commit, slow followers
+    /// Show what each member waits for, and why: no leader, no commit, slow followers
     #[command(after_help = EXIT_CODES)]
     Explain(ClusterArgs),
     /// List and change the members of the cluster
@@ -54,7 +56,7 @@ pub(crate) enum Verb {
 
 impl Verb {
     /// Runs the command, prints its result and returns the exit code.
-    pub(crate) fn run(self) -> ExitCode {
+    pub(crate) fn run(self) -> Result<ExitCode, Failure> {
         exit_code(self.send())
     }
 
@@ -69,7 +71,7 @@ impl Verb {
             Self::CompactLog(args) => cluster::compact_log(args).await,
             Self::Backup(args) => snapshot::backup(args).await,
             Self::Status(args) => cluster::status(args).await,
-            Self::Explain(args) => explain::run(args).await,
+            Self::Explain(args) => cluster::explain(args).await,
             Self::Members(args) => members::run(*args).await,
             Self::Settings(args) => settings::run(*args).await,
             Self::Transfer(args) => cluster::transfer(args).await,
@@ -78,15 +80,23 @@ impl Verb {
 }
 
 /// Runs a command on a runtime of its own.
-pub(crate) fn exit_code(command: impl Future<Output = Result<Ended, VerbError>>) -> ExitCode {
+pub(crate) fn exit_code(
+    command: impl Future<Output = Result<Ended, VerbError>>,
+) -> Result<ExitCode, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let ended = runtime.map_err(VerbError::Runtime).and_then(|runtime| runtime.block_on(command));
+    let ended = runtime.map_err(VerbError::Runtime).and_then(|runtime| {
+        let ended = runtime.block_on(async {
+            let ended = command.await;
+            clients::close_all().await;
+            ended
+        });
+        // The result is complete, whatever another thread still waits for, such as a name server.
+        runtime.shutdown_background();
+        ended
+    });
     match ended {
-        Ok(Ended::Done) => ExitCode::SUCCESS,
-        Ok(Ended::No) => ExitCode::from(3),
-        Err(error) => {
-            eprintln!("raft-server: {error}");
-            ExitCode::from(error.code())
-        }
+        Ok(Ended::Done) => Ok(ExitCode::SUCCESS),
+        Ok(Ended::No) => Ok(ExitCode::from(3)),
+        Err(error) => Err(error.into()),
     }
 }

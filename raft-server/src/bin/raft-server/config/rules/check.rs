@@ -7,9 +7,10 @@ use raft_server::space::RESERVE_BYTES_DEFAULT;
 use raft_transport_quic::tls::TlsFiles;
 
 use super::findings::{Findings, Problem, Warning};
-use super::listen::listen;
+use super::listen::{families, listen};
 use super::members::{members, node};
 use super::raft::raft;
+use super::roles::access;
 use crate::config::checked::{ClientSettings, Config};
 use crate::config::defaults::{self, RUNTIME_THREADS_MAX};
 use crate::config::log::{LogFilter, LogSettings};
@@ -17,15 +18,19 @@ use crate::config::quantity::Size;
 use crate::config::settings::Settings;
 
 /// Checks merged settings and fills in the defaults. Returns all problems, not only the first.
-pub(in crate::config) fn check(settings: Settings) -> Result<(Config, Vec<Warning>), Vec<Problem>> {
+pub(in crate::config) fn check(
+    mut settings: Settings,
+) -> Result<(Config, Vec<Warning>), Vec<Problem>> {
     let mut findings = Findings::default();
     let members = members(&settings, &mut findings);
     let node = node(&settings, &members, &mut findings);
     let own = members.iter().find(|member| Some(member.id) == settings.node_id).cloned();
     let listen = listen(&settings, own.as_ref(), &mut findings);
+    families(listen.peer, &members, &mut findings);
     let raft = raft(&settings, &mut findings);
     let clients = clients(&settings, &mut findings);
     let cluster = cluster(&settings, &mut findings);
+    let access = access(settings.roles.take(), &mut findings);
     let mut file = |key, value, remedy| path(key, value, remedy, &mut findings);
     let data_dir =
         file("data_dir", settings.data_dir, "the directory for the log and the key-value store");
@@ -47,6 +52,8 @@ pub(in crate::config) fn check(settings: Settings) -> Result<(Config, Vec<Warnin
         members,
         listen,
         tls,
+        revocation_lists: settings.tls_crl,
+        access,
         raft,
         storage_reserve_bytes: settings
             .storage_reserve_bytes

@@ -76,6 +76,18 @@ pub(crate) enum Problem {
          info,raft_server=debug"
     )]
     LogLevel(String),
+    #[error(
+        "roles: `{0}` is no name in a certificate: write `web` for raft://CLUSTER/client/web, `node/3` for \
+         the certificate of node 3, or `*` for every certificate"
+    )]
+    ClientName(String),
+    #[error("roles: a role names no clients: list the names in their certificates in `clients`")]
+    NoClients,
+    #[error(
+        "roles: the role of {0} grants nothing: list prefixes of keys in `read` and `write`, or set \
+         `administer = true`"
+    )]
+    NoRights(String),
     /// A rule that the settings of the algorithm follow, whether a node or the cluster has them.
     #[error(transparent)]
     Raft(#[from] BrokenRule),
@@ -89,6 +101,11 @@ pub(crate) enum Warning {
          quorum; use an odd number", less = .0 - 1
     )]
     Even(usize),
+    #[error(
+        "no role permits to administer the cluster: its members and settings cannot be changed until one \
+         has `administer = true`"
+    )]
+    NoAdministrator,
     #[error("a single member: its loss is the loss of all data; use three or more")]
     Single,
     #[error(
@@ -101,4 +118,9 @@ pub(crate) enum Warning {
          loopback address or a firewall"
     )]
     HttpNotLoopback(SocketAddr),
+    #[error(
+        "member {member} has the address {address} for peers, which a node that listens at {listen} cannot reach: \
+         set listen_peer to [::]:{port}", port = listen.port()
+    )]
+    OtherFamily { member: u64, address: String, listen: SocketAddr },
 }

@@ -35,6 +35,20 @@ pub(super) fn listen(settings: &Settings, own: Option<&Member>, findings: &mut F
     listen
 }
 
+/// Warns of members that the socket for peers cannot reach. One that is bound to `[::]` uses both families.
+pub(super) fn families(listen: SocketAddr, members: &[Member], findings: &mut Findings) {
+    if listen.is_ipv6() && listen.ip().is_unspecified() {
+        return;
+    }
+    for member in members {
+        let address = member.peer.parse::<SocketAddr>().ok();
+        if address.is_some_and(|address| address.is_ipv4() != listen.is_ipv4()) {
+            let (member, address) = (member.id, member.peer.clone());
+            findings.warnings.push(Warning::OtherFamily { member, address, listen });
+        }
+    }
+}
+
 /// The address that is set, or the member's own address if that is numeric.
 fn listen_address(
     findings: &mut Findings,

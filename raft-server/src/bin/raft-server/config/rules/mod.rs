@@ -6,6 +6,7 @@ mod findings;
 mod listen;
 mod members;
 mod raft;
+mod roles;
 
 pub(super) use check::check;
 pub(crate) use findings::{Problem, Warning};

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use rustix::process::{Resource, getrlimit};
+
 /// The resources that this process uses; `None` where the system does not report one (outside of
 /// Linux).
 #[derive(Clone, Copy, Default, Debug)]
@@ -12,6 +14,8 @@ pub(super) struct Process {
     pub(super) resident_bytes: Option<u64>,
     /// Open file descriptors.
     pub(super) open_files: Option<u64>,
+    /// The limit of open file descriptors.
+    pub(super) open_files_max: Option<u64>,
 }
 
 impl Process {
@@ -28,6 +32,7 @@ impl Process {
             Some(kibibytes * 1024)
         });
         let open_files = std::fs::read_dir("/proc/self/fd").ok().map(|files| files.count() as u64);
-        Self { cpu, resident_bytes, open_files }
+        let open_files_max = getrlimit(Resource::Nofile).current;
+        Self { cpu, resident_bytes, open_files, open_files_max }
     }
 }

@@ -30,7 +30,7 @@ pub(in crate::http) async fn page(watched: &Watched) -> Result<String, fmt::Erro
         accepts: watched.transport.accept_counts(),
         space: watched.space.report(),
         clients: watched.clients.status(),
-        certificate_expires: unix_seconds(watched.about.certificate_expires),
+        certificate_expires: unix_seconds(watched.about.certificate.not_after()),
         process: Process::read(),
     };
     scrape.text()
@@ -83,8 +83,8 @@ impl Scrape {
         page.gauge("etcd_server_is_leader", "1 if this node is the leader", is_leader)?;
         page.counter(
             "etcd_server_leader_changes_seen",
-            "Changes of the known leader, to another or to none",
-            counters.leader_changes,
+            "Leaders that this node has learned of, each after another one or after none",
+            counters.leaders_seen,
         )?;
         page.counter(
             "etcd_server_proposals_committed",
@@ -96,16 +96,16 @@ impl Scrape {
             "Index of the last applied entry",
             raft.applied_index.get(),
         )?;
-        let pending = self.status.queues.proposals + self.status.queues.pending;
+        let pending = self.status.queues.proposals + self.status.queues.pending_proposals;
         page.gauge(
             "etcd_server_proposals_pending",
-            "Proposals and reads without a response",
+            "Proposals without a response",
             pending as u64,
         )?;
         page.counter(
             "etcd_server_proposals_failed",
-            "Proposals without an output: refused, failed or with an unknown outcome",
-            counters.proposals_failed,
+            "Proposals without an output, except those that were refused as busy or redirected to the leader",
+            counters.proposals_failed_otherwise,
         )?;
         page.histogram(
             "etcd_disk_wal_fsync_duration_seconds",
@@ -178,6 +178,16 @@ impl Scrape {
         let counters = &self.status.counters;
         for (name, help, value) in [
             ("raft_proposals", "Proposals accepted from callers", counters.proposals),
+            (
+                "raft_proposals_busy",
+                "Proposals refused because a budget was used up",
+                counters.proposals_busy,
+            ),
+            (
+                "raft_proposals_redirected",
+                "Proposals refused because another node leads",
+                counters.proposals_redirected,
+            ),
             ("raft_reads", "Reads accepted from callers", counters.reads),
             ("raft_reads_failed", "Reads without a result", counters.reads_failed),
             (
@@ -346,6 +356,9 @@ impl Scrape {
         if let Some(count) = process.open_files {
             page.gauge("process_open_fds", "Open file descriptors", count)?;
         }
+        if let Some(count) = process.open_files_max {
+            page.gauge("process_max_fds", "Most file descriptors that may be open", count)?;
+        }
         Ok(())
     }
 }
@@ -370,9 +383,13 @@ an index of the log. A test compares this document with the code.
 ";
 
     fn page() -> String {
+        page_of(sample::healthy_node())
+    }
+
+    fn page_of(status: NodeStatus) -> String {
         let peer = PeerStatus::new(NodeId(2), String::new());
         let scrape = Scrape {
-            status: sample::healthy_node(),
+            status,
             peers: vec![peer],
             accepts: AcceptCounts::default(),
             space: SpaceReport {
@@ -387,6 +404,7 @@ an index of the log. A test compares this document with the code.
                 cpu: Some(std::time::Duration::ZERO),
                 resident_bytes: Some(0),
                 open_files: Some(0),
+                open_files_max: Some(0),
             },
         };
         scrape.text().unwrap()
@@ -433,6 +451,29 @@ an index of the log. A test compares this document with the code.
             "0 or 1"
         } else {
             "number"
+        }
+    }
+
+    /// Dashboards and alerts for etcd expect these meanings.
+    #[test]
+    fn metrics_with_the_names_of_etcd_count_what_etcd_counts() {
+        let mut status = sample::healthy_node();
+        status.queues.proposals = 2;
+        (status.queues.pending, status.queues.pending_proposals) = (9, 3);
+        let counters = &mut status.counters;
+        // The sum is one more than its parts: a difference could fall, and a counter must not.
+        (counters.proposals_failed, counters.proposals_failed_otherwise) = (10, 2);
+        (counters.proposals_busy, counters.proposals_redirected) = (4, 3);
+        (counters.leader_changes, counters.leaders_seen) = (4, 2);
+        let text = page_of(status);
+        for line in [
+            "etcd_server_proposals_pending 5",
+            "etcd_server_proposals_failed_total 2",
+            "etcd_server_leader_changes_seen_total 2",
+            "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.001\"} 0",
+            "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"8.192\"} 0",
+        ] {
+            assert!(text.lines().any(|found| found == line), "{line} is not in {text}");
         }
     }
 

@@ -1,16 +1,28 @@
 //! Parses a transaction from its tokens.
 
+use std::ffi::OsString;
+
 use bytes::Bytes;
 use raft_server::kv::state_machine::{
     Compare, DeleteRange, Expected, KeyRange, Put, RangeRequest, Relation, Revision, Txn, TxnOp,
 };
 
-use super::lex::{SyntaxError, Token, TokenKind, lex};
+use super::lex::{Argument, SyntaxError, Token, TokenKind, lex, lex_arguments};
 
 /// Parses a transaction.
 pub(super) fn parse(text: &str) -> Result<Txn, SyntaxError> {
-    let tokens = lex(text)?;
-    let mut parser = Parser { text, tokens: &tokens };
+    parse_tokens(text, &lex(text)?)
+}
+
+/// Parses a transaction that consists of several arguments. Each key and each value that is an argument of
+/// its own is taken as it is.
+pub(super) fn parse_arguments(arguments: Vec<OsString>) -> Result<Txn, SyntaxError> {
+    let (text, tokens) = lex_arguments(arguments);
+    parse_tokens(&text, &tokens)
+}
+
+fn parse_tokens(text: &str, tokens: &[Token]) -> Result<Txn, SyntaxError> {
+    let mut parser = Parser { text, tokens };
     let txn = parser.txn()?;
     parser.skip_separators();
     match parser.tokens.first() {
@@ -37,7 +49,12 @@ impl Parser<'_> {
             }
         }
         let then = self.operations()?;
-        let otherwise = if self.takes_word("else") { self.operations()? } else { Vec::new() };
+        let has_else = self.takes_word("else");
+        let otherwise = if has_else { self.operations()? } else { Vec::new() };
+        // A variable with this word would otherwise turn the deletion of a range into that of one key.
+        if otherwise.is_empty() && has_else {
+            return Err(self.error("expected put, get or del after `else`"));
+        }
         if then.is_empty() && otherwise.is_empty() {
             return Err(self.error("the transaction does nothing: add put, get or del"));
         }
@@ -120,8 +137,17 @@ impl Parser<'_> {
             match self.tokens.first().map(|token| &token.kind) {
                 None | Some(TokenKind::Separator) => {}
                 Some(TokenKind::Word(word)) if word == "else" => {}
-                Some(_) => return Err(self.error("expected `;`, a line break or `else`")),
+                Some(TokenKind::Invalid(error)) => return Err(error.clone()),
+                Some(_) => return Err(self.error(self.expected_end())),
             }
+        }
+    }
+
+    fn expected_end(&self) -> &'static str {
+        if self.tokens.first().is_some_and(|token| token.argument.is_some()) {
+            "expected `;` or `else` as an argument of its own"
+        } else {
+            "expected `;`, a line break or `else`"
         }
     }
 
@@ -145,19 +171,55 @@ impl Parser<'_> {
         if self.takes_word("--prefix") {
             return Ok(KeyRange::Prefix(start));
         }
-        match self.tokens.first().map(|token| &token.kind) {
-            Some(TokenKind::Quoted(_)) => {}
-            Some(TokenKind::Word(word)) if word != "else" => {}
-            _ => return Ok(KeyRange::Key(start)),
+        if self.has_end()? {
+            Ok(KeyRange::Span { start, end: self.text_of("a key")? })
+        } else {
+            Ok(KeyRange::Key(start))
         }
-        Ok(KeyRange::Span { start, end: self.text_of("a key")? })
+    }
+
+    /// Whether the next token is the end of a range.
+    fn has_end(&self) -> Result<bool, SyntaxError> {
+        let Some(Token { kind, argument, .. }) = self.tokens.first() else { return Ok(false) };
+        let Some(Argument { bytes, token_count }) = argument else {
+            return Ok(match kind {
+                TokenKind::Quoted(_) => true,
+                TokenKind::Word(word) => word != "else",
+                TokenKind::Sign(_) | TokenKind::Separator | TokenKind::Invalid(_) => false,
+            });
+        };
+        match kind {
+            TokenKind::Word(word) if word == "else" => Ok(false),
+            TokenKind::Word(_) if *token_count == 1 => Ok(true),
+            TokenKind::Separator if bytes.iter().all(|byte| b" \t\r\n;".contains(byte)) => {
+                Ok(false)
+            }
+            TokenKind::Word(_)
+            | TokenKind::Quoted(_)
+            | TokenKind::Sign(_)
+            | TokenKind::Separator
+            | TokenKind::Invalid(_) => Err(self.error(
+                "this may be the end of the range or another operation: write the transaction as one \
+                 argument",
+            )),
+        }
     }
 
     /// The next token as a key or value. Keywords must be quoted.
     fn text_of(&mut self, what: &str) -> Result<Bytes, SyntaxError> {
-        let [Token { kind, .. }, rest @ ..] = self.tokens else {
+        let [Token { kind, argument, .. }, rest @ ..] = self.tokens else {
             return Err(self.error(&format!("expected {what}")));
         };
+        if let Some(Argument { bytes, token_count }) = argument {
+            if *token_count == 1 && matches!(kind, TokenKind::Quoted(_)) {
+                return Err(self.error(
+                    "these quotes may be syntax or a part of the text: omit them, or write the transaction \
+                     as one argument",
+                ));
+            }
+            self.tokens = &self.tokens[*token_count..];
+            return Ok(bytes.clone());
+        }
         let text = match kind {
             TokenKind::Quoted(bytes) => bytes.clone(),
             TokenKind::Word(word) if !is_reserved(word) => Bytes::copy_from_slice(word.as_bytes()),
@@ -166,6 +228,7 @@ impl Parser<'_> {
                     format!("expected {what}; to use the keyword `{word}` as text, quote it");
                 return Err(self.error(&message));
             }
+            TokenKind::Invalid(error) => return Err(error.clone()),
             TokenKind::Sign(_) | TokenKind::Separator => {
                 return Err(self.error(&format!("expected {what}")));
             }
@@ -236,6 +299,15 @@ mod tests {
     }
 
     #[test]
+    fn else_without_an_operation_is_an_error() {
+        let arguments = ["del", "a", "else"].map(OsString::from).to_vec();
+        for refused in [parse_arguments(arguments), parse("put a b else")] {
+            let error = refused.unwrap_err().to_string();
+            assert!(error.contains("after `else`"), "{error}");
+        }
+    }
+
+    #[test]
     fn line_breaks_do_not_change_a_transaction() {
         let line = "if missing(lock) and value(a) = 1 then put lock me; get a else get lock";
         let lines = "if missing(lock) # it is free\nand value(a)=1\nthen\nput lock me\nget a\n\n\
@@ -297,6 +369,90 @@ mod tests {
         );
     }
 
+    fn parse_words(arguments: &[&str]) -> Result<Txn, SyntaxError> {
+        parse_arguments(arguments.iter().map(OsString::from).collect())
+    }
+
+    /// The value of a variable must neither be cut nor executed.
+    #[test]
+    fn keys_and_values_that_are_arguments_are_taken_as_they_are() {
+        for value in [
+            "done; del a --prefix",
+            "http://host/#main",
+            "#fff",
+            "it's",
+            "'a' or 'b'",
+            "{\"a\": \"b\"}",
+            "then",
+            "--prefix",
+            "a b",
+            "",
+            ";",
+            "x\ny",
+            "!",
+            "1;",
+        ] {
+            let txn = parse_words(&["put", "note", value, ";", "put", value, "1"]).unwrap();
+            let put = |key: &str, value: &str| {
+                let (key, value) = (key.to_owned().into(), value.to_owned().into());
+                TxnOp::Put(Put { key, value, prev_kv: false })
+            };
+            assert_eq!(txn.then, [put("note", value), put(value, "1")]);
+            let txn = parse_words(&["if", "value(k)", "=", value, "then", "get", value]).unwrap();
+            assert_eq!(txn.compare[0].expected, Expected::Value(value.to_owned().into()));
+            let key = KeyRange::Key(value.to_owned().into());
+            assert_eq!(txn.then, [TxnOp::Range(RangeRequest::new(key))]);
+        }
+        let other = std::os::unix::ffi::OsStringExt::from_vec(vec![b'\xff']);
+        let txn = parse_arguments(vec!["put".into(), "k".into(), other]).unwrap();
+        let TxnOp::Put(put) = &txn.then[0] else { panic!("{txn:?}") };
+        assert_eq!(&put.value[..], b"\xff");
+    }
+
+    /// In one argument these quotes are syntax. Neither what a variable holds nor what is quoted twice may
+    /// be stored differently from what was meant.
+    #[test]
+    fn argument_in_quotes_of_its_own_is_refused() {
+        for quoted in ["'a b'", "\"a\\tb\"", "''"] {
+            let error = parse_words(&["put", "k", quoted]).unwrap_err().to_string();
+            assert!(error.contains("may be syntax or a part of the text"), "{quoted}: {error}");
+            assert!(parse(&format!("put k {quoted}")).is_ok(), "{quoted}");
+        }
+    }
+
+    #[test]
+    fn transaction_may_be_split_into_arguments() {
+        let whole = "if missing(a) and value(b)=1 then put a 1; del c d; get e --prefix else get a";
+        let txn = parse(whole).unwrap();
+        let words: Vec<&str> = whole.split(' ').collect();
+        let separate: Vec<&str> = whole
+            .split(' ')
+            .flat_map(|word| {
+                word.strip_suffix(';').map_or_else(|| vec![word], |word| vec![word, ";"])
+            })
+            .collect();
+        assert_eq!(parse_words(&separate).unwrap(), txn);
+        assert!(parse_words(&words).is_err(), "`1;` is a value");
+        let parts =
+            ["if missing(a) and value(b)=1 then", "put a 1; del c d; get e --prefix", "else get a"];
+        assert_eq!(parse_words(&parts).unwrap(), txn);
+    }
+
+    /// Whether a variable is the end of the range or an operation must not depend on what it holds.
+    #[test]
+    fn end_of_a_range_is_never_an_operation() {
+        for end in ["; put b 1", "b c", "'b'", "#b", "b;"] {
+            assert!(parse_words(&["del", "a", end]).is_err(), "{end}");
+        }
+        let span = KeyRange::Span { start: "a".into(), end: "b".into() };
+        let delete = |range| TxnOp::DeleteRange(DeleteRange { range, prev_kv: false });
+        assert_eq!(parse_words(&["del", "a", "b"]).unwrap().then, [delete(span)]);
+        assert_eq!(
+            parse_words(&["del", "a", ""]).unwrap().then,
+            [delete(KeyRange::Key("a".into()))]
+        );
+    }
+
     #[test]
     fn quoted_text_may_contain_any_byte() {
         let txn = parse(r#"put 'then; (x) \n' "tab\t\x00\xff\"é""#).unwrap();
@@ -346,6 +502,10 @@ mod tests {
             "= =",
             "if value( then get a",
             "if value(",
+            "put home http://host/#main; put next 1",
+            "put a 'b'#c",
+            "del a\u{a0}b",
+            "del a\u{feff}b c d",
         ] {
             assert!(parse(text).is_err(), "{text:?} is accepted");
         }

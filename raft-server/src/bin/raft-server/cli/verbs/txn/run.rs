@@ -1,12 +1,22 @@
 //! `txn`: a transaction as text.
 
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
+
 use clap::Args;
 use raft_server::kv::client::Revisioned;
+use raft_server::kv::state_machine::{Txn, TxnOpResult};
 
 use super::parse;
 use crate::cli::verbs::cluster_args::ClusterArgs;
 use crate::cli::verbs::outcome::{Ended, VerbError};
-use crate::cli::verbs::stdin;
+use crate::cli::verbs::stdin::{self, Wanted};
+use crate::saved_text;
+use crate::stderr::note;
+
+/// A transaction on standard input. A byte of a command has four characters at most.
+const INPUT: Wanted =
+    Wanted { what: "the transaction", bytes_max: 16 << 20, remedy: "split it into several" };
 
 /// The part of `--help` that documents the syntax of a transaction.
 pub(crate) const HELP: &str = "\
@@ -22,9 +32,13 @@ Operations:
   get KEY   get KEY --prefix   get START END
   del KEY   del KEY --prefix   del START END
 
-A line break separates operations like `;`. `#` starts a comment. Quote keys and values that
-contain blanks, quotes or one of ( ) ; # = ! < >, and those that are keywords: 'literal', or
-\"with escapes \\n \\t \\\\ \\\" \\x00\".
+A line break separates operations like `;`. `#` after a blank starts a comment. Quote keys and
+values that contain blanks, quotes or one of ( ) ; # = ! < >, and those that are keywords:
+'literal', or \"with escapes \\n \\t \\\\ \\\" \\x00\".
+
+Of several arguments, each that is a key or a value is taken as it is, so that variables are safe. One
+that consists of quoted text is refused: its quotes may be syntax or a part of the text.
+  raft-server txn put note \"$text\" ';' put time \"$now\"
 
 Example:
   raft-server txn 'if missing(lock) then put lock me else get lock'
@@ -35,22 +49,41 @@ applied; the others are listed in `raft-server get --help`.";
 #[derive(Args, Debug)]
 pub(crate) struct TxnArgs {
     /// The transaction [default: standard input]
-    text: Vec<String>,
+    #[arg(allow_negative_numbers = true)]
+    text: Vec<OsString>,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
 
 pub(crate) async fn run(args: TxnArgs) -> Result<Ended, VerbError> {
-    let text = if args.text.is_empty() {
-        String::from_utf8(stdin::read()?).map_err(|_| {
-            VerbError::Usage("the transaction is not UTF-8: write other bytes as \\x00".to_owned())
-        })?
-    } else {
-        args.text.join(" ")
-    };
-    let txn = parse::parse(&text).map_err(|error| VerbError::Usage(error.to_string()))?;
+    let txn = transaction(args.text)?;
+    let is_conditional = !txn.compare.is_empty();
     let (client, printer) = args.cluster.client()?;
     let Revisioned { revision, value } = client.txn(txn).await?;
-    printer.txn(revision, &value).map_err(VerbError::Print)?;
+    printer.txn(revision, &value, is_conditional).map_err(VerbError::Print)?;
+    for (number, result) in (1..).zip(&value.results) {
+        if let TxnOpResult::Range(found) = result
+            && found.more
+        {
+            note(format_args!("operation {number}: {} keys read, there are more", found.kvs.len()));
+        }
+    }
     Ok(if value.succeeded { Ended::Done } else { Ended::No })
+}
+
+/// Parses the arguments, or standard input if there are none.
+fn transaction(mut arguments: Vec<OsString>) -> Result<Txn, VerbError> {
+    let parsed = if arguments.len() > 1 {
+        parse::parse_arguments(arguments)
+    } else {
+        let bytes = match arguments.pop() {
+            Some(text) => text.into_vec(),
+            None => stdin::read(INPUT)?,
+        };
+        let text = saved_text::decode(bytes).ok_or_else(|| {
+            VerbError::Usage("the transaction is not UTF-8: write other bytes as \\x00".to_owned())
+        })?;
+        parse::parse(&text)
+    };
+    parsed.map_err(|error| VerbError::Usage(error.to_string()))
 }

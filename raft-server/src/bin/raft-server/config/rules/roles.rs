@@ -1,0 +1,35 @@
+//! The rules about the roles of clients.
+
+use raft_server::kv::access::{Access, Role};
+
+use super::findings::{Findings, Problem, Warning};
+use crate::config::role::{RoleSetting, Roles};
+
+/// What clients may do. An empty list of roles is none.
+pub(super) fn access(roles: Option<Roles>, findings: &mut Findings) -> Access {
+    let Some(Roles(roles)) = roles.filter(|roles| !roles.0.is_empty()) else {
+        return Access::default();
+    };
+    if !roles.iter().any(|role| role.administer) {
+        findings.warnings.push(Warning::NoAdministrator);
+    }
+    Access::of_roles(roles.into_iter().map(|role| checked(role, findings)).collect())
+}
+
+fn checked(setting: RoleSetting, findings: &mut Findings) -> Role {
+    if setting.clients.is_empty() {
+        findings.problems.push(Problem::NoClients);
+    }
+    for name in setting.clients.iter().filter(|name| !Role::is_client_name(name)) {
+        findings.problems.push(Problem::ClientName(name.clone()));
+    }
+    if setting.read.is_empty() && setting.write.is_empty() && !setting.administer {
+        findings.problems.push(Problem::NoRights(setting.clients.join(", ")));
+    }
+    let mut role = Role::default();
+    role.clients = setting.clients;
+    role.read = setting.read;
+    role.write = setting.write;
+    role.administer = setting.administer;
+    role
+}

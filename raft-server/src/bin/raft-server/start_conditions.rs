@@ -1,0 +1,79 @@
+//! What an operator can correct before a start, beside the settings themselves: the disk, the files on it, the
+//! list of members, and the limits of the process.
+
+use raft_server::space;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::config::Config;
+use crate::node_log::LogStoreKind;
+use crate::node_record::NodeRecord;
+use crate::server::{LOG_DIRECTORY, MembersOf, difference};
+use crate::{data_dir, ownership};
+
+/// Files that a node may hold open: those of two databases and of a snapshot, and its sockets.
+const OPEN_FILES: u64 = 2048;
+/// What the log of a new node takes at once: RocksDB reserves it for the first write-ahead log.
+const FIRST_LOG_BYTES: u64 = 141 << 20;
+
+/// The findings, each with what to do. Writes nothing.
+pub(crate) fn warnings(config: &Config) -> Vec<String> {
+    let findings = [
+        data_dir::warning(&config.data_dir),
+        ownership::problem(&config.data_dir),
+        little_space(config),
+        other_members(config),
+        few_open_files(),
+    ];
+    findings.into_iter().flatten().collect()
+}
+
+/// A volume on which a leader would refuse writes.
+pub(crate) fn little_space(config: &Config) -> Option<String> {
+    let reserves_log =
+        config.log_store == LogStoreKind::RocksDb && !config.data_dir.join(LOG_DIRECTORY).exists();
+    let log_bytes = if reserves_log { FIRST_LOG_BYTES } else { 0 };
+    let free_bytes = space::free_bytes(ownership::existing(&config.data_dir)?).ok()?;
+    let reserve_bytes = config.storage_reserve_bytes;
+    let mib = |bytes| bytes / (1 << 20);
+    (reserve_bytes > 0 && free_bytes < reserve_bytes.saturating_add(log_bytes)).then(|| {
+        let log = if log_bytes > 0 {
+            format!(", of which the log takes {} MiB at once", mib(log_bytes))
+        } else {
+            String::new()
+        };
+        format!(
+            "the disk of {} has {} MiB free{log}, and the node refuses writes while less than \
+             storage_reserve_bytes ({} MiB) is free: add space or, on a small volume, lower storage_reserve_bytes",
+            config.data_dir.display(),
+            mib(free_bytes),
+            mib(reserve_bytes)
+        )
+    })
+}
+
+/// The members of the cluster are in the log, which a running node has locked.
+fn other_members(config: &Config) -> Option<String> {
+    let record = NodeRecord::read(&config.data_dir).ok()??;
+    difference(&config.member_ids(), &record.members, MembersOf::LastStart)
+}
+
+/// Raises the limit of open files as far as the system permits.
+pub(crate) fn raise_open_files() {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    if current != maximum
+        && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
+    {
+        tracing::debug!(%error, "the limit of open files is not raised");
+    }
+}
+
+/// A limit of open files that a node may reach.
+pub(crate) fn few_open_files() -> Option<String> {
+    let maximum = getrlimit(Resource::Nofile).maximum?;
+    (maximum < OPEN_FILES).then(|| {
+        format!(
+            "this process may open {maximum} files, and a node with much data needs {OPEN_FILES}: raise the limit \
+             (`ulimit -Hn`, or LimitNOFILE of a systemd service)"
+        )
+    })
+}

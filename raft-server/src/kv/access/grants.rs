@@ -1,0 +1,305 @@
+//! The check of rights.
+
+use std::sync::Arc;
+
+use raft_transport_quic::tls::PeerIdentity;
+
+use super::denied::{Denied, Right};
+use super::role::{Role, name_of, permits};
+use crate::kv::protocol::{RequestBody, SnapshotRequest};
+use crate::kv::state_machine::{
+    KeyRange, KeyValue, Op, Outcome, Output, Projection, RangeRequest, TxnOp, TxnOpResult,
+};
+
+/// Clients read whether this key exists to learn the newest revision, which is no secret.
+const REVISION_PROBE: &[u8] = b"\0";
+
+/// The roles of a node. Without roles every certificate of the cluster has every right.
+#[derive(Clone, Default, Debug)]
+pub struct Access(Option<Arc<[Role]>>);
+
+impl Access {
+    /// Certificates have the rights of the roles that name them, and no others.
+    #[must_use]
+    pub fn of_roles(roles: Vec<Role>) -> Self {
+        Self(Some(roles.into()))
+    }
+
+    /// The rights of the holder of a certificate.
+    #[must_use]
+    pub fn grants(&self, holder: &PeerIdentity) -> Grants {
+        let client = name_of(holder);
+        let applies = |role: &&Role| role.applies_to(&client);
+        let roles = self.0.as_ref().map(|roles| roles.iter().filter(applies).cloned().collect());
+        Grants { client, roles }
+    }
+}
+
+/// The rights of one client. Each method that permits a request returns the first right that the client
+/// lacks.
+#[derive(Clone, Debug)]
+pub struct Grants {
+    client: String,
+    /// The roles that name the client; `None` permits everything.
+    roles: Option<Vec<Role>>,
+}
+
+impl Grants {
+    /// Checks a request of the client protocol. Requests about the state of the nodes need no right: they
+    /// contain no keys, and the HTTP port shows the same.
+    ///
+    /// # Errors
+    /// When the client lacks a right.
+    pub fn permit(&self, request: &RequestBody) -> Result<(), Denied> {
+        if self.roles.is_none() {
+            return Ok(());
+        }
+        match request {
+            RequestBody::Command(command) => self.permit_op(&command.op),
+            RequestBody::Range { request, .. } => self.permit_range(request),
+            RequestBody::Status
+            | RequestBody::Members
+            | RequestBody::Ping
+            | RequestBody::Explain
+            | RequestBody::Membership
+            | RequestBody::Settings => Ok(()),
+            RequestBody::Transfer { .. } => self.permit_administration("transfer the leadership"),
+            RequestBody::ChangeMembership { .. } => {
+                self.permit_administration("change the members")
+            }
+            RequestBody::ChangeSettings { .. } => self.permit_administration("change settings"),
+            RequestBody::Snapshot(SnapshotRequest::CompactLog) => {
+                self.permit_administration("compact the log")
+            }
+            RequestBody::Snapshot(SnapshotRequest::Begin | SnapshotRequest::Read { .. }) => {
+                self.permit_snapshot()
+            }
+        }
+    }
+
+    /// Checks an operation of the store. In a transaction both branches count, and a comparison reads its
+    /// key.
+    ///
+    /// # Errors
+    /// When the client lacks a right.
+    pub fn permit_op(&self, op: &Op) -> Result<(), Denied> {
+        if self.roles.is_none() {
+            return Ok(());
+        }
+        match op {
+            Op::Put(put) => self.permit_write(&KeyRange::Key(put.key.clone()), put.prev_kv),
+            Op::DeleteRange(delete) => self.permit_write(&delete.range, delete.prev_kv),
+            Op::Txn(txn) => {
+                for compare in &txn.compare {
+                    self.require(Right::Read(KeyRange::Key(compare.key.clone())))?;
+                }
+                txn.then.iter().chain(&txn.otherwise).try_for_each(|op| match op {
+                    TxnOp::Put(put) => {
+                        self.permit_write(&KeyRange::Key(put.key.clone()), put.prev_kv)
+                    }
+                    TxnOp::DeleteRange(delete) => self.permit_write(&delete.range, delete.prev_kv),
+                    TxnOp::Range(request) => self.permit_range(request),
+                })
+            }
+            Op::Compact(_) => self.permit_administration("compact the history of the store"),
+            Op::OpenSession => self.require(Right::WriteSome),
+            Op::ChangeSessionLimits(_) => self.permit_administration("change settings"),
+        }
+    }
+
+    /// Checks a read.
+    ///
+    /// # Errors
+    /// When the client may not read every key of the range.
+    pub fn permit_range(&self, request: &RangeRequest) -> Result<(), Denied> {
+        let is_probe = request.projection != Projection::KeysAndValues
+            && matches!(&request.range, KeyRange::Key(key) if key == REVISION_PROBE);
+        if is_probe { Ok(()) } else { self.require(Right::Read(request.range.clone())) }
+    }
+
+    /// Checks the output of a command. The output is that of another client's command if the command has
+    /// the number of that client's session.
+    ///
+    /// # Errors
+    /// When the output has a key that the client may not read.
+    pub fn permit_output(&self, output: &Output) -> Result<(), Denied> {
+        if self.roles.is_none() {
+            return Ok(());
+        }
+        let read = |kv: &KeyValue| self.require(Right::Read(KeyRange::Key(kv.key.clone())));
+        match &output.outcome {
+            Outcome::Put { prev_kv } => prev_kv.iter().try_for_each(read),
+            Outcome::DeleteRange(deleted) => deleted.prev_kvs.iter().try_for_each(read),
+            Outcome::Txn(txn) => txn.results.iter().try_for_each(|result| match result {
+                TxnOpResult::Put { prev_kv } => prev_kv.iter().try_for_each(read),
+                TxnOpResult::DeleteRange(deleted) => deleted.prev_kvs.iter().try_for_each(read),
+                TxnOpResult::Range(range) => range.kvs.iter().try_for_each(read),
+            }),
+            Outcome::Compact
+            | Outcome::SessionOpened { .. }
+            | Outcome::OutputNotKept
+            | Outcome::Refused(_)
+            | Outcome::SessionLimits(_) => Ok(()),
+        }
+    }
+
+    /// Checks the download of the whole store.
+    ///
+    /// # Errors
+    /// When the client may not read every key.
+    pub fn permit_snapshot(&self) -> Result<(), Denied> {
+        self.require(Right::Read(KeyRange::all()))
+    }
+
+    /// Checks a request that concerns the cluster rather than keys. `purpose` completes "needed to ...".
+    ///
+    /// # Errors
+    /// When the client may not administer the cluster.
+    pub fn permit_administration(&self, purpose: &'static str) -> Result<(), Denied> {
+        self.require(Right::Administer(purpose))
+    }
+
+    /// An output with the previous version of a key reads it.
+    fn permit_write(&self, keys: &KeyRange, returns_previous: bool) -> Result<(), Denied> {
+        self.require(Right::Write(keys.clone()))?;
+        if returns_previous { self.require(Right::Read(keys.clone())) } else { Ok(()) }
+    }
+
+    fn require(&self, right: Right) -> Result<(), Denied> {
+        let Some(roles) = &self.roles else { return Ok(()) };
+        let has = |role: &Role| match &right {
+            Right::Read(keys) => permits(&role.read, keys),
+            Right::Write(keys) => permits(&role.write, keys),
+            Right::WriteSome => role.administer || !role.write.is_empty(),
+            Right::Administer(_) => role.administer,
+        };
+        if roles.iter().any(has) {
+            return Ok(());
+        }
+        Err(Denied { client: self.client.clone(), right })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::ClusterId;
+
+    use super::*;
+    use crate::kv::state_machine::{
+        Compare, DeleteRange, Expected, Put, RangeResult, Relation, Revision, Txn, TxnResult,
+    };
+
+    fn holder(name: &str) -> PeerIdentity {
+        PeerIdentity::Client { cluster: ClusterId(1), name: name.to_owned() }
+    }
+
+    fn texts(texts: &[&str]) -> Vec<String> {
+        texts.iter().copied().map(str::to_owned).collect()
+    }
+
+    /// `web` reads `a/` and `shared/`, and writes `a/`. `operator` administers. Everyone reads `shared/`.
+    fn access() -> Access {
+        let role = Role::default();
+        Access::of_roles(vec![
+            Role {
+                clients: texts(&["web"]),
+                read: texts(&["a/"]),
+                write: texts(&["a/"]),
+                ..role.clone()
+            },
+            Role { clients: texts(&["operator"]), administer: true, ..role.clone() },
+            Role { clients: texts(&["*"]), read: texts(&["shared/"]), ..role },
+        ])
+    }
+
+    fn put(key: &'static str, prev_kv: bool) -> Put {
+        Put { key: key.into(), value: "v".into(), prev_kv }
+    }
+
+    fn denied(name: &str, op: &Op) -> Option<Right> {
+        access().grants(&holder(name)).permit_op(op).err().map(|denied| denied.right)
+    }
+
+    #[test]
+    fn operations_need_the_rights_of_all_their_parts() {
+        let key = |key: &'static str| KeyRange::Key(key.into());
+        assert_eq!(denied("web", &Op::Put(put("a/1", true))), None);
+        let written = Some(Right::Write(key("shared/1")));
+        assert_eq!(denied("web", &Op::Put(put("shared/1", false))), written);
+        assert_eq!(denied("other", &Op::OpenSession), Some(Right::WriteSome));
+        assert_eq!(["web", "operator"].map(|name| denied(name, &Op::OpenSession)), [None, None]);
+        let delete = DeleteRange { range: KeyRange::all(), prev_kv: false };
+        assert_eq!(denied("web", &Op::DeleteRange(delete)), Some(Right::Write(KeyRange::all())));
+
+        let expected = Expected::Version(0);
+        let compare = Compare { key: "b/1".into(), relation: Relation::Equal, expected };
+        let txn = |compare, then, otherwise| Op::Txn(Txn { compare, then, otherwise });
+        let hidden = Some(Right::Read(key("b/1")));
+        assert_eq!(denied("web", &txn(vec![compare], vec![], vec![])), hidden);
+        let read = TxnOp::Range(RangeRequest::new(key("b/1")));
+        assert_eq!(denied("web", &txn(vec![], vec![], vec![read])), hidden);
+        let write = TxnOp::Put(put("shared/1", false));
+        assert_eq!(denied("web", &txn(vec![], vec![write], vec![])), written);
+
+        let compact = Op::Compact(Revision(1));
+        assert!(matches!(denied("web", &compact), Some(Right::Administer(_))));
+        assert_eq!(denied("operator", &compact), None);
+    }
+
+    /// An administrator without a right to read has no way to the keys.
+    #[test]
+    fn download_of_the_store_needs_the_right_to_read_all_keys() {
+        let request = RequestBody::Snapshot(SnapshotRequest::Begin);
+        let all = Right::Read(KeyRange::all());
+        for name in ["operator", "web"] {
+            let denied = access().grants(&holder(name)).permit(&request).unwrap_err();
+            assert_eq!(denied.right, all);
+        }
+        assert_eq!(access().grants(&holder("x")).permit(&RequestBody::Status), Ok(()));
+        assert_eq!(Access::default().grants(&holder("x")).permit(&request), Ok(()));
+    }
+
+    /// Sessions are numbered by the log, so a client can guess those of others, and a node returns the
+    /// output of the last command of a session again.
+    #[test]
+    fn output_of_another_client_is_not_returned() {
+        let kv = |key: &'static str| KeyValue {
+            key: key.into(),
+            value: "v".into(),
+            create_revision: Revision(1),
+            mod_revision: Revision(1),
+            version: 1,
+        };
+        let read = |key| {
+            let range = RangeResult { kvs: vec![kv("a/1"), kv(key)], ..RangeResult::default() };
+            let results = vec![TxnOpResult::Range(range)];
+            let outcome = Outcome::Txn(TxnResult { succeeded: true, results });
+            access()
+                .grants(&holder("web"))
+                .permit_output(&Output { revision: Revision(1), outcome })
+        };
+        assert_eq!(read("shared/1"), Ok(()));
+        assert_eq!(read("b/1").unwrap_err().right, Right::Read(KeyRange::Key("b/1".into())));
+    }
+
+    /// Clients of release 0.1.0 do so before they read or delete a long range.
+    #[test]
+    fn every_client_may_learn_the_newest_revision() {
+        let mut request = RangeRequest::new(KeyRange::Key("\0".into()));
+        let permitted =
+            |request: &RangeRequest| access().grants(&holder("web")).permit_range(request).is_ok();
+        assert!(!permitted(&request), "the value of a key");
+        request.projection = Projection::KeysOnly;
+        assert!(permitted(&request));
+    }
+
+    #[test]
+    fn refusal_names_the_client_the_right_and_where_to_grant_it() {
+        let denied = access().grants(&holder("web")).permit_op(&Op::Put(put("b/1", false)));
+        assert_eq!(
+            denied.unwrap_err().to_string(),
+            "permission denied: client `web` lacks the right `write` for the key `b/1`; grant it in \
+             [[roles]] of the configuration of every node"
+        );
+    }
+}

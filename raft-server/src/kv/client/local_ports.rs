@@ -1,0 +1,69 @@
+//! The local UDP ports of a client.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use quinn::Endpoint;
+use raft_transport_quic::{CloseCode, UdpNetwork};
+
+/// Why a connection ends with its client.
+pub(super) const CLOSED: &str = "the client is closed";
+
+/// The local UDP ports of a client: one for each address family, opened when it is first needed.
+#[derive(Debug)]
+pub(super) struct LocalPorts {
+    network: UdpNetwork,
+    state: Mutex<State>,
+}
+
+#[derive(Default, Debug)]
+struct State {
+    v4: Option<Endpoint>,
+    v6: Option<Endpoint>,
+    is_closed: bool,
+}
+
+impl LocalPorts {
+    pub(super) fn new(network: &UdpNetwork) -> Self {
+        Self { network: network.clone(), state: Mutex::default() }
+    }
+
+    /// The port for an address family; `None` once the ports are closed.
+    ///
+    /// # Errors
+    /// When it cannot be opened.
+    pub(super) fn to(&self, remote: SocketAddr) -> io::Result<Option<Endpoint>> {
+        let mut state = self.state();
+        if state.is_closed {
+            return Ok(None);
+        }
+        let (port, local) = match remote {
+            SocketAddr::V4(_) => (&mut state.v4, SocketAddr::from(([0; 4], 0))),
+            SocketAddr::V6(_) => (&mut state.v6, SocketAddr::from(([0_u16; 8], 0))),
+        };
+        let opened = match port.take() {
+            Some(opened) => opened,
+            None => self.network.client_endpoint(local)?,
+        };
+        Ok(Some(port.insert(opened).clone()))
+    }
+
+    /// Closes all connections, those that are being established included.
+    pub(super) fn close(&self) {
+        let mut state = self.state();
+        state.is_closed = true;
+        for port in [&state.v4, &state.v6].into_iter().flatten() {
+            port.close(CloseCode::Shutdown.into(), CLOSED.as_bytes());
+        }
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.state().is_closed
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // Every intermediate state is consistent.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,80 @@
+//! The status of a node, as clients request it.
+
+use raft_core::ClusterId;
+
+use super::disk_space::DiskSpace;
+use crate::kv::protocol::{FollowerReport, StatusReport, TransferReport};
+use crate::kv::state_machine::KvReader;
+use crate::space::SpaceReport;
+use crate::{NodeHandle, TransferDirection, TransferProgress};
+
+/// The state of a node, and what is wrong with it.
+pub(super) async fn status(
+    cluster: ClusterId,
+    node: &NodeHandle,
+    reader: &KvReader,
+    disk_space: &DiskSpace,
+) -> StatusReport {
+    let status = node.status().await;
+    let space = disk_space.report();
+    let problem = match (&status.stopped, status.raft.apply_failed_at) {
+        (Some(reason), _) => Some(format!("the node has stopped: {reason}")),
+        (None, Some(index)) => Some(format!("the state machine failed at entry {index}")),
+        (None, None) => node
+            .contradiction()
+            .map(|found| found.to_string())
+            .or_else(|| node.exclusion().map(|found| found.to_string()))
+            .or_else(|| space.as_ref().and_then(SpaceReport::problem)),
+    };
+    let raft = &status.raft;
+    let followers = raft.progress.iter().filter(|(follower, _)| **follower != raft.node);
+    StatusReport {
+        release: env!("CARGO_PKG_VERSION").to_owned(),
+        cluster,
+        node: raft.node,
+        role: raft.role.into(),
+        term: raft.term,
+        leader: raft.leader,
+        first_index: raft.first_index,
+        last_log: raft.last_log,
+        commit_index: raft.commit_index,
+        applied_index: raft.applied_index,
+        revision: Some(reader.revision()),
+        followers: followers
+            .map(|(node, progress)| FollowerReport {
+                node: *node,
+                match_index: progress.match_index,
+            })
+            .collect(),
+        problem,
+        space,
+        transfers: status.transfers.iter().map(transfer_report).collect(),
+    }
+}
+
+fn transfer_report(transfer: &TransferProgress) -> TransferReport {
+    let TransferProgress { peer, last_index, bytes, size_bytes, .. } = *transfer;
+    let sends = transfer.direction == TransferDirection::Sending;
+    TransferReport { peer, sends, last_index, bytes, size_bytes }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::{LogIndex, NodeId};
+
+    use super::*;
+
+    #[test]
+    fn report_of_a_transfer_has_its_direction() {
+        for (direction, sends) in
+            [(TransferDirection::Sending, true), (TransferDirection::Receiving, false)]
+        {
+            let transfer = TransferProgress::new(NodeId(2), direction, LogIndex(7), 100);
+            let report = transfer_report(&transfer);
+            assert_eq!(
+                (report.sends, report.last_index, report.size_bytes),
+                (sends, LogIndex(7), 100)
+            );
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! What clients may do if roles are configured.
+
+use raft_core::NodeId;
+use raft_server::kv::access::{Access, Role};
+use raft_server::kv::client::Error;
+use raft_server::kv::protocol::{
+    Consistency, MemberChange, Refusal, Request, RequestBody, Response, ResponseBody,
+};
+use raft_server::kv::state_machine::{
+    Command, Compare, DeleteRange, Expected, KeyRange, Op, Outcome, Output, Put, RangeRequest,
+    Relation, Revision, SessionSerial, Txn, TxnOp,
+};
+use raft_storage::MemLogStore;
+
+use super::raw_client::RawClient;
+use super::setup::{put, within};
+use super::single::SingleNode;
+
+/// Permits a client to read and write the keys with a prefix.
+fn role(client: &str, prefix: &str) -> Role {
+    let mut role = Role::default();
+    role.clients = vec![client.to_owned()];
+    role.read = vec![prefix.to_owned()];
+    role.write = vec![prefix.to_owned()];
+    role
+}
+
+async fn node_with(roles: Vec<Role>) -> SingleNode {
+    let access = Access::of_roles(roles);
+    SingleNode::with_log(MemLogStore::default(), |config| config.access = access).await
+}
+
+/// The error arrives with the first response: the call is neither repeated nor sent to another node.
+#[track_caller]
+fn assert_denied<T>(result: Result<T, Error>, right: &str) {
+    let Err(Error::Invalid { reason }) = result else { panic!("{:?}", result.err()) };
+    for expected in ["permission denied: client `tester`", right, "[[roles]]"] {
+        assert!(reason.contains(expected), "{expected:?} is not in {reason:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_has_the_rights_of_its_role_only() {
+    let node = node_with(vec![role("tester", "a/")]).await;
+    let client = node.client();
+    let all = || KeyRange::Prefix("a/".into());
+    within(async {
+        client.put(put("a/1")).await.unwrap();
+        client.range(RangeRequest::new(all()), Consistency::Linearizable).await.unwrap();
+        client
+            .long_range(RangeRequest::new(all()), Consistency::Linearizable, |_| {})
+            .await
+            .unwrap();
+        let delete = DeleteRange { range: all(), prev_kv: false };
+        let mut count = 0;
+        client.delete_in_steps(delete, |step| count += step.value.count).await.unwrap();
+        assert_eq!(count, 1);
+
+        assert_denied(client.put(put("b/1")).await, "`write` for the key `b/1`");
+        let everything = RangeRequest::new(KeyRange::all());
+        let read = client.range(everything, Consistency::Linearizable).await;
+        assert_denied(read, "`read` for all keys");
+        assert_denied(client.compact(Revision(1)).await, "`administer`");
+        let remove = MemberChange::Remove { node: NodeId(1) };
+        assert_denied(client.change_membership(remove, None).await, "change the members");
+        assert_denied(client.transfer(None).await, "transfer the leadership");
+        let address = node.api.address().to_string();
+        assert_denied(client.save_snapshot(&address).await, "`read` for all keys");
+        assert_denied(client.compact_log(&address).await, "compact the log");
+        client.status_of(&address).await.unwrap();
+    })
+    .await;
+}
+
+/// A session needs the right to write.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_that_may_only_read_makes_transactions_without_a_write() {
+    let mut reader = role("tester", "a/");
+    reader.write.clear();
+    let node = node_with(vec![reader]).await;
+    let client = node.client();
+    let expected = Expected::Version(0);
+    let compare = vec![Compare { key: "a/1".into(), relation: Relation::Equal, expected }];
+    let then = vec![TxnOp::Range(RangeRequest::new(KeyRange::Prefix("a/".into())))];
+    let txn = Txn { compare, then, otherwise: Vec::new() };
+    assert!(within(client.txn(txn.clone())).await.unwrap().value.succeeded);
+    let delete = DeleteRange { range: KeyRange::Key("a/1".into()), prev_kv: false };
+    let otherwise = vec![TxnOp::DeleteRange(delete)];
+    assert_denied(within(client.txn(Txn { otherwise, ..txn })).await, "`write`");
+}
+
+async fn respond_to(client: &mut RawClient, command: Command) -> ResponseBody {
+    client.send(&Request { id: 1, body: RequestBody::Command(command) }).await;
+    client.read::<Response>().await.body
+}
+
+/// A node returns the output of the last command of a session again, and the numbers of sessions are no
+/// secret.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_does_not_receive_the_output_of_another_one() {
+    let node = node_with(vec![role("tester", "a/"), role("node/2", "b/")]).await;
+    within(node.client().put(put("a/1"))).await.unwrap();
+    let mut owner = node.raw_client().await;
+    let opened = respond_to(&mut owner, Command::without_session(Op::OpenSession)).await;
+    let ResponseBody::Output(Output { outcome: Outcome::SessionOpened { session }, .. }) = opened
+    else {
+        panic!("{opened:?}")
+    };
+    let last = Some(SessionSerial { session, serial: 1 });
+    let write =
+        |key: &'static str| Op::Put(Put { key: key.into(), value: "v".into(), prev_kv: true });
+    let written = respond_to(&mut owner, Command { session: last, op: write("a/1") }).await;
+    let ResponseBody::Output(Output { outcome: Outcome::Put { prev_kv: Some(_) }, .. }) = written
+    else {
+        panic!("{written:?}")
+    };
+
+    let (mut other, _) = RawClient::open(node.api.address(), &node.issuer.node(2)).await;
+    let refused = respond_to(&mut other, Command { session: last, op: write("b/1") }).await;
+    let ResponseBody::Refused(Refusal::Invalid { reason }) = refused else { panic!("{refused:?}") };
+    assert!(
+        reason.contains("client `node/2` lacks the right `read` for the key `a/1`"),
+        "{reason}"
+    );
+}

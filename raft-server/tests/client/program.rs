@@ -1,0 +1,70 @@
+//! Commands of the program, against a fake node.
+
+use std::process::Stdio;
+
+use raft_core::LogIndex;
+use raft_server::kv::protocol::{Refusal, RequestBody, ResponseBody, SnapshotRequest};
+use tokio::process::Command;
+
+use super::fake_node::FakeNode;
+use super::protocol_document::status;
+use super::setup::{with_node, within};
+use super::tls::Issuer;
+use crate::process::cluster::BINARY;
+
+/// What a command prints that fails at this node.
+async fn failure(issuer: &Issuer, node: &FakeNode, arguments: &[&str]) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    let [ca, certificate, key] = issuer.client_files(directory.path());
+    let mut command = Command::new(BINARY);
+    command.args(arguments).args(["--endpoints", &node.address()]);
+    command.arg("--cacert").arg(ca).arg("--cert").arg(certificate).arg("--key").arg(key);
+    let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await.unwrap();
+    assert!(!output.status.success(), "{output:?}");
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[tokio::test]
+async fn time_limit_of_a_command_holds_while_the_disk_of_the_node_hangs() {
+    let issuer = Issuer::new();
+    let node = FakeNode::new(&issuer, 1);
+    let hanging = async {
+        let mut connection = node.accept().await;
+        let request = connection.request().await;
+        assert_eq!(request.body, RequestBody::Status);
+        connection.respond(request.id, ResponseBody::Status(Box::new(status()))).await;
+        // The members are not needed.
+        connection.refuse_next(Refusal::MembershipNotChanged { reason: String::new() }).await;
+        let request = connection.request().await;
+        assert_eq!(request.body, RequestBody::Snapshot(SnapshotRequest::CompactLog));
+        // Pings get their responses.
+        assert!(connection.next_request().await.is_none(), "a second request");
+    };
+    let compaction = failure(&issuer, &node, &["compact-log", "--timeout", "3"]);
+    let (printed, ()) = with_node(compaction, hanging).await;
+    assert!(printed.contains("does not respond within 3 seconds"), "{printed}");
+}
+
+/// It would try again without a pause for as long as it may wait for the learner.
+#[tokio::test]
+async fn promotion_ends_once_no_node_can_be_reached_any_more() {
+    let issuer = Issuer::new();
+    let node = FakeNode::new(&issuer, 1);
+    let lagging = async {
+        let mut connection = node.accept().await;
+        let (match_index, last_index) = (LogIndex(1), LogIndex(9));
+        let reason = "node 4 lags".to_owned();
+        connection.refuse_next(Refusal::Lagging { reason, match_index, last_index }).await;
+        connection.finish().await;
+        node.fail_handshakes(&Issuer::new()).await;
+    };
+    let printed = within(async {
+        tokio::select! {
+            printed = failure(&issuer, &node, &["members", "promote", "4"]) => printed,
+            () = lagging => unreachable!("the node runs on"),
+        }
+    });
+    let printed = printed.await;
+    assert!(printed.contains("node 4 has entry 1 of 9"), "{printed}");
+    assert!(printed.contains("TLS") && !printed.contains("still waiting"), "{printed}");
+}

@@ -1,0 +1,139 @@
+//! Nodes that do not run for a while.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::NodeId;
+use raft_server::kv::client::Retry;
+use raft_server::kv::protocol::{Refusal, RequestBody};
+use raft_server::kv::state_machine::Revision;
+use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::nodes::{client_address, client_ip};
+use super::virtual_time::{in_virtual_time, pass};
+use crate::client::fake_node::{FakeNode, put_output};
+use crate::client::setup::{client, put, range, range_result};
+use crate::client::tls::Issuer;
+
+/// What a node with many connections permits on each of them.
+const IN_FLIGHT_MAX_OF_MANY: u32 = 32;
+const CLIENTS: u8 = 10;
+
+/// Otherwise thousands of handshakes follow a short pause, and take a node longer than the pause.
+#[test]
+fn clients_of_a_node_that_pauses_for_a_second_keep_their_connections_and_lose_no_request() {
+    in_virtual_time(async {
+        let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
+        let issuer = Issuer::new();
+        let node = |id| {
+            let address = client_address(NodeId(id));
+            FakeNode::at(&network.at(address.ip()), address, &issuer, id)
+        };
+        let (paused, other) = (node(1), node(2));
+        let mut hello = paused.hello();
+        hello.in_flight_max = IN_FLIGHT_MAX_OF_MANY;
+        hello.members = vec![(NodeId(1), paused.address()), (NodeId(2), other.address())];
+
+        let (mut calls, mut waiting) = (JoinSet::new(), Vec::new());
+        for number in 0..CLIENTS {
+            let client = client(&issuer, &[&paused], Retry::WhenSafe, |config| {
+                config.network = network.at(client_ip(number));
+            });
+            calls.spawn(async move {
+                if number % 2 == 0 {
+                    range(&client).await
+                } else {
+                    client.put(put("a")).await.map(|written| written.revision)
+                }
+            });
+            let mut connection = paused.accept_with(hello.clone()).await;
+            let request = connection.request().await;
+            waiting.push((connection, request));
+        }
+        // The node responds to no pings either.
+        pass(Duration::from_secs(1)).await;
+        for (connection, request) in &mut waiting {
+            let body = match request.body {
+                RequestBody::Range { .. } => range_result(1),
+                _ => put_output(1),
+            };
+            connection.respond(request.id, body).await;
+        }
+        while let Some(ended) = calls.join_next().await {
+            ended.unwrap().unwrap();
+        }
+        assert!(!paused.has_client() && !other.has_client(), "a client has connected again");
+    });
+}
+
+/// Clients of a node that has many give it more time, but only to save others the handshakes.
+#[test]
+fn request_to_a_silent_node_goes_to_another_one_as_soon_as_that_is_connected() {
+    in_virtual_time(async {
+        let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
+        let issuer = Issuer::new();
+        let node = |id| {
+            let address = client_address(NodeId(id));
+            FakeNode::at(&network.at(address.ip()), address, &issuer, id)
+        };
+        let (silent, other) = (node(1), node(2));
+        let mut hello = silent.hello();
+        hello.in_flight_max = IN_FLIGHT_MAX_OF_MANY;
+        hello.members = vec![(NodeId(1), silent.address()), (NodeId(2), other.address())];
+        let client = client(&issuer, &[&silent], Retry::WhenSafe, |config| {
+            config.network = network.at(client_ip(1));
+        });
+        let (reader, address) = (client.clone(), other.address());
+        let reading = tokio::spawn(async move { range(&reader).await });
+        let mut connection = silent.accept_with(hello).await;
+        connection.request().await;
+        let requested = Instant::now();
+        pass(Duration::from_millis(600)).await;
+        tokio::spawn(async move { client.status_of(&address).await });
+        let mut connection = other.accept().await;
+        connection.refuse_next(Refusal::NotReady).await;
+        let request = connection.request().await;
+        connection.respond(request.id, range_result(2)).await;
+        assert_eq!(reading.await.unwrap().unwrap(), Revision(2));
+        assert!(requested.elapsed() < Duration::from_secs(1), "{:?}", requested.elapsed());
+    });
+}
+
+/// Each of them waits before it connects again, since many clients may do so at the same time.
+#[test]
+fn requests_continue_as_soon_as_one_of_them_has_connected() {
+    in_virtual_time(async {
+        let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
+        let (issuer, address) = (Issuer::new(), client_address(NodeId(1)));
+        let node = FakeNode::at(&network.at(address.ip()), address, &issuer, 1);
+        let client = client(&issuer, &[&node], Retry::WhenSafe, |config| {
+            config.network = network.at(client_ip(1));
+        });
+        let serving = tokio::spawn(async move {
+            for requests in [1, 20] {
+                let mut hello = node.hello();
+                hello.in_flight_max = IN_FLIGHT_MAX_OF_MANY;
+                let mut connection = node.accept_with(hello).await;
+                for _ in 0..requests {
+                    let request = connection.request().await;
+                    connection.respond(request.id, range_result(1)).await;
+                }
+                pass(Duration::from_secs(1)).await;
+                connection.close();
+            }
+        });
+        range(&client).await.unwrap();
+        pass(Duration::from_secs(2)).await;
+        let mut calls = JoinSet::new();
+        for _ in 0..20 {
+            let client = client.clone();
+            calls.spawn(async move { range(&client).await.map(|_| Instant::now()) });
+        }
+        let ended: Vec<_> = calls.join_all().await.into_iter().map(Result::unwrap).collect();
+        let between = *ended.iter().max().unwrap() - *ended.iter().min().unwrap();
+        assert!(between < Duration::from_millis(200), "{between:?}");
+        serving.await.unwrap();
+    });
+}

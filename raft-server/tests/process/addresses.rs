@@ -1,0 +1,87 @@
+//! Members at other addresses, and a second process in the place of a member.
+
+use std::path::Path;
+use std::process::Command;
+
+use raft_server::kv::protocol::MembershipReport;
+
+use super::cluster::{Cluster, capture};
+use super::operations::{until_membership, until_pinned};
+use super::poll::{self, PATIENCE};
+
+fn runtime() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap()
+}
+
+/// As after a move into another network. The log has the earlier addresses, and every file the new ones.
+#[test]
+fn members_that_have_all_moved_find_each_other_by_their_files() {
+    let runtime = runtime();
+    let mut cluster = Cluster::started(3);
+    runtime.block_on(until_pinned(&cluster.client()));
+    cluster.stop();
+    for node in cluster.ids() {
+        let text = cluster.config_text(node).replace("127.0.0.1", "127.0.0.2");
+        std::fs::write(cluster.config(node), text).unwrap();
+        cluster.start(node);
+    }
+    let moved = |address: &String| address.replace("127.0.0.1", "127.0.0.2");
+    let endpoints: Vec<_> = cluster.endpoints().iter().map(moved).collect();
+    let client = cluster.client_of(endpoints, PATIENCE);
+    let has_moved = |report: &MembershipReport| {
+        let is_new =
+            |address: &Option<String>| address.as_ref().is_some_and(|it| it.contains("127.0.0.2:"));
+        report
+            .members
+            .iter()
+            .all(|member| is_new(&member.peer_address) && is_new(&member.client_address))
+    };
+    runtime.block_on(until_membership(&client, has_moved));
+    for node in cluster.ids() {
+        let is_recorded = || {
+            let record = std::fs::read_to_string(cluster.data_dir(node).join("IDENTITY")).unwrap();
+            let addresses = record.lines().find(|line| line.starts_with("addresses "));
+            addresses.is_some_and(|line| !line.contains("127.0.0.1")).then_some(())
+        };
+        poll::until_blocking(is_recorded, || {
+            format!("node {node} compares the old addresses: {}", cluster.log(node))
+        });
+    }
+}
+
+/// Both would acknowledge entries and vote as one node.
+#[test]
+fn process_with_a_copy_of_the_data_of_a_member_is_refused() {
+    let runtime = runtime();
+    let mut cluster = Cluster::started(3);
+    runtime.block_on(until_pinned(&cluster.client()));
+    cluster.stop();
+    let copy = cluster.path("copy");
+    let copied = Command::new("cp").arg("-a").args([&cluster.data_dir(2), &copy]).status().unwrap();
+    assert!(copied.success());
+    for node in cluster.ids() {
+        cluster.start(node);
+    }
+    runtime.block_on(cluster.leader(&cluster.client()));
+    let log = cluster.path("copy.log");
+    let mut second = start_copy(&cluster, &copy, &log);
+    let refused = || {
+        let is_reported =
+            [1, 3].iter().any(|&node| cluster.log(node).contains("two processes run as node 2"));
+        let is_refused =
+            std::fs::read_to_string(&log).unwrap().contains("another process runs as node 2");
+        (is_reported && is_refused).then_some(())
+    };
+    poll::until_blocking(refused, || {
+        format!("{}\n{}", cluster.log(1), std::fs::read_to_string(&log).unwrap())
+    });
+    second.kill().unwrap();
+    second.wait().unwrap();
+}
+
+fn start_copy(cluster: &Cluster, data_dir: &Path, log: &Path) -> std::process::Child {
+    let mut command = cluster.serve(2);
+    command.arg("--data-dir").arg(data_dir).args(["--listen-http", "off"]);
+    command.args(["--listen-peer", "127.0.0.1:0", "--listen-client", "127.0.0.1:0"]);
+    command.stderr(capture(log)).spawn().unwrap()
+}

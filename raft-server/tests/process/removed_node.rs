@@ -1,0 +1,102 @@
+//! The key of a removed node opens no connection to the members, whatever its holder states.
+
+use std::net::Ipv4Addr;
+use std::sync::{Arc, Mutex};
+
+use raft_core::ports::{Inbox, PeerAddress, PeerRefusal, Transport};
+use raft_core::{Incarnation, LogIndex, Message, NodeId};
+use raft_transport_quic::tls::{TlsFiles, TlsIdentity};
+use raft_transport_quic::{QuicConfig, QuicTransport};
+
+use super::cluster::Cluster;
+use super::membership::succeed;
+use super::poll::{until, until_blocking};
+
+/// Records the refusals by the members.
+#[derive(Default)]
+struct Refusals(Mutex<Vec<(NodeId, PeerRefusal)>>);
+
+impl Inbox for Refusals {
+    fn deliver(&self, _message: Message) {}
+
+    fn peer_unreachable(&self, _peer: NodeId) {}
+
+    fn refused_by_peer(&self, peer: NodeId, refusal: PeerRefusal, _reason: &str) {
+        self.0.lock().expect("no panic under this lock").push((peer, refusal));
+    }
+}
+
+/// The holder of the key states a later configuration than every member has, as a leader that they do
+/// not know would.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn key_of_a_removed_node_opens_no_connection_to_the_members() {
+    const REMOVED: u64 = 3;
+    let mut cluster = Cluster::started(3);
+    let client = cluster.client();
+    cluster.leader(&client).await;
+    let incarnation = cluster.identity(REMOVED).incarnation;
+    tokio::task::block_in_place(|| {
+        succeed(&cluster, &["members", "remove", &REMOVED.to_string()]);
+        cluster.kill(REMOVED);
+    });
+    let tls = TlsIdentity::load(&TlsFiles {
+        ca: cluster.path("ca.pem"),
+        certificate: cluster.path("node-3.pem"),
+        key: cluster.path("node-3.key"),
+    })
+    .unwrap();
+    let refusals = Arc::<Refusals>::default();
+    let listen = (Ipv4Addr::LOCALHOST, 0).into();
+    let mut config = QuicConfig::new(cluster.id(), NodeId(REMOVED), listen, tls);
+    config.incarnation = Some(Incarnation(incarnation.get() + 1));
+    let transport = QuicTransport::start(config, Arc::clone(&refusals) as Arc<dyn Inbox>).unwrap();
+    let members =
+        [1, 2].map(|node| PeerAddress::new(NodeId(node), cluster.ports(node).peer.to_string()));
+    transport.set_peers(&members, Some(LogIndex(u64::MAX)));
+    for member in [1, 2].map(NodeId) {
+        until(
+            async || {
+                let refusals = refusals.0.lock().expect("no panic under this lock");
+                refusals.contains(&(member, PeerRefusal::NotAPeer)).then_some(())
+            },
+            || format!("node {member} does not refuse the removed node: {:?}", transport.status()),
+        )
+        .await;
+    }
+    assert!(transport.status().iter().all(|peer| !peer.connected), "{:?}", transport.status());
+    transport.shutdown().await;
+    tokio::task::block_in_place(|| cluster.stop());
+}
+
+/// A member that was down while all others were replaced knows none of them, the leader included.
+#[test]
+fn member_that_knows_no_other_member_any_more_is_repaired() {
+    let mut cluster = Cluster::new(5);
+    for node in 1..=3 {
+        cluster.list_members(node, &[1, 2, 3]);
+        cluster.start(node);
+    }
+    let client = cluster.client();
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    runtime.block_on(cluster.leader(&client));
+    cluster.kill(3);
+    for (old, new) in [(1, 4), (2, 5)] {
+        cluster.list_members(new, &[old, new]);
+        cluster.start_with(new, false);
+        let ports = cluster.ports(new);
+        let member = format!("{new}={}/{}", ports.peer, ports.client);
+        succeed(&cluster, &["members", "add", &member, "--promote", "--wait", "20"]);
+        succeed(&cluster, &["members", "remove", &old.to_string()]);
+        cluster.kill(old);
+    }
+    let put = succeed(&cluster, &["put", "key", "value"]);
+    cluster.start(3);
+    until_blocking(
+        || {
+            let status = runtime.block_on(client.status_of(&cluster.ports(3).client.to_string()));
+            status.ok().filter(|status| matches!(status.leader, Some(NodeId(4 | 5)))).map(drop)
+        },
+        || format!("node 3 follows no leader after {put}: {}", cluster.log(3)),
+    );
+    cluster.stop();
+}

@@ -1,0 +1,233 @@
+//! The certificate in use. It may be renewed while ports and connections use it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quinn::Side;
+use rustls::client::ResolvesClientCert;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use tokio::sync::{Semaphore, watch};
+use tokio::time::sleep;
+use x509_parser::prelude::{FromDer, X509Certificate};
+
+use super::crypto::provider;
+use super::loaded::Loaded;
+
+/// The longest time between two checks of a connection: the clock of the machine may be corrected.
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(3600);
+
+/// The certificate in use, which all clones share. TLS requests it for each handshake.
+#[derive(Clone, Debug)]
+pub(super) struct Current {
+    loaded: Arc<watch::Sender<Arc<Loaded>>>,
+    algorithms: WebPkiSupportedAlgorithms,
+    /// After a renewal every connection is checked, one after the other: a check takes about a tenth of a
+    /// millisecond, and a node may have thousands.
+    checks: Arc<Semaphore>,
+}
+
+impl Current {
+    pub(super) fn new(loaded: Loaded) -> Self {
+        Self {
+            loaded: Arc::new(watch::Sender::new(Arc::new(loaded))),
+            algorithms: provider().signature_verification_algorithms,
+            checks: Arc::new(Semaphore::new(1)),
+        }
+    }
+
+    pub(super) fn loaded(&self) -> Arc<Loaded> {
+        Arc::clone(&self.loaded.borrow())
+    }
+
+    pub(super) fn replace(&self, loaded: Arc<Loaded>) {
+        self.loaded.send_replace(loaded);
+    }
+
+    /// Waits until the certificate of the other side of a connection is refused, and returns the reason.
+    /// `now` reads the clock.
+    pub(super) async fn until_refused(
+        &self,
+        chain: &[CertificateDer<'_>],
+        side: Side,
+        now: impl Fn() -> UnixTime,
+    ) -> String {
+        let mut renewals = self.loaded.subscribe();
+        loop {
+            // The first check covers a renewal during the handshake.
+            let loaded = Arc::clone(&renewals.borrow_and_update());
+            let turn = self.checks.acquire().await;
+            let time = now();
+            if let Err(reason) = loaded.verify(chain, side, time) {
+                return reason;
+            }
+            drop(turn);
+            tokio::select! {
+                biased;
+                // This object has the sender.
+                _ = renewals.changed() => {}
+                () = sleep(until_expiry(chain, time).min(CHECK_INTERVAL_MAX)) => {}
+            }
+        }
+    }
+}
+
+/// The time until the next of these certificates has expired.
+fn until_expiry(chain: &[CertificateDer<'_>], now: UnixTime) -> Duration {
+    let not_after = |der: &CertificateDer<'_>| {
+        let (_, certificate) = X509Certificate::from_der(der).ok()?;
+        u64::try_from(certificate.validity().not_after.timestamp()).ok()
+    };
+    // A certificate is valid until the end of that second.
+    let left = |not_after: u64| Some(not_after.checked_sub(now.as_secs())?.saturating_add(1));
+    let next = chain.iter().filter_map(not_after).filter_map(left).min();
+    next.map_or(Duration::MAX, Duration::from_secs)
+}
+
+impl ResolvesServerCert for Current {
+    fn resolve(&self, _client_hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        Some(Arc::clone(&self.loaded().certified_key))
+    }
+}
+
+impl ResolvesClientCert for Current {
+    fn resolve(
+        &self,
+        _root_hint_subjects: &[&[u8]],
+        _sigschemes: &[SignatureScheme],
+    ) -> Option<Arc<CertifiedKey>> {
+        Some(Arc::clone(&self.loaded().certified_key))
+    }
+
+    fn has_certs(&self) -> bool {
+        true
+    }
+}
+
+impl ServerCertVerifier for Current {
+    fn verify_server_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        _server_name: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        self.loaded().of_dialled.verify(end_entity, intermediates, now)?;
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, cert, dss, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, cert, dss, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+impl ClientCertVerifier for Current {
+    /// None: nodes and clients have one certificate each, and present it to every node.
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        self.loaded().of_dialling.verify(end_entity, intermediates, now)?;
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, cert, dss, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        cert: &CertificateDer<'_>,
+        dss: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, cert, dss, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::{ClusterId, NodeId};
+    use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
+    use tokio::time::{Instant, timeout};
+
+    use super::*;
+    use crate::tls::files::{Contents, Sources, TlsFiles};
+    use crate::tls::identity::PeerIdentity;
+
+    fn certificate() -> Loaded {
+        let mut params = CertificateParams::new([]).unwrap();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        let holder = PeerIdentity::Node { cluster: ClusterId(1), node: NodeId(1) }.to_string();
+        let mut params = CertificateParams::new([]).unwrap();
+        params.subject_alt_names = vec![SanType::URI(holder.try_into().unwrap())];
+        params.not_after = rcgen::date_time_ymd(2500, 1, 1);
+        let key = KeyPair::generate().unwrap();
+        let certificate = params.signed_by(&key, &issuer).unwrap();
+        let contents = Contents {
+            ca: issuer.pem().into_bytes(),
+            certificate: certificate.pem().into_bytes(),
+            key: key.serialize_pem().into_bytes(),
+            revocation_lists: None,
+        };
+        let [ca, certificate, key] = ["ca", "certificate", "key"].map(Into::into);
+        let files = TlsFiles { ca, certificate, key };
+        Loaded::new(&Sources { files, revocation_lists: None }, &contents).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn connection_is_refused_in_the_second_after_its_certificate_has_expired() {
+        const LEFT: Duration = Duration::from_secs(10_000);
+        let current = Current::new(certificate());
+        let loaded = current.loaded();
+        let end = loaded.not_after.duration_since(std::time::UNIX_EPOCH).unwrap();
+        for side in [Side::Client, Side::Server] {
+            let start = Instant::now();
+            let now = || UnixTime::since_unix_epoch(end - LEFT + start.elapsed());
+            let refused = current.until_refused(&loaded.certified_key.cert, side, now);
+            let reason = timeout(2 * LEFT, refused).await.expect("it is refused");
+            assert!(reason.contains("/node/1 expired on"), "{reason}");
+            assert_eq!(start.elapsed().as_secs(), LEFT.as_secs() + 1);
+        }
+    }
+}

@@ -1,0 +1,243 @@
+//! The content of the files of a certificate, checked.
+
+use std::cmp::Reverse;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use quinn::Side;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{
+    CertificateDer, CertificateRevocationListDer, PrivateKeyDer, TrustAnchor, UnixTime,
+};
+use rustls::sign::CertifiedKey;
+use rustls::{Error, InconsistentKeys, RootCertStore};
+use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
+
+use super::crypto::provider;
+use super::error::TlsError;
+use super::files::{Contents, Sources, TlsFiles};
+use super::holder::Holder;
+use super::identity::PeerIdentity;
+use super::revocation::RevocationLists;
+use super::verify::{ClientVerifier, ServerVerifier, reason};
+
+/// The own certificate with its private key, and what verifies the certificates of others.
+#[derive(Debug)]
+pub(super) struct Loaded {
+    pub(super) identity: PeerIdentity,
+    pub(super) certified_key: Arc<CertifiedKey>,
+    /// For nodes that this side dials.
+    pub(super) of_dialled: ServerVerifier,
+    /// For nodes and clients that dial this side.
+    pub(super) of_dialling: ClientVerifier,
+    /// Why the trusted authorities do not accept the own certificate, if so. A revocation does not count.
+    pub(super) own_refusal: Option<String>,
+    /// The file of the certificate.
+    path: PathBuf,
+    not_before: SystemTime,
+    pub(super) not_after: SystemTime,
+}
+
+impl Loaded {
+    /// Checks that the parts belong together and are valid now. Errors name the files in `sources`.
+    pub(super) fn new(sources: &Sources, contents: &Contents) -> Result<Self, TlsError> {
+        let files = &sources.files;
+        let roots = Arc::new(roots(&files.ca, &contents.ca)?);
+        let chain = certificates("certificate", &files.certificate, &contents.certificate)?;
+        let certified_key = Arc::new(certified_key(files, chain, &contents.key)?);
+        let chain = &certified_key.cert;
+        let (not_before, not_after) = check_dates(&files.certificate, &chain[0])?;
+        let identity = PeerIdentity::from_certificate(&chain[0])
+            .map_err(|source| TlsError::NoIdentity { path: files.certificate.clone(), source })?;
+        let unusable_lists = |detail: String| TlsError::NotPem {
+            what: "usable revocation list",
+            path: sources.revocation_lists.clone().unwrap_or_default(),
+            detail,
+        };
+        let lists = revocation_lists(contents).map_err(unusable_lists)?;
+        let revocation =
+            RevocationLists::parse(&lists).map_err(|e| unusable_lists(e.to_string()))?;
+        if !lists.is_empty() {
+            check_names(&files.ca, &contents.ca, &roots)?;
+        }
+        let without_lists = ClientVerifier::new(Arc::clone(&roots), provider(), Vec::new())?;
+        let accepted = without_lists.verify(&chain[0], &chain[1..], UnixTime::now());
+        let of_dialling = ClientVerifier::new(Arc::clone(&roots), provider(), lists)?;
+        let own = of_dialling.verify(&chain[0], &chain[1..], UnixTime::now());
+        if let Err(Error::InvalidCertRevocationList(problem)) = own {
+            // Every certificate of the authority would be refused.
+            return Err(unusable_lists(format!("{problem:?}")));
+        }
+        Ok(Self {
+            identity,
+            of_dialled: ServerVerifier::new(roots, provider(), revocation),
+            of_dialling,
+            own_refusal: accepted.err().map(|error| reason(&error)),
+            path: files.certificate.clone(),
+            not_before,
+            not_after,
+            certified_key,
+        })
+    }
+
+    /// Verifies the certificate of the other side of a connection, on which this one is `side`.
+    pub(super) fn verify(
+        &self,
+        chain: &[CertificateDer<'_>],
+        side: Side,
+        now: UnixTime,
+    ) -> Result<(), String> {
+        let Some((certificate, intermediates)) = chain.split_first() else {
+            return Err("the other side presented no certificate".to_owned());
+        };
+        let verified = match side {
+            Side::Client => self.of_dialled.verify(certificate, intermediates, now),
+            Side::Server => self.of_dialling.verify(certificate, intermediates, now),
+        };
+        verified.map_err(|error| reason(&error))
+    }
+
+    /// A warning for operators if the certificate does not permit what its holder does with it.
+    pub(super) fn usage_warning(&self) -> Option<String> {
+        let (_, certificate) = X509Certificate::from_der(&self.certified_key.cert[0]).ok()?;
+        let usage = certificate.extended_key_usage().ok()??.value;
+        let needed = match self.identity {
+            // A node accepts connections and dials.
+            PeerIdentity::Node { .. } => {
+                [("serverAuth", usage.server_auth), ("clientAuth", usage.client_auth)]
+            }
+            PeerIdentity::Client { .. } => [("clientAuth", usage.client_auth); 2],
+        };
+        let (missing, _) = needed.into_iter().find(|(_, is_permitted)| !is_permitted)?;
+        (!usage.any).then(|| {
+            format!(
+                "our own certificate {} ({}) restricts its usage and lacks {missing}: others refuse \
+                 connections; issue it with {}, or without an extended key usage",
+                self.path.display(),
+                self.identity,
+                match self.identity {
+                    PeerIdentity::Node { .. } => "serverAuth and clientAuth",
+                    PeerIdentity::Client { .. } => "clientAuth",
+                }
+            )
+        })
+    }
+
+    /// A warning for operators if the certificate has expired, or has less than a quarter of its validity
+    /// left and less than 30 days.
+    pub(super) fn expiry_warning(&self, now: SystemTime) -> Option<String> {
+        const LEFT_MIN: Duration = Duration::from_secs(30 * 24 * 3600);
+        let validity = self.not_after.duration_since(self.not_before).unwrap_or_default();
+        let left = self.not_after.duration_since(now).unwrap_or_default();
+        if left >= LEFT_MIN.min(validity / 4) {
+            return None;
+        }
+        let Holder { subject, not_after, .. } = Holder::of(&self.certified_key.cert[0]);
+        let expires = if left.is_zero() { "expired" } else { "expires" };
+        Some(format!(
+            "our own certificate {} ({subject}) {expires} on {not_after}: replace it by a renewed one",
+            self.path.display()
+        ))
+    }
+}
+
+fn certified_key(
+    files: &TlsFiles,
+    chain: Vec<CertificateDer<'static>>,
+    key: &[u8],
+) -> Result<CertifiedKey, TlsError> {
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| TlsError::NotPem {
+        what: "private key",
+        path: files.key.clone(),
+        detail: error.to_string(),
+    })?;
+    CertifiedKey::from_der(chain, key, &provider()).map_err(|error| {
+        if error == Error::InconsistentKeys(InconsistentKeys::KeyMismatch) {
+            TlsError::KeyMismatch { key: files.key.clone(), certificate: files.certificate.clone() }
+        } else {
+            TlsError::Unusable(error.to_string())
+        }
+    })
+}
+
+/// Parses certificates: at least one.
+fn certificates(
+    what: &'static str,
+    path: &Path,
+    pem: &[u8],
+) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let not_pem = |detail: String| TlsError::NotPem { what, path: path.to_owned(), detail };
+    let found: Vec<_> = CertificateDer::pem_slice_iter(pem)
+        .collect::<Result<_, _>>()
+        .map_err(|error| not_pem(error.to_string()))?;
+    if found.is_empty() { Err(not_pem("nothing found".to_owned())) } else { Ok(found) }
+}
+
+fn roots(path: &Path, pem: &[u8]) -> Result<RootCertStore, TlsError> {
+    let mut roots = RootCertStore::empty();
+    for authority in certificates("CA certificate", path, pem)? {
+        roots.add(authority).map_err(|error| TlsError::NotPem {
+            what: "usable CA certificate",
+            path: path.to_owned(),
+            detail: error.to_string(),
+        })?;
+    }
+    Ok(roots)
+}
+
+/// Refuses authorities with the same name and different keys. A certificate is looked up in the first list
+/// with the name of its authority, and refused if another key has signed that list.
+fn check_names(path: &Path, pem: &[u8], roots: &RootCertStore) -> Result<(), TlsError> {
+    for (certificate, root) in certificates("CA certificate", path, pem)?.iter().zip(&roots.roots) {
+        let is_other = |other: &TrustAnchor<'_>| {
+            other.subject == root.subject
+                && other.subject_public_key_info != root.subject_public_key_info
+        };
+        if roots.roots.iter().any(is_other) {
+            let Holder { subject, .. } = Holder::of(certificate);
+            return Err(TlsError::SameName { path: path.to_owned(), subject });
+        }
+    }
+    Ok(())
+}
+
+/// Parses revocation lists: at least one, if there is a file. The newest comes first, because only the
+/// first list of an authority counts.
+fn revocation_lists(
+    contents: &Contents,
+) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
+    let Some(pem) = &contents.revocation_lists else { return Ok(Vec::new()) };
+    let mut found: Vec<_> = CertificateRevocationListDer::pem_slice_iter(pem)
+        .collect::<Result<_, _>>()
+        .map_err(|error| error.to_string())?;
+    found.sort_by_cached_key(|list| {
+        let parsed = CertificateRevocationList::from_der(list.as_ref()).ok();
+        Reverse(parsed.and_then(|(_, parsed)| parsed.crl_number().cloned()))
+    });
+    if found.is_empty() { Err("nothing found".to_owned()) } else { Ok(found) }
+}
+
+/// Checks that a certificate is valid now. Returns the beginning and the end of its validity.
+fn check_dates(path: &Path, der: &[u8]) -> Result<(SystemTime, SystemTime), TlsError> {
+    let (_, certificate) = X509Certificate::from_der(der).map_err(|error| TlsError::NotPem {
+        what: "certificate",
+        path: path.to_owned(),
+        detail: error.to_string(),
+    })?;
+    let validity = certificate.validity();
+    let now = SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .map_or(0, |since| i64::try_from(since.as_secs()).unwrap_or(i64::MAX));
+    let Holder { subject, not_before, not_after, .. } = Holder::of(der);
+    if now > validity.not_after.timestamp() {
+        return Err(TlsError::Expired { path: path.to_owned(), subject, not_after });
+    }
+    if now < validity.not_before.timestamp() {
+        return Err(TlsError::NotYetValid { path: path.to_owned(), subject, not_before });
+    }
+    let time = |timestamp: i64| {
+        SystemTime::UNIX_EPOCH + Duration::from_secs(u64::try_from(timestamp).unwrap_or(0))
+    };
+    Ok((time(validity.not_before.timestamp()), time(validity.not_after.timestamp())))
+}

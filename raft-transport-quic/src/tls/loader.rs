@@ -1,0 +1,114 @@
+//! Loads renewed certificates from their files.
+
+use std::fmt;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::PathBuf;
+
+use super::error::TlsError;
+use super::files::{Contents, Sources, TlsFiles};
+use super::own::TlsIdentity;
+
+/// Loads a certificate, and loads it again when its files change.
+///
+/// The host calls [`TlsLoader::look`] from time to time. Only the contents of the files count, so that it
+/// does not matter whether they are written, replaced by others, or reached through links that change.
+pub struct TlsLoader {
+    sources: Sources,
+    identity: TlsIdentity,
+    /// The contents in use.
+    used: Fingerprint,
+    /// Other contents that the last look has found.
+    changed: Option<Fingerprint>,
+    /// Why these were refused, once they were.
+    refused: Option<String>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Fingerprint(u64);
+
+impl TlsLoader {
+    /// As [`TlsIdentity::load`], with a file of certificate revocation lists if there is one.
+    ///
+    /// # Errors
+    /// As [`TlsIdentity::load`].
+    pub fn load(files: TlsFiles, revocation_lists: Option<PathBuf>) -> Result<Self, TlsError> {
+        let sources = Sources { files, revocation_lists };
+        let found = sources.read();
+        let used = Fingerprint::of(&found);
+        let identity = TlsIdentity::new(&sources, &found?)?;
+        identity.log_warnings(&sources.files);
+        Ok(Self { sources, identity, used, changed: None, refused: None })
+    }
+
+    /// The certificate in use. It and its clones are renewed by [`TlsLoader::look`].
+    #[must_use]
+    pub const fn identity(&self) -> &TlsIdentity {
+        &self.identity
+    }
+
+    /// Reads the files, and renews the certificate if they have changed. Files that may still be written are
+    /// left alone: a change is loaded once two looks have found it. Returns `None` if nothing is new.
+    ///
+    /// # Errors
+    /// Why the changed files cannot be used. The earlier contents stay in use, and each look tries again; the
+    /// same reason is returned once.
+    pub fn look(&mut self) -> Option<Result<(), TlsError>> {
+        let found = self.sources.read();
+        let fingerprint = Fingerprint::of(&found);
+        if fingerprint == self.used {
+            (self.changed, self.refused) = (None, None);
+            return None;
+        }
+        if self.changed.replace(fingerprint) != Some(fingerprint) {
+            self.refused = None;
+            return None;
+        }
+        let renewed = found
+            .and_then(|contents| TlsIdentity::new(&self.sources, &contents))
+            .and_then(|renewed| {
+                self.check_authority(&renewed)?;
+                self.identity.renew(&renewed)
+            });
+        match &renewed {
+            Ok(()) => {
+                self.used = fingerprint;
+                self.identity.log_warnings(&self.sources.files);
+            }
+            Err(error) => {
+                let reason = Some(error.to_string());
+                if self.refused == reason {
+                    return None;
+                }
+                self.refused = reason;
+            }
+        }
+        Some(renewed)
+    }
+
+    /// Refuses authorities that do not accept the own certificate any more: the others have certificates of
+    /// the same authority, so that every connection would end.
+    fn check_authority(&self, renewed: &TlsIdentity) -> Result<(), TlsError> {
+        let own_refusal = |identity: &TlsIdentity| identity.current().loaded().own_refusal.clone();
+        match own_refusal(renewed) {
+            Some(reason) if own_refusal(&self.identity).is_none() => {
+                let TlsFiles { ca, certificate, .. } = self.sources.files.clone();
+                Err(TlsError::OwnAuthorityMissing { ca, certificate, reason })
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+}
+
+impl Fingerprint {
+    fn of(found: &Result<Contents, TlsError>) -> Self {
+        let mut hasher = DefaultHasher::new();
+        found.as_ref().map_err(ToString::to_string).hash(&mut hasher);
+        Self(hasher.finish())
+    }
+}
+
+impl fmt::Debug for TlsLoader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TlsLoader").field("sources", &self.sources).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,124 @@
+//! The own certificate.
+
+use std::time::SystemTime;
+
+use quinn::Connection;
+use rustls::pki_types::UnixTime;
+
+use super::current::Current;
+use super::error::TlsError;
+use super::files::{Contents, Sources, TlsFiles};
+use super::identity::PeerIdentity;
+use super::loaded::Loaded;
+use super::negotiated::peer_chain;
+
+/// The own certificate with its private key, and the trusted authorities.
+///
+/// Clones share them: after [`TlsIdentity::renew`] every port and client that was opened with a clone uses
+/// the renewed ones.
+#[derive(Clone, Debug)]
+pub struct TlsIdentity {
+    identity: PeerIdentity,
+    current: Current,
+}
+
+impl TlsIdentity {
+    /// Reads the three files and checks that they belong together and are valid now. Logs a warning
+    /// if other users have access to the private key, or if the certificate does not permit its usage.
+    ///
+    /// To load renewed files while they are in use, see [`TlsLoader`](super::TlsLoader).
+    ///
+    /// # Errors
+    /// The first problem, with the file that has it.
+    pub fn load(files: &TlsFiles) -> Result<Self, TlsError> {
+        let sources = Sources { files: files.clone(), revocation_lists: None };
+        let loaded = Self::new(&sources, &sources.read()?)?;
+        loaded.log_warnings(files);
+        Ok(loaded)
+    }
+
+    /// As [`TlsIdentity::load`], from PEM text. Errors name the paths in `files`, which are not
+    /// read.
+    ///
+    /// # Errors
+    /// As [`TlsIdentity::load`].
+    pub fn from_pem(
+        files: &TlsFiles,
+        ca: &[u8],
+        certificate: &[u8],
+        key: &[u8],
+    ) -> Result<Self, TlsError> {
+        let contents = Contents {
+            ca: ca.to_vec(),
+            certificate: certificate.to_vec(),
+            key: key.to_vec(),
+            revocation_lists: None,
+        };
+        Self::new(&Sources { files: files.clone(), revocation_lists: None }, &contents)
+    }
+
+    pub(super) fn new(sources: &Sources, contents: &Contents) -> Result<Self, TlsError> {
+        let loaded = Loaded::new(sources, contents)?;
+        Ok(Self { identity: loaded.identity.clone(), current: Current::new(loaded) })
+    }
+
+    /// The identity in the own certificate.
+    #[must_use]
+    pub const fn identity(&self) -> &PeerIdentity {
+        &self.identity
+    }
+
+    /// The end of the validity of the own certificate.
+    #[must_use]
+    pub fn not_after(&self) -> SystemTime {
+        self.current.loaded().not_after
+    }
+
+    /// Replaces the certificate, the key, the authorities and the revocation lists by renewed ones. New
+    /// connections use them; [`TlsIdentity::until_refused`] checks the existing ones.
+    ///
+    /// # Errors
+    /// When the renewed certificate names another holder. The earlier one stays in use then.
+    pub fn renew(&self, renewed: &Self) -> Result<(), TlsError> {
+        if renewed.identity != self.identity {
+            return Err(TlsError::OtherHolder {
+                expected: self.identity.clone(),
+                found: renewed.identity.clone(),
+            });
+        }
+        self.current.replace(renewed.current.loaded());
+        Ok(())
+    }
+
+    /// Waits until the other side of a connection has no valid certificate any more, and returns the
+    /// reason: it has expired, was revoked, or its authority is not trusted any more. The caller closes the
+    /// connection with [`CloseCode::Certificate`](crate::CloseCode::Certificate).
+    pub async fn until_refused(&self, connection: &Connection) -> String {
+        let chain = peer_chain(connection).unwrap_or_default();
+        self.current.until_refused(&chain, connection.side(), UnixTime::now).await
+    }
+
+    /// A warning for operators if the certificate restricts its usage and lacks one that its holder needs:
+    /// a node needs `serverAuth` and `clientAuth`, a client `clientAuth`.
+    #[must_use]
+    pub fn usage_warning(&self) -> Option<String> {
+        self.current.loaded().usage_warning()
+    }
+
+    /// A warning for operators if the certificate has expired at this time or expires soon: if less than 30
+    /// days and less than a quarter of its validity are left.
+    #[must_use]
+    pub fn expiry_warning(&self, now: SystemTime) -> Option<String> {
+        self.current.loaded().expiry_warning(now)
+    }
+
+    pub(super) const fn current(&self) -> &Current {
+        &self.current
+    }
+
+    pub(super) fn log_warnings(&self, files: &TlsFiles) {
+        for warning in [files.key_warning(), self.usage_warning()].into_iter().flatten() {
+            tracing::warn!("{warning}");
+        }
+    }
+}

@@ -1,0 +1,264 @@
+//! Certificates that are renewed or revoked while they are in use.
+
+use std::net::Ipv4Addr;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use quinn::{Connection, Endpoint};
+use raft_core::NodeId;
+use raft_core::ports::{PeerAddress, Transport};
+use raft_transport_quic::tls::{
+    PeerIdentity, Protocol, SERVER_NAME, TlsError, TlsFiles, TlsLoader, client_config,
+    server_config,
+};
+use raft_transport_quic::{PeerStatus, QuicTransport};
+use rcgen::ExtendedKeyUsagePurpose;
+use rustls::pki_types::CertificateDer;
+use tokio::time::timeout;
+
+use crate::authority::{Authority, CLUSTER, Issued};
+use crate::raw::{ONE, TWO, WAIT_MAX, start};
+
+fn name(node: NodeId) -> String {
+    PeerIdentity::Node { cluster: CLUSTER, node }.to_string()
+}
+
+fn files_in(directory: &Path) -> TlsFiles {
+    let [ca, certificate, key] =
+        ["ca.pem", "node.pem", "node.key"].map(|file| directory.join(file));
+    TlsFiles { ca, certificate, key }
+}
+
+fn write(issued: &Issued, directory: &Path) -> TlsFiles {
+    std::fs::create_dir_all(directory).unwrap();
+    let files = files_in(directory);
+    std::fs::write(&files.ca, &issued.ca).unwrap();
+    std::fs::write(&files.certificate, &issued.certificate).unwrap();
+    std::fs::write(&files.key, &issued.key).unwrap();
+    files
+}
+
+/// Two files cannot be replaced at once, and a program may write slowly.
+#[test]
+fn changed_files_are_used_once_they_are_complete_and_fit_together() {
+    let ca = Authority::new("ours");
+    let directory = tempfile::tempdir().unwrap();
+    let files = write(&ca.issue_for_years(&[&name(ONE)], 2020, 2490), directory.path());
+    let mut loader = TlsLoader::load(files.clone(), None).unwrap();
+    let tls = loader.identity().clone();
+    let first = tls.not_after();
+    assert!(loader.look().is_none());
+
+    let renewed = ca.issue_for_years(&[&name(ONE)], 2020, 2500);
+    std::fs::write(&files.certificate, &renewed.certificate[..100]).unwrap();
+    assert!(loader.look().is_none(), "it may still be written");
+    let error = loader.look().unwrap().unwrap_err();
+    assert!(error.to_string().contains("node.pem"), "{error}");
+    assert!(loader.look().is_none(), "the reason is reported once");
+    std::fs::write(&files.certificate, &renewed.certificate).unwrap();
+    assert!(loader.look().is_none());
+    let error = loader.look().unwrap().unwrap_err();
+    assert!(matches!(error, TlsError::KeyMismatch { .. }), "{error}");
+    assert_eq!(tls.not_after(), first);
+
+    std::fs::write(&files.key, &renewed.key).unwrap();
+    assert!(loader.look().is_none());
+    loader.look().unwrap().unwrap();
+    assert!(tls.not_after() > first);
+    assert!(loader.look().is_none());
+}
+
+/// Kubernetes replaces a link to the directory of all files.
+#[test]
+fn files_behind_a_link_are_used_when_the_link_changes() {
+    let ca = Authority::new("ours");
+    let directory = tempfile::tempdir().unwrap();
+    let link = directory.path().join("data");
+    let point_to = |target: &str| {
+        let next = directory.path().join("next");
+        symlink(target, &next).unwrap();
+        std::fs::rename(next, &link).unwrap();
+    };
+    write(&ca.issue_for_years(&[&name(ONE)], 2020, 2490), &directory.path().join("1"));
+    write(&ca.issue_for_years(&[&name(ONE)], 2020, 2500), &directory.path().join("2"));
+    write(&ca.issue(&[&name(TWO)]), &directory.path().join("3"));
+    point_to("1");
+    let mut loader = TlsLoader::load(files_in(&link), None).unwrap();
+    let first = loader.identity().not_after();
+    point_to("2");
+    assert!(loader.look().is_none());
+    loader.look().unwrap().unwrap();
+    let second = loader.identity().not_after();
+    assert!(second > first);
+    point_to("3");
+    assert!(loader.look().is_none());
+    let error = loader.look().unwrap().unwrap_err();
+    assert!(matches!(error, TlsError::OtherHolder { .. }), "{error}");
+    assert_eq!(loader.identity().not_after(), second);
+}
+
+fn presented(connection: &Connection) -> CertificateDer<'static> {
+    let chain = connection.peer_identity().unwrap();
+    chain.downcast::<Vec<CertificateDer<'static>>>().unwrap().remove(0)
+}
+
+/// Neither the port nor the client is opened again.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn renewed_certificates_are_presented_on_new_connections() {
+    let ca = Authority::new("ours");
+    let any_port = (Ipv4Addr::LOCALHOST, 0).into();
+    let (one, two) = (ca.node(ONE), ca.node(TWO));
+    let server = Endpoint::server(server_config(&one, Protocol::Peer).unwrap(), any_port).unwrap();
+    let client = Endpoint::client(any_port).unwrap();
+    let dial = client_config(&two, Protocol::Peer).unwrap();
+    for _ in 0..2 {
+        let renewed = [ca.issue(&[&name(ONE)]), ca.issue(&[&name(TWO)])];
+        one.renew(&renewed[0].load().unwrap()).unwrap();
+        two.renew(&renewed[1].load().unwrap()).unwrap();
+        let address = server.local_addr().unwrap();
+        let dialled = client.connect_with(dial.clone(), address, SERVER_NAME).unwrap();
+        let accepted = async { server.accept().await.unwrap().await };
+        let (dialled, accepted) = tokio::join!(dialled, accepted);
+        let seen = [presented(&dialled.unwrap()), presented(&accepted.unwrap())];
+        assert_eq!(seen, renewed.map(|issued| issued.certificate_der()));
+    }
+}
+
+async fn until(transport: &QuicTransport, wanted: impl Fn(&PeerStatus) -> bool) {
+    let reached = async {
+        while !transport.status().iter().all(&wanted) {
+            tokio::task::yield_now().await;
+        }
+    };
+    let reached = timeout(WAIT_MAX, reached).await;
+    assert!(reached.is_ok(), "{:?}", transport.status());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn revoked_certificate_ends_its_connection_and_opens_no_other() {
+    let ca = Authority::new("ours");
+    let directory = tempfile::tempdir().unwrap();
+    let lists: PathBuf = directory.path().join("revoked.pem");
+    std::fs::write(&lists, ca.revocation_list(&[])).unwrap();
+    let files = write(&ca.issue(&[&name(TWO)]), directory.path());
+    let mut loader = TlsLoader::load(files, Some(lists.clone())).unwrap();
+    let revoked = ca.issue(&[&name(ONE)]);
+    let (one, _inbox) = start(ONE, revoked.load().unwrap());
+    let (two, _inbox) = start(TWO, loader.identity().clone());
+    one.set_peers(&[PeerAddress::new(TWO, two.local_addr().to_string())], None);
+    two.set_peers(&[PeerAddress::new(ONE, one.local_addr().to_string())], None);
+    until(&one, |peer| peer.connected).await;
+    until(&two, |peer| peer.connected).await;
+
+    // The newest list of an authority counts, wherever it is in the file.
+    let appended = ca.revocation_list(&[]) + &ca.revocation_list(&[&revoked]);
+    std::fs::write(&lists, appended).unwrap();
+    assert!(loader.look().is_none());
+    loader.look().unwrap().unwrap();
+    let refused = |by: &'static str| {
+        move |peer: &PeerStatus| {
+            let error = peer.last_error.as_deref().unwrap_or_default();
+            !peer.connected && error.contains(by) && error.contains("/node/1 is revoked by")
+        }
+    };
+    // Each of them dials the other one again.
+    until(&one, refused("refused by the other side")).await;
+    until(&two, refused("refused here")).await;
+}
+
+/// Otherwise every certificate of the authority would be refused.
+#[test]
+fn revocation_list_of_another_authority_with_the_same_name_is_refused() {
+    let (ca, other) = (Authority::new("ours"), Authority::new("ours"));
+    let directory = tempfile::tempdir().unwrap();
+    let files = write(&ca.issue(&[&name(ONE)]), directory.path());
+    let lists = directory.path().join("revoked.pem");
+    for content in [other.revocation_list(&[]), ca.pem(), String::new()] {
+        std::fs::write(&lists, content).unwrap();
+        let error = TlsLoader::load(files.clone(), Some(lists.clone())).unwrap_err();
+        let error = error.to_string();
+        assert!(error.contains("revoked.pem contains no usable revocation list"), "{error}");
+    }
+}
+
+/// A revocation list names its authority, and is signed by one of them only.
+#[test]
+fn authorities_with_the_same_name_are_refused_together_with_revocation_lists() {
+    let (ca, next) = (Authority::new("ours"), Authority::new("ours"));
+    let directory = tempfile::tempdir().unwrap();
+    let files = write(&ca.issue(&[&name(ONE)]), directory.path());
+    let lists = directory.path().join("revoked.pem");
+    std::fs::write(&lists, ca.revocation_list(&[])).unwrap();
+    std::fs::write(&files.ca, ca.pem() + &ca.pem()).unwrap();
+    TlsLoader::load(files.clone(), Some(lists.clone())).unwrap();
+    std::fs::write(&files.ca, ca.pem() + &next.pem()).unwrap();
+    TlsLoader::load(files.clone(), None).unwrap();
+    let error = TlsLoader::load(files, Some(lists)).unwrap_err().to_string();
+    assert!(error.contains("ca.pem") && error.contains("CN=ours"), "{error}");
+}
+
+/// Otherwise the node would refuse all others, which have certificates of the same authority.
+#[test]
+fn renewed_authorities_must_include_that_of_the_own_certificate() {
+    let (ca, next) = (Authority::new("ours"), Authority::new("next"));
+    let directory = tempfile::tempdir().unwrap();
+    let files = write(&ca.issue(&[&name(ONE)]), directory.path());
+    let mut loader = TlsLoader::load(files.clone(), None).unwrap();
+    for wrong in [next.pem(), Authority::new("ours").pem()] {
+        std::fs::write(&files.ca, wrong).unwrap();
+        assert!(loader.look().is_none());
+        let error = loader.look().unwrap().unwrap_err().to_string();
+        assert!(error.contains("ca.pem") && error.contains("CN=ours"), "{error}");
+    }
+    std::fs::write(&files.ca, ca.pem() + &next.pem()).unwrap();
+    assert!(loader.look().is_none());
+    loader.look().unwrap().unwrap();
+    write(&next.issue(&[&name(ONE)]), directory.path());
+    assert!(loader.look().is_none());
+    loader.look().unwrap().unwrap();
+}
+
+/// A client may know only the authority of the nodes.
+#[test]
+fn certificate_of_an_authority_that_its_holder_never_trusted_is_renewed() {
+    let (ca, other) = (Authority::new("ours"), Authority::new("other"));
+    let directory = tempfile::tempdir().unwrap();
+    write(&ca.issue(&[&name(ONE)]).with_trusted(&other), directory.path());
+    let mut loader = TlsLoader::load(files_in(directory.path()), None).unwrap();
+    write(&ca.issue(&[&name(ONE)]).with_trusted(&other), directory.path());
+    assert!(loader.look().is_none());
+    loader.look().unwrap().unwrap();
+}
+
+#[test]
+fn certificate_that_does_not_permit_its_usage_is_reported() {
+    use ExtendedKeyUsagePurpose::{Any, ClientAuth, ServerAuth};
+    let ca = Authority::new("ours");
+    let client = PeerIdentity::Client { cluster: CLUSTER, name: "web".to_owned() }.to_string();
+    let warning = |holder: &str, usages: &[ExtendedKeyUsagePurpose]| {
+        let issued = ca.issue_for_usage(&[holder], 2020, 2500, usages);
+        issued.load().unwrap().usage_warning()
+    };
+    let node = name(ONE);
+    for usages in [&[][..], &[Any], &[ServerAuth, ClientAuth]] {
+        assert_eq!(warning(&node, usages), None, "{usages:?}");
+    }
+    assert!(warning(&node, &[ServerAuth]).unwrap().contains("lacks clientAuth"));
+    assert!(warning(&node, &[ClientAuth]).unwrap().contains("lacks serverAuth"));
+    assert_eq!(warning(&client, &[ClientAuth]), None);
+    assert!(warning(&client, &[ServerAuth]).unwrap().contains("lacks clientAuth"));
+}
+
+#[test]
+fn expiry_is_reported_in_the_last_quarter_of_the_validity_and_the_last_30_days() {
+    const DAY: Duration = Duration::from_secs(24 * 3600);
+    let ca = Authority::new("ours");
+    let tls = ca.issue_for_years(&[&name(ONE)], 2020, 2500).load().unwrap();
+    let warning = |left: Duration| tls.expiry_warning(tls.not_after() - left);
+    assert_eq!(warning(30 * DAY), None);
+    assert!(warning(29 * DAY).unwrap().contains("/node/1) expires on"));
+    let expired = tls.expiry_warning(tls.not_after() + DAY).unwrap();
+    assert!(expired.contains("expired on") && expired.contains("2500"), "{expired}");
+    assert_eq!(tls.expiry_warning(SystemTime::now()), None);
+}
