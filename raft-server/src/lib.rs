@@ -27,9 +27,10 @@ pub mod space;
 
 pub use node::{
     BoxError, CapturedState, ChangeMembershipError, Consistency, DURATION_BUCKETS,
-    DurationHistogram, EventStream, Exclusion, Freshness, HostFinding, HostInsight, Leadership,
-    MembershipInForce, Node, NodeBuilder, NodeCounters, NodeExplanation, NodeHandle, NodeStatus,
-    NodeTask, NodeThread, ProposeError, QueueDepths, QueueLimits, ReadError, ReadOutput, RefusedBy,
-    RestoreError, SimulatedHost, SnapshotOptions, SnapshotRequestError, StartError, StopReason,
-    StreamedEvent, TooLittleSpace, TransferDirection, TransferError, TransferProgress,
+    DurationHistogram, EventStream, Exclusion, Freshness, HostFinding, HostInsight,
+    LONG_DURATION_BUCKETS, Leadership, LongDurations, MembershipInForce, Node, NodeBuilder,
+    NodeCounters, NodeExplanation, NodeHandle, NodeStatus, NodeTask, NodeThread, ProposeError,
+    QueueDepths, QueueLimits, ReadError, ReadOutput, RefusedBy, RestoreError, SimulatedHost,
+    SnapshotOptions, SnapshotRequestError, StartError, StopReason, StreamedEvent, TooLittleSpace,
+    TransferDirection, TransferError, TransferProgress,
 };

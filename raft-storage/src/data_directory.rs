@@ -17,7 +17,8 @@ use std::time::Duration;
 
 pub use identity_file::{IdentityFile, IdentityRecord, Stage};
 
-const LOCK_FILE: &str = "LOCK";
+/// The file that a [`DirectoryLock`] creates. It stays after the lock is released.
+pub const LOCK_FILE: &str = "LOCK";
 
 /// Why the files of a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]

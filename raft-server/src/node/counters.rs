@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::count::Count;
-use super::histogram::{DurationHistogram, DurationRecorder};
+use super::histogram::{DurationHistogram, DurationRecorder, LongDurations};
 
 /// Counts since the start of the node; they never fall.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -30,6 +30,8 @@ pub struct NodeCounters {
     pub persists: u64,
     /// Durations of those calls.
     pub persist_time: DurationHistogram,
+    /// The last bucket of `persist_time`, in parts.
+    pub long_persists: LongDurations,
     /// Flushes of the state machine.
     pub apply_batches: u64,
     /// Entries applied, those without a command included.
@@ -124,7 +126,7 @@ impl Counters {
     }
 
     pub(super) fn values(&self) -> NodeCounters {
-        let persist_time = self.persist_time.values();
+        let (persist_time, long_persists) = self.persist_time.values();
         let proposals_busy = self.proposals_busy.get();
         let proposals_redirected = self.proposals_redirected.get();
         let proposals_failed_otherwise = self.proposals_failed_otherwise.get();
@@ -139,6 +141,7 @@ impl Counters {
             persist_batches: persist_time.count,
             persists: self.persists.get(),
             persist_time,
+            long_persists,
             apply_batches: self.apply_batches.get(),
             applied_entries: self.applied_entries.get(),
             apply_failures: self.apply_failures.get(),

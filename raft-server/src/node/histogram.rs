@@ -5,17 +5,29 @@ use std::time::Duration;
 use super::clock::nanos;
 use super::count::Count;
 
-/// Upper bounds of the buckets of a [`DurationHistogram`]: 1 ms, doubling up to 8.192 s. They are those of etcd, so
-/// that its dashboards and alerts apply.
+/// Upper bounds of the buckets of a [`DurationHistogram`]: 50 µs, doubling up to 409.6 ms.
 pub const DURATION_BUCKETS: [Duration; 14] = {
     let mut bounds = [Duration::ZERO; 14];
     let mut bucket = 0;
     while bucket < bounds.len() {
-        bounds[bucket] = Duration::from_millis(1 << bucket);
+        bounds[bucket] = Duration::from_micros(50 << bucket);
         bucket += 1;
     }
     bounds
 };
+
+/// Upper bounds that divide the last bucket of a [`DurationHistogram`]: those of etcd from 512 ms to 8.192 s, so
+/// that its alerts apply.
+pub const LONG_DURATION_BUCKETS: [Duration; 5] = [
+    Duration::from_millis(512),
+    Duration::from_millis(1024),
+    Duration::from_millis(2048),
+    Duration::from_millis(4096),
+    Duration::from_millis(8192),
+];
+
+/// The number of durations in each of [`LONG_DURATION_BUCKETS`], and beyond the last one.
+pub type LongDurations = [u64; LONG_DURATION_BUCKETS.len() + 1];
 
 /// How often an operation took how long.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -32,23 +44,26 @@ pub struct DurationHistogram {
 /// Records durations into a [`DurationHistogram`].
 #[derive(Debug, Default)]
 pub(super) struct DurationRecorder {
-    buckets: [Count; DURATION_BUCKETS.len() + 1],
+    buckets: [Count; DURATION_BUCKETS.len()],
+    long: [Count; LONG_DURATION_BUCKETS.len() + 1],
     sum_nanos: Count,
 }
 
 impl DurationRecorder {
     pub(super) fn record(&self, duration: Duration) {
-        self.buckets[DURATION_BUCKETS.partition_point(|bound| *bound < duration)].add(1);
+        let place = |bounds: &[Duration]| bounds.partition_point(|bound| *bound < duration);
+        let short = self.buckets.get(place(&DURATION_BUCKETS));
+        short.unwrap_or_else(|| &self.long[place(&LONG_DURATION_BUCKETS)]).add(1);
         self.sum_nanos.add(nanos(duration));
     }
 
-    pub(super) fn values(&self) -> DurationHistogram {
-        let buckets = std::array::from_fn(|bucket| self.buckets[bucket].get());
-        DurationHistogram {
-            buckets,
-            sum: Duration::from_nanos(self.sum_nanos.get()),
-            count: buckets.iter().sum(),
-        }
+    pub(super) fn values(&self) -> (DurationHistogram, LongDurations) {
+        let long = self.long.each_ref().map(Count::get);
+        let beyond = long.iter().sum();
+        let buckets =
+            std::array::from_fn(|bucket| self.buckets.get(bucket).map_or(beyond, Count::get));
+        let sum = Duration::from_nanos(self.sum_nanos.get());
+        (DurationHistogram { buckets, sum, count: buckets.iter().sum() }, long)
     }
 }
 
@@ -62,10 +77,12 @@ mod tests {
         recorder.record(DURATION_BUCKETS[0]);
         recorder.record(DURATION_BUCKETS[0] + Duration::from_nanos(1));
         recorder.record(Duration::from_secs(3600));
-        let values = recorder.values();
+        recorder.record(Duration::from_secs(1));
+        let (values, long) = recorder.values();
+        assert_eq!(long, [0, 1, 0, 0, 0, 1]);
         assert_eq!(values.buckets[..2], [1, 1]);
-        assert_eq!(values.buckets[DURATION_BUCKETS.len()], 1);
-        assert_eq!(values.count, 3);
+        assert_eq!(values.buckets[DURATION_BUCKETS.len()], 2);
+        assert_eq!(values.count, 4);
         assert!(values.sum > Duration::from_secs(3600));
     }
 }

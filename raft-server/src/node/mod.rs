@@ -65,7 +65,7 @@ pub use event_stream::{EventStream, StreamedEvent};
 pub use exclusion::Exclusion;
 pub use explanation::{HostFinding, HostInsight, NodeExplanation};
 pub use handle::NodeHandle;
-pub use histogram::{DURATION_BUCKETS, DurationHistogram};
+pub use histogram::{DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations};
 pub use host::{NodeTask, NodeThread, SimulatedHost};
 pub use peer_refusals::RefusedBy;
 pub use queue_limits::QueueLimits;

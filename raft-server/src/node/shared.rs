@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
-use raft_core::{Contradiction, Explanation, Identity, Timestamp};
+use raft_core::{Contradiction, Explanation, Identity, NodeId, Timestamp};
 use tokio::sync::watch;
 
 use super::counters::Counters;
@@ -52,6 +52,7 @@ pub(super) struct Shared {
 pub(super) struct PublishedStatus {
     pub(super) raft: raft_core::Status,
     pub(super) explanation: Explanation,
+    pub(super) leader_in_contact: Option<NodeId>,
     pub(super) at: Instant,
 }
 
@@ -102,7 +103,12 @@ impl fmt::Debug for Shared {
 impl PublishedStatus {
     /// The state at the core's time `now`.
     pub(super) fn of(core: &raft_core::Node, now: Timestamp) -> Self {
-        Self { raft: core.status(), explanation: core.explain(now), at: Instant::now() }
+        Self {
+            raft: core.status(),
+            explanation: core.explain(now),
+            leader_in_contact: core.leader_in_contact(),
+            at: Instant::now(),
+        }
     }
 }
 

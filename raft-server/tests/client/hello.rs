@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 
 use quinn::{Connection, ConnectionError, Endpoint};
 use raft_core::ClusterId;
+use raft_server::kv::client::{Client, ClientConfig};
 use raft_server::kv::client_api::ClientApiConfig;
 use raft_server::kv::protocol::{
     ClientHello, REQUEST_BYTES_MAX, Request, RequestBody, Response, ResponseBody,
@@ -14,6 +15,7 @@ use raft_transport_quic::tls::{self, Protocol, SERVER_NAME, TlsIdentity};
 use raft_transport_quic::{CloseCode, VersionRange};
 
 use super::cluster::Cluster;
+use super::fake_node::FakeNode;
 use super::raw_client::{HELLO, RawClient, dial, frame};
 use super::setup::within;
 use super::single::SingleNode;
@@ -165,5 +167,18 @@ async fn connection_ends_when_the_certificate_of_the_client_is_refused() {
     };
     assert_eq!(close.error_code, CloseCode::Certificate.into());
     let reason = String::from_utf8_lossy(&close.reason);
+    assert!(reason.contains("a trusted authority of that name did not sign it"), "{reason}");
+}
+
+#[tokio::test]
+async fn client_ends_its_connection_when_the_certificate_of_the_node_is_refused() {
+    let issuer = Issuer::new();
+    let (node, tls) = (FakeNode::new(&issuer, 1), issuer.client());
+    let client = Client::new(ClientConfig::new(vec![node.address()], tls.clone())).unwrap();
+    let _call = tokio::spawn(async move { client.get("key".into()).await });
+    let mut connection = within(node.accept()).await;
+    within(connection.request()).await;
+    tls.renew(&Issuer::new().client()).unwrap();
+    let reason = within(connection.closed()).await.to_string();
     assert!(reason.contains("a trusted authority of that name did not sign it"), "{reason}");
 }

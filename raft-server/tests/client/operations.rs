@@ -169,6 +169,7 @@ async fn last_part_of_a_captured_state_is_sent_again() {
     assert_eq!(request(&mut client, read(0)).await, first);
     let end = request(&mut client, read(part.len() as u64)).await;
     assert_eq!(end, SnapshotResponse::End { checksum: crc32c::crc32c(part) });
+    assert_eq!(request(&mut client, read(part.len() as u64)).await, end);
 }
 
 #[tokio::test]

@@ -90,7 +90,7 @@ fn flags_and_variables_are_read_alike_by_all_commands() {
     let mut cluster = Cluster::started(1);
     block_on(cluster.leader(&cluster.client()));
     for key in ["a/1", "a/2", "b/1", "b/2", "c"] {
-        succeed(&cluster, &["put", key, "v"]);
+        assert_eq!(succeed(&cluster, &["put", key, "v", "-o", "raw"]), "", "values only");
     }
     for range in [["--prefix", "a/"], ["a/", "--prefix"]] {
         let arguments =
@@ -109,6 +109,9 @@ fn flags_and_variables_are_read_alike_by_all_commands() {
     let (code, message) = ended(&mut client(&cluster, &other));
     assert_eq!(code, Some(2), "{message}");
     assert!(message.contains("`http://127.0.0.1:9` is not the address of a node"), "{message}");
+
+    let (_, message) = ended(&mut client(&cluster, &["get", "c", "--crl", "/missing.crl"]));
+    assert!(message.contains("/missing.crl"), "{message}");
 
     let get = ["get", "c"];
     let empty = ["RAFT_ENDPOINTS", "RAFT_CACERT", "RAFT_TIMEOUT"].map(|name| (name, ""));
@@ -198,4 +201,28 @@ fn client_that_ends_during_its_handshake_causes_no_warning() {
     until_logged(&cluster, 1, "a client did not complete its handshake");
     cluster.stop();
     assert!(!cluster.log(1).contains("refused a connection"), "{}", cluster.log(1));
+}
+
+/// A learner never campaigns, so that its term keeps its leader.
+#[test]
+fn leader_that_a_learner_remembers_does_not_count() {
+    let mut cluster = Cluster::started(2);
+    let leader = block_on(async {
+        until_pinned(&cluster.client()).await;
+        cluster.leader(&cluster.client()).await
+    });
+    let learner = 3 - leader;
+    let address = cluster.ports(learner).client.to_string();
+    succeed(&cluster, &["members", "demote", &learner.to_string()]);
+    succeed(&cluster, &["put", "after", "1"]);
+    let applied = ["get", "after", "--serializable", "--endpoints", &address];
+    until_blocking(
+        || run(&cluster, &applied).status.success().then_some(()),
+        || "the node does not learn of its demotion".to_owned(),
+    );
+    cluster.kill(leader);
+    for command in ["status", "explain"] {
+        let code = || run(&cluster, &[command, "--endpoints", &address]).status.code();
+        until_blocking(|| (code() == Some(4)).then_some(()), || format!("{command} succeeds"));
+    }
 }

@@ -3,6 +3,7 @@
 //! A node often runs as a user of its own, and an operator inspects or restores its data as root. What root
 //! creates there, the node could not open.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io;
@@ -33,8 +34,10 @@ struct Owned {
     /// Open, because its owner may replace any part of the path.
     directory: File,
     path: PathBuf,
-    /// What this process creates in it; if this is `None`, all that belongs to root.
+    /// The directory that this process creates in it; `None` if it is the data directory.
     created: Option<OsString>,
+    /// What belonged to root before, and stays so: a key, or anything in a directory that was named by mistake.
+    of_root: BTreeSet<PathBuf>,
     user: Uid,
     group: Gid,
 }
@@ -53,27 +56,42 @@ impl Owned {
         let path = existing(directory)?;
         let opened = File::open(path).ok()?;
         let metadata = opened.metadata().ok()?;
-        (metadata.uid() != 0).then(|| Self {
+        let mut owned = (metadata.uid() != 0).then(|| Self {
             directory: opened,
             path: path.to_owned(),
             created: created.map(OsStr::to_owned),
             user: Uid::from_raw(metadata.uid()),
             group: Gid::from_raw(metadata.gid()),
-        })
+            of_root: BTreeSet::new(),
+        })?;
+        let mut of_root = BTreeSet::new();
+        let mut record = |entry: &Entry<'_>| {
+            if entry.owner == 0 {
+                of_root.insert(entry.path.to_owned());
+            }
+            Ok(())
+        };
+        owned.visit(&mut record).ok()?;
+        owned.of_root = of_root;
+        Some(owned)
     }
 
     fn give(&self) -> io::Result<()> {
         let mut give = |entry: &Entry<'_>| {
-            if entry.owner != 0 {
+            if entry.owner != 0 || self.of_root.contains(entry.path) {
                 return Ok(());
             }
             let (user, group) = (Some(self.user), Some(self.group));
             Ok(chownat(entry.parent, entry.name, user, group, AtFlags::SYMLINK_NOFOLLOW)?)
         };
+        self.visit(&mut give)
+    }
+
+    fn visit(&self, visitor: &mut impl FnMut(&Entry<'_>) -> io::Result<()>) -> io::Result<()> {
         let directory = self.directory.as_fd();
         match &self.created {
-            Some(name) => visit(directory, name, &self.path.join(name), &mut give),
-            None => visit_all(directory, &self.path, &mut give),
+            Some(name) => visit(directory, name, &self.path.join(name), visitor),
+            None => visit_all(directory, &self.path, visitor),
         }
     }
 }
@@ -225,6 +243,9 @@ mod tests {
             assert_eq!(fs::metadata(path.join(created)).unwrap().gid(), NODE);
         }
         assert_eq!(fs::metadata(path.join(LOST_AND_FOUND)).unwrap().uid(), 0);
+        fs::write(path.join("key"), "").unwrap();
+        drop(KeptOwner::of(path));
+        assert_eq!(fs::metadata(path.join("key")).unwrap().uid(), 0, "it was there before");
         assert_eq!(fs::metadata(other.path()).unwrap().uid(), 0);
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::{ConnectError, Connection, ConnectionError, IdleTimeout, TransportConfig};
-use raft_transport_quic::tls::{self, Protocol, SERVER_NAME};
+use raft_transport_quic::tls::{self, Protocol, SERVER_NAME, TlsIdentity};
 use raft_transport_quic::{CloseCode, Names, PortWatch, UdpNetwork};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -50,6 +50,7 @@ impl DialError {
 pub(super) struct Dialler {
     network: UdpNetwork,
     client: quinn::ClientConfig,
+    tls: TlsIdentity,
     hello: ClientHello,
     dial_timeout: Duration,
     silence_timeout: Duration,
@@ -78,6 +79,7 @@ impl Dialler {
             names: Names::new(&config.network),
             ports: LocalPorts::new(&config.network),
             client,
+            tls: config.tls.clone(),
             hello: ClientHello { versions: SUPPORTED_VERSIONS, cluster: Some(cluster) },
             dial_timeout: config.dial_timeout,
             silence_timeout: config.silence_timeout,
@@ -164,6 +166,7 @@ impl Dialler {
             NodeConnection::start(connection.clone(), server_hello, (send, receive), reader);
         tokio::spawn(liveness::watch(Arc::clone(&connection), port, self.silence_timeout));
         tokio::spawn(members_watch::watch(Arc::clone(&connection)));
+        tokio::spawn(close_when_refused(Arc::clone(&connection), self.tls.clone()));
         Ok(connection)
     }
 
@@ -184,6 +187,15 @@ impl Dialler {
 
     pub(super) fn is_closed(&self) -> bool {
         self.ports.is_closed()
+    }
+}
+
+/// Closes a connection when the certificate of its node has expired or is revoked.
+async fn close_when_refused(connection: Arc<NodeConnection>, tls: TlsIdentity) {
+    tokio::select! {
+        biased;
+        _ = connection.quic().closed() => {}
+        reason = tls.until_refused(connection.quic()) => connection.close(&reason),
     }
 }
 

@@ -10,6 +10,7 @@ pub(super) async fn explain(node: &NodeHandle) -> ExplanationReport {
     let findings =
         lines.map(|(topic, text)| FindingReport { topic: topic.to_owned(), text }).collect();
     let raft = &explanation.raft;
-    let (node, role, term, leader) = (raft.node, raft.role.into(), raft.term, raft.leader);
+    let leader = raft.leader.filter(|_| node.leader_in_contact().is_some());
+    let (node, role, term) = (raft.node, raft.role.into(), raft.term);
     ExplanationReport { node, role, term, leader, findings }
 }

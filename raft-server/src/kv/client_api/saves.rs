@@ -2,7 +2,7 @@
 //!
 //! Each belongs to the certificate identity of a client: another one can neither read nor end it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -22,6 +22,8 @@ pub(super) const PART_BYTES: usize = 1 << 20;
 const SAVES_MAX: usize = 4;
 /// Those of one identity, so that it leaves places to others.
 const SAVES_OF_IDENTITY_MAX: usize = 2;
+/// Ends of captured states that are kept, for clients that have not received them.
+const ENDS_MAX: usize = 64;
 /// How long a captured state is kept for the next request.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
 
@@ -42,6 +44,16 @@ struct State {
     /// By their ids, which are random: a client that continues after a restart of the node must not get a part
     /// of another state.
     open: BTreeMap<u64, Open>,
+    /// The latest ones. A lost response must not make a client read everything again.
+    ends: VecDeque<End>,
+}
+
+/// The last response about a captured state.
+#[derive(Debug)]
+struct End {
+    id: u64,
+    offset: u64,
+    checksum: u32,
 }
 
 /// A captured state that is kept for its client.
@@ -128,7 +140,7 @@ impl Saves {
             None => false,
         };
         let part = if sent { receiver.await.ok() } else { None };
-        part.unwrap_or_else(|| failed(NOT_KEPT))
+        part.or_else(|| self.state().end_at(id, offset)).unwrap_or_else(|| failed(NOT_KEPT))
     }
 
     /// The map changes as a whole, so it is consistent after a panic under the lock.
@@ -138,6 +150,16 @@ impl Saves {
 }
 
 impl State {
+    fn record(&mut self, end: End) {
+        self.ends.truncate(ENDS_MAX - 1);
+        self.ends.push_front(end);
+    }
+
+    fn end_at(&self, id: u64, offset: u64) -> Option<SnapshotResponse> {
+        let end = self.ends.iter().find(|end| (end.id, end.offset) == (id, offset))?;
+        Some(SnapshotResponse::End { checksum: end.checksum })
+    }
+
     /// Why a client cannot have another state captured.
     fn refusal(&self, client: &PeerIdentity) -> Option<&'static str> {
         let of_client = self.open.values().filter(|open| open.client == *client).count();
@@ -192,6 +214,9 @@ async fn serve(slot: Slot, save: Save, mut requests: mpsc::Receiver<ReadPart>) {
             break;
         };
         kept = next;
+        if let SnapshotResponse::End { checksum } = part {
+            slot.saves.state().record(End { id: slot.id, offset, checksum });
+        }
         let _ = response.send(part);
     }
     let _ = network.spawn_blocking(async { drop(kept) }).await;

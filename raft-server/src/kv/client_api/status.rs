@@ -34,7 +34,7 @@ pub(super) async fn status(
         node: raft.node,
         role: raft.role.into(),
         term: raft.term,
-        leader: raft.leader,
+        leader: raft.leader.filter(|_| node.leader_in_contact().is_some()),
         first_index: raft.first_index,
         last_log: raft.last_log,
         commit_index: raft.commit_index,

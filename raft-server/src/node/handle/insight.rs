@@ -2,6 +2,8 @@
 
 use std::sync::{Arc, PoisonError};
 
+use raft_core::NodeId;
+
 use super::{NodeHandle, STATUS_TIME_MAX};
 use crate::node::event_stream::EventStream;
 use crate::node::exclusion::Exclusion;
@@ -48,6 +50,13 @@ impl NodeHandle {
         }
         let raft = shared.status.borrow().explanation.clone();
         NodeExplanation { raft, host }
+    }
+
+    /// The leader that the node had recently heard from at the last [`status`](Self::status), or the node itself
+    /// if it led. [`leadership`](Self::leadership) of a learner names a failed leader until there is another.
+    #[must_use]
+    pub fn leader_in_contact(&self) -> Option<NodeId> {
+        self.shared().status.borrow().leader_in_contact
     }
 
     /// Why the node takes no part in its cluster, if it does not: it was removed, is not added yet, or has

@@ -20,6 +20,8 @@ pub(crate) struct ClientFile {
     pub(crate) certificate: PathBuf,
     /// The client's private key (PEM).
     pub(crate) key: PathBuf,
+    /// The revocation lists of the authorities (PEM).
+    pub(crate) crl: Option<PathBuf>,
 }
 
 /// A client file that cannot be used.
@@ -44,6 +46,7 @@ impl ClientFile {
         for file in [&mut file.ca, &mut file.certificate, &mut file.key] {
             *file = directory.join(&*file);
         }
+        file.crl = file.crl.map(|crl| directory.join(crl));
         Ok(file)
     }
 
@@ -75,12 +78,14 @@ mod tests {
             ca: "ca.pem".into(),
             certificate: "/elsewhere/client.pem".into(),
             key: "client.key".into(),
+            crl: Some("revoked.pem".into()),
         };
         std::fs::write(&path, written.to_toml()).unwrap();
         let read = ClientFile::read(&path).unwrap();
         assert_eq!(read.endpoints, written.endpoints);
         assert_eq!(read.ca, directory.path().join("ca.pem"));
         assert_eq!(read.certificate, Path::new("/elsewhere/client.pem"));
+        assert_eq!(read.crl, Some(directory.path().join("revoked.pem")));
         assert_eq!(read.key, directory.path().join("client.key"));
     }
 

@@ -26,11 +26,15 @@ enum Obstacle {
 pub(super) async fn watch(node: NodeHandle, identity: Identity) -> Failure {
     let mut membership = node.membership();
     let mut refusals = node.refusals();
+    let mut leadership = node.subscribe();
     let mut logged = None;
     loop {
         let in_force = membership.borrow_and_update().clone();
         let refused_by = refusals.borrow_and_update().clone();
-        let found = obstacle(&in_force.membership, in_force.participation, &refused_by);
+        leadership.mark_unchanged();
+        // A member that lags may refuse a node that the leader has admitted.
+        let found = obstacle(&in_force.membership, in_force.participation, &refused_by)
+            .filter(|&found| found == Obstacle::OtherBootstrap || node.exclusion().is_some());
         if found != logged {
             logged = found;
             match found {
@@ -41,6 +45,7 @@ pub(super) async fn watch(node: NodeHandle, identity: Identity) -> Failure {
         }
         let changed = tokio::select! {
             changed = membership.changed() => changed,
+            changed = leadership.changed() => changed,
             changed = refusals.changed() => changed,
         };
         if changed.is_err() {

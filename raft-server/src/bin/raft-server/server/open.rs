@@ -147,7 +147,7 @@ fn find(config: &Config, log_dir: &Path) -> Result<Option<NodeRecord>, Failure> 
     let found = read(data_dir)?;
     if is_restoring(data_dir) {
         let message = format!(
-            "a restore into {} was interrupted: run `raft-server snapshot restore` again",
+            "a restore into {} is in progress or was interrupted: wait for it, or run `raft-server snapshot restore` again",
             data_dir.display()
         );
         return Err(Failure::new(Exit::Config, message));
@@ -181,10 +181,9 @@ fn find(config: &Config, log_dir: &Path) -> Result<Option<NodeRecord>, Failure> 
 fn create(config: &Config) -> Result<NodeRecord, Failure> {
     let data_dir = &config.data_dir;
     data_directory::create(data_dir).map_err(|error| open_failure(&error.into()))?;
-    // Another process may create the same directory.
+    // Another process may create the same directory, or restore into it.
     let _lock = DirectoryLock::acquire(data_dir).map_err(|error| open_failure(&error.into()))?;
-    if let Some(record) = read(data_dir)? {
-        check_same_creation(config, &record)?;
+    if let Some(record) = find(config, &data_dir.join(LOG_DIRECTORY))? {
         return Ok(record);
     }
     let bootstrap = config.bootstrap.then(|| fingerprint_of(&config.members));

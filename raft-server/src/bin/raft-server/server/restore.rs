@@ -9,7 +9,7 @@ use raft_core::ports::{HardState, LogReset, SnapshotReader};
 use raft_core::{Entries, LogId, Persist, PersistId};
 use raft_server::kv::state_machine::{CapturedSummary, KvOptions, KvStateMachine};
 use raft_server::space;
-use raft_storage::data_directory::{self, Stage};
+use raft_storage::data_directory::{self, DirectoryLock, LOCK_FILE, Stage};
 use raft_storage::open_snapshot_file;
 
 use super::failure::{open_failure, store_failure};
@@ -43,8 +43,6 @@ pub(crate) fn restore(
     skipped_revisions: u64,
 ) -> Result<CapturedSummary, Failure> {
     let data_dir = &config.data_dir;
-    // Dropped after the stores are closed.
-    let _kept = KeptOwner::of(data_dir);
     check_empty(data_dir)?;
     let mut reader = open_saved(file)?;
     // The whole file is verified before anything is written.
@@ -56,7 +54,9 @@ pub(crate) fn restore(
     check_space(config, size_bytes)?;
     reader.seek(0).map_err(|error| unusable(file, &error))?;
 
-    remove_interrupted(data_dir)?;
+    // Dropped after the stores are closed.
+    let _kept = KeptOwner::of(data_dir);
+    let _lock = claim(data_dir)?;
     let draft = data_dir.join(DRAFT_DIRECTORY);
     write(&draft, config, &mut *reader, skipped_revisions)?;
     publish(&draft, data_dir)
@@ -124,6 +124,17 @@ fn beginning_after(last: LogId, config: &Config) -> Persist {
     }
 }
 
+/// Locks the data directory against a first start and other restores, and clears it. Either may have filled it
+/// while the snapshot was verified.
+fn claim(data_dir: &Path) -> Result<DirectoryLock, Failure> {
+    let lock = data_directory::create(data_dir)
+        .and_then(|()| DirectoryLock::acquire(data_dir))
+        .map_err(|error| open_failure(&error.into()))?;
+    check_empty(data_dir)?;
+    remove_interrupted(data_dir)?;
+    Ok(lock)
+}
+
 /// The root of a volume holds files of its file system, and an interrupted restore has left a part.
 fn check_empty(data_dir: &Path) -> Result<(), Failure> {
     let entries = match fs::read_dir(data_dir) {
@@ -133,7 +144,7 @@ fn check_empty(data_dir: &Path) -> Result<(), Failure> {
     };
     let is_interrupted = is_restoring(data_dir);
     let is_known = |name: &str| {
-        name == LOST_AND_FOUND
+        [LOST_AND_FOUND, LOCK_FILE].contains(&name)
             || name.starts_with('.')
             || is_interrupted && [DRAFT_DIRECTORY, LOG_DIRECTORY, STORE_DIRECTORY].contains(&name)
     };
@@ -211,4 +222,24 @@ fn publish(draft: &Path, data_dir: &Path) -> std::io::Result<()> {
 
 fn failed(operation: &str, path: &Path, error: &std::io::Error) -> String {
     format!("{operation} {} failed: {error}", path.display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restore_removes_nothing_of_another_restore_or_of_a_node() {
+        let directory = tempfile::tempdir().unwrap();
+        let data_dir = directory.path();
+        let first = claim(data_dir).unwrap();
+        for name in [DRAFT_DIRECTORY, LOG_DIRECTORY] {
+            fs::create_dir(data_dir.join(name)).unwrap();
+        }
+        assert!(claim(data_dir).is_err(), "the first one is in progress");
+        fs::write(data_dir.join(IDENTITY_FILE), "").unwrap();
+        drop(first);
+        assert!(claim(data_dir).is_err(), "the first one is complete");
+        assert!(data_dir.join(LOG_DIRECTORY).exists());
+    }
 }

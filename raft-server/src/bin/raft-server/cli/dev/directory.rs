@@ -222,6 +222,7 @@ fn create(path: &Path, options: ClusterOptions) -> Result<Cluster, DirectoryErro
         write(path, &config_name(node.id), &node_config(&cluster, node))?;
     }
     let client = ClientFile {
+        crl: None,
         endpoints: cluster.nodes.iter().map(|node| node.client.to_string()).collect(),
         ca: CA_FILE.into(),
         certificate: "client.pem".into(),

@@ -27,7 +27,7 @@ pub(crate) enum Format {
     Table,
     /// One line of JSON; bytes that are not UTF-8 are in `key_hex` and `value_hex`
     Json,
-    /// The bytes of the values, and nothing else; what has no values is printed as in a table
+    /// The bytes of the values, and nothing else; reports and counts as in a table
     Raw,
 }
 
@@ -40,14 +40,6 @@ pub(crate) struct Printer {
 impl Printer {
     pub(crate) const fn new(format: Format) -> Self {
         Self { format }
-    }
-
-    /// The printer of a result that has no values, because none were requested.
-    pub(crate) const fn without_values(self) -> Self {
-        match self.format {
-            Format::Table | Format::Raw => Self { format: Format::Table },
-            Format::Json => self,
-        }
     }
 
     pub(crate) fn put(self, revision: Revision, prev: Option<&KeyValue>) -> io::Result<()> {
@@ -136,9 +128,8 @@ impl Printer {
 
     pub(crate) fn compacted(self, revision: Revision) -> io::Result<()> {
         write(&match self.format {
-            Format::Table | Format::Raw => {
-                format!("compacted; the store is at revision {revision}\n").into()
-            }
+            Format::Raw => Vec::new(),
+            Format::Table => format!("compacted; the store is at revision {revision}\n").into(),
             Format::Json => json_line(&json!({ "revision": revision.get() })),
         })
     }
@@ -202,7 +193,8 @@ impl Printer {
 
     pub(crate) fn transferred(self, leader: NodeId) -> io::Result<()> {
         write(&match self.format {
-            Format::Table | Format::Raw => format!("node {leader} leads\n").into(),
+            Format::Raw => Vec::new(),
+            Format::Table => format!("node {leader} leads\n").into(),
             Format::Json => json_line(&json!({ "leader": leader.get() })),
         })
     }
@@ -260,14 +252,16 @@ impl Printer {
 
     pub(crate) fn settings_changed(self, version: LogIndex) -> io::Result<()> {
         write(&match self.format {
-            Format::Table | Format::Raw => format!("the settings have version {version}\n").into(),
+            Format::Raw => Vec::new(),
+            Format::Table => format!("the settings have version {version}\n").into(),
             Format::Json => json_line(&json!({ "version": version.get() })),
         })
     }
 
     pub(crate) fn membership_changed(self, version: LogIndex) -> io::Result<()> {
         write(&match self.format {
-            Format::Table | Format::Raw => format!("the membership has version {version}\n").into(),
+            Format::Raw => Vec::new(),
+            Format::Table => format!("the membership has version {version}\n").into(),
             Format::Json => json_line(&json!({ "version": version.get() })),
         })
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use raft_server::kv::client::ClientConfig;
-use raft_transport_quic::tls::{TlsError, TlsIdentity};
+use raft_transport_quic::tls::{TlsError, TlsLoader};
 
 use crate::cli::client_file::{ClientFile, ClientFileError};
 use crate::cli::sourced::Sourced;
@@ -38,6 +38,9 @@ pub(crate) struct ConnectionValues {
     /// Private key of this client (PEM)
     #[arg(id = "tls_key", long = "key", value_name = "FILE", env = "RAFT_KEY")]
     tls_key: Option<PathBuf>,
+    /// Revocation lists (PEM): a node whose certificate is on one is refused
+    #[arg(long, value_name = "FILE", env = "RAFT_CRL")]
+    crl: Option<PathBuf>,
     /// Time limit of the command, in seconds [default: 5; 600 for `compact-log` and backups]
     #[arg(long, value_name = "SECONDS", env = "RAFT_TIMEOUT")]
     timeout: Option<f64>,
@@ -75,7 +78,8 @@ impl ConnectionArgs {
             return Err(ConnectionError::Timeout(seconds));
         }
         let file = self.file()?;
-        let tls = TlsIdentity::load(&file.tls_files())?;
+        let crl = self.args.crl.as_ref().or(file.crl.as_ref()).cloned();
+        let tls = TlsLoader::load(file.tls_files(), crl)?.identity().clone();
         let mut config = ClientConfig::new(file.endpoints, tls);
         if let Some(seconds) = self.args.timeout {
             config.timeout = Duration::from_secs_f64(seconds);
@@ -100,7 +104,7 @@ impl ConnectionArgs {
             (given.is_empty(), cacert, cert, tls_key)
         {
             let (ca, certificate, key) = (ca.clone(), certificate.clone(), key.clone());
-            return Ok(ClientFile { endpoints: given, ca, certificate, key });
+            return Ok(ClientFile { endpoints: given, ca, certificate, key, crl: None });
         }
         let default = Path::new(DEFAULT_FILE);
         let path = match client_file {

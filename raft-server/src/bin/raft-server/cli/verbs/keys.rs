@@ -141,7 +141,6 @@ pub(crate) async fn put(args: PutArgs) -> Result<Ended, VerbError> {
         })?),
     };
     let (client, printer) = args.cluster.client()?;
-    let printer = if args.prev { printer } else { printer.without_values() };
     let put = Put { key: bytes(args.key), value, prev_kv: args.prev };
     let Revisioned { revision, value } = client.put(put).await?;
     printer.put(revision, value.as_ref()).map_err(VerbError::Print)?;
@@ -175,7 +174,6 @@ pub(crate) async fn del(args: DelArgs) -> Result<Ended, VerbError> {
     };
     let Revisioned { revision, value } =
         deletion::delete(&client, DeleteRange { range, prev_kv: args.prev }).await?;
-    let printer = if args.prev { printer } else { printer.without_values() };
     printer.deleted(revision, &value).map_err(VerbError::Print)?;
     Ok(Ended::Done)
 }

@@ -8,7 +8,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use raft_core::NodeId;
-use raft_server::{DURATION_BUCKETS, DurationHistogram};
+use raft_server::{DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations};
 
 /// Writes metrics, one after another.
 pub(super) struct Page<'page, 'encoder> {
@@ -59,9 +59,12 @@ impl Page<'_, '_> {
         name: &str,
         help: &str,
         times: &DurationHistogram,
+        long: &LongDurations,
     ) -> fmt::Result {
-        let bounds = DURATION_BUCKETS.iter().map(Duration::as_secs_f64).chain([f64::INFINITY]);
-        let buckets: Vec<(f64, u64)> = bounds.zip(times.buckets).collect();
+        let bounds =
+            DURATION_BUCKETS.iter().chain(&LONG_DURATION_BUCKETS).map(Duration::as_secs_f64);
+        let counts = times.buckets[..DURATION_BUCKETS.len()].iter().chain(long).copied();
+        let buckets: Vec<(f64, u64)> = bounds.chain([f64::INFINITY]).zip(counts).collect();
         let mut metric = self.encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
         metric.encode_histogram::<prometheus_client::encoding::NoLabelSet>(
             times.sum.as_secs_f64(),

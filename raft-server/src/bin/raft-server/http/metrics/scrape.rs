@@ -111,6 +111,7 @@ impl Scrape {
             "etcd_disk_wal_fsync_duration_seconds",
             "Time to make a batch of log entries durable",
             &counters.persist_time,
+            &counters.long_persists,
         )
     }
 
@@ -470,7 +471,7 @@ an index of the log. A test compares this document with the code.
             "etcd_server_proposals_pending 5",
             "etcd_server_proposals_failed_total 2",
             "etcd_server_leader_changes_seen_total 2",
-            "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.001\"} 0",
+            "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.4096\"} 0",
             "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"8.192\"} 0",
         ] {
             assert!(text.lines().any(|found| found == line), "{line} is not in {text}");

@@ -15,10 +15,20 @@ pub(super) fn parse(text: &str) -> Result<Txn, SyntaxError> {
 }
 
 /// Parses a transaction that consists of several arguments. Each key and each value that is an argument of
-/// its own is taken as it is.
+/// its own is taken as it is, unless it is quoted as a whole.
 pub(super) fn parse_arguments(arguments: Vec<OsString>) -> Result<Txn, SyntaxError> {
     let (text, tokens) = lex_arguments(arguments);
     parse_tokens(&text, &tokens)
+}
+
+/// Whether one of several arguments is quoted as a whole, so that its quotes are syntax.
+pub(super) fn has_quoted_argument(arguments: Vec<OsString>) -> bool {
+    lex_arguments(arguments).1.iter().any(is_quoted_argument)
+}
+
+fn is_quoted_argument(token: &Token) -> bool {
+    matches!(token.kind, TokenKind::Quoted(_))
+        && token.argument.as_ref().is_some_and(|argument| argument.token_count == 1)
 }
 
 fn parse_tokens(text: &str, tokens: &[Token]) -> Result<Txn, SyntaxError> {
@@ -49,10 +59,11 @@ impl Parser<'_> {
             }
         }
         let then = self.operations()?;
+        let is_argument = self.tokens.first().is_some_and(|token| token.argument.is_some());
         let has_else = self.takes_word("else");
         let otherwise = if has_else { self.operations()? } else { Vec::new() };
         // A variable with this word would otherwise turn the deletion of a range into that of one key.
-        if otherwise.is_empty() && has_else {
+        if otherwise.is_empty() && has_else && is_argument {
             return Err(self.error("expected put, get or del after `else`"));
         }
         if then.is_empty() && otherwise.is_empty() {
@@ -168,10 +179,11 @@ impl Parser<'_> {
 
     fn range(&mut self) -> Result<KeyRange, SyntaxError> {
         let start = self.text_of("a key")?;
+        let has_end = self.has_end()?;
         if self.takes_word("--prefix") {
             return Ok(KeyRange::Prefix(start));
         }
-        if self.has_end()? {
+        if has_end {
             Ok(KeyRange::Span { start, end: self.text_of("a key")? })
         } else {
             Ok(KeyRange::Key(start))
@@ -189,8 +201,8 @@ impl Parser<'_> {
             });
         };
         match kind {
-            TokenKind::Word(word) if word == "else" => Ok(false),
-            TokenKind::Word(_) if *token_count == 1 => Ok(true),
+            TokenKind::Word(word) if *token_count == 1 => Ok(word != "else"),
+            TokenKind::Quoted(_) if *token_count == 1 => Ok(true),
             TokenKind::Separator if bytes.iter().all(|byte| b" \t\r\n;".contains(byte)) => {
                 Ok(false)
             }
@@ -207,16 +219,12 @@ impl Parser<'_> {
 
     /// The next token as a key or value. Keywords must be quoted.
     fn text_of(&mut self, what: &str) -> Result<Bytes, SyntaxError> {
-        let [Token { kind, argument, .. }, rest @ ..] = self.tokens else {
+        let [token @ Token { kind, argument, .. }, rest @ ..] = self.tokens else {
             return Err(self.error(&format!("expected {what}")));
         };
-        if let Some(Argument { bytes, token_count }) = argument {
-            if *token_count == 1 && matches!(kind, TokenKind::Quoted(_)) {
-                return Err(self.error(
-                    "these quotes may be syntax or a part of the text: omit them, or write the transaction \
-                     as one argument",
-                ));
-            }
+        if let Some(Argument { bytes, token_count }) = argument
+            && !is_quoted_argument(token)
+        {
             self.tokens = &self.tokens[*token_count..];
             return Ok(bytes.clone());
         }
@@ -299,12 +307,11 @@ mod tests {
     }
 
     #[test]
-    fn else_without_an_operation_is_an_error() {
+    fn argument_else_without_an_operation_is_an_error() {
         let arguments = ["del", "a", "else"].map(OsString::from).to_vec();
-        for refused in [parse_arguments(arguments), parse("put a b else")] {
-            let error = refused.unwrap_err().to_string();
-            assert!(error.contains("after `else`"), "{error}");
-        }
+        let error = parse_arguments(arguments).unwrap_err().to_string();
+        assert!(error.contains("after `else`"), "{error}");
+        assert_eq!(parse("put a b else").unwrap(), parse("put a b").unwrap());
     }
 
     #[test]
@@ -409,14 +416,13 @@ mod tests {
         assert_eq!(&put.value[..], b"\xff");
     }
 
-    /// In one argument these quotes are syntax. Neither what a variable holds nor what is quoted twice may
-    /// be stored differently from what was meant.
+    /// Scripts for release 0.1.0 quote their values in this way.
     #[test]
-    fn argument_in_quotes_of_its_own_is_refused() {
+    fn quotes_around_a_whole_argument_are_syntax() {
         for quoted in ["'a b'", "\"a\\tb\"", "''"] {
-            let error = parse_words(&["put", "k", quoted]).unwrap_err().to_string();
-            assert!(error.contains("may be syntax or a part of the text"), "{quoted}: {error}");
-            assert!(parse(&format!("put k {quoted}")).is_ok(), "{quoted}");
+            let whole = parse(&format!("put k {quoted}")).unwrap();
+            assert_eq!(parse_words(&["put", "k", quoted]).unwrap(), whole);
+            assert!(has_quoted_argument(vec!["get".into(), quoted.into()]));
         }
     }
 
@@ -441,7 +447,7 @@ mod tests {
     /// Whether a variable is the end of the range or an operation must not depend on what it holds.
     #[test]
     fn end_of_a_range_is_never_an_operation() {
-        for end in ["; put b 1", "b c", "'b'", "#b", "b;"] {
+        for end in ["; put b 1", "b c", "#b", "b;", "--prefix; del x", "else del x"] {
             assert!(parse_words(&["del", "a", end]).is_err(), "{end}");
         }
         let span = KeyRange::Span { start: "a".into(), end: "b".into() };

@@ -36,8 +36,8 @@ A line break separates operations like `;`. `#` after a blank starts a comment. 
 values that contain blanks, quotes or one of ( ) ; # = ! < >, and those that are keywords:
 'literal', or \"with escapes \\n \\t \\\\ \\\" \\x00\".
 
-Of several arguments, each that is a key or a value is taken as it is, so that variables are safe. One
-that consists of quoted text is refused: its quotes may be syntax or a part of the text.
+Of several arguments, each that is a key or a value is taken as it is, so that no variable is
+executed. Only quotes around a whole argument are removed, with a note.
   raft-server txn put note \"$text\" ';' put time \"$now\"
 
 Example:
@@ -74,6 +74,9 @@ pub(crate) async fn run(args: TxnArgs) -> Result<Ended, VerbError> {
 /// Parses the arguments, or standard input if there are none.
 fn transaction(mut arguments: Vec<OsString>) -> Result<Txn, VerbError> {
     let parsed = if arguments.len() > 1 {
+        if parse::has_quoted_argument(arguments.clone()) {
+            note(format_args!("quotes around a whole argument are not a part of its key or value"));
+        }
         parse::parse_arguments(arguments)
     } else {
         let bytes = match arguments.pop() {
