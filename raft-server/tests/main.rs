@@ -11,5 +11,3 @@ mod node;
 mod process;
 #[cfg(feature = "server")]
 mod recorded;
-#[cfg(feature = "server")]
-mod tidy;
