@@ -42,7 +42,7 @@ test: prerequisites ## Run every test
 	$(CARGO) test --release --workspace --lib --bins --examples
 	$(CARGO) test --release --workspace --test '*'
 
-check: fmt clippy docs no-std tidy ## Format, lints, documentation, raft-core without std, rules of the repository
+check: fmt tidy clippy docs no-std ## Format, lints, documentation, raft-core without std, rules of the repository
 
 fmt:
 	$(CARGO) fmt --all -- --check
@@ -53,8 +53,8 @@ clippy: prerequisites
 docs: prerequisites
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --release --workspace --no-deps
 
-tidy: prerequisites
-	$(CARGO) test --release --workspace --test main -- tidy::
+tidy: ## Check the rules of the repository: links, layout, terms, manifests; takes seconds
+	$(CARGO) test --quiet -p tidy
 
 no-std:
 	@scripts/no_std.sh

@@ -162,3 +162,13 @@ fn run_exits_with_1_for_a_failed_scenario_and_with_2_for_a_file_that_is_none() {
     let output = raft_testkit(&["run"], &[&directory.0.path().join("none.raft")]);
     assert_eq!(output.status.code(), Some(2));
 }
+
+/// With `--help` behind its arguments the program parses them and does nothing.
+#[test]
+fn commands_in_the_documents_parse() {
+    for command in tidy::commands_of("raft-testkit") {
+        let mut program = Command::new(env!("CARGO_BIN_EXE_raft-testkit"));
+        let output = program.args(&command.words()[1..]).arg("--help").output().unwrap();
+        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+    }
+}

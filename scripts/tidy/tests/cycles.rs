@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{SourceFile, files, report};
+use tidy::{SourceFile, files, report};
 
 /// A module as its path in the crate: `["role", "leader"]`.
 type Module = Vec<String>;

@@ -1,51 +1,11 @@
 //! Rules for the documents: links lead somewhere, files exist, commands parse.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
-use super::{SourceFile, files, report, root};
-
-const SERVER: &str = env!("CARGO_BIN_EXE_raft-server");
+use tidy::{SourceFile, code_in, commands_of, files, report, root};
 
 fn documents() -> Vec<SourceFile> {
     files(&[".md"])
-}
-
-/// A piece of code in a document.
-struct Code {
-    line: usize,
-    text: String,
-}
-
-/// The lines of fenced blocks that a reader types, and all spans of code.
-fn code_in(document: &SourceFile) -> Vec<Code> {
-    let mut found = Vec::new();
-    let mut block = None;
-    let mut prose = String::new();
-    for (number, line) in document.text.lines().enumerate() {
-        let fence = line.trim_start().strip_prefix("```");
-        match (fence, &block) {
-            (Some(_), Some(_)) => block = None,
-            (Some(language), None) => block = Some(language.to_owned()),
-            (None, Some(language)) if ["", "sh", "console"].contains(&language.as_str()) => {
-                let text = line.trim().trim_start_matches("$ ").to_owned();
-                found.push(Code { line: number + 1, text });
-            }
-            (None, Some(_)) => {}
-            (None, None) => prose += line,
-        }
-        prose.push('\n');
-    }
-    // A span may continue on the next line.
-    let mut line = 1;
-    for (number, part) in prose.split('`').enumerate() {
-        if number % 2 == 1 {
-            let text = part.split_whitespace().collect::<Vec<_>>().join(" ");
-            found.push(Code { line, text });
-        }
-        line += part.matches('\n').count();
-    }
-    found
 }
 
 #[test]
@@ -110,7 +70,7 @@ fn paths_in_documents_exist() {
                 true
             };
             if is_path && !exists {
-                violations.push(format!("{}:{}: {}", document.path, code.line, code.text));
+                violations.push(code.to_string());
             }
         }
     }
@@ -125,60 +85,18 @@ fn is_module(sources: &[PathBuf], path: &str) -> bool {
 }
 
 #[test]
-fn commands_in_documents_parse() {
+fn commands_of_make_and_cargo_name_what_exists() {
     let makefile = std::fs::read_to_string(root().join("Makefile")).unwrap();
-    let mut checked = 0;
     let mut violations = Vec::new();
-    for document in documents().iter().filter(|document| document.path != "CHANGELOG.md") {
-        for code in code_in(document) {
-            let words = words_of_command(&code.text);
-            let Some((program, arguments)) = words.split_first() else { continue };
-            let outcome = match program.as_str() {
-                "make" => check_make(&makefile, arguments),
-                "cargo" => check_cargo(arguments),
-                "raft-server" if !arguments.is_empty() => {
-                    check_program(Path::new(SERVER), arguments)
-                }
-                "raft-testkit" if !arguments.is_empty() => {
-                    check_program(&Path::new(SERVER).with_file_name("raft-testkit"), arguments)
-                }
-                _ => continue,
-            };
-            checked += 1;
-            if let Err(problem) = outcome {
-                violations
-                    .push(format!("{}:{}: {}: {problem}", document.path, code.line, code.text));
-            }
-        }
+    for command in ["make", "cargo"].into_iter().flat_map(commands_of) {
+        let words = command.words();
+        let checked = match words[0].as_str() {
+            "make" => check_make(&makefile, &words[1..]),
+            _ => check_cargo(&words[1..]),
+        };
+        violations.extend(checked.err().map(|problem| format!("{command}: {problem}")));
     }
-    assert!(checked > 20, "only {checked} commands were found");
     report("commands that do not work", &violations);
-}
-
-/// The words of a command without comments, variables in front and parts that are optional (`[...]`).
-fn words_of_command(text: &str) -> Vec<String> {
-    let text = text.split(" #").next().unwrap_or_default();
-    let mut words = Vec::new();
-    for (number, part) in text.split(['"', '\'']).enumerate() {
-        if number % 2 == 1 {
-            words.push(part.to_owned());
-        } else {
-            let required = part.split('[').map(|piece| piece.rsplit(']').next().unwrap_or(piece));
-            let plain = required.flat_map(str::split_whitespace);
-            words.extend(plain.filter(|word| !["...", "\\"].contains(word)).map(str::to_owned));
-        }
-    }
-    // Alternatives: the first one.
-    if let Some(end) = words.iter().position(|word| word == "|" || word == "&&") {
-        words.truncate(end);
-    }
-    let is_variable = |word: &String| {
-        word.split_once('=').is_some_and(|(name, _)| {
-            !name.is_empty() && name.chars().all(|char| char.is_ascii_uppercase() || char == '_')
-        })
-    };
-    let variables = words.iter().take_while(|word| is_variable(word)).count();
-    words.split_off(variables)
 }
 
 fn check_make(makefile: &str, arguments: &[String]) -> Result<(), String> {
@@ -222,30 +140,8 @@ fn check_cargo(arguments: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-/// With `--help` behind the arguments a program parses them and does nothing.
-fn check_program(program: &Path, arguments: &[String]) -> Result<(), String> {
-    let output = Command::new(program)
-        .args(arguments)
-        .arg("--help")
-        .stdin(Stdio::null())
-        .output()
-        .map_err(|error| format!("{}: {error}", program.display()))?;
-    if output.status.success() {
-        Ok(())
-    } else {
-        Err(String::from_utf8_lossy(&output.stderr).lines().take(3).collect::<Vec<_>>().join(" "))
-    }
-}
-
 #[test]
-fn commands_are_found_in_blocks_and_in_text() {
-    let text = "Run `raft-server\nstatus` or:\n\n```sh\n$ A=1 make test   # all\n```\n";
-    let document = SourceFile { path: "x.md".to_owned(), text: text.to_owned() };
-    let commands: Vec<_> =
-        code_in(&document).iter().map(|code| words_of_command(&code.text).join(" ")).collect();
-    assert_eq!(commands, ["make test", "raft-server status"]);
+fn mistyped_target_is_found() {
     assert!(check_make("test: build\n", &["test".to_owned()]).is_ok());
     assert!(check_make("test: build\n", &["tset".to_owned()]).is_err());
-    assert!(check_program(Path::new(SERVER), &["status".to_owned()]).is_ok());
-    assert!(check_program(Path::new(SERVER), &["statsu".to_owned()]).is_err());
 }

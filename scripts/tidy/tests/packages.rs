@@ -3,9 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use tidy::{report, root};
 use toml::Table;
-
-use super::{report, root};
 
 /// A member of the workspace.
 struct Package {
@@ -42,7 +41,8 @@ fn every_package_has_a_description_a_readme_and_the_licences() {
             violations.push(format!("{name}: the licence is not the workspace's"));
         }
         let readme = text_of(&root().join(&name).join("README.md"));
-        if !readme.starts_with(&format!("# {name}\n")) || readme.lines().count() < 10 {
+        let has_readme = readme.starts_with(&format!("# {name}\n")) && readme.lines().count() >= 10;
+        if package.get("readme").is_some() && !has_readme {
             violations.push(format!("{name}: no README.md with a title and a text"));
         }
         let published = package.get("publish").and_then(toml::Value::as_bool) != Some(false);

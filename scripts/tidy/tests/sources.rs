@@ -1,6 +1,6 @@
 //! Rules for source files.
 
-use super::{SourceFile, files, report};
+use tidy::{SourceFile, files, report};
 
 /// Lines of code in a file; blank lines, comments and unit tests do not count.
 const CODE_LINES_MAX: usize = 400;
@@ -56,6 +56,19 @@ fn no_source_file_is_too_long() {
     report("files that are too long", &violations);
 }
 
+#[test]
+fn root_of_a_module_with_a_directory_is_mod_rs() {
+    let files = files(&[".rs"]);
+    let mut violations = Vec::new();
+    for file in &files {
+        let directory = format!("{}/", file.path.trim_end_matches(".rs"));
+        if files.iter().any(|other| other.path.starts_with(&directory)) {
+            violations.push(format!("{}: move it to {directory}mod.rs", file.path));
+        }
+    }
+    report("modules beside their directories", &violations);
+}
+
 /// Functions are limited by a lint; this checks that the lint is on in every crate.
 #[test]
 fn the_length_of_functions_is_limited_in_every_crate() {
@@ -82,7 +95,7 @@ fn the_length_of_functions_is_limited_in_every_crate() {
 fn tests_do_not_sleep() {
     let mut violations = Vec::new();
     for file in files(&[".rs"]) {
-        if file.path.starts_with("raft-server/tests/tidy/") {
+        if file.path.starts_with("scripts/tidy/") {
             continue;
         }
         let tests_from = if file.is_test() { 0 } else { without_unit_tests(&file).len() };

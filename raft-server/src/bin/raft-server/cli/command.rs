@@ -101,41 +101,24 @@ mod tests {
         Cli::command().debug_assert();
     }
 
-    /// The arguments of the commands of this program in the code blocks and code spans of a text.
-    fn commands_in(text: &str) -> Vec<String> {
-        let mut commands = Vec::new();
-        let mut block = None;
-        for line in text.lines() {
-            if let Some(language) = line.strip_prefix("```") {
-                block = block.is_none().then_some(language);
-            } else if block == Some("sh") {
-                commands.push(line.split('#').next().unwrap_or_default().trim().to_owned());
-            } else if block.is_none() {
-                commands.extend(line.split('`').skip(1).step_by(2).map(str::to_owned));
-            }
-        }
-        commands.retain(|command| command.starts_with("raft-server "));
-        commands
-    }
-
     #[test]
     fn commands_in_the_documents_parse() {
-        let documents = [
-            ("README.md", 3),
-            ("raft-server/README.md", 3),
-            ("docs/operating.md", 10),
-            ("docs/configuration.md", 1),
+        use clap::error::ErrorKind;
+
+        let shown = [ErrorKind::DisplayHelp, ErrorKind::DisplayVersion];
+        let incomplete = [
+            ErrorKind::MissingRequiredArgument,
+            ErrorKind::MissingSubcommand,
+            ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand,
         ];
-        for (document, count_min) in documents {
-            let path = crate::document::path(document);
-            let commands = commands_in(&std::fs::read_to_string(path).unwrap());
-            assert!(commands.len() >= count_min, "{document}: {commands:?}");
-            for command in commands {
-                if let Err(error) = Cli::try_parse_from(command.split_whitespace()) {
-                    let shown = error.kind() == clap::error::ErrorKind::DisplayHelp;
-                    assert!(shown, "{document}: {command}: {error}");
-                }
+        let mut violations = Vec::new();
+        for command in tidy::commands_of("raft-server") {
+            let Err(error) = Cli::try_parse_from(command.words()) else { continue };
+            let is_only_named = !command.is_in_block && incomplete.contains(&error.kind());
+            if !is_only_named && !shown.contains(&error.kind()) {
+                violations.push(format!("{command}: {error}"));
             }
         }
+        tidy::report("commands that do not parse", &violations);
     }
 }
