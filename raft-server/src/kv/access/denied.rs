@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::kv::state_machine::KeyRange;
+use crate::kv::data::KeyRange;
 
 /// A right that a request needs.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -6,10 +6,10 @@ use raft_transport_quic::tls::PeerIdentity;
 
 use super::denied::{Denied, Right};
 use super::role::{Role, name_of, permits};
-use crate::kv::protocol::{RequestBody, SnapshotRequest};
-use crate::kv::state_machine::{
+use crate::kv::data::{
     KeyRange, KeyValue, Op, Outcome, Output, Projection, RangeRequest, TxnOp, TxnOpResult,
 };
+use crate::kv::protocol::{RequestBody, SnapshotRequest};
 
 /// Clients read whether this key exists to learn the newest revision, which is no secret.
 const REVISION_PROBE: &[u8] = b"\0";
@@ -185,7 +185,7 @@ mod tests {
     use raft_core::ClusterId;
 
     use super::*;
-    use crate::kv::state_machine::{
+    use crate::kv::data::{
         Compare, DeleteRange, Expected, Put, RangeResult, Relation, Revision, Txn, TxnResult,
     };
 

@@ -2,7 +2,7 @@
 
 use raft_transport_quic::tls::PeerIdentity;
 
-use crate::kv::state_machine::KeyRange;
+use crate::kv::data::KeyRange;
 
 /// Rights, and the clients that have them.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]

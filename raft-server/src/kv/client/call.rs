@@ -13,8 +13,8 @@ use super::dial::{Dialler, no_response};
 use super::error::Error;
 use super::nodes::{NodeIndex, Nodes, Target};
 use super::progress::{Attempts, Progress, RetrySafety};
+use crate::kv::data::SessionId;
 use crate::kv::protocol::{FrameError, Refusal, RequestBody, Response, ResponseBody};
-use crate::kv::state_machine::SessionId;
 
 /// What all clones of a client share.
 #[derive(Debug)]

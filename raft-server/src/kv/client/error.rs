@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_core::LogIndex;
 use raft_transport_quic::tls::TlsError;
 
-use crate::kv::state_machine::StoreRefusal;
+use crate::kv::data::StoreRefusal;
 use crate::space::NoSpace;
 
 /// Why a call failed, and whether the write was applied: after [`Error::Unknown`] it may have been

@@ -14,13 +14,13 @@ use super::outputs::{mismatch, output, unexpected};
 use super::progress::RetrySafety;
 use super::snapshots::SnapshotDownload;
 use super::{session, snapshots};
+use crate::kv::data::{
+    Command, DeleteRange, Deleted, KeyRange, KeyValue, Op, Outcome, Output, Put, QueryResult,
+    QueryResultBody, RangeRequest, RangeResult, Revision, Txn, TxnResult,
+};
 use crate::kv::protocol::{
     Consistency, ExplanationReport, MemberChange, MemberReport, MembershipReport, RequestBody,
     ResponseBody, StatusReport,
-};
-use crate::kv::state_machine::{
-    Command, DeleteRange, Deleted, KeyRange, KeyValue, Op, Outcome, Output, Put, QueryResult,
-    QueryResultBody, RangeRequest, RangeResult, Revision, Txn, TxnResult,
 };
 
 /// A client of one cluster. Clones share connections and sessions; a clone is cheap.

@@ -7,11 +7,11 @@ use tokio::time::{Instant, sleep};
 use super::error::Error;
 use super::handle::{Client, Read, Revisioned};
 use super::outputs::mismatch;
-use crate::kv::protocol::Consistency;
-use crate::kv::state_machine::{
+use crate::kv::data::{
     DeleteRange, Deleted, KeyRange, KeyValue, Op, Outcome, Output, Projection, RangeRequest,
     RangeResult, Revision, StoreRefusal, Txn, TxnOp, TxnOpResult,
 };
+use crate::kv::protocol::Consistency;
 
 /// How often a read begins again because its revision was compacted.
 const RESTARTS_MAX: u32 = 5;

@@ -1,8 +1,8 @@
 //! Checks that a response is of the kind that its request requires.
 
 use super::error::Error;
+use crate::kv::data::{Outcome, Output};
 use crate::kv::protocol::ResponseBody;
-use crate::kv::state_machine::{Outcome, Output};
 
 /// The output of a command. A node that responds with anything else may have applied it.
 pub(super) fn output(response: ResponseBody) -> Result<Output, Error> {

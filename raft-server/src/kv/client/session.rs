@@ -9,8 +9,8 @@ use super::call::{Caller, IdleSession};
 use super::error::Error;
 use super::outputs::{mismatch, output};
 use super::progress::{Attempts, RetrySafety};
+use crate::kv::data::{Command, Op, Outcome, Output, SessionSerial};
 use crate::kv::protocol::RequestBody;
-use crate::kv::state_machine::{Command, Op, Outcome, Output, SessionSerial};
 
 /// Applies an operation once.
 pub(super) async fn command(caller: &Caller, op: Op) -> Result<Output, Error> {

@@ -6,9 +6,9 @@ use super::error::Error;
 use super::handle::Client;
 use super::outputs::{mismatch, unexpected};
 use super::progress::RetrySafety;
+use crate::kv::data::{Op, Outcome, SessionLimitChange, SessionLimits};
 use crate::kv::protocol::{RequestBody, ResponseBody, SettingsReport};
 use crate::kv::settings::SettingChange;
-use crate::kv::state_machine::{Op, Outcome, SessionLimitChange, SessionLimits};
 
 impl Client {
     /// The settings that the cluster can replicate, with their values in force at one node: any

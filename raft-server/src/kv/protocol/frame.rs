@@ -7,7 +7,7 @@ use raft_transport_quic::FrameTooLarge;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::kv::state_machine::blob;
+use crate::kv::data::blob;
 
 /// The largest frame in bytes: a response.
 pub const FRAME_BYTES_MAX: usize = 8 << 20;

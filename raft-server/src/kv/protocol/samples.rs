@@ -7,7 +7,7 @@ use super::{
     Consistency, FollowerReport, LeaderHint, MemberReport, Refusal, Request, RequestBody, Response,
     ResponseBody, Role, StatusReport,
 };
-use crate::kv::state_machine::{
+use crate::kv::data::{
     Command, Compare, DeleteRange, Expected, KeyRange, KeyValue, Op, Outcome, Output, Put,
     QueryResult, QueryResultBody, RangeRequest, RangeResult, Relation, Revision, SessionId,
     SessionSerial, Txn, TxnOp,

@@ -217,7 +217,7 @@ fn change_lease(
 mod tests {
     use super::super::table::settings;
     use super::*;
-    use crate::kv::state_machine::SessionLimit;
+    use crate::kv::data::SessionLimit;
 
     fn set(name: &str, value: SettingValue) -> SettingChange {
         SettingChange { name: name.to_owned(), value: Some(value) }

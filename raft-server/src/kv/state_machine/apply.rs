@@ -3,12 +3,10 @@
 use raft_core::LogIndex;
 
 use super::budget::Budget;
-use super::command::{DeleteRange, Op, Put};
 use super::error::{OperationError, ReadError};
-use super::output::Outcome;
-use super::rules::Rules;
 use super::store::Store;
 use super::txn;
+use crate::kv::data::{DeleteRange, Op, Outcome, Put, Rules};
 
 /// Applies an operation by the rules of its command, which is at log index `index`. On an error
 /// nothing has changed.

@@ -1,7 +1,6 @@
 //! Counts what one command may still visit, stage and return.
 
-use super::refusal::StoreRefusal;
-use super::rules::Rules;
+use crate::kv::data::{Rules, StoreRefusal};
 
 /// The budget of one command. Whether it suffices depends on the command, the replicated state and
 /// the [`Rules`] alone: not on what other commands have staged, what is flushed, or which

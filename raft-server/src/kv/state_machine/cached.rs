@@ -4,11 +4,10 @@ use rocksdb::{DBPinnableSlice, ErrorKind, ReadOptions, ReadTier};
 
 use super::database::{Database, Family};
 use super::error::{OperationError, ReadError};
-use super::key::KeyRange;
 use super::layout::{NEWEST, STATE_KEY, State};
-use super::query::{QueryResult, QueryResultBody, RangeRequest};
 use super::reader::KvReader;
 use super::view::{self, Record};
+use crate::kv::data::{KeyRange, QueryResult, QueryResultBody, RangeRequest};
 
 /// The result of a read in memory: the record, if the key has one; or `None` if the memory does not
 /// contain it.

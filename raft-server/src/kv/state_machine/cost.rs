@@ -7,16 +7,14 @@
 
 use std::ops::ControlFlow;
 
-use super::command::{Op, Txn, TxnOp};
 use super::error::ReadError;
-use super::key::KeyRange;
-use super::query::{Projection, RangeRequest};
 use super::reader::{self, KvReader};
-use super::refusal::StoreRefusal;
-use super::rules::{RangeBounds, Rules};
 use super::txn::holds;
 use super::view::{Record, View};
 use super::work::{Waiting, Work};
+use crate::kv::data::{
+    KeyRange, Op, Projection, RangeBounds, RangeRequest, Rules, StoreRefusal, Txn, TxnOp,
+};
 
 /// What the ranges of a command have cost so far.
 struct Cost<'a> {
@@ -172,9 +170,9 @@ fn range_of(op: &TxnOp) -> Option<(&KeyRange, Option<Page>)> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::command::{Compare, DeleteRange, Expected, Relation};
     use super::super::test_store::TestStore;
     use super::*;
+    use crate::kv::data::{Compare, DeleteRange, Expected, Relation};
 
     fn delete(range: KeyRange) -> Op {
         Op::DeleteRange(DeleteRange { range, prev_kv: false })

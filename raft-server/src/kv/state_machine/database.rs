@@ -17,7 +17,7 @@ use super::directory::OwnedDirectory;
 use super::error::{OpenError, ReadError};
 use super::layout::{self, NEWEST, SESSIONS, STATE_KEY, SWEPT_KEY, State, VERSIONS};
 use super::options::KvOptions;
-use super::types::Revision;
+use crate::kv::data::Revision;
 
 const MIB: usize = 1 << 20;
 /// Limits table files that are written in the background. Without it they take whole cores for a

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use raft_core::Identity;
 
 use super::layout::DamagedRecord;
-use super::refusal::StoreRefusal;
+use crate::kv::data::StoreRefusal;
 
 /// Why the store could not be read.
 #[derive(Debug, thiserror::Error)]

@@ -2,8 +2,8 @@
 
 use super::error::ReadError;
 use super::layout::Version;
-use super::types::Revision;
 use super::versions::Versions;
+use crate::kv::data::Revision;
 
 /// CRC-32C over every version that existed at some revision from `oldest` to `newest`, in the order
 /// of keys, the newest version of a key first. It does not depend on when commands were flushed or

@@ -19,9 +19,7 @@
 
 use raft_core::{LogId, LogIndex, Term};
 
-use super::refusal::StoreRefusal;
-use super::session_limits::SessionLimits;
-use super::types::Revision;
+use crate::kv::data::{Revision, SessionLimits, StoreRefusal};
 
 /// Column family of the versions of keys.
 pub(super) const VERSIONS: &str = "versions";

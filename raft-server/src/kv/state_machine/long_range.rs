@@ -9,14 +9,14 @@ use bytes::Bytes;
 use rocksdb::ErrorKind;
 
 use super::error::{OperationError, ReadError};
-use super::key::KeyRange;
 use super::layout::{State, Version};
-use super::query::{Projection, QueryResult, QueryResultBody, RangeRequest, RangeResult};
 use super::reader::{self, KvReader};
-use super::refusal::StoreRefusal;
-use super::types::Revision;
 use super::view::{Collector, RangeVisitor, View};
 use super::work::Work;
+use crate::kv::data::{
+    KeyRange, Projection, QueryResult, QueryResultBody, RangeRequest, RangeResult, Revision,
+    StoreRefusal,
+};
 
 /// Deleted and superseded versions that the first attempt at the newest state skips at a time.
 const SKIPS_MAX: u64 = 10_000;

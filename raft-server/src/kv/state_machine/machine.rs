@@ -11,24 +11,19 @@ use raft_core::ports::{
 use raft_core::{Identity, LogId, LogIndex};
 
 use super::apply;
-use super::command::Command;
 use super::database::Database;
 use super::directory::StoreDirectory;
-use super::encoding::FormatError;
 use super::error::{OpenError, ReadError};
 use super::identity;
 use super::layout::State;
 use super::maintenance::Maintenance;
 use super::options::KvOptions;
-use super::output::{Outcome, Output};
-use super::query::Query;
 use super::reader::KvReader;
-use super::refusal::StoreRefusal;
-use super::rules::Rules;
 use super::session::Lookup;
 use super::shared::SharedDatabase;
 use super::snapshot::{self, CapturedState, Header, Origin, RestoreError};
 use super::store::Store;
+use crate::kv::data::{Command, FormatError, Outcome, Output, Query, Rules, StoreRefusal};
 
 /// Written bytes after which a flush to table files is requested. The log retains the commands since
 /// the last one. More bytes mean fewer writes of keys that change often, and a longer recovery.
@@ -382,10 +377,9 @@ impl StateMachine for KvStateMachine {
 mod tests {
     use raft_core::{ClusterId, GroupId, Incarnation, NodeId, Term};
 
-    use super::super::command::{Op, Put, SessionSerial};
     use super::super::database::Family;
-    use super::super::types::SessionId;
     use super::*;
+    use crate::kv::data::{Op, Put, SessionId, SessionSerial};
 
     fn open(directory: &Path) -> KvStateMachine {
         let identity = Identity {

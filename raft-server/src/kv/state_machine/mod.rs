@@ -14,34 +14,23 @@
 
 mod apply;
 mod background;
-pub(in crate::kv) mod blob;
 mod budget;
 mod cached;
-mod command;
 mod cost;
 mod cursor;
 mod database;
 mod directory;
-mod encoding;
 mod error;
 mod hash;
 mod identity;
-mod key;
 mod layout;
-mod limits;
-pub(in crate::kv) mod list;
 mod long_range;
 mod machine;
 mod maintenance;
 mod options;
-mod output;
-mod query;
 mod reader;
-mod refusal;
-mod rules;
 mod session;
 mod session_index;
-mod session_limits;
 mod shared;
 pub(in crate::kv) mod snapshot;
 mod staged;
@@ -50,30 +39,16 @@ mod sweep;
 #[cfg(test)]
 mod test_store;
 mod txn;
-mod types;
 mod versions;
 mod view;
 mod work;
 
-pub use command::{
-    Command, Compare, DeleteRange, Expected, Op, Put, Relation, SessionSerial, Txn, TxnOp,
-};
-pub use encoding::FormatError;
+pub use super::data::*;
 pub use error::{OpenError, ReadError};
-pub use key::{KeyRange, KeyValue};
-pub use limits::{LimitExceeded, Limits};
 pub use machine::KvStateMachine;
 pub use options::KvOptions;
-pub use output::{Deleted, Outcome, Output, TxnOpResult, TxnResult};
-pub use query::{
-    HashResult, Projection, Query, QueryResult, QueryResultBody, RangeRequest, RangeResult,
-};
 pub use reader::KvReader;
-pub use refusal::StoreRefusal;
-pub use rules::{RangeBounds, Rules};
-pub use session_limits::{SessionLimit, SessionLimitChange, SessionLimits};
 pub use snapshot::CapturedSummary;
-pub use types::{Revision, SessionId};
 
 pub(in crate::kv) use long_range::{LongRange, RangeTurn};
 pub(in crate::kv) use work::{Waiting, Work};

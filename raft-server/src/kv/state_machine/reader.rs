@@ -6,14 +6,13 @@ use std::sync::Arc;
 use super::database::{Database, Family};
 use super::error::{OperationError, ReadError};
 use super::hash;
-use super::key::KeyRange;
-use super::query::{HashResult, Query, QueryResult, QueryResultBody, RangeRequest};
-use super::refusal::StoreRefusal;
-use super::session_limits::SessionLimits;
 use super::shared::SharedDatabase;
 use super::staged::EMPTY;
-use super::types::Revision;
 use super::view::View;
+use crate::kv::data::{
+    HashResult, KeyRange, Query, QueryResult, QueryResultBody, RangeRequest, Revision,
+    SessionLimits, StoreRefusal,
+};
 
 /// Reads what was flushed, on any thread, while commands are applied.
 ///

@@ -11,16 +11,12 @@ use bytes::Bytes;
 use raft_core::LogIndex;
 use rocksdb::WriteBatch;
 
-use super::command::SessionSerial;
 use super::database::{Database, Family};
 use super::error::ReadError;
 use super::layout::{self, SessionRecord};
-use super::output::{Outcome, Output};
-use super::refusal::StoreRefusal;
-use super::rules::Rules;
 use super::session_index;
 use super::staged::KEPT_BYTES;
-use super::types::{Revision, SessionId};
+use crate::kv::data::{Outcome, Output, Revision, Rules, SessionId, SessionSerial, StoreRefusal};
 
 /// What the session table contains for a command before it is applied.
 pub(super) enum Lookup {

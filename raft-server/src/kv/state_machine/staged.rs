@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::layout::Version;
-use super::types::Revision;
+use crate::kv::data::Revision;
 
 /// Memory for records that is kept from one batch to the next.
 pub(super) const KEPT_BYTES: usize = 64 << 10;

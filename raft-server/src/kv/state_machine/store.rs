@@ -8,20 +8,17 @@ use raft_core::LogIndex;
 use rocksdb::WriteBatch;
 
 use super::budget::Budget;
-use super::command::{DeleteRange, Put};
 use super::database::{Database, Family};
 use super::error::{OperationError, ReadError};
-use super::key::KeyValue;
 use super::layout::{self, STATE_KEY, State, Version};
-use super::output::Deleted;
-use super::refusal::StoreRefusal;
-use super::rules::Rules;
 use super::session::Sessions;
 use super::session_index;
-use super::session_limits::{SessionLimitChange, SessionLimits};
 use super::staged::{Change, KEPT_BYTES, NewVersion, Staged};
-use super::types::{Revision, SessionId};
 use super::view::{self, RangeVisitor, Record, View};
+use crate::kv::data::{
+    DeleteRange, Deleted, KeyValue, Put, Revision, Rules, SessionId, SessionLimitChange,
+    SessionLimits, StoreRefusal,
+};
 
 /// The database, and above it what is applied but not yet written.
 pub(super) struct Store {

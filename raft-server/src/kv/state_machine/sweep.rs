@@ -12,8 +12,8 @@ use raft_core::NodeId;
 use super::database::Database;
 use super::error::ReadError;
 use super::reader;
-use super::types::Revision;
 use super::versions::Written;
+use crate::kv::data::Revision;
 
 /// Bytes of table files that one step rewrites, approximately.
 const STEP_BYTES: usize = 128 << 20;

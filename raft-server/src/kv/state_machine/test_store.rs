@@ -5,15 +5,13 @@ use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, LogIndex, Node
 use rocksdb::WriteBatch;
 use tempfile::TempDir;
 
-use super::command::{Command, DeleteRange, Op, Put};
 use super::database::{Database, Family};
 use super::directory::StoreDirectory;
-use super::key::KeyRange;
 use super::layout::{self, STATE_KEY, State, Version};
 use super::machine::KvStateMachine;
 use super::options::KvOptions;
 use super::reader::KvReader;
-use super::types::Revision;
+use crate::kv::data::{Command, DeleteRange, KeyRange, Op, Put, Revision};
 
 const IDENTITY: Identity = Identity {
     cluster: ClusterId(7),

@@ -3,13 +3,13 @@
 use std::cmp::Ordering;
 
 use super::budget::Budget;
-use super::command::{Compare, Expected, Relation, Txn, TxnOp};
 use super::error::OperationError;
 use super::layout::Version;
-use super::output::{Outcome, TxnOpResult, TxnResult};
 use super::store::Store;
-use super::types::Revision;
 use super::view::Record;
+use crate::kv::data::{
+    Compare, Expected, Outcome, Relation, Revision, Txn, TxnOp, TxnOpResult, TxnResult,
+};
 
 /// Applies a transaction as a whole or not at all.
 pub(super) fn apply_txn(

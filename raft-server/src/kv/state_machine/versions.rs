@@ -4,7 +4,7 @@ use rocksdb::{ColumnFamily, DB, DBRawIteratorWithThreadMode, ReadOptions};
 
 use super::error::ReadError;
 use super::layout::{self, NEWEST, Version};
-use super::types::Revision;
+use crate::kv::data::Revision;
 
 const TIMESTAMP_BYTES: usize = NEWEST.len();
 /// What RocksDB appends to a key when it lists all of its versions: the timestamp, and eight bytes of

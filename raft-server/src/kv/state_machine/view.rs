@@ -9,13 +9,12 @@ use super::budget::Budget;
 use super::cursor::Cursor;
 use super::database::{Database, Family};
 use super::error::{OperationError, ReadError};
-use super::key::{KeyRange, KeyValue};
 use super::layout::{self, NEWEST, Version};
-use super::query::{Projection, RangeRequest, RangeResult};
-use super::rules::{RangeBounds, Rules};
 use super::staged::Newest;
-use super::types::Revision;
 use super::versions::Versions;
+use crate::kv::data::{
+    KeyRange, KeyValue, Projection, RangeBounds, RangeRequest, RangeResult, Revision, Rules,
+};
 
 /// A state of the store: what is on disk (as of a snapshot), and what is staged above it. Reads of a
 /// past revision do not consider what is staged: the caller writes it before.

@@ -5,11 +5,11 @@ use raft_core::{ClusterId, GroupId, LogId, LogIndex, Term};
 
 use super::super::database::Family;
 use super::super::layout::{SessionRecord, State, Version, session_key};
-use super::super::types::Revision;
 use super::CapturedSummary;
 use super::format::{Header, TITLE, kind_of};
 use super::version_key;
 use super::writer::Writer;
+use crate::kv::data::Revision;
 
 /// Bytes of the header without its checksum, and of a checksum.
 const HEADER_BYTES: usize = TITLE.len() + 4 + 16 + 8 + State::BYTES;

@@ -10,11 +10,11 @@ use rocksdb::{ColumnFamily, DB, DBRawIteratorWithThreadMode, ReadOptions};
 
 use super::super::error::ReadError;
 use super::super::layout::{self, Version};
-use super::super::types::Revision;
 use super::super::versions::{Versions, Written};
 use super::format::FRAME_BYTES;
 use super::records::Records;
 use super::version_key;
+use crate::kv::data::Revision;
 
 /// Where the next version is.
 #[derive(Clone, PartialEq, Eq, Debug)]

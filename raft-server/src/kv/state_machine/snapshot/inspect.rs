@@ -4,10 +4,10 @@ use raft_core::ports::{SnapshotSource, StorageFailure};
 use raft_core::{ClusterId, GroupId, LogId};
 
 use super::super::database::Family;
-use super::super::types::Revision;
 use super::error::RestoreError;
 use super::reader::Reader;
 use super::restore::check_record;
+use crate::kv::data::Revision;
 
 /// What a captured state of the key-value store contains.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

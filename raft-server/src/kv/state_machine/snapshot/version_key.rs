@@ -5,7 +5,7 @@
 //! follows the revision of the version.
 
 use super::super::layout::{DamagedRecord, VERSIONS};
-use super::super::types::Revision;
+use crate::kv::data::Revision;
 
 const ESCAPE: u8 = 0;
 const ESCAPED_ZERO: u8 = 0xff;

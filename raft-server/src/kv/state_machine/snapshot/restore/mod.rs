@@ -13,11 +13,11 @@ use super::super::directory::OwnedDirectory;
 use super::super::layout::{self, DamagedRecord, SessionRecord, State, VERSIONS, Version};
 use super::super::options::KvOptions;
 use super::super::session_index;
-use super::super::types::Revision;
 use super::error::RestoreError;
 use super::format::Header;
 use super::reader::Reader;
 use super::version_key;
+use crate::kv::data::Revision;
 
 /// Where a captured state may come from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

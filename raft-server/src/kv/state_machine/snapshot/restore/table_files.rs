@@ -11,7 +11,7 @@ use rocksdb::{
 use super::super::super::database::{self, Database, Family};
 use super::super::super::error::ReadError;
 use super::super::super::layout;
-use super::super::super::types::Revision;
+use crate::kv::data::Revision;
 
 /// The size of a file. It is synced at once, which delays the log on the same disk.
 const FILE_BYTES: u64 = 32 << 20;

@@ -67,13 +67,13 @@ impl Rules {
     const SUPPORTED: [&'static Self; 1] = [&Self::V2];
 
     /// The rules of a version; `None` if this release does not support it.
-    pub(super) fn of_version(version: u8) -> Option<&'static Self> {
+    pub(in crate::kv) fn of_version(version: u8) -> Option<&'static Self> {
         Self::SUPPORTED.into_iter().find(|rules| rules.version == version)
     }
 
     /// The rules by which the output of these bytes is encoded, although they are no command: those that
     /// they name, or else the first ones. So the output is the same on nodes of every release.
-    pub(super) fn of_malformed(bytes: &[u8]) -> &'static Self {
+    pub(in crate::kv) fn of_malformed(bytes: &[u8]) -> &'static Self {
         bytes.first().and_then(|version| Self::of_version(*version)).unwrap_or(&Self::V2)
     }
 

@@ -155,7 +155,7 @@ impl Op {
     }
 
     /// Whether it reads a past revision.
-    pub(super) fn reads_the_past(&self) -> bool {
+    pub(in crate::kv) fn reads_the_past(&self) -> bool {
         let Self::Txn(txn) = self else { return false };
         let is_past = |op: &TxnOp| match op {
             TxnOp::Range(request) => request.revision.is_some(),
@@ -188,7 +188,7 @@ impl Command {
     }
 
     /// As [`Command::decode`]. Keys and values are slices of `bytes` and keep all of it in memory.
-    pub(super) fn decode_shared(bytes: &Bytes) -> Result<(&'static Rules, Self), FormatError> {
+    pub(in crate::kv) fn decode_shared(bytes: &Bytes) -> Result<(&'static Rules, Self), FormatError> {
         encoding::decode_shared(bytes)
     }
 

@@ -89,7 +89,7 @@ impl Output {
 
     /// The binary form by the rules of a command: sessions keep it, so it is part of the replicated
     /// state.
-    pub(super) fn encode_by(&self, rules: &Rules) -> Bytes {
+    pub(in crate::kv) fn encode_by(&self, rules: &Rules) -> Bytes {
         encoding::encode(self, rules)
     }
 
