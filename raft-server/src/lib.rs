@@ -5,24 +5,30 @@
 //! ports are the traits of [`raft_core::ports`]; the crates `raft-storage`, `raft-transport-quic`
 //! and `raft-transport-mem` implement log stores and transports.
 //!
-//! The feature `server`, on by default, adds the key-value server, its client library and its
-//! command line. Without it the crate depends on `raft-core`, `bytes`, `thiserror`, `tokio` and
-//! `tracing` only.
+//! | feature | adds | compiles |
+//! | --- | --- | --- |
+//! | none | the node | Rust only |
+//! | `client` | `kv::client`, the client library of the key-value server, and its protocol | QUIC and TLS |
+//! | `server` (default) | `client`, the key-value server and the program `raft-server` | RocksDB |
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct ReadmeDoctests;
 
-#[cfg(feature = "server")]
+#[cfg(all(doctest, feature = "client"))]
+#[doc = include_str!("../../docs/rust-client.md")]
+struct ClientDoctests;
+
+#[cfg(any(feature = "server", all(test, feature = "client")))]
 pub mod certificates;
-#[cfg(feature = "server")]
+#[cfg(feature = "client")]
 pub mod kv;
 #[cfg(feature = "server")]
 pub mod loopback_ports;
 #[cfg(feature = "server")]
 pub mod loopback_proxy;
 mod node;
-#[cfg(feature = "server")]
+#[cfg(feature = "client")]
 pub mod space;
 
 pub use node::{

@@ -1,4 +1,7 @@
 //! One call: attempts at one node after another, until one succeeds or the timeout expires.
+//!
+//! Of the [retries of a command](crate::kv#retries-of-a-command) this module owns all that cross the
+//! connection: after a refusal, a lost response, or an outcome that the node could not learn.
 
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};

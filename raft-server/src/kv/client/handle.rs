@@ -24,6 +24,8 @@ use crate::kv::protocol::{
 };
 
 /// A client of one cluster. Clones share connections and sessions; a clone is cheap.
+///
+/// A write whose future is dropped may still be applied, as after [`Error::Unknown`].
 #[derive(Clone, Debug)]
 pub struct Client {
     pub(super) caller: Arc<Caller>,

@@ -1,7 +1,8 @@
 //! Writes that are applied once, however often they are sent.
 //!
 //! A session has one write in flight at a time. The client keeps as many sessions as it ever had
-//! concurrent writes and assigns one to each write.
+//! concurrent writes and assigns one to each write. A write whose session was evicted while it was idle
+//! becomes a new command of a new session; [`Caller`] makes the attempts of each command.
 
 use tokio::time::Instant;
 

@@ -5,6 +5,9 @@
 //! safe: the store applies it once. A forwarded command of a client without a session gets a session of
 //! the node. The leader proposes such a command as it is: it learns the outcome unless it loses its
 //! leadership, and a session for each write would cost throughput.
+//!
+//! Of the [retries of a command](crate::kv#retries-of-a-command) this module owns those after an unknown
+//! outcome, at this node. A refusal of the first attempt goes to the client, which can choose another node.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

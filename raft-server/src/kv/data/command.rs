@@ -188,7 +188,9 @@ impl Command {
     }
 
     /// As [`Command::decode`]. Keys and values are slices of `bytes` and keep all of it in memory.
-    pub(in crate::kv) fn decode_shared(bytes: &Bytes) -> Result<(&'static Rules, Self), FormatError> {
+    pub(in crate::kv) fn decode_shared(
+        bytes: &Bytes,
+    ) -> Result<(&'static Rules, Self), FormatError> {
         encoding::decode_shared(bytes)
     }
 

@@ -27,7 +27,8 @@ pub struct Request {
 /// A kind of request and its parameters.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum RequestBody {
-    /// Applies a command. Only the leader accepts it.
+    /// Applies a command. A follower forwards it to the leader, or refuses it with
+    /// [`Refusal::NotLeader`] if forwarding is off or the leader is short of disk space.
     Command(Command),
     /// Reads a range of keys.
     Range {

@@ -7,7 +7,7 @@
 //! responds to them however many requests wait on the first.
 //!
 //! `docs/client-protocol.md` describes it for clients in other languages.
-//! [`client_api`](super::client_api) is the node's side, [`client`](super::client) the client's.
+//! `client_api` is the node's side, [`client`](super::client) the client's.
 
 mod frame;
 mod hello;
