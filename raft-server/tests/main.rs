@@ -11,3 +11,5 @@ mod node;
 mod process;
 #[cfg(feature = "server")]
 mod recorded;
+#[cfg(feature = "server")]
+mod runtime;

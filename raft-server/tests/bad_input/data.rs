@@ -8,8 +8,9 @@ use raft_core::ports::LogStore;
 use raft_core::{BrokenMark, Entries, LogIndex, Persist, PersistId};
 use raft_storage::{FORMAT, RocksLogStore, RocksOptions};
 
-use super::{block_on, check, run, serve};
+use super::{check, run, serve};
 use crate::process::cluster::{BINARY, Cluster};
+use crate::runtime::block_on;
 
 /// A cluster whose node 1 has data and is not running.
 fn with_data() -> Cluster {

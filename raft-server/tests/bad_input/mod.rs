@@ -72,12 +72,3 @@ fn check_with(cluster: &Cluster, from: &str, to: &str) -> Finished {
     std::fs::write(cluster.config(1), text.replacen(from, to, 1)).unwrap();
     check(cluster, &[])
 }
-
-fn block_on<T>(future: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap()
-        .block_on(future)
-}

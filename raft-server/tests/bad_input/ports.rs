@@ -2,8 +2,9 @@
 
 use std::net::{TcpListener, UdpSocket};
 
-use super::{block_on, check, serve};
+use super::{check, serve};
 use crate::process::cluster::Cluster;
+use crate::runtime::block_on;
 
 #[test]
 fn peer_port_in_use_is_named_with_its_protocol() {

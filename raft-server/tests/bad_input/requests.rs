@@ -3,8 +3,9 @@
 use std::fmt::Write;
 use std::process::Command;
 
-use super::{Finished, block_on, run};
+use super::{Finished, run};
 use crate::process::cluster::{BINARY, Cluster};
+use crate::runtime::block_on;
 
 fn verb(cluster: &Cluster, arguments: &[&str], stdin: &[u8]) -> Finished {
     let mut command = Command::new(BINARY);

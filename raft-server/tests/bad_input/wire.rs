@@ -9,9 +9,9 @@ use raft_server::kv::state_machine::Put;
 use raft_transport_quic::CloseCode;
 use raft_transport_quic::tls::{Protocol, SERVER_NAME, TlsFiles, TlsIdentity, client_config};
 
-use super::block_on;
 use crate::process::cluster::Cluster;
 use crate::process::poll::PATIENCE;
+use crate::runtime::block_on;
 
 /// Connects to a port with the certificate of a holder, in one of the two protocols.
 async fn dial(cluster: &Cluster, holder: &str, protocol: Protocol, to: SocketAddr) -> Connection {

@@ -128,6 +128,30 @@ impl Cluster {
         within(led).await.unwrap();
     }
 
+    /// Writes from several tasks, and deposes the leader whenever one of them ends. Node 1 leads at first.
+    pub(super) async fn expect_writes_once_while_leaders_change(&self, client: &Client) {
+        const WRITERS: u64 = 8;
+        const WRITES: u64 = 40;
+        let mut writers = tokio::task::JoinSet::new();
+        for writer in 0..WRITERS {
+            let client = client.clone();
+            writers.spawn(async move {
+                for number in 0..WRITES {
+                    client.put(put(&format!("w{writer}"), &number.to_string())).await.unwrap();
+                }
+            });
+        }
+        let mut leader = NodeId(1);
+        while !writers.is_empty() {
+            within(writers.join_next()).await.unwrap().unwrap();
+            leader = self.change_leader(leader).await;
+        }
+        for writer in 0..WRITERS {
+            let kv = within(client.get(format!("w{writer}").into())).await.unwrap().value.unwrap();
+            assert_eq!(kv.version, WRITES, "writer {writer}");
+        }
+    }
+
     /// Deposes the leader, and returns the node that leads next.
     pub(super) async fn change_leader(&self, leader: NodeId) -> NodeId {
         let handle = &self.members[usize::try_from(leader.get()).unwrap() - 1].node;
@@ -201,7 +225,7 @@ async fn member(issuer: &Issuer, hub: &Hub, node: u64, election_timeout_min: Dur
     Member { api, node: StoppedOnDrop(handle), disk, _data: data }
 }
 
-fn put(key: &str, value: &str) -> Put {
+pub(super) fn put(key: &str, value: &str) -> Put {
     Put { key: key.to_owned().into(), value: value.to_owned().into(), prev_kv: true }
 }
 
@@ -281,28 +305,9 @@ async fn request_above_a_limit_is_refused_before_it_is_in_the_log() {
 /// succeeds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_in_sessions_are_applied_once_when_leaders_change() {
-    const WRITERS: u64 = 8;
-    const WRITES: u64 = 40;
     let cluster = Cluster::led_with_elections().await;
     let client = cluster.client(3);
-    let mut writers = tokio::task::JoinSet::new();
-    for writer in 0..WRITERS {
-        let client = client.clone();
-        writers.spawn(async move {
-            for number in 0..WRITES {
-                client.put(put(&format!("w{writer}"), &number.to_string())).await.unwrap();
-            }
-        });
-    }
-    let mut leader = NodeId(1);
-    while !writers.is_empty() {
-        within(writers.join_next()).await.unwrap().unwrap();
-        leader = cluster.change_leader(leader).await;
-    }
-    for writer in 0..WRITERS {
-        let kv = within(client.get(format!("w{writer}").into())).await.unwrap().value.unwrap();
-        assert_eq!(kv.version, WRITES, "writer {writer}");
-    }
+    cluster.expect_writes_once_while_leaders_change(&client).await;
 }
 
 /// The only endpoint of the client is a follower. Writes go on during the transfers.

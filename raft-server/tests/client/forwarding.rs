@@ -4,14 +4,10 @@ use raft_core::NodeId;
 use raft_server::NodeHandle;
 use raft_server::kv::client::{Client, Retry};
 use raft_server::kv::protocol::MemberChange;
-use raft_server::kv::state_machine::{Put, Revision, SessionLimit, SessionLimitChange};
+use raft_server::kv::state_machine::{Revision, SessionLimit, SessionLimitChange};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, put};
 use super::setup::within;
-
-fn put(key: &str, value: &str) -> Put {
-    Put { key: key.to_owned().into(), value: value.to_owned().into(), prev_kv: true }
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_that_reaches_only_a_follower_writes_and_reads() {
@@ -31,32 +27,13 @@ async fn client_that_reaches_only_a_follower_writes_and_reads() {
 /// The client cannot repeat a write whose outcome is unknown: the node does, in a session of its own.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_without_a_session_are_applied_once_when_leaders_change() {
-    const WRITERS: u64 = 8;
-    const WRITES: u64 = 40;
     let cluster = Cluster::led_with_elections().await;
     cluster.is_reachable_at(3);
     let client = cluster.client_with(3, Retry::WhenSafe);
     // A leader does not repeat its own writes.
     let follows = MemberChange::SetPriority { node: NodeId(3), priority: 0 };
     within(cluster.client(1).change_membership(follows, None)).await.unwrap();
-    let mut writers = tokio::task::JoinSet::new();
-    for writer in 0..WRITERS {
-        let client = client.clone();
-        writers.spawn(async move {
-            for number in 0..WRITES {
-                client.put(put(&format!("w{writer}"), &number.to_string())).await.unwrap();
-            }
-        });
-    }
-    let mut leader = NodeId(1);
-    while !writers.is_empty() {
-        within(writers.join_next()).await.unwrap().unwrap();
-        leader = cluster.change_leader(leader).await;
-    }
-    for writer in 0..WRITERS {
-        let kv = within(client.get(format!("w{writer}").into())).await.unwrap().value.unwrap();
-        assert_eq!(kv.version, WRITES, "writer {writer}");
-    }
+    cluster.expect_writes_once_while_leaders_change(&client).await;
 }
 
 /// The leader has the write and cannot replicate it: the next leader gets it from the follower.

@@ -8,10 +8,7 @@ use raft_server::kv::protocol::MembershipReport;
 use super::cluster::{Cluster, capture};
 use super::operations::{until_membership, until_pinned};
 use super::poll::{self, PATIENCE};
-
-fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap()
-}
+use crate::runtime::runtime;
 
 /// As after a move into another network. The log has the earlier addresses, and every file the new ones.
 #[test]

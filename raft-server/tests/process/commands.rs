@@ -13,10 +13,7 @@ use super::cluster::{BINARY, Cluster};
 use super::membership::{run, succeed, until_logged};
 use super::operations::until_pinned;
 use super::poll::until_blocking;
-
-fn block_on<T>(future: impl Future<Output = T>) -> T {
-    tokio::runtime::Runtime::new().unwrap().block_on(future)
-}
+use crate::runtime::block_on;
 
 /// Runs a command and returns its exit code and everything that it prints.
 fn ended(command: &mut Command) -> (Option<i32>, String) {

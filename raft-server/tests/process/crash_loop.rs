@@ -16,6 +16,7 @@ use super::cluster::{Cluster, SMALL_LOG};
 use super::history::{Acknowledged, History};
 use super::operations;
 use super::poll::PATIENCE;
+use crate::runtime::block_on;
 
 /// Rounds without `CRASH_LOOP_ROUNDS`.
 const ROUNDS_DEFAULT: usize = 20;
@@ -33,9 +34,7 @@ fn no_acknowledged_write_is_lost() {
     let rounds = rounds.map(|rounds| rounds.parse().expect("CRASH_LOOP_ROUNDS is a number"));
     let faults = if rounds.is_some() { Faults::Every } else { Faults::Kills };
     let rounds = rounds.unwrap_or(ROUNDS_DEFAULT);
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    runtime.block_on(run(rounds, faults));
+    block_on(run(rounds, faults));
 }
 
 /// What happens in the rounds of a run.

@@ -16,6 +16,7 @@ use raft_server::space::SpaceLevel;
 use super::cluster::{BINARY, Cluster, identity_in};
 use super::history::{Acknowledged, History};
 use super::poll;
+use crate::runtime::block_on;
 
 /// The directory with the mounts; set in the process that has a mount namespace of its own.
 const MOUNTS: &str = "RAFT_TEST_SMALL_FILE_SYSTEMS";
@@ -134,7 +135,7 @@ async fn write(client: &Client, number: u64, bytes: usize, history: &mut History
 fn node_whose_disk_is_full_stops_with_a_storage_error_and_starts_again() {
     with_small_file_systems(
         "process::full_disk::node_whose_disk_is_full_stops_with_a_storage_error_and_starts_again",
-        |mounts| tokio::runtime::Runtime::new().unwrap().block_on(fill_up(mounts)),
+        |mounts| block_on(fill_up(mounts)),
     );
 }
 
@@ -204,7 +205,7 @@ async fn fill_up(mounts: &Path) {
 fn leader_below_its_reserve_refuses_writes_and_nothing_else() {
     with_small_file_systems(
         "process::full_disk::leader_below_its_reserve_refuses_writes_and_nothing_else",
-        |mounts| tokio::runtime::Runtime::new().unwrap().block_on(fall_below_the_reserve(mounts)),
+        |mounts| block_on(fall_below_the_reserve(mounts)),
     );
 }
 
@@ -289,7 +290,7 @@ async fn fall_below_the_reserve(mounts: &Path) {
 fn snapshots_are_taken_and_received_once_there_is_space() {
     with_small_file_systems(
         "process::full_disk::snapshots_are_taken_and_received_once_there_is_space",
-        |mounts| tokio::runtime::Runtime::new().unwrap().block_on(install_without_space(mounts)),
+        |mounts| block_on(install_without_space(mounts)),
     );
 }
 

@@ -7,6 +7,7 @@ use raft_core::LogIndex;
 
 use super::cluster::Cluster;
 use super::poll::{self, PATIENCE};
+use crate::runtime::runtime;
 
 /// Sends a request to node 1 and returns the whole response.
 fn send(cluster: &Cluster, request: &str) -> String {
@@ -41,7 +42,7 @@ pub(super) fn get_from(cluster: &Cluster, node: u64, path: &str) -> String {
 #[test]
 fn pages_distinguish_a_ready_node_from_one_without_a_leader() {
     let mut cluster = Cluster::started(3);
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
+    let runtime = runtime();
     let client = cluster.client();
     runtime.block_on(cluster.leader(&client));
     // A node that has applied nothing is not ready, although it knows the leader.
@@ -97,7 +98,7 @@ fn pages_distinguish_a_ready_node_from_one_without_a_leader() {
 #[test]
 fn invalid_requests_are_refused() {
     let mut cluster = Cluster::started(1);
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
+    let runtime = runtime();
     runtime.block_on(cluster.leader(&cluster.client()));
     let foreign = "GET /v1/status HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n";
     assert!(send(&cluster, foreign).starts_with("HTTP/1.1 403"));

@@ -16,9 +16,10 @@ use super::cluster::Cluster;
 use super::membership::until_logged;
 use super::poll;
 use super::small_logs::{
-    assert_stores_are_equal, compact_past, converges, follower, metric, runtime, started_with,
+    assert_stores_are_equal, compact_past, converges, follower, metric, started_with,
     started_with_each,
 };
+use crate::runtime::runtime;
 
 /// The limit of the transfers that are cut, in bytes per second.
 const RATE: u64 = 1 << 20;

@@ -4,8 +4,9 @@ use std::process::Command;
 
 use super::cluster::BINARY;
 use super::small_logs::{
-    assert_stores_are_equal, compact_past, converges, follower, runtime, started_with, write,
+    assert_stores_are_equal, compact_past, converges, follower, started_with, write,
 };
+use crate::runtime::runtime;
 
 /// Kills, restarts and an installed snapshot, with a log that is compacted all the time. A restart without
 /// the setting keeps the store of the log.

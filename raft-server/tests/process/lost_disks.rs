@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use raft_server::kv::client::Client;
 use raft_server::kv::state_machine::Put;
-use tokio::runtime::Runtime;
 
 use super::cluster::Cluster;
 use super::http::get_from;
@@ -11,6 +10,7 @@ use super::membership::until_logged;
 use super::operations::until_pinned;
 use super::poll::until_blocking;
 use super::recover::{expect, recover};
+use crate::runtime::runtime;
 
 fn until_explained(cluster: &Cluster, node: u64, text: &str) {
     until_blocking(
@@ -34,7 +34,7 @@ async fn write(client: &Client) {
 #[test]
 fn two_wiped_nodes_of_three_do_not_begin_a_second_log() {
     let mut cluster = Cluster::started(3);
-    let (runtime, client) = (Runtime::new().unwrap(), cluster.client());
+    let (runtime, client) = (runtime(), cluster.client());
     runtime.block_on(async {
         cluster.leader(&client).await;
         until_pinned(&client).await;

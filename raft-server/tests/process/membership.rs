@@ -18,17 +18,9 @@ use super::history::{Acknowledged, History};
 use super::http::get_from;
 use super::operations::{until_membership, until_pinned};
 use super::poll::{ended, until_blocking};
+use crate::runtime::{block_on, runtime};
 
 const WRITERS: usize = 4;
-
-fn block_on<T>(future: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap()
-        .block_on(future)
-}
 
 /// Runs a command of the client and returns its output.
 pub(super) fn run(cluster: &Cluster, arguments: &[&str]) -> Output {
@@ -71,7 +63,7 @@ async fn put(client: &Client, key: &str) -> Result<(), Error> {
 fn wiped_node_neither_votes_nor_counts_until_it_is_replaced() {
     for bootstrap in [false, true] {
         let mut cluster = Cluster::started(3);
-        let runtime = Runtime::new().unwrap();
+        let runtime = runtime();
         wipe_and_replace(&mut cluster, &runtime, bootstrap);
         cluster.stop();
     }
@@ -82,7 +74,7 @@ fn replaced_node_counts_once_it_is_promoted() {
     for bootstrap in [false, true] {
         let mut cluster = Cluster::started(3);
         let client = cluster.client();
-        let runtime = Runtime::new().unwrap();
+        let runtime = runtime();
         let wiped = wipe_and_replace(&mut cluster, &runtime, bootstrap);
         succeed(&cluster, &["members", "promote", &wiped.to_string(), "--wait", "20"]);
         let former = runtime.block_on(cluster.leader(&client));
@@ -259,7 +251,7 @@ fn rolling_replacement_of_all_nodes_under_load_loses_no_write() {
         cluster.list_members(node, &[1, 2, 3]);
         cluster.start(node);
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
+    let runtime = runtime();
     let client = cluster.client();
     let writers = runtime.block_on(async {
         cluster.leader(&client).await;

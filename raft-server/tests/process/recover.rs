@@ -6,16 +6,11 @@ use bytes::Bytes;
 use raft_core::LogIndex;
 use raft_server::kv::client::Client;
 use raft_server::kv::state_machine::Put;
-use tokio::runtime::Runtime;
 
 use super::cluster::{BINARY, Cluster};
 use super::membership::{succeed, until_logged};
 use super::poll::until_blocking;
-
-/// One runtime for a whole test: the connections of a client end with theirs.
-fn runtime() -> Runtime {
-    tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap()
-}
+use crate::runtime::runtime;
 
 /// Runs the command on the data directory of a node; returns its exit code and what it printed.
 pub(super) fn recover(cluster: &Cluster, node: u64, flags: &[&str]) -> (Option<i32>, String) {

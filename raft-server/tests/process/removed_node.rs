@@ -11,6 +11,7 @@ use raft_transport_quic::{QuicConfig, QuicTransport};
 use super::cluster::Cluster;
 use super::membership::succeed;
 use super::poll::{until, until_blocking};
+use crate::runtime::runtime;
 
 /// Records the refusals by the members.
 #[derive(Default)]
@@ -77,7 +78,7 @@ fn member_that_knows_no_other_member_any_more_is_repaired() {
         cluster.start(node);
     }
     let client = cluster.client();
-    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let runtime = runtime();
     runtime.block_on(cluster.leader(&client));
     cluster.kill(3);
     for (old, new) in [(1, 4), (2, 5)] {

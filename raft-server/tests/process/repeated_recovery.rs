@@ -11,6 +11,7 @@ use tokio::runtime::Runtime;
 
 use super::cluster::Cluster;
 use super::recover::{expect, recover};
+use crate::runtime::runtime;
 
 /// The survivors of four nodes.
 const SURVIVORS: [u64; 2] = [3, 4];
@@ -108,7 +109,7 @@ fn put(number: u64) -> Put {
 /// Survivors of different epochs refuse each other, and their data are the last copies.
 #[test]
 fn survivors_form_one_cluster_after_a_crash_at_each_write_of_a_recovery() {
-    let runtime = Runtime::new().unwrap();
+    let runtime = runtime();
     let mut survivors = Survivors::new(&runtime);
     let attempts = [Attempt::Draft, Attempt::Identity, Attempt::Complete];
     for (first, second) in attempts.into_iter().flat_map(|at| [(at, Attempt::None), (at, at)]) {

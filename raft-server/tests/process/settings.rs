@@ -8,10 +8,7 @@ use super::http::get_from;
 use super::membership::{run, succeed};
 use super::operations::until_pinned;
 use super::poll::{until, until_blocking};
-
-fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap()
-}
+use crate::runtime::{block_on, runtime};
 
 /// A setting as the status page of a node shows it.
 fn setting(cluster: &Cluster, node: u64, name: &str) -> Value {
@@ -40,7 +37,7 @@ fn refused(cluster: &Cluster, arguments: &[&str]) -> (Option<i32>, String) {
 fn settings_are_changed_for_all_nodes_and_survive_their_restart() {
     let mut cluster = Cluster::started(3);
     let client = cluster.client();
-    runtime().block_on(async {
+    block_on(async {
         cluster.leader(&client).await;
         until_pinned(&client).await;
     });
@@ -85,7 +82,7 @@ fn settings_are_changed_for_all_nodes_and_survive_their_restart() {
 #[test]
 fn invalid_settings_are_refused_with_the_reason() {
     let mut cluster = Cluster::started(1);
-    runtime().block_on(cluster.leader(&cluster.client()));
+    block_on(cluster.leader(&cluster.client()));
     for (assignment, code, reason) in [
         ("election_timeout", 2, "is not NAME=VALUE"),
         ("election-timout=1s", 2, "did you mean `election_timeout`?"),
@@ -113,7 +110,7 @@ fn invalid_settings_are_refused_with_the_reason() {
 #[test]
 fn limit_of_sessions_changes_at_every_node() {
     let mut cluster = Cluster::started(3);
-    runtime().block_on(cluster.leader(&cluster.client()));
+    block_on(cluster.leader(&cluster.client()));
     let limit = "limit_sessions";
     let changed = succeed(&cluster, &["settings", "set", "limit_sessions=500", "-o", "json"]);
     let changed: Value = serde_json::from_str(&changed).unwrap();

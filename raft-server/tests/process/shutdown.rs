@@ -7,15 +7,7 @@ use raft_server::kv::state_machine::Put;
 use rustix::process::Signal;
 
 use super::cluster::Cluster;
-
-fn block_on<T>(future: impl Future<Output = T>) -> T {
-    tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap()
-        .block_on(future)
-}
+use crate::runtime::block_on;
 
 /// A restart by an operator: exit code 0, all data kept, the other nodes continue.
 #[test]

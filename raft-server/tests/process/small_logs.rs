@@ -14,10 +14,6 @@ use super::http::get_from;
 const WRITERS: usize = 32;
 const VALUE_BYTES: usize = 4 << 10;
 
-pub(super) fn runtime() -> Runtime {
-    tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap()
-}
-
 /// Three nodes with small logs and further settings.
 pub(super) fn started_with(settings: &str) -> Cluster {
     Cluster::started_with(3, &format!("{SMALL_LOG}{settings}"))

@@ -10,9 +10,9 @@ use super::full_disk::with_small_file_systems;
 use super::operations::until_pinned;
 use super::poll;
 use super::small_logs::{
-    assert_stores_are_equal, compact_past, converges, follower, metric, runtime, started_with,
-    write,
+    assert_stores_are_equal, compact_past, converges, follower, metric, started_with, write,
 };
+use crate::runtime::runtime;
 
 #[test]
 fn node_that_was_away_gets_a_snapshot_and_every_log_stays_small() {

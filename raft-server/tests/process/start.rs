@@ -9,6 +9,7 @@ use rustix::process::Signal;
 
 use super::cluster::{BINARY, Cluster};
 use super::http::get;
+use crate::runtime::runtime;
 
 /// The recovery of a long log takes minutes. Here the first read of the data blocks, because the
 /// file is a pipe without a writer.
@@ -35,7 +36,7 @@ fn node_serves_probes_and_handles_signals_while_it_opens_its_data() {
 
 #[test]
 fn data_directory_is_closed_to_other_users() {
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
+    let runtime = runtime();
     let mut cluster = Cluster::started(1);
     runtime.block_on(cluster.leader(&cluster.client()));
     let data_dir = cluster.data_dir(1);

@@ -31,6 +31,7 @@ use raft_testkit::{Cluster as SimCluster, any, timeout_now};
 use crate::process::cluster::{BINARY, Cluster};
 use crate::process::membership::succeed;
 use crate::process::operations::until_pinned;
+use crate::runtime::{block_on, runtime};
 
 const KV: KvOptions = KvOptions { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20 };
 
@@ -153,10 +154,6 @@ fn record_data_directories(directory: &Path) {
     fs::write(directory.join("expected.json"), format!("{expected:#}\n")).unwrap();
 }
 
-fn runtime() -> tokio::runtime::Runtime {
-    tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap()
-}
-
 #[test]
 fn data_directories_of_earlier_releases_open() {
     for release in releases() {
@@ -207,7 +204,7 @@ fn node_of_an_earlier_release_continues() {
         copy(&release.join("leader"), &cluster.data_dir(1));
         cluster.start(1);
         let client = cluster.client();
-        runtime().block_on(async {
+        block_on(async {
             for number in 0..=KEYS {
                 let read = client.get(key(number)).await.unwrap();
                 assert!(read.value.is_some(), "{}: key {number}", release.display());
