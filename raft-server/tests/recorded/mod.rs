@@ -2,7 +2,8 @@
 //!
 //! `tests/recorded/VERSION` holds the data directories of two nodes (`leader` and `learner`), what
 //! `raft-server recover` reports of them (`expected.json`), and messages between nodes
-//! (`messages.hex`, one on each line). They are not edited. A release records its own with:
+//! (`messages.hex`, one on each line). They are never replaced. A release raises the version of the
+//! workspace and records its own with:
 //!
 //! ```sh
 //! RECORD=1 cargo test --release --workspace --test main recorded::
@@ -36,8 +37,8 @@ use crate::runtime::{block_on, runtime};
 const KV: KvOptions = KvOptions { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20 };
 
 /// What to do about a recording that cannot be read.
-const RECORD_AGAIN: &str = "a release must read it; the recording of a version that is not released is \
-                            replaced with RECORD=1 (see docs/versioning.md)";
+const RECORD_AGAIN: &str = "a release must read it; a new version makes its own recording with RECORD=1 \
+                            (see docs/versioning.md)";
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recorded")
@@ -48,12 +49,27 @@ fn record() {
     static RECORDED: Once = Once::new();
     RECORDED.call_once(|| {
         if std::env::var_os("RECORD").is_some_and(|record| record == "1") {
-            let _ = fs::remove_dir_all(own());
-            fs::create_dir_all(own()).unwrap();
-            record_data_directories(&own());
-            fs::write(own().join("messages.hex"), messages().join("\n") + "\n").unwrap();
+            record_in(&own());
         }
     });
+}
+
+fn record_in(directory: &Path) {
+    if let Err(error) = fs::create_dir(directory) {
+        panic!(
+            "{}: {error}; a recording is never replaced: raise the version",
+            directory.display()
+        );
+    }
+    record_data_directories(directory);
+    fs::write(directory.join("messages.hex"), messages().join("\n") + "\n").unwrap();
+}
+
+/// The version of the workspace is that of the last release until the next one raises it.
+#[test]
+#[should_panic(expected = "a recording is never replaced")]
+fn existing_recording_is_not_replaced() {
+    record_in(tempfile::tempdir().unwrap().path());
 }
 
 /// The recordings of all releases.
