@@ -8,7 +8,7 @@ ROUNDS ?= 1000
 KILLS ?= 100
 GIB ?= 8
 MINUTES ?= 10
-MUTANT_GROUPS ?= core storage node kv client
+SINCE ?= HEAD~1
 SEEDS ?= 2000
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 export CARGO_TARGET_DIR := $(TARGET_DIR)
@@ -114,15 +114,13 @@ swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS se
 
 mutants: mutants-listed mutants-generated ## Show which mistakes in raft-core and in its host the tests find
 
-RUN_MUTANTS = cd raft-testkit/mutants && CARGO_TARGET_DIR="$(TARGET_DIR)/mutants" \
-	$(CARGO) run --release --quiet -- --target "$(TARGET_DIR)"
-
 mutants-listed: ## Show how soon random runs find mistakes of real implementations
-	$(RUN_MUTANTS) listed
+	cd raft-testkit/mutants && CARGO_TARGET_DIR="$(TARGET_DIR)/mutants" \
+		$(CARGO) run --release --quiet -- --target "$(TARGET_DIR)" listed
 
-mutants-generated: ## Show which of the mistakes that cargo-mutants generates the tests find
+mutants-generated: build ## Run cargo-mutants on the files changed since the commit SINCE, or on MUTANT_GROUPS
 	@command -v cargo-mutants >/dev/null || $(CARGO) install --locked cargo-mutants@27.1.0
-	for group in $(MUTANT_GROUPS); do ($(RUN_MUTANTS) generated --group $$group) || exit 1; done
+	@scripts/mutants.sh "$(TARGET_DIR)" "$(SINCE)" $(MUTANT_GROUPS)
 
 fuzz: build ## Pass the inputs of a coverage-guided fuzzer to all that reads data from outside, for MINUTES
 	@scripts/fuzz.sh "$(TARGET_DIR)" $(MINUTES)

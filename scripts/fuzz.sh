@@ -10,10 +10,8 @@ minutes="$2"
 cores="$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2)"
 directory="$target_dir/fuzz"
 
-# The RocksDB of the other builds is linked as it is: to compile it again takes minutes.
-archives=("$target_dir"/release/build/librocksdb-sys-*/out/librocksdb.a)
-ROCKSDB_LIB_DIR="$(dirname "${archives[0]}")"
-export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
+source scripts/builds.sh
+link_compiled_rocksdb "$target_dir"
 
 # With an explicit target, build scripts are compiled without instrumentation.
 host="$(rustc -vV | sed -n 's/^host: //p')"

@@ -1,11 +1,12 @@
-//! Finds out whether tests detect mistakes in raft-core and in the host of a node.
+//! Finds out whether random schedules detect mistakes that real implementations made. `mutants.toml` lists
+//! them, each with the change to the source that makes it.
 //!
 //! Mistakes are made in a copy of the crates, all at once; a number selects at run time which of them takes
 //! effect. So the source of raft-core has no trace of them, and one compilation is enough.
 
 mod copy;
-mod generated;
-mod listed;
+mod search;
+mod table;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -27,9 +28,7 @@ struct Args {
 #[derive(Subcommand, Debug)]
 enum Mistakes {
     /// Runs random schedules with the mistakes of `mutants.toml`
-    Listed(listed::Args),
-    /// Runs the tests of a part of the source with the mistakes that cargo-mutants generates
-    Generated(generated::Args),
+    Listed(search::Args),
 }
 
 fn main() -> Result<ExitCode> {
@@ -37,8 +36,6 @@ fn main() -> Result<ExitCode> {
     let own = Path::new(env!("CARGO_MANIFEST_DIR"));
     let root = own.ancestors().nth(2).context("the repository is two levels up")?;
     let target = std::path::absolute(args.target)?;
-    match args.mistakes {
-        Mistakes::Listed(args) => listed::run(&args, root, &target),
-        Mistakes::Generated(args) => generated::run(&args, root, &target),
-    }
+    let Mistakes::Listed(listed) = args.mistakes;
+    search::run(&listed, root, &target)
 }

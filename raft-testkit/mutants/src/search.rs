@@ -1,17 +1,12 @@
-//! Finds out whether random schedules detect mistakes that real implementations made.
-//!
-//! `mutants.toml` lists them, each with the change to the source that makes it. Random schedules run for each
-//! mistake until a rule is violated.
-
-mod table;
+//! Random schedules for each mistake, until a rule is violated.
 
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Result, ensure};
 
-use self::table::Table;
 use crate::copy;
+use crate::table::Table;
 
 /// Which mistakes to try, and for how long.
 #[derive(clap::Args, Debug)]
@@ -41,7 +36,10 @@ pub(crate) fn run(args: &Args, root: &Path, target: &Path) -> Result<ExitCode> {
     copy::make(root, &copied, &mut |file, text| table.change(file, text))?;
     let status = Command::new("cargo")
         .args(["build", "--release", "--quiet", "--package", "raft-testkit", "--example", "mutant"])
-        .current_dir(&copied)
+        .arg("--manifest-path")
+        .arg(copied.join("Cargo.toml"))
+        // With other flags than those of the repository the dependencies would be compiled again.
+        .current_dir(root)
         .env("CARGO_TARGET_DIR", target)
         .status()?;
     ensure!(status.success(), "the copy with the mistakes does not compile");

@@ -1,0 +1,19 @@
+# Functions of the scripts that build outside of the workspace. They run in the root of the repository.
+
+# Later builds link the RocksDB of this target directory as it is: to compile it again takes minutes. They
+# need a target directory of their own, or the next build of the workspace would compile it again.
+link_compiled_rocksdb() {
+    local archives
+    archives="$(ls -t "$1"/release/build/librocksdb-sys-*/out/librocksdb.a)"
+    ROCKSDB_LIB_DIR="$(dirname "${archives%%$'\n'*}")"
+    export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
+}
+
+# Replaces a directory by a copy of the workspace, with changes that are not committed. Files keep their
+# times, so that cargo compiles only what has changed since the last copy.
+copy_workspace() {
+    rm -rf "$1"
+    mkdir -p "$1"
+    tar --create --exclude target Cargo.toml Cargo.lock raft-{core,server,storage,testkit,transport-*} bench \
+        docs scripts | tar --extract --directory "$1"
+}
