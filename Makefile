@@ -10,6 +10,8 @@ GIB ?= 8
 MINUTES ?= 10
 SINCE ?= HEAD~1
 SEEDS ?= 2000
+PREFIX ?= $(or $(CARGO_HOME),$(HOME)/.cargo)
+PACKAGE_PREFIX ?= example
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 export CARGO_TARGET_DIR := $(TARGET_DIR)
 # RocksDB is compiled in few large pieces, in half the time. Builds by cargo alone reuse the result.
@@ -18,7 +20,8 @@ SCENARIO_DOCS := $(TARGET_DIR)/scenario-docs
 SERVER := $(TARGET_DIR)/release/raft-server
 
 .DEFAULT_GOAL := help
-.PHONY: help prerequisites build demo test check fmt clippy docs no-std tidy bench bench-peers bench-core-peers allocations endurance oversubscribed flame-graphs limits bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
+.PHONY: help prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
+.PHONY: bench bench-peers bench-core-peers allocations endurance oversubscribed flame-graphs limits bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 
 help: ## What can be made
 	@echo "usage: make TARGET"
@@ -31,6 +34,11 @@ prerequisites:
 build: prerequisites ## Build everything
 	$(CARGO) build --release --workspace --bins --examples
 
+install: prerequisites ## Build the program raft-server and copy it to PREFIX/bin
+	$(CARGO) build --release --locked --workspace --bin raft-server
+	mkdir -p "$(PREFIX)/bin"
+	install "$(SERVER)" "$(PREFIX)/bin"
+
 demo: prerequisites ## Start three nodes, kill the leader, show that no write is lost
 	$(CARGO) build --release --workspace --bin raft-server
 	@scripts/demo.sh "$(SERVER)"
@@ -42,7 +50,7 @@ test: prerequisites ## Run every test
 	$(CARGO) test --release --workspace --lib --bins --examples
 	$(CARGO) test --release --workspace --test '*'
 
-check: fmt tidy clippy docs no-std ## Format, lints, documentation, raft-core without std, rules of the repository
+check: fmt tidy clippy docs no-std features ## Format, lints, documentation, builds with fewer features, rules of the repository
 
 fmt:
 	$(CARGO) fmt --all -- --check
@@ -58,6 +66,18 @@ tidy: ## Check the rules of the repository: links, layout, terms, manifests; tak
 
 no-std:
 	@scripts/no_std.sh
+
+features:
+	@scripts/features.sh
+
+compatibility: prerequisites ## Compile the programs of release 0.1.0 with the crates as they are
+	@scripts/compatibility.sh "$(TARGET_DIR)"
+
+packages: git-dependencies ## Package the crates, also as PACKAGE_PREFIX-NAME, and build them from the packages
+	@scripts/packages.sh "$(TARGET_DIR)" "$(PACKAGE_PREFIX)"
+
+git-dependencies: build ## Build the examples of the documents outside of the checkout, with their dependency lines
+	@scripts/git_dependencies.sh "$(TARGET_DIR)"
 
 bench: build ## Run every benchmark; figures also as JSON in bench/ of the target directory
 	@scripts/bench.sh

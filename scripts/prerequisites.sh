@@ -53,7 +53,7 @@ install_packages() {
 # RocksDB is C++, and its Rust bindings are generated with libclang. The package clang has both.
 missing=()
 command -v c++ >/dev/null 2>&1 || missing+=("a C++ compiler")
-has_libclang || missing+=(libclang)
+has_libclang || missing+=("libclang (package clang or libclang-dev; clang-devel on Fedora)")
 
 if [ "${#missing[@]}" -gt 0 ]; then
     printf 'missing to compile RocksDB: %s\n' "${missing[@]}" >&2

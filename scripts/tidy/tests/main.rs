@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod cycles;
+mod dependency_lines;
 mod documents;
 mod packages;
 mod sources;
