@@ -44,9 +44,9 @@ for package in bench raft-testkit/downstream-example; do
     mv "$released/$package" "$copy/$package"
 done
 
-check() {
-    "${CARGO:-cargo}" check --release --target-dir "$target_dir" --manifest-path "$@"
-}
-check "$copy/Cargo.toml" --workspace --bins --test 'released-*' --example 'released-*'
-check "$copy/raft-testkit/downstream-example/Cargo.toml" --all-targets
+cargo="${CARGO:-cargo}"
+"$cargo" check --release --target-dir "$target_dir" --manifest-path "$copy/Cargo.toml" \
+    --workspace --bins --test 'released-*' --example 'released-*'
+"$cargo" check --release --target-dir "$target_dir/downstream" --all-targets \
+    --manifest-path "$copy/raft-testkit/downstream-example/Cargo.toml"
 echo "the programs of release $version compile"
