@@ -13,7 +13,7 @@ pub(crate) fn check(state: &NodeState) {
     let base = log.base();
     let last = log.last();
     let commit = state.commit_index();
-    let apply = state.apply();
+    let apply = &state.apply;
     assert!(last.term <= state.term(), "no entry is of a later term than the node's own");
     assert!(log.persisted() <= last.index, "only entries in the log are durable");
     assert!(commit <= last.index, "only entries in the log are committed here");

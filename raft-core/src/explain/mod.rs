@@ -1,7 +1,7 @@
 //! Explanations: why there is no leader, why nothing commits, what each follower needs.
 //!
 //! The data and their words are here. Each part of a node finds what applies to it
-//! (`NodeState::explain`, `Role::explain`); [`Node::explain`](crate::Node::explain) joins them.
+//! (`state::insight`, `Role::explain`); [`Node::explain`](crate::Node::explain) joins them.
 
 mod explanation;
 mod finding;

@@ -8,6 +8,7 @@ use crate::contradiction::Contradiction;
 use crate::event::RoleKind;
 use crate::explain::{Explanation, LeaderFinding};
 use crate::membership::Membership;
+use crate::state::insight;
 use crate::types::{LogId, LogIndex, NodeId, Term, Timestamp};
 
 impl Node {
@@ -28,7 +29,7 @@ impl Node {
             findings.push(LeaderFinding::Halted.into());
         }
         self.role.explain(&self.state, now, &mut findings);
-        self.state.explain(now, &mut findings);
+        insight::explain_any_role(&self.state, now, &mut findings);
         let (term, leader) = (self.state.term(), self.state.leader());
         Explanation::new(self.state.id(), self.role.kind(), term, leader, findings)
     }
@@ -37,7 +38,7 @@ impl Node {
     /// reads of any consistency then. Cheap.
     #[must_use]
     pub const fn contradiction(&self) -> Option<Contradiction> {
-        self.state.contradiction()
+        self.state.agreement.contradiction()
     }
 
     /// Its role; cheap.
@@ -75,7 +76,7 @@ impl Node {
     /// The candidate that it voted for in this term; cheap.
     #[must_use]
     pub const fn voted_for(&self) -> Option<NodeId> {
-        self.state.voted_for()
+        self.state.term.voted_for()
     }
 
     /// Its commit index; cheap.
@@ -87,7 +88,7 @@ impl Node {
     /// The last entry that its state machine has applied; cheap.
     #[must_use]
     pub const fn applied_index(&self) -> LogIndex {
-        self.state.apply().applied()
+        self.state.apply.applied()
     }
 
     /// The entry that its state machine has to reach before the node serves requests, while the state
@@ -95,7 +96,7 @@ impl Node {
     /// leaves elections to others if it can; cheap.
     #[must_use]
     pub fn restoring_to(&self) -> Option<LogIndex> {
-        self.state.restoring_to()
+        self.state.restore.target()
     }
 
     /// The last entry that is durable; cheap.
@@ -119,6 +120,6 @@ impl Node {
     /// snapshot up to there carries (Raft §7). `None` if it is not known any more; cheap.
     #[must_use]
     pub fn membership_at(&self, index: LogIndex) -> Option<(LogIndex, &Membership)> {
-        self.state.membership_at(index)
+        self.state.memberships.at(index)
     }
 }

@@ -103,7 +103,7 @@ impl Node {
         let mut state = NodeState::recovered(config, recovered, now)?;
         let role = Role::initial(&mut state);
         // The timers have just begun.
-        state.take_settings_changed();
+        state.settings.take_changed();
         Ok(Self { state, role, halted: false })
     }
 
@@ -112,7 +112,8 @@ impl Node {
     /// [`Config::check_transport`]: replicated settings that permit longer messages are refused by
     /// this node as a leader, and reported by it as a follower.
     pub fn limit_messages(&mut self, message_bytes_max: u64) {
-        self.state.limit_messages(message_bytes_max);
+        let state = &mut self.state;
+        state.settings.limit_messages(message_bytes_max, &state.memberships, state.commit_index());
     }
 
     /// Sets how many bytes this node, as a leader, keeps of its log for a follower that receives a
@@ -126,7 +127,7 @@ impl Node {
     /// whenever that changes, between two steps. `None` returns to the policy. For a follower without
     /// contact for a minute the lower of both applies.
     pub const fn limit_log_for_snapshots(&mut self, bytes_max: Option<u64>) {
-        self.state.limit_log_for_snapshots(bytes_max);
+        self.state.snapshots.limit_log(bytes_max);
     }
 
     /// Processes one input and appends its effects to `effects`. Never blocks, never fails. A
@@ -147,12 +148,12 @@ impl Node {
         while let Some(transition) = next {
             next = self.role.enter(&mut self.state, transition);
         }
-        if self.state.take_settings_changed() {
+        if self.state.settings.take_changed() {
             self.role.restart_timers(&mut self.state);
         }
         if self.halted {
             // A halted node does not learn of the next leader.
-            self.state.end_transfer();
+            self.state.transfer.end(&self.state.term, &mut self.state.effects);
         }
         self.state.finish_step(effects);
         invariants::check(&self.state);
@@ -164,7 +165,8 @@ impl Node {
     /// When a [`Input::Tick`] is next useful.
     #[must_use]
     pub fn deadline(&self) -> Timestamp {
-        let others = [self.state.apply_retry_deadline(), self.state.transfer_deadline()];
+        let state = &self.state;
+        let others = [state.apply.retry_deadline(state.config()), state.transfer.deadline()];
         others.into_iter().flatten().fold(self.role.deadline(), Timestamp::min)
     }
 
@@ -175,7 +177,7 @@ impl Node {
             Input::Tick => return role.on_tick(state),
             Input::Message(message) => return receive::on_message(role, state, message),
             Input::Propose(proposals) => role.on_propose(state, proposals),
-            Input::AcceptForwarded(accepts) => state.accept_forwarded(accepts),
+            Input::AcceptForwarded(accepts) => state.settings.accept_forwarded(accepts),
             Input::Read { requests, consistency } => role.on_read(state, requests, consistency),
             Input::ChangeMembership(request) => role.on_change_membership(state, &request),
             Input::Campaign => return role.on_campaign(state),
@@ -186,7 +188,7 @@ impl Node {
             Input::Applied(index) => state.on_applied(index),
             Input::ApplyFailed(failure) => return self.on_apply_failed(failure),
             Input::DurablyApplied(index) => {
-                state.on_durably_applied(index);
+                state.apply.on_durably_applied(index);
                 role.compact(state, CompactionCause::Policy);
             }
             Input::Compact => role.compact(state, CompactionCause::Requested),
@@ -201,7 +203,7 @@ impl Node {
     fn on_apply_failed(&mut self, failure: ApplyFailure) -> Option<Transition> {
         let reason = self.state.on_apply_failed(failure)?;
         self.halted = true;
-        self.state.halt(reason);
+        self.state.effects.push(Effect::Halt(reason));
         let leader = self.state.leader();
         Some(Transition::Follower { leader, cause: RoleCause::Requested })
     }

@@ -24,8 +24,9 @@ pub(super) fn on_message(
     match receive(role, state, message) {
         Ok(next) => next,
         Err(reason) => {
-            state.observe_refused_message(from, reason);
-            state.event(Event::MessageRefused { from, kind, reason });
+            let membership = state.memberships.current();
+            state.observations.on_refused_message(from, membership, reason, state.now());
+            state.effects.event(Event::MessageRefused { from, kind, reason });
             None
         }
     }
@@ -38,7 +39,7 @@ fn receive(
 ) -> Result<Option<Transition>, MessageRefusal> {
     check(role, state, &message)?;
     let from = message.from;
-    state.observe_message(from);
+    state.observations.on_message(from, state.memberships.current(), state.now());
     let (term, body) = message.rpc.into_parts();
     let mut next = None;
     match body {
@@ -81,7 +82,7 @@ fn receive(
 /// incarnation of that peer.
 fn check(role: &mut Role, state: &mut NodeState, message: &Message) -> Result<(), MessageRefusal> {
     message.check_envelope(&state.config().identity)?;
-    match state.record_incarnation(message)? {
+    match state.incarnations.record(message, state.memberships.current(), state.log().last())? {
         IncarnationChange::None => {}
         IncarnationChange::Superseded => {
             if let Role::Leader(leader) = role {
@@ -93,17 +94,17 @@ fn check(role: &mut Role, state: &mut NodeState, message: &Message) -> Result<()
 }
 
 /// Checks that a candidate votes in the configuration in force, or may hold a later one (see
-/// [`NodeState::may_vote_for`]). The term of another candidate has no effect either: a removed node
+/// `Voting::may_vote_for`). The term of another candidate has no effect either: a removed node
 /// that does not know of its removal must not depose leaders.
 fn check_candidate(
     state: &NodeState,
     candidate: NodeId,
     last_log: LogId,
 ) -> Result<(), MessageRefusal> {
-    if state.is_possible_voter(candidate, last_log) {
+    if state.voting().is_possible_voter(candidate, last_log) {
         Ok(())
     } else {
-        Err(MessageRefusal::CandidateNotAVoter { version: state.membership_version() })
+        Err(MessageRefusal::CandidateNotAVoter { version: state.memberships.version() })
     }
 }
 
@@ -120,7 +121,7 @@ fn on_pre_vote(role: &mut Role, state: &mut NodeState, from: NodeId, term: Term,
     let granted = !protected
         && !state.storage_is_stalled()
         && request.campaign_term > state.term()
-        && state.may_vote_for(from, request.last_log);
+        && state.voting().may_vote_for(from, request.last_log);
     if !granted {
         on_candidate_refused(role, state, (from, request.last_log), protected, campaigned);
     }
@@ -165,26 +166,28 @@ fn on_request_vote(
     if term > state.term() {
         if role.protects_leader(state, from) && !request.leadership_transfer {
             // Neither term nor vote changes: the leader is not disturbed (thesis §4.2.3).
-            state.observe_refused_candidate(from, VoteRefusal::LeaderInContact);
+            let reason = VoteRefusal::LeaderInContact;
+            state.observations.on_refused_candidate(from, reason, state.now());
             return None;
         }
         role.follow_later_term(state, term);
         if request.leadership_transfer {
-            state.expect_successor(from);
+            state.failed_leaderships.on_successor(from);
         }
     }
-    let may_vote = match state.voted_for() {
+    let may_vote = match state.term.voted_for() {
         Some(voted) => voted == from,
         None => state.leader().is_none(),
     };
-    let is_withheld = state.withholds_vote_from(from) && !request.leadership_transfer;
+    let is_withheld =
+        state.vote_withholding.applies_to(from, state.now()) && !request.leadership_transfer;
     let granted = term == state.term()
         && may_vote
         && !is_withheld
-        && state.may_vote_for(from, request.last_log);
+        && state.voting().may_vote_for(from, request.last_log);
     let mut next = None;
     if granted {
-        state.vote_for(from);
+        state.term.vote_for(from);
         match role {
             Role::Follower(follower) => follower.on_vote_granted(state),
             Role::PreCandidate(_) => {
@@ -211,9 +214,9 @@ fn on_candidate_refused(
     campaigned: bool,
 ) {
     let reason = vote_refusal(state, candidate, last_log, is_protected);
-    state.observe_refused_candidate(candidate, reason);
+    state.observations.on_refused_candidate(candidate, reason, state.now());
     if matches!(reason, VoteRefusal::LogBehind { .. }) {
-        state.campaign_if_needed();
+        state.candidacy.on_candidate_behind(state.now());
     }
     if campaigned {
         role.campaign_soon(state);
@@ -265,7 +268,7 @@ fn on_append_entries(
     if term > state.term() {
         role.follow_later_term(state, term);
     }
-    if role.is_campaigning() && !state.is_contact(&append) {
+    if role.is_campaigning() && !state.term.is_contact(&append, state.log()) {
         return Err(MessageRefusal::LateAppend);
     }
     let follower = role.follow_leader(state, from).ok_or(MessageRefusal::SecondLeader)?;
@@ -334,9 +337,9 @@ fn on_timeout_now(
         Some(_) => return Err(MessageRefusal::SecondLeader),
         None => return Ok(None),
     }
-    let reason = if !state.may_campaign() {
+    let reason = if !state.voting().may_campaign() {
         DeclineReason::NotVoter
-    } else if state.storage_is_stalled() || state.restoring_to().is_some() {
+    } else if state.storage_is_stalled() || state.restore.is_in_progress() {
         // Of the reasons that every release knows, the one that applies: it will be gone later.
         DeclineReason::StorageStalled
     } else if state.log().last() == request.last_log {

@@ -12,12 +12,12 @@ pub(super) fn vote_refusal(
     is_protected: bool,
 ) -> VoteRefusal {
     let own = state.log().last();
-    let voted_for_another = state.voted_for().filter(|&voted| voted != candidate);
+    let voted_for_another = state.term.voted_for().filter(|&voted| voted != candidate);
     if is_protected {
         VoteRefusal::LeaderInContact
     } else if last_log < own {
         VoteRefusal::LogBehind { candidate: last_log, own }
-    } else if !state.may_vote_for(candidate, last_log) {
+    } else if !state.voting().may_vote_for(candidate, last_log) {
         VoteRefusal::NotAdmitted
     } else if state.storage_is_stalled() {
         VoteRefusal::DiskStalled

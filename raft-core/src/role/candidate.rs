@@ -35,7 +35,7 @@ impl PreCandidate {
         for peer in other_voters(state) {
             state.send(peer, Body::PreVote(request));
         }
-        let election_deadline = state.draw_election_deadline();
+        let election_deadline = state.random.draw_election_deadline(state.timing());
         let candidate = Self { election_deadline, early_campaign: None, pre_votes, votes };
         let next = candidate.outcome(state);
         (candidate, next)
@@ -78,7 +78,7 @@ impl PreCandidate {
         let is_first_refusal = !response.granted && !self.pre_votes.has_refusal();
         self.pre_votes.record(from, response.granted);
         if is_first_refusal {
-            self.early_campaign = state.draw_early_campaign();
+            self.early_campaign = state.random.draw_early_campaign(state.timing());
         }
         self.outcome(state)
     }
@@ -99,7 +99,7 @@ impl PreCandidate {
     /// A persist is durable: perhaps the one with the node's own vote.
     pub(crate) fn on_persisted(&mut self, state: &NodeState) -> Option<Transition> {
         let votes = self.votes.as_mut()?;
-        if state.hard_state_is_durable() {
+        if state.persists.hard_state_is_durable(&state.term) {
             votes.record(state.id(), true);
         }
         votes.won(state).map(Transition::Leader)
@@ -195,10 +195,12 @@ impl Candidate {
     /// and not earlier, so the election timeout begins now. It is extended by the time that this
     /// node's disk took, since a voter has to persist its vote, too.
     pub(crate) fn on_persisted(&mut self, state: &mut NodeState) -> Option<Transition> {
-        if self.own_vote == OwnVote::Persisting && state.hard_state_is_durable() {
+        if self.own_vote == OwnVote::Persisting && state.persists.hard_state_is_durable(&state.term)
+        {
             let persist_time = state.now().since(self.started_at);
             self.own_vote = OwnVote::Durable { persist_time };
-            self.election_deadline = state.draw_election_deadline().after(persist_time);
+            self.election_deadline =
+                state.random.draw_election_deadline(state.timing()).after(persist_time);
             self.votes.record(state.id(), true);
         }
         self.outcome(state)
@@ -217,7 +219,7 @@ impl Candidate {
         if let OwnVote::Durable { persist_time } = self.own_vote
             && is_first_refusal
         {
-            let early = state.draw_early_campaign();
+            let early = state.random.draw_early_campaign(state.timing());
             self.early_campaign = early.map(|early| early.after(persist_time));
         }
         self.outcome(state)
@@ -241,5 +243,5 @@ fn earlier(deadline: Timestamp, early_campaign: Option<Timestamp>) -> Timestamp 
 /// The voters of the configuration in force, without this node.
 pub(super) fn other_voters(state: &NodeState) -> Vec<NodeId> {
     let membership = state.membership();
-    state.peers().filter(|&peer| membership.is_voter(peer)).collect()
+    state.memberships.peers_of(state.id()).filter(|&peer| membership.is_voter(peer)).collect()
 }

@@ -72,7 +72,7 @@ impl ContactCheck {
     pub(super) fn campaign(&self, state: &NodeState) -> Option<Transition> {
         let may_win = self.has_quorum(state)
             && state.log().last() == self.request.last_log
-            && state.may_campaign()
+            && state.voting().may_campaign()
             && !state.storage_is_stalled();
         may_win.then_some(Transition::Candidate { cause: RoleCause::TransferRequested })
     }

@@ -9,6 +9,7 @@ use super::follower_reads::refuse_reads;
 use super::leader::Leader;
 use super::transition::Transition;
 use super::votes::VoteCount;
+use crate::effect::Outcome;
 use crate::event::{Event, RoleCause, RoleKind};
 use crate::input::{EntriesFetched, Proposal, ReadConsistency, SnapshotSent, SnapshotTaken};
 use crate::membership::MembershipRequest;
@@ -62,7 +63,7 @@ impl Role {
     /// (thesis §4.2.3), except those of the leader itself, which leads no more. With leases also in a
     /// later term than that contact.
     pub(crate) fn protects_leader(&self, state: &NodeState, candidate: NodeId) -> bool {
-        if state.withholds_vote_from(candidate) {
+        if state.vote_withholding.applies_to(candidate, state.now()) {
             return true;
         }
         if !state.config().check_quorum || state.leader() == Some(candidate) {
@@ -93,7 +94,7 @@ impl Role {
         let (role, cause, next) = match transition {
             Transition::Follower { leader, cause } => {
                 state.set_leader(leader);
-                state.discard_vote_requests();
+                state.outbox.discard_vote_requests();
                 let mut follower = Follower::new(state);
                 if cause == RoleCause::ElectionLost
                     && let Some(early) = self.early_campaign()
@@ -109,7 +110,7 @@ impl Role {
             }
             Transition::Candidate { cause } => {
                 state.enter_term(state.term().next());
-                state.vote_for(state.id());
+                state.term.vote_for(state.id());
                 (Self::Candidate(Candidate::begin(state, cause)), cause, None)
             }
             Transition::Leader(proof) => {
@@ -121,14 +122,15 @@ impl Role {
             Self::Leader(leader) => {
                 state.end_uncommitted_requests();
                 if cause == RoleCause::StorageStalled {
-                    state.end_requests_that_wait_for_storage();
+                    // Entries that are not durable are not applied here.
+                    state.end_requests_after(state.log().persisted(), state.not_leader());
                 }
                 leader.end(state);
             }
             Self::Follower(mut follower) => follower.end_requests(state),
             Self::PreCandidate(_) | Self::Candidate(_) => {}
         }
-        state.event(Event::RoleChanged { role: self.kind(), term: state.term(), cause });
+        state.effects.event(Event::RoleChanged { role: self.kind(), term: state.term(), cause });
         next
     }
 
@@ -156,7 +158,7 @@ impl Role {
     /// win, would hold up the campaigns of the nodes that can.
     pub(crate) fn campaign_soon(&mut self, state: &mut NodeState) {
         if let Self::Follower(follower) = self
-            && let Some(early) = state.draw_early_campaign()
+            && let Some(early) = state.random.draw_early_campaign(state.timing())
         {
             follower.campaign_at(early);
         }
@@ -218,8 +220,8 @@ impl Role {
     }
 
     pub(crate) fn on_tick(&mut self, state: &mut NodeState) -> Option<Transition> {
-        state.retry_failed_apply();
-        state.expire_transfer();
+        state.apply.retry_failed(state.now(), &mut state.effects);
+        state.transfer.on_tick(state.now(), &state.term, &mut state.effects);
         match self {
             Self::Follower(follower) => follower.on_tick(state),
             Self::PreCandidate(candidate) => candidate.on_tick(state),
@@ -229,10 +231,10 @@ impl Role {
     }
 
     pub(crate) fn on_propose(&mut self, state: &mut NodeState, proposals: Vec<Proposal>) {
-        if state.restoring_to().is_some() {
+        if state.restore.is_in_progress() {
             let refusal = state.refusal_while_restoring();
             for Proposal { id, .. } in proposals {
-                state.refuse(id, refusal);
+                state.effects.refuse(id, refusal);
             }
             return;
         }
@@ -250,11 +252,12 @@ impl Role {
         consistency: ReadConsistency,
     ) {
         if let ReadConsistency::Local { staleness_max } = consistency
-            && let Some(staleness) = state.staleness()
+            && let Some(staleness) = state.freshness.staleness(state.now())
             && staleness <= staleness_max
-            && state.contradiction().is_none()
+            && state.agreement.contradiction().is_none()
         {
-            state.complete_local_reads(requests, staleness);
+            let ready = Outcome::LocalReadReady { applied_index: state.apply.applied(), staleness };
+            state.effects.respond_all(requests, ready);
             if let Self::Follower(follower) = self
                 && staleness > staleness_max / 2
             {
@@ -262,7 +265,7 @@ impl Role {
             }
             return;
         }
-        if state.restoring_to().is_some() {
+        if state.restore.is_in_progress() {
             refuse_reads(state, requests, consistency);
             return;
         }
@@ -285,7 +288,7 @@ impl Role {
             leader.on_transfer_leadership(state, id, to);
         } else {
             let refusal = state.not_leader();
-            state.refuse(id, refusal);
+            state.effects.refuse(id, refusal);
         }
     }
 
@@ -298,15 +301,17 @@ impl Role {
             leader.on_change_membership(state, request);
         } else {
             let refusal = state.not_leader();
-            state.refuse(request.id, refusal);
+            state.effects.refuse(request.id, refusal);
         }
     }
 
     pub(crate) fn on_campaign(&self, state: &NodeState) -> Option<Transition> {
         let is_leader = self.as_leader().is_some();
-        let may_campaign = (state.may_campaign() || state.may_campaign_without_vote())
-            && !state.withholds_vote_from(state.id());
-        let cannot_lead = state.storage_is_stalled() || state.leaves_elections();
+        let may_campaign = (state.voting().may_campaign()
+            || state.candidacy.may_campaign_without_vote(state.voting(), state.now()))
+            && !state.vote_withholding.applies_to(state.id(), state.now());
+        let cannot_lead =
+            state.storage_is_stalled() || state.candidacy.leaves_elections(&state.restore);
         if is_leader || !may_campaign || cannot_lead {
             return None;
         }
@@ -349,14 +354,15 @@ impl Role {
     }
 
     pub(crate) fn on_snapshot_taken(&mut self, state: &mut NodeState, taken: SnapshotTaken) {
-        let can_be_sent = state.on_snapshot_taken(taken);
+        state.snapshots.on_taken(taken, state.apply.applied());
+        let can_be_sent = state.snapshots.usable(state.log().terms()).is_some();
         if let Self::Leader(leader) = self {
             leader.on_snapshot_taken(state, can_be_sent);
         }
     }
 
     pub(crate) fn on_snapshot_sent(&mut self, state: &mut NodeState, sent: SnapshotSent) {
-        let is_known = state.on_snapshot_sent(sent);
+        let is_known = state.snapshots.on_sent(sent, &mut state.effects);
         if let Self::Leader(leader) = self
             && is_known
         {

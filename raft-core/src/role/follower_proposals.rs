@@ -1,15 +1,26 @@
 //! Proposals at a follower: the leader appends them, and the own state machine applies them.
+//!
+//! # Retries
+//!
+//! This module owns one retry: it sends the *same message* to the *same leader* again if no response
+//! arrives, up to [`ATTEMPTS_MAX`] times in all. That needs no session, because the leader recognizes the
+//! message by its id and appends its commands once (`leader/forwarded`).
+//!
+//! It never proposes a refused command again, and never sends a command to another leader, which could not
+//! recognize it. After the last attempt, or when the leader changes, the outcome of what was sent is unknown.
+//! Every further retry belongs to the host or its caller: after a refusal it is safe, after an unknown outcome
+//! it needs a session (thesis §6.3).
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::config::FollowerProposals;
-use crate::effect::Refusal;
+use crate::effect::{Budget, Refusal};
 use crate::entry::Entry;
 use crate::input::Proposal;
 use crate::message::{Body, Propose, ProposeId, ProposeRefusal, ProposeResponse};
 use crate::state::NodeState;
-use crate::types::{ForwardingId, LogId, Timestamp};
+use crate::types::{ForwardingId, LogId, RequestId, Timestamp};
 
 /// How often a message without a response is sent before its outcome counts as unknown: for two
 /// election timeouts. A leader of an earlier release never responds.
@@ -61,12 +72,12 @@ impl ForwardedProposals {
         for proposal in proposals {
             let (bytes, bytes_max) = (proposal.command.len() as u64, limits.command_bytes_max);
             let weight = Entry::command_weight_bytes(&proposal.command);
-            let unapplied_bytes = self.bytes + state.apply().unapplied_bytes() + weight;
+            let unapplied_bytes = self.bytes + state.apply.unapplied_bytes() + weight;
             if bytes > bytes_max {
-                state.refuse(proposal.id, Refusal::TooLarge { bytes, bytes_max });
+                state.effects.refuse(proposal.id, Refusal::TooLarge { bytes, bytes_max });
             } else if unapplied_bytes > limits.unapplied_bytes_max {
-                let retry_after = state.time_until_commands_fit();
-                state.refuse_proposal(proposal.id, ProposeRefusal::Busy { retry_after });
+                let retry_after = state.apply.time_until_commands_fit(state.config(), state.now());
+                refuse_proposal(state, proposal.id, ProposeRefusal::Busy { retry_after });
             } else {
                 self.bytes += weight;
                 self.waiting.push_back(proposal);
@@ -84,12 +95,12 @@ impl ForwardedProposals {
         for (offset, proposal) in (0..appended).zip(&mut proposals) {
             self.bytes -= Entry::command_weight_bytes(&proposal.command);
             let entry = Entry::command(LogId::new(state.term(), first + offset), proposal.command);
-            state.await_forwarded(&entry, proposal.id);
+            await_forwarded(state, &entry, proposal.id);
         }
         if let Some(refusal @ ProposeRefusal::TooLarge { .. }) = refusal {
             if let Some(proposal) = proposals.next() {
                 self.bytes -= Entry::command_weight_bytes(&proposal.command);
-                state.refuse_proposal(proposal.id, refusal);
+                refuse_proposal(state, proposal.id, refusal);
             }
             for proposal in proposals.rev() {
                 self.waiting.push_front(proposal);
@@ -98,9 +109,9 @@ impl ForwardedProposals {
             for proposal in proposals {
                 self.bytes -= Entry::command_weight_bytes(&proposal.command);
                 match refusal {
-                    Some(refusal) => state.refuse_proposal(proposal.id, refusal),
+                    Some(refusal) => refuse_proposal(state, proposal.id, refusal),
                     // The response contradicts itself.
-                    None => state.respond_unknown(proposal.id),
+                    None => state.effects.respond(proposal.id, state.unknown()),
                 }
             }
         }
@@ -118,7 +129,7 @@ impl ForwardedProposals {
         }
         for proposal in batch.proposals {
             self.bytes -= Entry::command_weight_bytes(&proposal.command);
-            state.respond_unknown(proposal.id);
+            state.effects.respond(proposal.id, state.unknown());
         }
         self.begin_batch(state);
     }
@@ -128,7 +139,7 @@ impl ForwardedProposals {
     pub(super) fn end(&mut self, state: &mut NodeState) {
         let Self { in_flight, waiting, .. } = core::mem::take(self);
         for proposal in in_flight.into_iter().flat_map(|batch| batch.proposals) {
-            state.respond_unknown(proposal.id);
+            state.effects.respond(proposal.id, state.unknown());
         }
         refuse_proposals(state, waiting);
         state.end_uncommitted_requests();
@@ -147,7 +158,7 @@ impl ForwardedProposals {
         });
         let count = fitting.count().max(1);
         let proposals = self.waiting.drain(..count).collect();
-        let forwarding = *self.forwarding.get_or_insert_with(|| state.draw_forwarding_id());
+        let forwarding = *self.forwarding.get_or_insert_with(|| state.random.draw_forwarding_id());
         self.last_number += 1;
         let id = ProposeId { forwarding, number: self.last_number };
         self.send(state, Batch { id, proposals, attempts: 1, deadline: state.now() });
@@ -156,7 +167,7 @@ impl ForwardedProposals {
     fn send(&mut self, state: &mut NodeState, mut batch: Batch) {
         batch.deadline = state.now().after(state.config().election_timeout_min / 2);
         let commands = batch.proposals.iter().map(|proposal| proposal.command.clone()).collect();
-        let propose = Propose { id: batch.id, round: state.leader_round(), commands };
+        let propose = Propose { id: batch.id, round: state.term.leader_round(), commands };
         self.in_flight = Some(batch);
         if let Some(leader) = state.leader() {
             state.send(leader, Body::Propose(propose));
@@ -180,6 +191,29 @@ pub(super) fn refuse_proposals(
 ) {
     let refusal = state.not_leader();
     for Proposal { id, .. } in proposals {
-        state.refuse(id, refusal);
+        state.effects.refuse(id, refusal);
     }
+}
+
+/// The leader has appended a command of this node as this entry: the request ends when it is
+/// applied here. If that has begun already, or a snapshot is restored, the output is not known here.
+fn await_forwarded(state: &mut NodeState, entry: &Entry, request: RequestId) {
+    if state.apply.can_register_at(entry.index()) && !state.restore.is_in_progress() {
+        state.apply.register_proposed(entry, Some(request), state.now());
+    } else {
+        state.effects.respond(request, state.unknown());
+    }
+}
+
+/// Refuses a proposal for the reason of the leader.
+pub(super) fn refuse_proposal(state: &mut NodeState, id: RequestId, refusal: ProposeRefusal) {
+    let refusal = match refusal {
+        ProposeRefusal::NotForwarded => state.not_leader(),
+        ProposeRefusal::Busy { retry_after } => {
+            Refusal::Busy { budget: Budget::Unapplied, retry_after }
+        }
+        ProposeRefusal::TransferInProgress { to } => Refusal::TransferInProgress { to },
+        ProposeRefusal::TooLarge { bytes, bytes_max } => Refusal::TooLarge { bytes, bytes_max },
+    };
+    state.effects.refuse(id, refusal);
 }

@@ -9,7 +9,7 @@ use crate::input::ReadConsistency;
 use crate::membership::Participation;
 use crate::message::{Body, ReadIndex, ReadIndexResponse};
 use crate::state::NodeState;
-use crate::types::{ReadIndexId, RequestId, Timestamp};
+use crate::types::{LogIndex, ReadIndexId, RequestId, Timestamp};
 
 /// Reads that wait for the read index of the leader. One request is in flight at a time; reads that
 /// arrive meanwhile share the next. They all belong to one leader: they end when it changes.
@@ -83,12 +83,12 @@ impl ForwardedReads {
         let Some(batch) = self.in_flight.take_if(|batch| batch.id == response.id) else { return };
         match response.read_index {
             // The state here is not that of the leader, however much it has applied.
-            Some(read_index) if !state.may_read_at(read_index) => {
+            Some(read_index) if !may_read_at(state, read_index) => {
                 let refusal = state.not_leader();
                 batch.reads.refuse(state, refusal);
             }
             Some(read_index) => {
-                state.on_read_index_confirmed(read_index, batch.sent_at);
+                state.freshness.on_confirmed(read_index, batch.sent_at, state.apply.applied());
                 let Waiting { mut linearizable, local } = batch.reads;
                 linearizable.extend(local);
                 state.complete_reads_at(read_index, linearizable);
@@ -123,7 +123,7 @@ impl ForwardedReads {
 
     fn send_request(&mut self, state: &mut NodeState) {
         let Some(leader) = state.leader() else { return };
-        let id = state.draw_read_index_id();
+        let id = state.random.draw_read_index_id();
         let sent_at = state.now();
         let deadline = sent_at.after(state.config().election_timeout_min);
         let reads = core::mem::take(&mut self.waiting);
@@ -139,22 +139,18 @@ impl Waiting {
 
     /// Refuses the linearizable reads with `refusal`, and the others because the state is too old.
     fn refuse(self, state: &mut NodeState, refusal: Refusal) {
-        for id in self.linearizable {
-            state.refuse(id, refusal);
-        }
-        let staleness = state.staleness();
-        for id in self.local {
-            state.refuse(id, Refusal::TooStale { staleness });
-        }
+        state.effects.refuse_all(self.linearizable, refusal);
+        let staleness = state.freshness.staleness(state.now());
+        state.effects.refuse_all(self.local, Refusal::TooStale { staleness });
     }
 }
 
 fn can_request(state: &NodeState) -> bool {
     state.config().follower_reads == FollowerReads::ReadIndex
         && state.leader().is_some()
-        && state.contradiction().is_none()
+        && state.agreement.contradiction().is_none()
         // The leader responds to members only.
-        && state.participation() != Participation::Removed
+        && state.voting().participation() != Participation::Removed
 }
 
 /// Refuses reads at a node that does not lead and cannot request the read index.
@@ -171,4 +167,15 @@ pub(super) fn refuse_reads(
     };
     let refusal = state.refusal_while_restoring();
     reads.refuse(state, refusal);
+}
+
+/// Whether the state here, once it has applied `read_index`, is that of the leader which returned that
+/// index.
+///
+/// A leader returns the index of an entry of its own term. A log that holds an entry of that term there
+/// agrees with the leader's up to it. What is committed later agrees, because the leader sends it.
+fn may_read_at(state: &NodeState, read_index: LogIndex) -> bool {
+    let terms = state.log().terms();
+    read_index > state.commit_index()
+        || terms.term_at(read_index.max(terms.base().index)) == Some(state.term())
 }

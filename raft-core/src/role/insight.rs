@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::current::Role;
 use super::votes::VoteCount;
 use crate::explain::{Finding, LeaderFinding};
-use crate::state::NodeState;
+use crate::state::{NodeState, insight};
 use crate::types::Timestamp;
 
 impl Role {
@@ -14,17 +14,17 @@ impl Role {
         match self {
             Self::Follower(follower) => follower.explain(state, now, findings),
             Self::PreCandidate(candidate) => {
-                state.explain_missing_leader(now, findings);
+                insight::explain_missing_leader(state, now, findings);
                 findings.push(undecided(state, candidate.pre_votes(), true));
             }
             Self::Candidate(candidate) => {
-                state.explain_missing_leader(now, findings);
+                insight::explain_missing_leader(state, now, findings);
                 findings.push(undecided(state, candidate.counted_votes(), false));
             }
             Self::Leader(leader) => leader.explain(state, now, findings),
         }
         if self.as_leader().is_none() {
-            state.explain_compaction(findings, core::iter::empty());
+            state.compaction().explain(findings, core::iter::empty());
         }
     }
 }

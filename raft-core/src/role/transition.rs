@@ -22,7 +22,9 @@ pub(crate) enum Transition {
 impl Transition {
     /// Starts an election, with a pre-vote if the settings have one or this node has no vote.
     pub(crate) fn campaign(state: &NodeState, cause: RoleCause) -> Self {
-        if state.config().pre_vote || state.may_campaign_without_vote() {
+        if state.config().pre_vote
+            || state.candidacy.may_campaign_without_vote(state.voting(), state.now())
+        {
             Self::PreCandidate { cause }
         } else {
             Self::Candidate { cause }
@@ -34,7 +36,9 @@ impl Transition {
     pub(crate) fn campaign_again(state: &NodeState) -> Self {
         if state.storage_is_stalled() {
             Self::Follower { leader: None, cause: RoleCause::StorageStalled }
-        } else if !state.campaigns() || state.leaves_elections() {
+        } else if !state.candidacy.campaigns(state.voting(), state.now())
+            || state.candidacy.leaves_elections(&state.restore)
+        {
             Self::Follower { leader: None, cause: RoleCause::ElectionLost }
         } else {
             Self::campaign(state, RoleCause::ElectionTimeout)

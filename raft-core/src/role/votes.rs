@@ -42,12 +42,12 @@ impl VoteCount {
 
     /// Whether enough voters granted to elect this node.
     pub(crate) fn is_granted(&self, state: &NodeState) -> bool {
-        state.can_elect(|voter| self.granted.get(&voter) == Some(&true))
+        state.voting().can_elect(|voter| self.granted.get(&voter) == Some(&true))
     }
 
     /// Whether so many voters refused that the others cannot elect this node.
     pub(crate) fn is_lost(&self, state: &NodeState) -> bool {
-        !state.can_elect(|voter| self.granted.get(&voter) != Some(&false))
+        !state.voting().can_elect(|voter| self.granted.get(&voter) != Some(&false))
     }
 
     /// The proof, if enough voters voted for this node in the current term.

@@ -4,10 +4,13 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::effects::Effects;
 use super::fetches::Fetches;
-use crate::effect::{CommittedEntries, Effect};
+use crate::config::{ApplyFailurePolicy, Config};
+use crate::effect::{CommittedEntries, Effect, Outcome};
 use crate::entries::Entries;
 use crate::entry::Entry;
+use crate::event::Event;
 use crate::input::EntriesFetched;
 use crate::log::Log;
 use crate::types::{FetchId, LogIndex, RequestId, Timestamp};
@@ -17,6 +20,8 @@ use crate::types::{FetchId, LogIndex, RequestId, Timestamp};
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(50);
 /// The longest delay between a failure and the next retry.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
+/// For a command that did not fit. A shorter pause would cost more requests than it saves time.
+const RETRY_AFTER_MIN: Duration = Duration::from_millis(5);
 
 /// The entries that the state machine has yet to apply, and the requests that wait for it.
 ///
@@ -86,7 +91,7 @@ impl ApplyQueue {
     /// The next batch for the state machine, or the request for entries that are no longer in
     /// memory. `ready` is the last entry that is committed and durable here. `None` if there is
     /// nothing to do now, or if batches of `bytes_max` are outstanding.
-    pub(crate) fn next_effect(
+    pub(super) fn next_effect(
         &mut self,
         log: &Log,
         ready: LogIndex,
@@ -112,7 +117,7 @@ impl ApplyQueue {
 
     /// The store reported the result of a fetch. Returns a batch for the state machine if the
     /// entries are those that it needs next.
-    pub(crate) fn on_entries_fetched(
+    pub(super) fn on_entries_fetched(
         &mut self,
         log: &Log,
         ready: LogIndex,
@@ -156,7 +161,7 @@ impl ApplyQueue {
     }
 
     /// The state machine has applied every entry up to `index`, which is above the last one.
-    pub(crate) fn on_applied(&mut self, index: LogIndex) {
+    pub(super) fn on_applied(&mut self, index: LogIndex) {
         assert!(index > self.applied, "the applied index never falls");
         self.applied = index;
         self.retry_delay = Duration::ZERO;
@@ -178,6 +183,7 @@ impl ApplyQueue {
 
     /// The effect of every entry up to `index` is durable.
     pub(crate) fn on_durably_applied(&mut self, index: LogIndex) {
+        assert!(index <= self.applied, "only applied entries are durably applied");
         self.durable = self.durable.max(index);
     }
 }
@@ -209,7 +215,7 @@ impl ApplyQueue {
     }
 
     /// The log is reset to a durable snapshot. Entries that the store was to return are gone.
-    pub(crate) fn on_reset(&mut self, base: LogIndex) {
+    pub(super) fn on_reset(&mut self, base: LogIndex) {
         self.pending_fetch = None;
         self.durable = self.durable.max(base);
     }
@@ -217,7 +223,7 @@ impl ApplyQueue {
     /// The state machine is restored to a snapshot after the batches that are outstanding. Returns
     /// the requests for entries that the snapshot covers and that are not dispatched: their outputs
     /// are not known here.
-    pub(crate) fn on_restore(&mut self, index: LogIndex) -> Vec<RequestId> {
+    pub(super) fn on_restore(&mut self, index: LogIndex) -> Vec<RequestId> {
         let skipped = self.remove_proposed_between(self.dispatched, index);
         self.dispatched = index;
         self.outstanding.push_back((index, 0));
@@ -230,7 +236,7 @@ impl ApplyQueue {
 
     /// The state machine failed at an entry before the restore that follows it: nothing is retried,
     /// and the entries up to the restore are not applied. Returns the requests for them.
-    pub(crate) fn on_apply_failed_before_restore(
+    pub(super) fn on_apply_failed_before_restore(
         &mut self,
         index: LogIndex,
         restoring: LogIndex,
@@ -256,7 +262,7 @@ impl ApplyQueue {
 
     /// The state machine failed at an entry; every entry before it is applied. The host responds to
     /// the caller of the failed entry.
-    pub(crate) fn on_apply_failed(&mut self, index: LogIndex, now: Timestamp) {
+    pub(super) fn on_apply_failed(&mut self, index: LogIndex, now: Timestamp) {
         self.remove_proposed_to(index);
         self.outstanding.clear();
         self.outstanding_bytes = 0;
@@ -266,17 +272,21 @@ impl ApplyQueue {
         self.retry_delay = (self.retry_delay * 2).clamp(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
     }
 
-    /// When the failed entry may be retried, if there is one.
-    pub(crate) fn retry_deadline(&self) -> Option<Timestamp> {
-        self.failed.map(|_| self.retry_at)
+    /// When the entry at which the state machine failed is retried, if it is to be retried at all.
+    pub(crate) fn retry_deadline(&self, config: &Config) -> Option<Timestamp> {
+        match config.apply_failure {
+            ApplyFailurePolicy::Retry => self.failed.map(|_| self.retry_at),
+            ApplyFailurePolicy::Halt => None,
+        }
     }
 
-    /// Permits the retry of the failed entry once its delay has passed, and returns its index.
-    pub(crate) fn retry_failed(&mut self, now: Timestamp) -> Option<LogIndex> {
-        if now < self.retry_at {
-            return None;
+    /// Retries the entry at which the state machine failed, once its delay has passed.
+    pub(crate) fn retry_failed(&mut self, now: Timestamp, effects: &mut Effects) {
+        if now >= self.retry_at
+            && let Some(index) = self.failed.take()
+        {
+            effects.event(Event::ApplyRetried { index });
         }
-        self.failed.take()
     }
 }
 
@@ -289,9 +299,16 @@ impl ApplyQueue {
         self.proposed_bytes
     }
 
-    /// How long the first entry of `unapplied_bytes` has waited.
-    pub(crate) fn longest_wait(&self, now: Timestamp) -> Duration {
-        self.proposed.front().map_or(Duration::ZERO, |first| now.since(first.proposed_at))
+    /// How long the caller of a command should wait that exceeds
+    /// [`Limits::unapplied_bytes_max`](crate::Limits::unapplied_bytes_max).
+    ///
+    /// Commands are applied in order. At the same speed, a quarter of the budget is free after a
+    /// quarter of the time that the first of them has waited. After an election timeout another node
+    /// may lead, so that a longer pause has no use.
+    pub(crate) fn time_until_commands_fit(&self, config: &Config, now: Timestamp) -> Duration {
+        let waited =
+            self.proposed.front().map_or(Duration::ZERO, |first| now.since(first.proposed_at));
+        (waited / 4).max(RETRY_AFTER_MIN).min(config.election_timeout_min)
     }
 
     /// Registers the entry of a proposal, and the request that waits for it. Called in ascending order
@@ -308,7 +325,7 @@ impl ApplyQueue {
     }
 
     /// Removes the requests for entries after `index`, and returns them.
-    pub(crate) fn remove_proposed_after(&mut self, index: LogIndex) -> Vec<RequestId> {
+    pub(super) fn remove_proposed_after(&mut self, index: LogIndex) -> Vec<RequestId> {
         let first = self.proposed.partition_point(|proposed| proposed.index <= index);
         let removed = self.proposed.split_off(first);
         self.proposed_bytes -= removed.iter().map(|proposed| proposed.weight_bytes).sum::<u64>();
@@ -353,19 +370,26 @@ impl ApplyQueue {
     /// Registers confirmed reads that wait for the state machine to apply `index`. A round that
     /// began early may end after a lease has permitted reads at a later index: its reads wait for
     /// that one, too.
-    pub(crate) fn register_reads(&mut self, index: LogIndex, requests: Vec<RequestId>) {
+    pub(super) fn register_reads(&mut self, index: LogIndex, requests: Vec<RequestId>) {
         let last = self.reads.back().map_or(LogIndex::ZERO, |&(last, _)| last);
         self.reads.push_back((index.max(last), requests));
     }
 
+    /// Responds to the reads whose index is applied.
+    pub(super) fn complete_ready_reads(&mut self, effects: &mut Effects) {
+        while let Some((read_index, requests)) = self.pop_ready_reads() {
+            effects.respond_all(requests, Outcome::ReadReady { read_index });
+        }
+    }
+
     /// Removes the next reads whose index is applied, and returns that index and the requests.
-    pub(crate) fn pop_ready_reads(&mut self) -> Option<(LogIndex, Vec<RequestId>)> {
+    fn pop_ready_reads(&mut self) -> Option<(LogIndex, Vec<RequestId>)> {
         let (index, _) = self.reads.front()?;
         if *index > self.applied { None } else { self.reads.pop_front() }
     }
 
     /// Removes the reads that wait for an entry after `index`, and returns their requests.
-    pub(crate) fn remove_reads_after(&mut self, index: LogIndex) -> Vec<RequestId> {
+    pub(super) fn remove_reads_after(&mut self, index: LogIndex) -> Vec<RequestId> {
         let first = self.reads.partition_point(|&(read_index, _)| read_index <= index);
         self.reads.split_off(first).into_iter().flat_map(|(_, requests)| requests).collect()
     }

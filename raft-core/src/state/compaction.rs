@@ -1,13 +1,13 @@
-//! Compaction of the log (Raft §7), and the snapshots that replace what was compacted.
+//! How far the log is compacted (Raft §7), and why not further.
 
-use super::node_state::NodeState;
-use crate::effect::Effect;
-use crate::event::Event;
-use crate::input::{SnapshotSent, SnapshotTaken};
-use crate::membership::Membership;
-use crate::message::{Body, InstallSnapshot};
-use crate::ports::LogReset;
-use crate::types::{LogId, LogIndex, NodeId, Round};
+use alloc::vec::Vec;
+
+use super::apply_queue::ApplyQueue;
+use super::memberships::Memberships;
+use crate::config::CompactionPolicy;
+use crate::explain::{CompactionFinding, CompactionObstacle, Finding};
+use crate::log::Log;
+use crate::types::{LogId, LogIndex, NodeId};
 
 /// Why the log is compacted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -30,25 +30,28 @@ pub(crate) struct Retention {
 /// A compaction by policy removes at least this share of what is kept, so that it is rare.
 const STEP_SHARE: u64 = 16;
 
-/// Compaction.
-impl NodeState {
-    /// The effect of every entry up to `index` is durable in the state machine or in a snapshot.
-    pub(crate) fn on_durably_applied(&mut self, index: LogIndex) {
-        assert!(index <= self.apply.applied(), "only applied entries are durably applied");
-        self.apply.on_durably_applied(index);
-    }
+/// Decides which entries are removed. Borrows what that depends on.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Compaction<'a> {
+    pub(super) policy: &'a CompactionPolicy,
+    pub(super) log: &'a Log,
+    pub(super) memberships: &'a Memberships,
+    pub(super) apply: &'a ApplyQueue,
+}
 
-    /// Removes entries that are durably applied and that neither the policy nor a follower needs.
-    pub(crate) fn compact(
-        &mut self,
+impl Compaction<'_> {
+    /// The last entry that is durably applied and that neither the policy nor a follower needs. `None` if
+    /// nothing is to be removed now.
+    pub(super) fn next_base(
+        &self,
         cause: CompactionCause,
         retained: impl Iterator<Item = Retention>,
-    ) {
+    ) -> Option<LogId> {
         let base = self.log.base();
         // A snapshot that is being installed is durable before the state machine has applied it.
         let durable = self.apply.durably_applied().min(self.apply.applied());
         let mut up_to = match cause {
-            CompactionCause::Policy => self.compaction_target(durable),
+            CompactionCause::Policy => self.target(durable),
             CompactionCause::Requested => durable,
         };
         for Retention { after, bytes_max } in retained {
@@ -59,144 +62,77 @@ impl NodeState {
         if up_to <= base.index
             || (cause == CompactionCause::Policy && !self.is_worth_compacting(up_to))
         {
-            return;
+            return None;
         }
-        if self.memberships.at(up_to).is_none() {
-            // A node that joined receives no configuration before the first one in its log. Its base
-            // must have one, for a snapshot that replaces the log of a follower.
-            return;
-        }
+        // A node that joined receives no configuration before the first one in its log. Its base
+        // must have one, for a snapshot that replaces the log of a follower.
+        self.memberships.at(up_to)?;
         let term = self.log.term_at(up_to).expect("applied entries after the base are in the log");
-        let up_to = LogId::new(term, up_to);
-        self.log.compact(up_to.index);
-        self.memberships.compact(up_to.index);
-        self.effects.push(Effect::Compact(up_to));
-        self.event(Event::Compacted { base: up_to });
+        Some(LogId::new(term, up_to))
+    }
+
+    /// What keeps the log longer than the policy permits. `retained` returns what each follower
+    /// needs.
+    pub(crate) fn explain(
+        &self,
+        findings: &mut Vec<Finding>,
+        retained: impl Iterator<Item = (NodeId, Retention)>,
+    ) {
+        let (base, applied_index) = (self.log.base().index, self.apply.applied());
+        let is_due = |durable| {
+            let target = self.target(durable);
+            self.is_worth_compacting(target).then_some(target)
+        };
+        if is_due(applied_index).is_none() {
+            return;
+        }
+        let durable = self.apply.durably_applied().min(applied_index);
+        let obstacle = match is_due(durable) {
+            None => Some(CompactionObstacle::NotDurablyApplied { durably_applied_index: durable }),
+            Some(target) => self.obstacle(target, durable, retained),
+        };
+        if let Some(obstacle) = obstacle {
+            findings.push(CompactionFinding::Held { base, applied_index, obstacle }.into());
+        }
+    }
+
+    fn obstacle(
+        &self,
+        target: LogIndex,
+        durable: LogIndex,
+        retained: impl Iterator<Item = (NodeId, Retention)>,
+    ) -> Option<CompactionObstacle> {
+        let held = retained.filter_map(|(node, Retention { after, bytes_max })| {
+            let bytes = self.log.bytes_between(after, durable);
+            (after < target && bytes <= bytes_max).then_some(CompactionObstacle::Follower {
+                node,
+                after,
+                bytes,
+                bytes_max,
+            })
+        });
+        let earliest = held.min_by_key(|obstacle| match obstacle {
+            CompactionObstacle::Follower { after, .. } => *after,
+            CompactionObstacle::NotDurablyApplied { .. } | CompactionObstacle::NoMembership => {
+                LogIndex::ZERO
+            }
+        });
+        let no_membership =
+            self.memberships.at(target).is_none().then_some(CompactionObstacle::NoMembership);
+        earliest.or(no_membership)
     }
 
     /// The last entry that the policy removes if the entries up to `durable` are durably applied.
-    pub(super) fn compaction_target(&self, durable: LogIndex) -> LogIndex {
-        let policy = self.config.compaction;
+    fn target(&self, durable: LogIndex) -> LogIndex {
+        let policy = self.policy;
         let by_entries = LogIndex(durable.get().saturating_sub(policy.kept_entries_max));
         by_entries.max(self.log.first_within(durable, policy.kept_bytes_max))
     }
 
-    pub(super) fn is_worth_compacting(&self, up_to: LogIndex) -> bool {
-        let policy = &self.config.compaction;
+    fn is_worth_compacting(&self, up_to: LogIndex) -> bool {
+        let policy = self.policy;
         let base = self.log.base().index;
         up_to.distance_from(base) > policy.kept_entries_max / STEP_SHARE
             || self.log.bytes_between(base, up_to) > policy.kept_bytes_max / STEP_SHARE
-    }
-}
-
-/// Snapshots of this node.
-impl NodeState {
-    /// The host reported a snapshot, or that there is none. Returns whether one can be sent.
-    pub(crate) fn on_snapshot_taken(&mut self, taken: SnapshotTaken) -> bool {
-        match taken {
-            SnapshotTaken::Durable { last } => {
-                assert!(last.index <= self.apply.applied(), "a snapshot covers applied entries");
-                self.snapshots.on_taken(last);
-            }
-            SnapshotTaken::Failed => {}
-        }
-        self.snapshots.on_capture_ended();
-        self.snapshots.usable(self.log.terms()).is_some()
-    }
-
-    /// The index up to which the next snapshot for a follower replaces the log, if one exists or is
-    /// captured.
-    pub(crate) fn pinned_snapshot_index(&self) -> Option<LogIndex> {
-        self.snapshots.pinned_index(self.log.terms())
-    }
-
-    /// The configuration in force at an entry of the log or at its base, with its own index.
-    pub(crate) fn membership_at(&self, index: LogIndex) -> Option<(LogIndex, &Membership)> {
-        self.memberships.at(index)
-    }
-
-    /// The host sets what the log may take for a follower that is replicated by a snapshot.
-    pub(crate) const fn limit_log_for_snapshots(&mut self, bytes_max: Option<u64>) {
-        self.snapshots.limit_log(bytes_max);
-    }
-
-    /// The bytes that the log may take for a follower that is replicated by a snapshot. For one that is
-    /// away the policy applies as well.
-    pub(crate) fn snapshot_log_bytes_max(&self, is_away: bool) -> u64 {
-        let by_policy = self.config.compaction.snapshot_bytes_max;
-        match self.snapshots.log_bytes_max() {
-            Some(permitted) if is_away => permitted.min(by_policy),
-            Some(permitted) => permitted,
-            None => by_policy,
-        }
-    }
-
-    /// Sends a snapshot to a follower. `None` if an earlier transfer to it has not ended, or if
-    /// there is no snapshot: then one is requested.
-    pub(crate) fn send_snapshot(&mut self, to: NodeId, round: Round) -> Option<LogId> {
-        if self.snapshots.is_sending_to(to) {
-            return None;
-        }
-        let Some(last) = self.snapshots.usable(self.log.terms()) else {
-            if self.snapshots.begin_capture(self.apply.applied()) {
-                self.effects.push(Effect::TakeSnapshot);
-            }
-            return None;
-        };
-        let in_force = self.memberships.at(last.index);
-        let (membership_index, membership) =
-            in_force.expect("the configuration in force at the base of the log is known");
-        let membership = membership.clone();
-        let install = InstallSnapshot { last, membership_index, membership, round };
-        let message = self.message(to, Body::InstallSnapshot(install));
-        self.snapshots.on_sending(to, last);
-        self.effects.push(Effect::SendSnapshot(message));
-        self.event(Event::SnapshotSending { to, last });
-        Some(last)
-    }
-
-    /// A transfer has ended. Returns false if it was not in progress.
-    pub(crate) fn on_snapshot_sent(&mut self, sent: SnapshotSent) -> bool {
-        let SnapshotSent { to, last, outcome } = sent;
-        let is_known = self.snapshots.on_sent(to, last);
-        if is_known {
-            self.event(Event::SnapshotSent { to, last, outcome });
-        }
-        is_known
-    }
-}
-
-/// Installing a snapshot of the leader.
-impl NodeState {
-    /// Replaces the log up to `last`, which is after the commit index, by a snapshot. Entries after
-    /// it stay if the log has `last`: then they continue the snapshot (Raft §7).
-    pub(crate) fn install_snapshot(&mut self, last: LogId, membership: (LogIndex, Membership)) {
-        let agrees_to = self.commit_index();
-        assert!(last.index > agrees_to, "a snapshot is installed to advance the commit index");
-        let replaced = self.log.last();
-        let keeps_later_entries = self.log.terms().contains(last);
-        let before = (self.membership_version(), self.shared_membership());
-        self.memberships.reset(last.index, membership.clone(), keeps_later_entries);
-        // An uncommitted configuration may have had the same index.
-        if before != (self.membership_version(), self.shared_membership()) {
-            self.on_membership_in_force();
-        }
-        self.log.reset(LogReset { base: last, membership, keeps_later_entries }, agrees_to);
-        self.commit_to(last.index);
-        self.apply.on_reset(last.index);
-        self.snapshots.on_reset(last);
-        self.begin_restore(last.index);
-        self.event(Event::SnapshotInstalled { last, replaced, keeps_later_entries });
-    }
-
-    /// Restores the state machine once the reset of the log is durable: before that a crash could
-    /// leave a state machine that is ahead of its log.
-    pub(super) fn restore_after_reset(&mut self) {
-        let durable = self.persists.durable();
-        let Some(last) = self.snapshots.take_durable_reset(durable) else { return };
-        for id in self.apply.on_restore(last.index) {
-            self.respond_unknown(id);
-        }
-        self.effects.push(Effect::RestoreSnapshot(last));
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct Fetches {
 
 impl Fetches {
     /// A new request for the entries from `from` to `last`.
-    pub(crate) fn request(
+    pub(super) fn request(
         &mut self,
         from: LogIndex,
         last: LogIndex,
@@ -35,7 +35,7 @@ impl Fetches {
 
     /// The request for the next entries of a follower. `None` if its earlier request is pending, or
     /// if another follower's pending request is for the same entries.
-    pub(crate) fn request_for_follower(
+    pub(super) fn request_for_follower(
         &mut self,
         follower: NodeId,
         from: LogIndex,
@@ -63,7 +63,7 @@ impl Fetches {
     }
 
     /// The store reported the result of this fetch. Returns the followers that waited for it.
-    pub(crate) fn complete(&mut self, id: FetchId) -> Vec<NodeId> {
+    pub(super) fn complete(&mut self, id: FetchId) -> Vec<NodeId> {
         let waiting: Vec<NodeId> = self
             .followers
             .iter()

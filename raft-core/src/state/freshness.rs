@@ -52,7 +52,7 @@ impl Freshness {
     }
 
     /// The state machine has applied every entry up to `applied`.
-    pub(crate) fn on_applied(&mut self, applied: LogIndex) {
+    pub(super) fn on_applied(&mut self, applied: LogIndex) {
         while let Some(confirmed) = self.next
             && confirmed.index <= applied
         {

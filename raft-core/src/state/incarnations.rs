@@ -25,8 +25,8 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::membership::Membership;
-use crate::message::MessageRefusal;
-use crate::types::{Incarnation, NodeId};
+use crate::message::{Body, Message, MessageRefusal};
+use crate::types::{Identity, Incarnation, LogId, NodeId};
 
 /// The incarnation of each peer that counts: the one that the configuration in force pins, or the
 /// latest one from which a message was accepted.
@@ -44,19 +44,10 @@ pub(crate) enum IncarnationChange {
     Superseded,
 }
 
-/// Whether the first leader was elected, as far as this node knows: voters may have acknowledged entries.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum FirstLeader {
-    /// The log has no entry.
-    NotKnown,
-    /// The log has an entry.
-    Elected,
-}
-
 /// Whether a message may be of a sender whose configuration is later than that of this node, so
 /// that this node cannot know which incarnation is admitted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum SenderConfiguration {
+enum SenderConfiguration {
     /// This node's is at least as new.
     NotLater,
     /// The sender's may be later.
@@ -80,20 +71,21 @@ impl Incarnations {
     /// When the incarnation is superseded, or not admitted.
     pub(crate) fn record(
         &mut self,
-        peer: NodeId,
-        sender: Incarnation,
+        message: &Message,
         membership: &Membership,
-        configuration: SenderConfiguration,
-        first_leader: FirstLeader,
+        last_log: LogId,
     ) -> Result<IncarnationChange, MessageRefusal> {
+        let (peer, sender) = (message.from, message.from_incarnation);
         let current = self.current(peer);
         if let Some(current) = current.filter(|&current| current > sender) {
             return Err(MessageRefusal::SupersededSender { sender, current });
         }
+        // A log without entries shows no leader: until the first one, voters acknowledge nothing.
+        let had_leader = last_log != LogId::ORIGIN;
         // Also if an earlier request of this incarnation was accepted: that does not admit it.
-        let is_met_voter = first_leader == FirstLeader::Elected && membership.is_voter(peer);
+        let is_met_voter = had_leader && membership.is_voter(peer);
         let admitted = membership.incarnation(peer).or_else(|| current.filter(|_| is_met_voter));
-        match (admitted, configuration) {
+        match (admitted, sender_configuration(message, last_log)) {
             (Some(admitted), SenderConfiguration::NotLater) if admitted != sender => {
                 return Err(MessageRefusal::SenderNotAdmitted { sender, admitted });
             }
@@ -111,7 +103,8 @@ impl Incarnations {
         }
     }
 
-    /// The peers whose incarnation changes when this configuration comes into force.
+    /// The peers whose incarnation changes when this configuration comes into force: what their
+    /// predecessors acknowledged does not count.
     pub(crate) fn superseded_by(&self, membership: &Membership) -> Vec<NodeId> {
         let pinned = membership.nodes.keys().filter_map(|&node| {
             let (current, pinned) = (self.current(node)?, membership.incarnation(node)?);
@@ -120,9 +113,23 @@ impl Incarnations {
         pinned.collect()
     }
 
+    /// The incarnation of each member that is known and not pinned yet, this node's included.
+    pub(crate) fn to_pin(
+        &self,
+        own: Identity,
+        membership: &Membership,
+    ) -> Vec<(NodeId, Incarnation)> {
+        let unpinned = membership.members().into_iter().filter_map(|member| {
+            let known =
+                if member == own.node { Some(own.incarnation) } else { self.current(member) };
+            known.filter(|_| membership.incarnation(member).is_none()).map(|known| (member, known))
+        });
+        unpinned.collect()
+    }
+
     /// This configuration is in force: the incarnations that it pins count, and those of other
     /// nodes are removed.
-    pub(crate) fn on_membership(&mut self, membership: &Membership) {
+    pub(super) fn on_membership(&mut self, membership: &Membership) {
         self.current.retain(|&node, _| membership.contains(node));
         for (&node, info) in &membership.nodes {
             if let Some(pinned) = info.incarnation {
@@ -130,4 +137,29 @@ impl Incarnations {
             }
         }
     }
+}
+
+/// Whether the sender of a message may have a later configuration than this node.
+///
+/// A candidate may if its log is more up to date, and a leader if its term is later than the
+/// last entry here: then this log lacks the first entry of its term, and perhaps a configuration
+/// before that. A response that counts in a quorum depends on no configuration but that of its
+/// receiver.
+fn sender_configuration(message: &Message, last: LogId) -> SenderConfiguration {
+    let may_be_later = match message.body() {
+        Body::PreVote(request) => request.last_log > last,
+        Body::RequestVote(request) => request.last_log > last,
+        Body::AppendEntries(_)
+        | Body::InstallSnapshot(_)
+        | Body::TimeoutNow(_)
+        | Body::ReadIndexResponse(_)
+        | Body::ProposeResponse(_) => message.term() > last.term,
+        Body::PreVoteResponse(_)
+        | Body::RequestVoteResponse(_)
+        | Body::AppendEntriesResponse(_)
+        | Body::TimeoutNowResponse(_)
+        | Body::ReadIndex(_)
+        | Body::Propose(_) => false,
+    };
+    if may_be_later { SenderConfiguration::MayBeLater } else { SenderConfiguration::NotLater }
 }

@@ -44,10 +44,20 @@ impl Memberships {
         self.by_index.last().map_or(LogIndex::ZERO, |&(index, _)| index)
     }
 
+    /// Whether the configuration in force is committed.
+    pub(crate) fn is_committed(&self, commit: LogIndex) -> bool {
+        self.version() <= commit
+    }
+
     /// The configuration before the one in force, if it is known.
     pub(crate) fn previous(&self) -> Option<&Membership> {
         let at = self.by_index.len().checked_sub(2)?;
         self.by_index.get(at).map(|(_, membership)| &**membership)
+    }
+
+    /// The members of the configuration in force other than this node.
+    pub(crate) fn peers_of(&self, node: NodeId) -> impl Iterator<Item = NodeId> + use<> {
+        self.current().members().into_iter().filter(move |&member| member != node)
     }
 
     /// Whether the node votes in the configuration that is in force if the log ends at `commit`, or
@@ -70,13 +80,13 @@ impl Memberships {
     }
 
     /// Adds the configuration of a new entry, which is in force from now on.
-    pub(crate) fn push(&mut self, index: LogIndex, membership: Membership) {
+    pub(super) fn push(&mut self, index: LogIndex, membership: Membership) {
         self.by_index.push((index, Arc::new(membership)));
     }
 
     /// Drops the configurations at `from` and after it, which is after the base. Returns whether
     /// there were any: then the one before them is in force again.
-    pub(crate) fn truncate_from(&mut self, from: LogIndex) -> bool {
+    pub(super) fn truncate_from(&mut self, from: LogIndex) -> bool {
         let count = self.by_index.partition_point(|&(index, _)| index < from);
         let dropped = count < self.by_index.len();
         self.by_index.truncate(count);
@@ -93,14 +103,14 @@ impl Memberships {
 
     /// Drops the configurations before the one in force at `base`, which becomes the base of the
     /// log.
-    pub(crate) fn compact(&mut self, base: LogIndex) {
+    pub(super) fn compact(&mut self, base: LogIndex) {
         let after = self.by_index.partition_point(|&(own, _)| own <= base);
         self.by_index.drain(..after.saturating_sub(1));
     }
 
     /// Replaces the configurations up to `base` by the one in force there. Those after it stay if
     /// the entries after the base do.
-    pub(crate) fn reset(
+    pub(super) fn reset(
         &mut self,
         base: LogIndex,
         (index, in_force): (LogIndex, Membership),

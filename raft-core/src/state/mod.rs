@@ -1,25 +1,42 @@
 //! The state that a node has in every role (Raft figure 2, "state on all servers").
 //!
-//! [`NodeState`] joins the parts. Each part is private to its file, and each file holds the methods
-//! that change it.
+//! Each concern has one owner: a type with private fields and with the rules about them. [`NodeState`]
+//! holds the owners, and no owner refers to it. A role calls an owner directly. A change that other owners
+//! have to follow is private to this module, and is made by a method of [`NodeState`].
+//!
+//! | subject | owners |
+//! | --- | --- |
+//! | what is in force | `term`, `memberships`, `incarnations`, `settings`, `agreement` |
+//! | elections | `candidacy`, `vote_withholding`, `failed_leaderships`, `transfer`, `random` |
+//! | the log store | `persists`, `fetches` |
+//! | the state machine | `apply_queue`, `freshness`, `snapshots`, `restore` |
+//! | outputs | `effects`, `outbox`, `observations` |
+//!
+//! `voting`, `compaction` and `insight` have no state: they read several owners and change none.
 
+mod agreement;
 mod apply_queue;
+mod candidacy;
 mod compaction;
+mod effects;
 mod failed_leaderships;
 mod fetches;
 mod freshness;
 mod incarnations;
+pub(crate) mod insight;
 mod memberships;
 mod node_state;
 mod observations;
 mod outbox;
 mod persists;
-mod restore_round;
+mod random;
+mod restore;
 mod settings;
 mod snapshots;
-mod store_reads;
 mod term;
 mod transfer;
+mod vote_withholding;
+mod voting;
 
 pub(crate) use compaction::{CompactionCause, Retention};
 pub(crate) use incarnations::IncarnationChange;

@@ -1,90 +1,67 @@
-//! The parts of a node that outlast its roles, and how they act together.
+//! The parts of a node that outlast its roles, and the changes that concern several of them.
 
-mod agreement;
-mod back_pressure;
-mod ending_transfer;
-mod forwarded;
-mod insight;
-mod local_reads;
-mod lost_votes;
-mod members;
-mod outputs;
-mod priority;
-mod random;
-mod restoring;
-mod settings;
-mod storage_progress;
-mod vote_withholding;
-
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::agreement::Agreement;
 use super::apply_queue::ApplyQueue;
+use super::candidacy::Candidacy;
+use super::compaction::{Compaction, CompactionCause, Retention};
+use super::effects::Effects;
 use super::failed_leaderships::FailedLeaderships;
 use super::fetches::Fetches;
 use super::freshness::Freshness;
 use super::incarnations::Incarnations;
 use super::memberships::Memberships;
 use super::observations::Observations;
-use super::outbox::Outbox;
-use super::persists::{CarriesHardState, Persists};
-use super::restore_round::RestoreRound;
-use super::settings::SettingsState;
+use super::outbox::{DependsOn, Outbox};
+use super::persists::Persists;
+use super::random::{ElectionTiming, RandomChoices};
+use super::restore::Restore;
+use super::settings::SettingsInForce;
 use super::snapshots::Snapshots;
 use super::term::TermState;
 use super::transfer::EndingTransfer;
+use super::vote_withholding::VoteWithholding;
+use super::voting::Voting;
 use crate::config::{ApplyFailurePolicy, Config};
-use crate::contradiction::Contradiction;
-use crate::effect::{Effect, HaltReason, Outcome};
+use crate::effect::{Effect, HaltReason, Outcome, Refusal};
 use crate::entries::Entries;
 use crate::entry::{Entry, Payload};
 use crate::event::Event;
-use crate::input::ApplyFailure;
-use crate::log::{Log, LogChange};
+use crate::input::{ApplyFailure, EntriesFetched};
+use crate::log::Log;
 use crate::membership::Membership;
-use crate::message::AppendEntries;
-use crate::ports::{BrokenMark, Persist, Recovered};
-use crate::prng::Prng;
-use crate::recovery::RecoveryError;
-use crate::types::{LogIndex, NodeId, PersistId, RequestId, Round, Term, Timestamp};
+use crate::message::{Body, Message, Rpc};
+use crate::ports::{BrokenMark, LogReset, Recovered};
+use crate::recovery::{self, RecoveryError};
+use crate::types::{LogId, LogIndex, NodeId, PersistId, RequestId, Term, Timestamp};
 
 /// The state of a node that does not depend on its role.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeState {
-    pub(super) config: Config,
-    prng: Prng,
     now: Timestamp,
-    term: TermState,
-    pub(super) log: Log,
-    pub(super) memberships: Memberships,
-    incarnations: Incarnations,
-    pub(super) apply: ApplyQueue,
-    freshness: Freshness,
-    pub(super) snapshots: Snapshots,
-    pub(super) fetches: Fetches,
-    outbox: Outbox,
-    pub(super) persists: Persists,
-    transfer: EndingTransfer,
-    failed_leaderships: FailedLeaderships,
-    /// With leases: until when this node neither votes nor campaigns, unless the leader requests it.
-    vote_withheld_until: Timestamp,
-    /// The leader for which it does so, if that is known.
-    vote_withheld_for: Option<NodeId>,
-    /// How often this node campaigned soon after a failed campaign, since it last waited for an
-    /// election timeout.
-    early_campaigns: u32,
-    /// When this node last refused a candidate whose log is behind, since a leader was last known.
-    needed_at: Option<Timestamp>,
-    /// Set while the state machine is restored to a snapshot of the leader, until it keeps up.
-    restore: Option<RestoreRound>,
-    observations: Observations,
-    contradiction: Option<Contradiction>,
-    settings: SettingsState,
-    /// Whether proposals that followers forward are accepted.
-    accepts_forwarded: bool,
-    /// The mark that the next persist carries.
-    broken: Option<BrokenMark>,
-    /// The effects of the current step.
-    pub(super) effects: Vec<Effect>,
+    /// Private, because the configurations change with it.
+    log: Log,
+    pub(crate) settings: SettingsInForce,
+    pub(crate) term: TermState,
+    pub(crate) memberships: Memberships,
+    pub(crate) incarnations: Incarnations,
+    pub(crate) agreement: Agreement,
+    pub(crate) candidacy: Candidacy,
+    pub(crate) vote_withholding: VoteWithholding,
+    pub(crate) failed_leaderships: FailedLeaderships,
+    pub(crate) transfer: EndingTransfer,
+    pub(crate) random: RandomChoices,
+    pub(crate) persists: Persists,
+    pub(crate) fetches: Fetches,
+    pub(crate) apply: ApplyQueue,
+    pub(crate) freshness: Freshness,
+    pub(crate) snapshots: Snapshots,
+    pub(crate) restore: Restore,
+    pub(crate) observations: Observations,
+    pub(crate) outbox: Outbox,
+    pub(crate) effects: Effects,
 }
 
 /// Start and step.
@@ -98,66 +75,37 @@ impl NodeState {
         recovered: Recovered,
         now: Timestamp,
     ) -> Result<Self, RecoveryError> {
-        let Recovered { hard_state, base, terms, memberships, broken } = recovered;
-        if let Some(BrokenMark { index, reason }) = broken {
-            return Err(RecoveryError::Broken { index, reason });
-        }
-        let last = terms.last();
-        if terms.base() != base {
-            return Err(RecoveryError::Inconsistent(
-                "the terms do not begin at the base of the log",
-            ));
-        }
-        if hard_state.term < last.term {
-            return Err(RecoveryError::Inconsistent("the last entry is from a later term"));
-        }
-        if hard_state.commit > last.index {
-            return Err(RecoveryError::Inconsistent("more is committed than the log holds"));
-        }
-        let indexes = memberships.iter().map(|&(index, _)| index);
-        if !indexes.is_sorted_by(|earlier, later| earlier < later) {
-            return Err(RecoveryError::Inconsistent("the configurations are not in order"));
-        }
-        if memberships.last().is_some_and(|&(index, _)| index > last.index) {
-            return Err(RecoveryError::Inconsistent("a configuration is after the last entry"));
-        }
+        recovery::check(&recovered)?;
+        let Recovered { hard_state, base, terms, memberships, broken: _ } = recovered;
         let mut term = TermState::recovered(hard_state);
         term.commit_to(base.index);
         let memberships = Memberships::recovered(memberships)?;
         let mut incarnations = Incarnations::default();
         incarnations.on_membership(memberships.current());
-        let mut state = Self {
-            prng: Prng::new(config.seed),
-            config,
+        let settings = SettingsInForce::new(config, &memberships, term.hard_state().commit);
+        Ok(Self {
             now,
-            term,
             log: Log::recovered(terms),
+            vote_withholding: VoteWithholding::after_start(settings.config(), hard_state, now),
+            random: RandomChoices::new(settings.config().seed),
+            apply: ApplyQueue::starting_after(base.index),
+            settings,
+            term,
             memberships,
             incarnations,
-            apply: ApplyQueue::starting_after(base.index),
+            agreement: Agreement::default(),
+            candidacy: Candidacy::default(),
+            failed_leaderships: FailedLeaderships::default(),
+            transfer: EndingTransfer::default(),
+            persists: Persists::default(),
+            fetches: Fetches::default(),
             freshness: Freshness::default(),
             snapshots: Snapshots::default(),
-            fetches: Fetches::default(),
-            outbox: Outbox::default(),
-            persists: Persists::default(),
-            transfer: EndingTransfer::default(),
-            failed_leaderships: FailedLeaderships::default(),
+            restore: Restore::default(),
             observations: Observations::default(),
-            contradiction: None,
-            vote_withheld_until: Timestamp(0),
-            vote_withheld_for: None,
-            early_campaigns: 0,
-            needed_at: None,
-            restore: None,
-            settings: SettingsState::default(),
-            accepts_forwarded: true,
-            broken: None,
-            effects: Vec::new(),
-        };
-        state.on_settings_in_force();
-        state.vote_withheld_until =
-            vote_withholding::withheld_after_start(&state.config, hard_state, now);
-        Ok(state)
+            outbox: Outbox::default(),
+            effects: Effects::default(),
+        })
     }
 
     /// Sets the time. It never runs backwards.
@@ -167,46 +115,34 @@ impl NodeState {
 
     /// Starts a step, whose effects are appended to `effects`.
     pub(crate) const fn begin_step(&mut self, effects: &mut Vec<Effect>) {
-        core::mem::swap(&mut self.effects, effects);
+        core::mem::swap(self.effects.list(), effects);
     }
 
     /// Ends a step: emits what is to be made durable, releases messages that depended on it,
     /// dispatches a snapshot and committed entries to the state machine, and drops entries from
     /// memory that can be read back from the store.
     pub(crate) fn finish_step(&mut self, effects: &mut Vec<Effect>) {
-        self.report_contradictions();
-        self.emit_persist();
-        self.outbox.release(self.term(), self.persists.durable(), &mut self.effects);
+        self.settings.report_contradictions(self.memberships.current(), &mut self.effects);
+        let persist = self.persists.emit(&mut self.term, &mut self.log, self.now);
+        self.outbox.assign(persist.as_ref().map(|persist| persist.id), &self.persists);
+        if let Some(persist) = persist {
+            self.snapshots.on_persist_emitted(persist.id);
+            self.effects.push(Effect::Persist(persist));
+        }
+        self.outbox.release(self.term(), self.persists.durable(), self.effects.list());
         self.restore_after_reset();
         self.dispatch_committed();
-        self.observe_step();
-        self.log.shrink(self.config.limits.tail_bytes_max);
-        core::mem::swap(&mut self.effects, effects);
+        self.observations.on_step(self.apply.applied(), self.apply.dispatched(), self.now);
+        self.log.shrink(self.config().limits.tail_bytes_max);
+        core::mem::swap(self.effects.list(), effects);
     }
 
-    fn emit_persist(&mut self) {
-        let id = self.persists.next();
-        let change = self.log.emit_change(id);
-        if change.is_none() && !self.term.has_changed() && self.broken.is_none() {
-            self.outbox.assign(None, &self.persists);
-            return;
-        }
-        let hard_state =
-            if self.term.has_changed() { CarriesHardState::Yes } else { CarriesHardState::No };
-        self.persists.on_emitted(hard_state, self.now);
-        self.snapshots.on_persist_emitted(id);
-        self.outbox.assign(Some(id), &self.persists);
-        self.term.on_emitted();
-        let LogChange { reset, truncate_from, entries } = change.unwrap_or_default();
-        self.effects.push(Effect::Persist(Persist {
-            id,
-            // In every persist: it carries the commit index, from which a restart proceeds.
-            hard_state: Some(self.term.hard_state()),
-            reset,
-            truncate_from,
-            entries,
-            broken: self.broken.take(),
-        }));
+    /// Restores the state machine once the reset of the log is durable: before that a crash could
+    /// leave a state machine that is ahead of its log.
+    fn restore_after_reset(&mut self) {
+        let Some(last) = self.snapshots.take_durable_reset(self.persists.durable()) else { return };
+        self.effects.respond_all(self.apply.on_restore(last.index), self.unknown());
+        self.effects.push(Effect::RestoreSnapshot(last));
     }
 
     fn dispatch_committed(&mut self) {
@@ -214,41 +150,39 @@ impl NodeState {
             return;
         }
         let ready = self.ready_to_apply();
-        let bytes_max = self.config.limits.apply_bytes_max;
+        let bytes_max = self.config().limits.apply_bytes_max;
         while let Some(effect) =
             self.apply.next_effect(&self.log, ready, bytes_max, &mut self.fetches)
         {
             self.effects.push(effect);
         }
     }
+
+    /// The last entry that is committed and durable here.
+    fn ready_to_apply(&self) -> LogIndex {
+        self.commit_index().min(self.log.persisted())
+    }
 }
 
-/// Settings, identity and time.
+/// What all roles read.
 impl NodeState {
     #[inline]
     pub(crate) const fn config(&self) -> &Config {
-        &self.config
+        self.settings.config()
     }
 
     pub(crate) const fn id(&self) -> NodeId {
-        self.config.identity.node
+        self.config().identity.node
     }
 
     /// The time of the current step.
     pub(crate) const fn now(&self) -> Timestamp {
         self.now
     }
-}
 
-/// Term, vote, leader and commit index.
-impl NodeState {
     #[inline]
     pub(crate) const fn term(&self) -> Term {
         self.term.hard_state().term
-    }
-
-    pub(crate) const fn voted_for(&self) -> Option<NodeId> {
-        self.term.hard_state().voted_for
     }
 
     /// The leader of this term, if known.
@@ -261,67 +195,77 @@ impl NodeState {
         self.term.hard_state().commit
     }
 
-    /// The highest commit index that is known of in this term; at least the node's own.
-    pub(crate) fn commit_index_seen(&self) -> LogIndex {
-        self.term.commit_index_seen()
+    #[inline]
+    pub(crate) const fn log(&self) -> &Log {
+        &self.log
     }
 
+    /// The configuration in force.
+    #[inline]
+    pub(crate) fn membership(&self) -> &Membership {
+        self.memberships.current()
+    }
+
+    /// Whether the disk has made no progress for so long that this node must neither lead nor
+    /// campaign: no entry that it appends and no vote that it casts becomes durable here.
+    pub(crate) fn storage_is_stalled(&self) -> bool {
+        self.persists.is_stalled(self.now, self.config().stall_timeout())
+    }
+
+    /// Whether a contact was within the last election timeout.
+    pub(crate) fn is_recent(&self, contact: Timestamp) -> bool {
+        self.now.since(contact) <= self.config().election_timeout_min
+    }
+
+    /// Who may vote, campaign and be elected.
+    pub(crate) fn voting(&self) -> Voting<'_> {
+        let (membership, commit) = (self.membership(), self.commit_index());
+        Voting {
+            config: self.config(),
+            log: &self.log,
+            memberships: &self.memberships,
+            membership,
+            commit,
+        }
+    }
+
+    /// What the time of the next campaign depends on.
+    pub(crate) fn timing(&self) -> ElectionTiming {
+        let withheld_until = self.vote_withholding.until();
+        ElectionTiming::new(self.config(), self.membership(), withheld_until, self.now)
+    }
+
+    /// How far the log may be compacted.
+    pub(crate) fn compaction(&self) -> Compaction<'_> {
+        let Self { log, memberships, apply, .. } = self;
+        Compaction { policy: &self.config().compaction, log, memberships, apply }
+    }
+}
+
+/// Changes of the term and of the log.
+impl NodeState {
     /// Enters a later term, in which the node has not voted and knows no leader.
     pub(crate) fn enter_term(&mut self, term: Term) {
         self.term.enter(term);
-        self.event(Event::TermEntered { term });
-    }
-
-    /// Votes in the current term, once.
-    pub(crate) fn vote_for(&mut self, candidate: NodeId) {
-        self.term.vote_for(candidate);
+        self.effects.event(Event::TermEntered { term });
     }
 
     /// Sets the leader of this term; `None` if it is not known.
     pub(crate) fn set_leader(&mut self, leader: Option<NodeId>) {
         self.term.set_leader(leader);
-        if let Some(leader) = leader {
-            self.record_leader(leader);
-            self.early_campaigns = 0;
-            self.needed_at = None;
-            self.end_transfer();
-        }
-    }
-
-    /// Whether the leader of this term sent the append after everything that has arrived from it. Any
-    /// other append is late, or the network has repeated it.
-    pub(crate) fn is_contact(&self, append: &AppendEntries) -> bool {
-        append.round > self.term.leader_round() || append.slice.last_index() > self.log.last().index
-    }
-
-    /// The latest round of the leader of this term from which a message has arrived.
-    pub(crate) const fn leader_round(&self) -> Round {
-        self.term.leader_round()
-    }
-
-    /// A message of this round of the leader of this term arrived.
-    pub(crate) fn on_leader_round(&mut self, round: Round) {
-        self.term.on_leader_round(round);
-    }
-
-    /// A valid append of this term carried this commit index.
-    pub(crate) fn on_leader_commit(&mut self, commit: LogIndex) {
-        self.term.on_leader_commit(commit);
+        let Some(leader) = leader else { return };
+        let (membership, config) = (self.memberships.current(), self.settings.config());
+        self.failed_leaderships.on_leader(leader, membership, self.now, config);
+        self.random.on_leader();
+        self.candidacy.on_leader();
+        self.transfer.end(&self.term, &mut self.effects);
     }
 
     /// The log is committed up to `index`.
     pub(crate) fn commit_to(&mut self, index: LogIndex) {
         assert!(index <= self.log.last().index, "only entries of this log are committed here");
         self.term.commit_to(index);
-        self.refresh_committed_settings();
-    }
-}
-
-/// Log and configurations.
-impl NodeState {
-    #[inline]
-    pub(crate) const fn log(&self) -> &Log {
-        &self.log
+        self.settings.on_commit(&self.memberships, self.commit_index());
     }
 
     /// Appends the next entry.
@@ -339,15 +283,6 @@ impl NodeState {
         self.log.append_all(entries);
     }
 
-    /// A configuration is in force as soon as it is in the log (thesis §4.1).
-    #[inline]
-    fn on_appended(&mut self, entry: &Entry) {
-        if let Payload::Membership(membership) = &entry.payload {
-            self.memberships.push(entry.index(), Membership::clone(membership));
-            self.on_membership_in_force();
-        }
-    }
-
     /// All that was appended one by one is complete: messages and changes share it.
     pub(crate) fn share_appended(&mut self) {
         self.log.share_appended();
@@ -358,40 +293,96 @@ impl NodeState {
         assert!(from > self.commit_index(), "a committed entry is never truncated");
         let last = self.log.last();
         self.log.truncate_from(from);
-        self.event(Event::Truncated { from, last });
+        self.effects.event(Event::Truncated { from, last });
         if self.memberships.truncate_from(from) {
             self.on_membership_in_force();
         }
     }
+
+    /// Removes entries that are durably applied and that neither the policy nor a follower needs.
+    pub(crate) fn compact(
+        &mut self,
+        cause: CompactionCause,
+        retained: impl Iterator<Item = Retention>,
+    ) {
+        let Some(base) = self.compaction().next_base(cause, retained) else { return };
+        self.log.compact(base.index);
+        self.memberships.compact(base.index);
+        self.effects.push(Effect::Compact(base));
+        self.effects.event(Event::Compacted { base });
+    }
+
+    /// Replaces the log up to `last`, which is after the commit index, by a snapshot. Entries after
+    /// it stay if the log has `last`: then they continue the snapshot (Raft §7).
+    pub(crate) fn install_snapshot(&mut self, last: LogId, membership: (LogIndex, Membership)) {
+        let agrees_to = self.commit_index();
+        assert!(last.index > agrees_to, "a snapshot is installed to advance the commit index");
+        let replaced = self.log.last();
+        let keeps_later_entries = self.log.terms().contains(last);
+        let before = (self.memberships.version(), Arc::clone(self.memberships.current()));
+        self.memberships.reset(last.index, membership.clone(), keeps_later_entries);
+        // An uncommitted configuration may have had the same index.
+        if before != (self.memberships.version(), Arc::clone(self.memberships.current())) {
+            self.on_membership_in_force();
+        }
+        self.log.reset(LogReset { base: last, membership, keeps_later_entries }, agrees_to);
+        self.commit_to(last.index);
+        self.apply.on_reset(last.index);
+        self.snapshots.on_reset(last);
+        self.restore.begin(last.index, self.now);
+        // Requests that wait for later entries would wait for the restore.
+        self.end_requests_after(self.apply.dispatched(), self.refusal_while_restoring());
+        self.effects.event(Event::SnapshotInstalled { last, replaced, keeps_later_entries });
+    }
+
+    /// A configuration is in force as soon as it is in the log (thesis §4.1).
+    #[inline]
+    fn on_appended(&mut self, entry: &Entry) {
+        if let Payload::Membership(membership) = &entry.payload {
+            self.memberships.push(entry.index(), Membership::clone(membership));
+            self.on_membership_in_force();
+        }
+    }
+
+    /// A configuration is appended, or in force again after a truncation.
+    fn on_membership_in_force(&mut self) {
+        let membership = self.memberships.current();
+        self.incarnations.on_membership(membership);
+        self.observations.on_membership(membership);
+        let (version, membership) = (self.memberships.version(), Membership::clone(membership));
+        self.effects.event(Event::MembershipInForce { version, membership });
+        self.settings.on_membership(&self.memberships, self.commit_index());
+    }
 }
 
-/// Durability.
+/// Work of the store and of the state machine.
 impl NodeState {
     /// Every persist up to this number is durable. Returns whether the node's term and vote were
     /// not durable before and are now.
     pub(crate) fn on_persisted(&mut self, id: PersistId) -> bool {
-        let durable_before = self.hard_state_is_durable();
+        let durable_before = self.persists.hard_state_is_durable(&self.term);
         self.persists.on_durable(id, self.now);
         self.log.on_persisted(id);
-        !durable_before && self.hard_state_is_durable()
+        !durable_before && self.persists.hard_state_is_durable(&self.term)
     }
 
-    /// Whether the node's current term and vote are durable.
-    pub(crate) const fn hard_state_is_durable(&self) -> bool {
-        !self.term.has_changed() && self.persists.hard_state_is_durable()
+    /// Requests the next entries for a follower, unless its earlier request is pending.
+    pub(crate) fn fetch_for_follower(&mut self, follower: NodeId, from: LogIndex) {
+        let limits = &self.settings.config().limits;
+        let request = self.fetches.request_for_follower(follower, from, &self.log, limits);
+        self.effects.list().extend(request.map(Effect::FetchEntries));
     }
 
-    /// Whether a contact was within the last election timeout.
-    pub(crate) fn is_recent(&self, contact: Timestamp) -> bool {
-        self.now.since(contact) <= self.config.election_timeout_min
+    /// See [`Snapshots::begin_transfer`].
+    pub(crate) fn begin_snapshot_transfer(&mut self, to: NodeId) -> Option<LogId> {
+        self.snapshots.begin_transfer(to, self.log.terms(), self.apply.applied(), &mut self.effects)
     }
-}
 
-/// The state machine, and the requests that wait for it.
-impl NodeState {
-    #[inline]
-    pub(crate) const fn apply(&self) -> &ApplyQueue {
-        &self.apply
+    /// The store reported the result of a fetch. Returns the followers that waited for it.
+    pub(crate) fn on_entries_fetched(&mut self, fetched: &EntriesFetched) -> Vec<NodeId> {
+        let ready = self.ready_to_apply();
+        self.effects.list().extend(self.apply.on_entries_fetched(&self.log, ready, fetched));
+        self.fetches.complete(fetched.id)
     }
 
     /// The state machine has applied every entry up to `index`.
@@ -406,8 +397,9 @@ impl NodeState {
         self.commit_to(index);
         self.apply.on_applied(index);
         self.freshness.on_applied(index);
-        self.continue_restore();
-        self.complete_ready_reads();
+        let timeout = self.config().election_timeout_min;
+        self.restore.on_applied(index, self.commit_index(), self.now, timeout);
+        self.apply.complete_ready_reads(&mut self.effects);
     }
 
     /// The state machine failed at an entry. Returns the reason if the node must stop.
@@ -418,85 +410,97 @@ impl NodeState {
         }
         self.on_applied(index.previous());
         if let Some(restoring) = self.apply.restoring() {
-            for id in self.apply.on_apply_failed_before_restore(index, restoring) {
-                self.respond_unknown(id);
-            }
+            let skipped = self.apply.on_apply_failed_before_restore(index, restoring);
+            self.effects.respond_all(skipped, self.unknown());
         } else {
             self.apply.on_apply_failed(index, self.now);
         }
-        self.event(Event::ApplyFailed { index, reason: reason.clone() });
-        match self.config.apply_failure {
+        self.effects.event(Event::ApplyFailed { index, reason: reason.clone() });
+        match self.config().apply_failure {
             ApplyFailurePolicy::Retry => None,
             ApplyFailurePolicy::Halt => {
-                self.broken = Some(BrokenMark { index, reason: reason.clone() });
+                self.persists.mark_broken(BrokenMark { index, reason: reason.clone() });
                 Some(HaltReason::ApplyFailed { index, reason })
             }
         }
     }
+}
 
-    /// Retries the entry at which the state machine failed, once its delay has passed.
-    pub(crate) fn retry_failed_apply(&mut self) {
-        if let Some(index) = self.apply.retry_failed(self.now) {
-            self.event(Event::ApplyRetried { index });
+/// Messages.
+impl NodeState {
+    /// Sends a message that depends on no persisted state.
+    pub(crate) fn send(&mut self, to: NodeId, body: Body) {
+        let message = self.message(to, body);
+        self.effects.push(Effect::Send(message));
+    }
+
+    /// Sends a message once the state that it depends on is durable.
+    pub(crate) fn send_when_durable(&mut self, to: NodeId, body: Body, depends_on: DependsOn) {
+        let message = self.message(to, body);
+        self.outbox.hold(message, depends_on);
+    }
+
+    /// A message of this node in its current term.
+    pub(crate) fn message(&self, to: NodeId, body: Body) -> Message {
+        let identity = &self.config().identity;
+        Message {
+            cluster: identity.cluster,
+            group: identity.group,
+            from: identity.node,
+            from_incarnation: identity.incarnation,
+            to,
+            to_incarnation: self.incarnations.current(to),
+            rpc: Rpc::of_this_node(self.term(), body),
         }
     }
+}
 
-    /// When the entry at which the state machine failed is retried, if it is to be retried at all.
-    pub(crate) fn apply_retry_deadline(&self) -> Option<Timestamp> {
-        match self.config.apply_failure {
-            ApplyFailurePolicy::Retry => self.apply.retry_deadline(),
-            ApplyFailurePolicy::Halt => None,
-        }
-    }
-
-    /// Appends a command. `request` waits for the outcome; `None` if it waits at another node.
-    #[inline]
-    pub(crate) fn append_proposed(&mut self, entry: Entry, request: Option<RequestId>) {
-        self.apply.register_proposed(&entry, request, self.now);
-        self.append(entry);
-    }
-
+/// The ends of requests.
+impl NodeState {
     /// Completes confirmed reads once the state machine has applied `index`.
     pub(crate) fn complete_reads_at(&mut self, index: LogIndex, requests: Vec<RequestId>) {
-        if self.restore.is_some() {
-            let refusal = self.refusal_while_restoring();
-            for id in requests {
-                self.refuse(id, refusal);
-            }
+        if self.restore.is_in_progress() {
+            self.effects.refuse_all(requests, self.refusal_while_restoring());
             return;
         }
         self.apply.register_reads(index, requests);
-        self.complete_ready_reads();
-    }
-
-    fn complete_ready_reads(&mut self) {
-        while let Some((read_index, requests)) = self.apply.pop_ready_reads() {
-            for id in requests {
-                self.respond(id, Outcome::ReadReady { read_index });
-            }
-        }
+        self.apply.complete_ready_reads(&mut self.effects);
     }
 
     /// Leadership is lost, or the leader to which proposals were forwarded: requests whose entries are
-    /// not known to be committed have an unknown outcome. The others are applied here, and their callers get the output.
+    /// not known to be committed have an unknown outcome. The others are applied here, and their callers
+    /// get the output.
     pub(crate) fn end_uncommitted_requests(&mut self) {
-        let commit = self.commit_index();
-        for id in self.apply.remove_proposed_after(commit) {
-            self.respond_unknown(id);
-        }
+        let uncommitted = self.apply.remove_proposed_after(self.commit_index());
+        self.effects.respond_all(uncommitted, self.unknown());
     }
 
-    /// Leadership ends because the disk makes no progress: entries that are not durable are not
-    /// applied here, even if they are committed. The outcome of such commands is unknown, and reads
-    /// that wait for them are refused.
-    pub(crate) fn end_requests_that_wait_for_storage(&mut self) {
-        let durable = self.log.persisted();
-        for id in self.apply.remove_proposed_after(durable) {
-            self.respond_unknown(id);
-        }
+    /// Entries after `index` are not applied here soon, even if they are committed. The outcome of such
+    /// commands is unknown, and reads that wait for them are refused.
+    pub(crate) fn end_requests_after(&mut self, index: LogIndex, refusal: Refusal) {
+        self.effects.respond_all(self.apply.remove_proposed_after(index), self.unknown());
+        self.effects.refuse_all(self.apply.remove_reads_after(index), refusal);
+    }
+
+    /// The refusal of a node that does not lead.
+    pub(crate) fn not_leader(&self) -> Refusal {
+        self.other_leader().map_or(Refusal::NoLeader, |leader| Refusal::NotLeader { leader })
+    }
+
+    /// The refusal of requests while the state machine is restored.
+    pub(crate) fn refusal_while_restoring(&self) -> Refusal {
         let refusal = self.not_leader();
-        for id in self.apply.remove_reads_after(durable) {
-            self.refuse(id, refusal);
-        }
+        let leads = refusal == Refusal::NoLeader && self.leader().is_some();
+        if leads { Refusal::NotReady } else { refusal }
+    }
+
+    /// The outcome of a command that may or may not take effect.
+    pub(crate) fn unknown(&self) -> Outcome {
+        Outcome::Unknown { leader: self.other_leader() }
+    }
+
+    /// The leader, if it is known and another node.
+    fn other_leader(&self) -> Option<NodeId> {
+        self.leader().filter(|&leader| leader != self.id())
     }
 }

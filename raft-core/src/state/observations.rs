@@ -11,7 +11,7 @@ use crate::types::{LogIndex, NodeId, Timestamp};
 
 /// Contacts with the members, refusals, and the progress of the state machine.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Observations {
+pub(crate) struct Observations {
     /// When a message of each member was last accepted.
     contacts: BTreeMap<NodeId, Timestamp>,
     /// The last message of each member that was refused.
@@ -33,7 +33,7 @@ pub(super) struct RefusedCandidate {
 impl Observations {
     /// A message was accepted. Others than members are not recorded: they must not make the map
     /// grow.
-    pub(super) fn on_message(&mut self, from: NodeId, membership: &Membership, now: Timestamp) {
+    pub(crate) fn on_message(&mut self, from: NodeId, membership: &Membership, now: Timestamp) {
         if let Some(last) = self.contacts.get_mut(&from) {
             *last = now;
         } else if membership.contains(from) {
@@ -42,7 +42,7 @@ impl Observations {
     }
 
     /// A message was refused.
-    pub(super) fn on_refused_message(
+    pub(crate) fn on_refused_message(
         &mut self,
         from: NodeId,
         membership: &Membership,
@@ -57,7 +57,7 @@ impl Observations {
     }
 
     /// A candidate was refused.
-    pub(super) const fn on_refused_candidate(
+    pub(crate) const fn on_refused_candidate(
         &mut self,
         candidate: NodeId,
         reason: VoteRefusal,

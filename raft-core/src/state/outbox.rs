@@ -58,7 +58,7 @@ const OTHERS_MAX: usize = 1024;
 
 impl Outbox {
     /// Holds a message until what it depends on is durable.
-    pub(crate) fn hold(&mut self, message: Message, depends_on: DependsOn) {
+    pub(super) fn hold(&mut self, message: Message, depends_on: DependsOn) {
         self.unassigned.push_back((message, depends_on));
     }
 
@@ -68,7 +68,7 @@ impl Outbox {
     /// Messages beyond a budget are dropped, as a network may: while the disk is stalled, every
     /// heartbeat would add a response. The response to a later heartbeat carries the same index, and
     /// a candidate repeats its request in a later term.
-    pub(crate) fn assign(&mut self, emitted: Option<PersistId>, persists: &Persists) {
+    pub(super) fn assign(&mut self, emitted: Option<PersistId>, persists: &Persists) {
         while let Some((message, depends_on)) = self.unassigned.pop_front() {
             let is_full = if is_append_response(&message) {
                 self.held_count() - self.others >= APPEND_RESPONSES_MAX
@@ -98,7 +98,7 @@ impl Outbox {
     ///
     /// The cost is proportional to the number of released messages, and once a term to the number
     /// of held ones.
-    pub(crate) fn release(&mut self, current: Term, durable: PersistId, effects: &mut Vec<Effect>) {
+    pub(super) fn release(&mut self, current: Term, durable: PersistId, effects: &mut Vec<Effect>) {
         if self.term != current {
             self.term = current;
             self.retain_held(|message| message.term() == current);

@@ -1,10 +1,13 @@
-//! The persists of a node: their numbers, and how long the disk has made no progress.
+//! The persists of a node: their contents, their numbers, and how long the disk has made no progress.
 
 use core::time::Duration;
 
+use super::term::TermState;
+use crate::log::{Log, LogChange};
+use crate::ports::{BrokenMark, Persist};
 use crate::types::{PersistId, Timestamp};
 
-/// Counts the persists of a node and watches their completion.
+/// Makes the persists of a node and watches their completion.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Persists {
     /// The last persist that was emitted.
@@ -15,6 +18,8 @@ pub(crate) struct Persists {
     durable: PersistId,
     /// While a persist is outstanding: when one last completed, or else when it was emitted.
     waiting_since: Option<Timestamp>,
+    /// The mark that the next persist carries.
+    broken: Option<BrokenMark>,
 }
 
 /// Whether a persist carries a term or a vote that the one before it does not.
@@ -25,6 +30,39 @@ pub(crate) enum CarriesHardState {
 }
 
 impl Persists {
+    /// The persist with what has changed since the last one; `None` if nothing has.
+    pub(super) fn emit(
+        &mut self,
+        term: &mut TermState,
+        log: &mut Log,
+        now: Timestamp,
+    ) -> Option<Persist> {
+        let id = self.next();
+        let change = log.emit_change(id);
+        if change.is_none() && !term.has_changed() && self.broken.is_none() {
+            return None;
+        }
+        let hard_state =
+            if term.has_changed() { CarriesHardState::Yes } else { CarriesHardState::No };
+        self.on_emitted(hard_state, now);
+        term.on_emitted();
+        let LogChange { reset, truncate_from, entries } = change.unwrap_or_default();
+        Some(Persist {
+            id,
+            // In every persist: it carries the commit index, from which a restart proceeds.
+            hard_state: Some(term.hard_state()),
+            reset,
+            truncate_from,
+            entries,
+            broken: self.broken.take(),
+        })
+    }
+
+    /// The next persist marks the log as broken.
+    pub(super) fn mark_broken(&mut self, mark: BrokenMark) {
+        self.broken = Some(mark);
+    }
+
     /// The number of the next persist.
     pub(crate) const fn next(&self) -> PersistId {
         PersistId(self.last.get() + 1)
@@ -40,13 +78,13 @@ impl Persists {
         self.last_hard_state
     }
 
-    /// Whether the term and vote that were last emitted are durable.
-    pub(crate) const fn hard_state_is_durable(&self) -> bool {
-        self.last_hard_state.get() <= self.durable.get()
+    /// Whether the node's current term and vote are durable.
+    pub(crate) const fn hard_state_is_durable(&self, term: &TermState) -> bool {
+        !term.has_changed() && self.last_hard_state.get() <= self.durable.get()
     }
 
     /// The next persist is emitted.
-    pub(crate) fn on_emitted(&mut self, hard_state: CarriesHardState, now: Timestamp) {
+    pub(super) fn on_emitted(&mut self, hard_state: CarriesHardState, now: Timestamp) {
         self.last = self.next();
         if hard_state == CarriesHardState::Yes {
             self.last_hard_state = self.last;
@@ -55,7 +93,7 @@ impl Persists {
     }
 
     /// Every persist up to this number is durable. A repeated report has no effect.
-    pub(crate) fn on_durable(&mut self, id: PersistId, now: Timestamp) {
+    pub(super) fn on_durable(&mut self, id: PersistId, now: Timestamp) {
         assert!(id <= self.last, "only persists that were emitted are reported as durable");
         if id > self.durable {
             self.durable = id;

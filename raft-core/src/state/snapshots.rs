@@ -2,6 +2,11 @@
 
 use alloc::collections::BTreeMap;
 
+use super::effects::Effects;
+use crate::config::Config;
+use crate::effect::Effect;
+use crate::event::Event;
+use crate::input::{SnapshotSent, SnapshotTaken};
 use crate::log::TermRuns;
 use crate::types::{LogId, LogIndex, NodeId, PersistId};
 
@@ -44,41 +49,49 @@ impl Snapshots {
         self.usable(terms).map(|last| last.index).or(self.capturing_from)
     }
 
-    /// Records a durable snapshot. An earlier one does not replace a later one.
-    pub(crate) fn on_taken(&mut self, last: LogId) {
-        self.latest = self.latest.max(Some(last));
-    }
-
-    /// The capture has ended, with or without a snapshot.
-    pub(crate) const fn on_capture_ended(&mut self) {
+    /// The host reported a snapshot, or that there is none. An earlier one does not replace a later one.
+    pub(crate) fn on_taken(&mut self, taken: SnapshotTaken, applied: LogIndex) {
+        match taken {
+            SnapshotTaken::Durable { last } => {
+                assert!(last.index <= applied, "a snapshot covers applied entries");
+                self.latest = self.latest.max(Some(last));
+            }
+            SnapshotTaken::Failed => {}
+        }
         self.capturing_from = None;
     }
 
-    /// Begins a capture, unless one is pending.
-    pub(crate) const fn begin_capture(&mut self, applied: LogIndex) -> bool {
-        let begins = self.capturing_from.is_none();
-        if begins {
-            self.capturing_from = Some(applied);
+    /// Begins a transfer to a follower, and returns the snapshot to send. `None` if an earlier transfer to it
+    /// has not ended, or if there is no snapshot: then one is requested, unless a capture is pending.
+    pub(super) fn begin_transfer(
+        &mut self,
+        to: NodeId,
+        terms: &TermRuns,
+        applied: LogIndex,
+        effects: &mut Effects,
+    ) -> Option<LogId> {
+        if self.transfers.contains_key(&to) {
+            return None;
         }
-        begins
-    }
-
-    /// Whether a transfer to this follower is in progress.
-    pub(crate) fn is_sending_to(&self, follower: NodeId) -> bool {
-        self.transfers.contains_key(&follower)
-    }
-
-    /// A transfer begins.
-    pub(crate) fn on_sending(&mut self, to: NodeId, last: LogId) {
+        let Some(last) = self.usable(terms) else {
+            if self.capturing_from.is_none() {
+                self.capturing_from = Some(applied);
+                effects.push(Effect::TakeSnapshot);
+            }
+            return None;
+        };
         let earlier = self.transfers.insert(to, last);
         assert!(earlier.is_none(), "at most one snapshot is sent to a follower at a time");
+        Some(last)
     }
 
     /// A transfer has ended. Returns false if none with this last entry is in progress.
-    pub(crate) fn on_sent(&mut self, to: NodeId, last: LogId) -> bool {
+    pub(crate) fn on_sent(&mut self, sent: SnapshotSent, effects: &mut Effects) -> bool {
+        let SnapshotSent { to, last, outcome } = sent;
         let is_known = self.transfers.get(&to) == Some(&last);
         if is_known {
             self.transfers.remove(&to);
+            effects.event(Event::SnapshotSent { to, last, outcome });
         }
         is_known
     }
@@ -86,12 +99,20 @@ impl Snapshots {
 
 /// The log that followers need after a snapshot.
 impl Snapshots {
+    /// The host sets what the log may take for a follower that is replicated by a snapshot.
     pub(crate) const fn limit_log(&mut self, bytes_max: Option<u64>) {
         self.log_bytes_max = bytes_max;
     }
 
-    pub(crate) const fn log_bytes_max(&self) -> Option<u64> {
-        self.log_bytes_max
+    /// The bytes that the log may take for a follower that is replicated by a snapshot. For one that is
+    /// away the policy applies as well.
+    pub(crate) fn log_bytes_max(&self, config: &Config, is_away: bool) -> u64 {
+        let by_policy = config.compaction.snapshot_bytes_max;
+        match self.log_bytes_max {
+            Some(permitted) if is_away => permitted.min(by_policy),
+            Some(permitted) => permitted,
+            None => by_policy,
+        }
     }
 }
 
@@ -99,12 +120,12 @@ impl Snapshots {
 impl Snapshots {
     /// The log is reset in this step. A reset that is not durable yet is superseded: the state
     /// machine is restored to the later snapshot only.
-    pub(crate) const fn on_reset(&mut self, last: LogId) {
+    pub(super) const fn on_reset(&mut self, last: LogId) {
         self.resetting = Some(Reset { last, persist: None });
     }
 
     /// A persist is emitted. The first one after a reset carries it.
-    pub(crate) const fn on_persist_emitted(&mut self, id: PersistId) {
+    pub(super) const fn on_persist_emitted(&mut self, id: PersistId) {
         if let Some(Reset { persist, .. }) = &mut self.resetting
             && persist.is_none()
         {
@@ -118,7 +139,7 @@ impl Snapshots {
     }
 
     /// The snapshot to which the state machine is to be restored now: its reset is durable.
-    pub(crate) fn take_durable_reset(&mut self, durable: PersistId) -> Option<LogId> {
+    pub(super) fn take_durable_reset(&mut self, durable: PersistId) -> Option<LogId> {
         let Reset { last, persist } = self.resetting?;
         if persist? > durable {
             return None;

@@ -1,6 +1,8 @@
 //! The current term and what is valid in it alone: the vote and the leader. The commit index is
 //! here too, since it is persisted with them.
 
+use crate::log::Log;
+use crate::message::AppendEntries;
 use crate::ports::HardState;
 use crate::types::{LogIndex, NodeId, Round, Term};
 
@@ -32,18 +34,23 @@ impl TermState {
         self.hard_state
     }
 
+    /// The candidate that this node voted for in this term.
+    pub(crate) const fn voted_for(&self) -> Option<NodeId> {
+        self.hard_state.voted_for
+    }
+
     /// Whether term or vote differ from those in the last persist that was emitted.
     pub(crate) const fn has_changed(&self) -> bool {
         self.changed
     }
 
     /// A persist with the current term and vote is emitted.
-    pub(crate) const fn on_emitted(&mut self) {
+    pub(super) const fn on_emitted(&mut self) {
         self.changed = false;
     }
 
     /// Enters a later term, in which the node has not voted and knows no leader.
-    pub(crate) fn enter(&mut self, term: Term) {
+    pub(super) fn enter(&mut self, term: Term) {
         assert!(term > self.hard_state.term, "the term never falls");
         self.hard_state.term = term;
         self.hard_state.voted_for = None;
@@ -67,7 +74,7 @@ impl TermState {
     }
 
     /// The log is committed up to `index`. Does not cause a persist: the next one carries it.
-    pub(crate) fn commit_to(&mut self, index: LogIndex) {
+    pub(super) fn commit_to(&mut self, index: LogIndex) {
         self.hard_state.commit = self.hard_state.commit.max(index);
     }
 
@@ -77,7 +84,7 @@ impl TermState {
     }
 
     /// Sets the leader of this term; `None` if it is not known.
-    pub(crate) const fn set_leader(&mut self, leader: Option<NodeId>) {
+    pub(super) const fn set_leader(&mut self, leader: Option<NodeId>) {
         self.leader = leader;
     }
 
@@ -94,6 +101,12 @@ impl TermState {
     /// A message of this round of the leader of this term arrived.
     pub(crate) fn on_leader_round(&mut self, round: Round) {
         self.leader_round = self.leader_round.max(round);
+    }
+
+    /// Whether the leader of this term sent the append after everything that has arrived from it. Any
+    /// other append is late, or the network has repeated it.
+    pub(crate) fn is_contact(&self, append: &AppendEntries, log: &Log) -> bool {
+        append.round > self.leader_round || append.slice.last_index() > log.last().index
     }
 
     /// A valid append of this term carried this commit index.

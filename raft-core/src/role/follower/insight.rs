@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::Follower;
 use crate::explain::{CommitFinding, Finding, LeaderFinding, ReadFinding};
-use crate::state::NodeState;
+use crate::state::{NodeState, insight};
 use crate::types::Timestamp;
 
 /// An append of the leader is due with each heartbeat; a follower mentions the leader's silence
@@ -23,23 +23,23 @@ impl Follower {
         let silent_after = state.config().heartbeat_interval.saturating_mul(SILENT_HEARTBEATS);
         match (state.leader(), since_contact) {
             (Some(leader), Some(since_contact)) => {
-                state.explain_participation(findings);
+                insight::explain_participation(state, findings);
                 if since_contact > silent_after {
                     findings.push(LeaderFinding::LeaderSilent { leader, since_contact }.into());
-                    state.explain_refused_candidate(now, findings);
+                    insight::explain_refused_candidate(state, now, findings);
                 }
             }
-            (Some(_), None) => state.explain_participation(findings),
+            (Some(_), None) => insight::explain_participation(state, findings),
             (None, _) => {
-                state.explain_missing_leader(now, findings);
-                if state.campaigns() {
+                insight::explain_missing_leader(state, now, findings);
+                if state.candidacy.campaigns(state.voting(), state.now()) {
                     findings.push(LeaderFinding::ElectionDue { remaining }.into());
-                } else if state.may_campaign() {
+                } else if state.voting().may_campaign() {
                     findings.push(LeaderFinding::CampaignsOnRequest.into());
                 }
             }
         }
-        state.explain_missing_entries(findings);
+        insight::explain_missing_entries(state, findings);
         let proposals = self.proposals.count();
         if proposals > 0 {
             findings.push(CommitFinding::AtLeader { proposals }.into());
@@ -49,7 +49,7 @@ impl Follower {
             findings.push(ReadFinding::AtLeader { reads: linearizable }.into());
         }
         if local > 0 {
-            let staleness = state.staleness_at(now);
+            let staleness = state.freshness.staleness(now);
             findings.push(ReadFinding::MayBeStale { reads: local, staleness }.into());
         }
     }

@@ -44,7 +44,7 @@ impl Follower {
     /// A follower that has not received from a leader yet.
     pub(crate) fn new(state: &mut NodeState) -> Self {
         Self {
-            election_deadline: state.draw_campaign_deadline(),
+            election_deadline: state.random.draw_campaign_deadline(state.timing()),
             last_contact: None,
             disconnected_at: None,
             declined_at: None,
@@ -86,22 +86,23 @@ impl Follower {
         }
         // While its last vote is not durable, the node can neither send that vote nor cast another:
         // the election timeout begins again when it is.
-        let leaves_election = state.leaves_elections() && self.elections_left < ELECTIONS_LEFT_MAX;
-        let may_campaign = state.campaigns()
+        let leaves_election = state.candidacy.leaves_elections(&state.restore)
+            && self.elections_left < ELECTIONS_LEFT_MAX;
+        let may_campaign = state.candidacy.campaigns(state.voting(), state.now())
             && !leaves_election
-            && state.hard_state_is_durable()
+            && state.persists.hard_state_is_durable(&state.term)
             && !state.storage_is_stalled();
         if !may_campaign {
             self.elections_left += u32::from(leaves_election);
-            self.election_deadline = state.draw_campaign_deadline();
+            self.restart_timer(state);
             return None;
         }
         Some(Transition::campaign(state, RoleCause::ElectionTimeout))
     }
 
-    /// Other settings are in force: the election timeout begins again.
+    /// The election timeout begins again.
     pub(crate) fn restart_timer(&mut self, state: &mut NodeState) {
-        self.election_deadline = state.draw_campaign_deadline();
+        self.election_deadline = state.random.draw_campaign_deadline(state.timing());
     }
 
     /// Forwards the proposals to the leader, or refuses them.
@@ -133,7 +134,7 @@ impl Follower {
         if state.leader() == Some(peer) && self.disconnected_at.is_none() && state.config().pre_vote
         {
             self.disconnected_at = Some(state.now());
-            let early = state.draw_campaign_without_connection();
+            let early = state.random.draw_campaign_without_connection(state.timing());
             self.campaign_at(early);
         }
     }
@@ -206,20 +207,20 @@ impl Follower {
 
     /// The node voted: the candidate has an election timeout to become the leader.
     pub(crate) fn on_vote_granted(&mut self, state: &mut NodeState) {
-        self.election_deadline = state.draw_campaign_deadline();
+        self.restart_timer(state);
     }
 
     /// The node's term and vote became durable. Its response to a candidate is sent only now, so
     /// that the candidate's election timeout begins now.
     pub(crate) fn on_hard_state_durable(&mut self, state: &mut NodeState) {
-        if state.leader().is_none() && state.voted_for().is_some() {
-            self.election_deadline = state.draw_campaign_deadline();
+        if state.leader().is_none() && state.term.voted_for().is_some() {
+            self.restart_timer(state);
         }
     }
 
     /// The leader of the current term sent an append: the entries are appended to the log (Raft §5.3),
     /// and the election timeout begins again if it is a contact with the leader
-    /// ([`NodeState::is_contact`]).
+    /// (`TermState::is_contact`).
     ///
     /// # Errors
     /// When another node leads this term, or when the append contradicts the committed log. The log
@@ -230,13 +231,14 @@ impl Follower {
         from: NodeId,
         append: AppendEntries,
     ) -> Result<(), MessageRefusal> {
-        let is_contact = state.is_contact(&append);
+        let is_contact = state.term.is_contact(&append, state.log());
         follow(state, from, append.round)?;
         if is_contact {
             // Before the response, which shows that the log keeps up.
             self.decline_to_lead(state, from);
         }
-        append_to_log(state, from, append).inspect_err(|_| state.on_contradiction(from))?;
+        append_to_log(state, from, append)
+            .inspect_err(|_| state.agreement.on_contradiction(from, &state.term))?;
         // With the settings that the append may have put in force.
         if is_contact {
             self.on_contact(state);
@@ -257,7 +259,8 @@ impl Follower {
         install: InstallSnapshot,
     ) -> Result<(), MessageRefusal> {
         follow(state, from, install.round)?;
-        install_snapshot(state, from, install).inspect_err(|_| state.on_contradiction(from))?;
+        install_snapshot(state, from, install)
+            .inspect_err(|_| state.agreement.on_contradiction(from, &state.term))?;
         self.on_contact(state);
         Ok(())
     }
@@ -267,10 +270,10 @@ impl Follower {
         self.last_contact = Some(state.now());
         self.disconnected_at = None;
         self.elections_left = 0;
-        state.withhold_vote();
-        self.election_deadline = state.draw_campaign_deadline();
-        state.retry_failed_apply();
-        state.retry_failed_fetch();
+        state.vote_withholding.on_contact(state.leader(), state.settings.config(), state.now());
+        self.restart_timer(state);
+        state.apply.retry_failed(state.now(), &mut state.effects);
+        state.apply.retry_failed_fetch();
     }
 
     /// While the state machine is restored, the leader learns with every heartbeat that this node cannot
@@ -278,7 +281,7 @@ impl Follower {
     fn decline_to_lead(&mut self, state: &mut NodeState, leader: NodeId) {
         let interval = state.config().heartbeat_interval / 2;
         let is_due = self.declined_at.is_none_or(|at| state.now().since(at) >= interval);
-        if state.restoring_to().is_some() && is_due {
+        if state.restore.is_in_progress() && is_due {
             self.declined_at = Some(state.now());
             let response = TimeoutNowResponse { reason: DeclineReason::StorageStalled };
             state.send_when_durable(
@@ -297,10 +300,10 @@ fn follow(state: &mut NodeState, from: NodeId, round: Round) -> Result<(), Messa
         Some(_) => {}
         None => {
             state.set_leader(Some(from));
-            state.event(Event::LeaderDiscovered { leader: from, term: state.term() });
+            state.effects.event(Event::LeaderDiscovered { leader: from, term: state.term() });
         }
     }
-    state.on_leader_round(round);
+    state.term.on_leader_round(round);
     Ok(())
 }
 
@@ -317,7 +320,7 @@ fn install_snapshot(
         if state.log().term_at(last.index).is_some_and(|term| term != last.term) {
             return Err(MessageRefusal::ConflictsWithCommitted);
         }
-        state.event(Event::SnapshotDiscarded { last });
+        state.effects.event(Event::SnapshotDiscarded { last });
         // Committed entries are in the leader's log, so that the logs agree up to here.
         let match_index = commit.min(state.log().persisted());
         let outcome = AppendOutcome::Matched { match_index };
@@ -328,8 +331,8 @@ fn install_snapshot(
         return Err(MessageRefusal::ConflictsWithCommitted);
     }
     state.install_snapshot(last, (membership_index, membership));
-    state.on_agreement(last.index);
-    state.on_leader_commit(last.index);
+    state.agreement.on_match(last.index, state.commit_index());
+    state.term.on_leader_commit(last.index);
     let outcome = AppendOutcome::Matched { match_index: last.index };
     respond_to_append(state, leader, round, outcome, DependsOn::HardStateAndLog);
     Ok(())
@@ -354,7 +357,7 @@ fn append_to_log(
         let before = entries.partition_point(|entry| entry.index() <= base.index);
         entries = entries.part(before..entries.len());
     } else if !state.log().terms().contains(prev) {
-        state.on_leader_commit(commit);
+        state.term.on_leader_commit(commit);
         reject_append(state, leader, prev, round);
         return Ok(());
     }
@@ -371,10 +374,10 @@ fn append_to_log(
             state.truncate_from(from);
         }
     }
-    state.on_leader_commit(commit);
+    state.term.on_leader_commit(commit);
     let appends_anything = known < entries.len();
     state.append_all(entries.part(known..entries.len()));
-    state.on_agreement(last_new);
+    state.agreement.on_match(last_new, state.commit_index());
     // A delayed append may end before the commit index or before the end of the log.
     state.commit_to(commit.min(last_new).min(state.log().last().index));
     let (match_index, depends_on) = if appends_anything {

@@ -67,7 +67,7 @@ impl Lease {
         if self.rounds.len() == ROUNDS_MAX {
             self.rounds.pop_front();
         }
-        let (began, version) = (state.now(), state.membership_version());
+        let (began, version) = (state.now(), state.memberships.version());
         self.rounds.push_back(LeaseRound { round, began, duration, version });
     }
 
@@ -115,7 +115,7 @@ impl Lease {
 /// rounds from before the first entry with a configuration do not count after it.
 fn is_acknowledged(state: &NodeState, replication: &Replication, round: &LeaseRound) -> bool {
     let is_of_bootstrap = round.version == LogIndex::ZERO;
-    if is_of_bootstrap && state.membership_version() > LogIndex::ZERO {
+    if is_of_bootstrap && state.memberships.version() > LogIndex::ZERO {
         return false;
     }
     replication.is_acknowledged_by_holders(state, round.round, round.version)

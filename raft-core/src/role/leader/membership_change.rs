@@ -69,7 +69,7 @@ impl MembershipChanges {
         request: &MembershipRequest,
     ) {
         if let Err(refusal) = self.begin(state, replication, request) {
-            state.refuse(request.id, refusal);
+            state.effects.refuse(request.id, refusal);
         }
     }
 
@@ -80,7 +80,7 @@ impl MembershipChanges {
         request: &MembershipRequest,
     ) -> Result<(), Refusal> {
         self.check_idle(state)?;
-        let version = state.membership_version();
+        let version = state.memberships.version();
         if let Some(expected) = request.if_version.filter(|&expected| expected != version) {
             let differs = MembershipRefusal::VersionDiffers { expected, version };
             return Err(Refusal::Membership(differs));
@@ -131,9 +131,10 @@ impl MembershipChanges {
             return Err(Refusal::NotReady);
         }
         // A committed joint configuration has been left by now: the last condition is a safeguard.
-        let is_final = state.membership_is_committed() && !state.membership().is_joint();
+        let is_final =
+            state.memberships.is_committed(state.commit_index()) && !state.membership().is_joint();
         if self.pending.is_some() || !is_final {
-            let version = state.membership_version();
+            let version = state.memberships.version();
             return Err(Refusal::Membership(MembershipRefusal::ChangeInProgress { version }));
         }
         Ok(())
@@ -150,7 +151,7 @@ impl MembershipChanges {
         state: &mut NodeState,
         replication: &mut Replication,
     ) -> Option<Transition> {
-        if !state.membership_is_committed() {
+        if !state.memberships.is_committed(state.commit_index()) {
             return None;
         }
         if state.membership().is_joint() {
@@ -164,8 +165,8 @@ impl MembershipChanges {
                 return None;
             }
             Some(PendingRequest::Appended { id, target: None }) => {
-                let version = state.membership_version();
-                state.respond(id, Outcome::MembershipChanged { version });
+                let version = state.memberships.version();
+                state.effects.respond(id, Outcome::MembershipChanged { version });
             }
             waiting => self.pending = waiting,
         }
@@ -201,13 +202,13 @@ impl MembershipChanges {
                 Ok(target) => self.append_step(state, replication, id, target),
                 Err(refusal) => {
                     self.pending = None;
-                    state.refuse(id, Refusal::Membership(refusal));
+                    state.effects.refuse(id, Refusal::Membership(refusal));
                 }
             }
         } else if (rounds >= PROMOTION_ROUNDS_MAX && !is_restoring) || is_silent {
             self.pending = None;
             let refusal = lagging(state, replication, node);
-            state.refuse(id, refusal);
+            state.effects.refuse(id, refusal);
         }
     }
 
@@ -217,7 +218,7 @@ impl MembershipChanges {
         if self.check_idle(state).is_err() {
             return;
         }
-        let known = state.incarnations_to_pin();
+        let known = state.incarnations.to_pin(state.config().identity, state.membership());
         if known.is_empty() {
             return;
         }
@@ -233,11 +234,11 @@ impl MembershipChanges {
     pub(super) fn end(self, state: &mut NodeState) {
         match self.pending {
             Some(PendingRequest::Appended { id, .. }) => {
-                state.respond_unknown(id);
+                state.effects.respond(id, state.unknown());
             }
             Some(PendingRequest::Promotion { id, .. }) => {
                 let refusal = state.not_leader();
-                state.refuse(id, refusal);
+                state.effects.refuse(id, refusal);
             }
             None => {}
         }
@@ -252,7 +253,7 @@ fn requested_configuration(
     let current = state.membership();
     let target = change.target(current)?;
     if target == *current {
-        let version = state.membership_version();
+        let version = state.memberships.version();
         return Err(MembershipRefusal::AlreadyInForce { version });
     }
     let contradictions = state.config().contradictions(&target.settings);
@@ -270,7 +271,8 @@ fn requested_configuration(
         let named = target.incarnation(node);
         target.voters.contains(&node) && named.is_some_and(|named| named != met)
     };
-    if let Some((node, _)) = state.incarnations_to_pin().into_iter().find(contradicts) {
+    let met = state.incarnations.to_pin(identity, state.membership());
+    if let Some((node, _)) = met.into_iter().find(contradicts) {
         return Err(MembershipRefusal::IncarnationOfVoter(node));
     }
     let mut replaced = current.clone();
@@ -284,7 +286,7 @@ fn requested_configuration(
 
 /// Appends a configuration, which is in force from now on, and sends it to the members.
 fn append(state: &mut NodeState, replication: &mut Replication, membership: Membership) {
-    let superseded = state.superseded_by(&membership);
+    let superseded = state.incarnations.superseded_by(&membership);
     let index = state.log().last().index.next();
     state.append(Entry::membership(LogId::new(state.term(), index), membership));
     replication.on_membership(state, &superseded);

@@ -57,10 +57,10 @@ impl Preference {
 /// How long a voter must be preferred. A leader whose state machine is being restored serves nothing: it
 /// gives way soon.
 fn stable_time(state: &NodeState, preferred: NodeId) -> Duration {
-    if state.restoring_to().is_some() {
+    if state.restore.is_in_progress() {
         state.config().election_timeout_min
     } else {
-        state.time_until_preferred_leads(preferred)
+        state.failed_leaderships.time_until_preferred_leads(preferred, state.config())
     }
 }
 
@@ -68,12 +68,14 @@ fn stable_time(state: &NodeState, preferred: NodeId) -> Duration {
 /// the one with the lowest id. Any voter that keeps up, if the state machine of this node does not.
 fn preferred(state: &NodeState, replication: &Replication) -> Option<NodeId> {
     // Then a committed joint configuration has been left.
-    if !commit::has_committed_in_term(state) || !state.membership_is_committed() {
+    if !commit::has_committed_in_term(state)
+        || !state.memberships.is_committed(state.commit_index())
+    {
         return None;
     }
     let membership = state.membership();
     let own = membership.priority(state.id());
-    let is_restoring = state.restoring_to().is_some();
+    let is_restoring = state.restore.is_in_progress();
     let voters = membership.voters.iter().copied().filter(|&voter| {
         (membership.priority(voter) > own || (is_restoring && voter != state.id()))
             && replication.is_caught_up(state, voter)

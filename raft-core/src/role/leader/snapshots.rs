@@ -2,10 +2,13 @@
 
 use core::time::Duration;
 
+use crate::effect::Effect;
+use crate::event::Event;
 use crate::input::{SendOutcome, SnapshotSent};
+use crate::message::{Body, InstallSnapshot};
 use crate::progress::{Progress, ReplicationMode, Stage};
 use crate::state::{NodeState, Retention};
-use crate::types::{LogIndex, NodeId, Round};
+use crate::types::{LogId, LogIndex, NodeId, Round};
 
 /// A follower without contact for this long is away: it may not return. A restart takes less.
 const AWAY_AFTER: Duration = Duration::from_secs(60);
@@ -26,11 +29,25 @@ pub(super) fn replicate_by_snapshot(
     let ReplicationMode::Snapshot(snapshot) = &mut progress.mode else { return false };
     if has_contact
         && snapshot.is_due(state.now())
-        && let Some(last) = state.send_snapshot(peer, round)
+        && let Some(last) = send_snapshot(state, peer, round)
     {
         snapshot.stage = Stage::Sending { last };
     }
     true
+}
+
+/// Sends the latest snapshot with its configuration, if a transfer can begin.
+fn send_snapshot(state: &mut NodeState, to: NodeId, round: Round) -> Option<LogId> {
+    let last = state.begin_snapshot_transfer(to)?;
+    let in_force = state.memberships.at(last.index);
+    let (membership_index, membership) =
+        in_force.expect("the configuration in force at the base of the log is known");
+    let membership = membership.clone();
+    let install = InstallSnapshot { last, membership_index, membership, round };
+    let message = state.message(to, Body::InstallSnapshot(install));
+    state.effects.push(Effect::SendSnapshot(message));
+    state.effects.event(Event::SnapshotSending { to, last });
+    Some(last)
 }
 
 /// The follower responds again after an election timeout without a response. The next
@@ -99,9 +116,11 @@ pub(in crate::role::leader) fn retention_for(
             Stage::Sending { last } | Stage::Installing { last, .. } => {
                 (last.index >= state.log().base().index).then_some(last.index)?
             }
-            Stage::Waiting | Stage::Failed { .. } => state.pinned_snapshot_index()?,
+            Stage::Waiting | Stage::Failed { .. } => {
+                state.snapshots.pinned_index(state.log().terms())?
+            }
         },
     };
     let is_away = state.now().since(progress.last_contact) > AWAY_AFTER;
-    Some(Retention { after, bytes_max: state.snapshot_log_bytes_max(is_away) })
+    Some(Retention { after, bytes_max: state.snapshots.log_bytes_max(state.config(), is_away) })
 }

@@ -56,13 +56,13 @@ impl LeadershipTransfer {
         to: Option<NodeId>,
     ) {
         if let Some(to) = self.target() {
-            state.respond_if(id, Outcome::Refused(Refusal::TransferInProgress { to }));
+            state.effects.respond_if(id, Outcome::Refused(Refusal::TransferInProgress { to }));
             return;
         }
         let target = match select_target(state, replication, to) {
             Ok(target) => target,
             Err(refusal) => {
-                state.respond_if(id, Outcome::Refused(refusal));
+                state.effects.respond_if(id, Outcome::Refused(refusal));
                 return;
             }
         };
@@ -72,7 +72,7 @@ impl LeadershipTransfer {
             deadline,
             progress: TransferProgress::CatchingUp,
         });
-        state.event(Event::TransferStarted { to: target });
+        state.effects.event(Event::TransferStarted { to: target });
         self.request_campaign(state, replication);
     }
 
@@ -126,10 +126,13 @@ impl LeadershipTransfer {
         }
     }
 
-    /// The leadership ends: whether the transfer succeeded depends on the next leader.
+    /// The leadership ends: whether the transfer succeeded depends on the next leader. The transfer
+    /// ends when that one is known, or after an election timeout.
     pub(super) fn await_successor(self, state: &mut NodeState) {
         if let Some(transfer) = self.current {
-            state.await_successor(transfer.request);
+            let deadline = state.now().after(state.config().election_timeout_min);
+            state.failed_leaderships.on_successor(transfer.request.target);
+            state.transfer.begin(transfer.request, deadline);
         }
     }
 
@@ -137,9 +140,9 @@ impl LeadershipTransfer {
     fn fail(&mut self, state: &mut NodeState, failure: TransferFailure) {
         if let Some(Transfer { request: TransferRequest { id, target }, .. }) = self.current.take()
         {
-            state.record_failed_successor(target);
-            state.event(Event::TransferFailed { to: target, failure });
-            state.respond_if(id, Outcome::TransferFailed(failure));
+            state.failed_leaderships.record(target);
+            state.effects.event(Event::TransferFailed { to: target, failure });
+            state.effects.respond_if(id, Outcome::TransferFailed(failure));
         }
     }
 }

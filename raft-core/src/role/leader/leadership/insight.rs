@@ -9,14 +9,14 @@ use crate::explain::{
 use crate::progress::{Progress, ReplicationMode, Stage};
 use crate::role::leader::membership_change::PROMOTION_ROUNDS_MAX;
 use crate::role::leader::{commit, snapshots};
-use crate::state::NodeState;
+use crate::state::{NodeState, insight};
 use crate::types::{NodeId, Timestamp};
 
 impl Leader {
     /// What the leader, its followers and its callers wait for.
     pub(crate) fn explain(&self, state: &NodeState, now: Timestamp, findings: &mut Vec<Finding>) {
         let recent = state.config().election_timeout_min;
-        state.explain_quorum_contact(findings, recent, |node| {
+        insight::explain_quorum_contact(state, findings, recent, |node| {
             let progress = self.progress().get(&node)?;
             Some(now.since(progress.last_contact))
         });
@@ -30,7 +30,7 @@ impl Leader {
         let followers = self.progress().iter().filter_map(|(&node, progress)| {
             Some((node, snapshots::retention_for(state, progress)?))
         });
-        state.explain_compaction(findings, followers);
+        state.compaction().explain(findings, followers);
     }
 
     fn explain_commit(&self, state: &NodeState, findings: &mut Vec<Finding>) {
@@ -58,7 +58,7 @@ impl Leader {
         if let Some(to) = self.transfer_target() {
             findings.push(CommitFinding::TransferInProgress { to }.into());
         }
-        let unapplied_bytes = state.apply().unapplied_bytes();
+        let unapplied_bytes = state.apply.unapplied_bytes();
         let limits = state.config().limits;
         // A command of the largest size would be refused.
         if unapplied_bytes + limits.command_weight_max() > limits.unapplied_bytes_max {
@@ -87,8 +87,8 @@ impl Leader {
 
     fn explain_membership(&self, state: &NodeState, now: Timestamp, findings: &mut Vec<Finding>) {
         let (membership, commit_index) = (state.membership(), state.commit_index());
-        if !state.membership_is_committed() || membership.is_joint() {
-            let (version, is_joint) = (state.membership_version(), membership.is_joint());
+        if !state.memberships.is_committed(state.commit_index()) || membership.is_joint() {
+            let (version, is_joint) = (state.memberships.version(), membership.is_joint());
             let finding = MembershipFinding::ChangeInProgress { version, is_joint, commit_index };
             findings.push(finding.into());
         }
@@ -169,7 +169,7 @@ fn follower_need(
             return Some(FollowerNeed::FetchFailed);
         }
         ReplicationMode::Probe { .. } | ReplicationMode::Replicate { .. }
-            if state.is_fetching_for(node) =>
+            if state.fetches.is_pending_for(node) =>
         {
             return Some(FollowerNeed::Fetching);
         }

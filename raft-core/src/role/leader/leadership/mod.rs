@@ -49,7 +49,7 @@ impl Leader {
     /// (Raft §8).
     pub(crate) fn begin(state: &mut NodeState, proof: &QuorumOfVotes) -> Self {
         assert!(proof.term() == state.term(), "votes elect only in their own term");
-        state.end_contradiction();
+        state.agreement.on_elected();
         let mut replication = Replication::begin(state);
         let next_index = state.log().last().index.next();
         state.append(Entry::empty(LogId::new(state.term(), next_index)));
@@ -102,7 +102,7 @@ impl Leader {
         }
         if state.now() >= self.heartbeat_deadline {
             self.heartbeat_deadline = state.now().after(state.config().heartbeat_interval);
-            state.retry_failed_fetch();
+            state.apply.retry_failed_fetch();
             self.replication.remove_expired(state.now());
             self.replication.report_silent(state);
             self.replication.retry_failures(state);
@@ -136,7 +136,7 @@ impl Leader {
         request: &MembershipRequest,
     ) {
         match self.transfer_target() {
-            Some(to) => state.refuse(request.id, Refusal::TransferInProgress { to }),
+            Some(to) => state.effects.refuse(request.id, Refusal::TransferInProgress { to }),
             None => self.membership_changes.on_request(state, &mut self.replication, request),
         }
     }
@@ -224,9 +224,7 @@ impl Leader {
         consistency: ReadConsistency,
     ) {
         if !commit::has_committed_in_term(state) {
-            for id in requests {
-                state.refuse(id, Refusal::NotReady);
-            }
+            state.effects.refuse_all(requests, Refusal::NotReady);
             return;
         }
         let holds_lease = self.lease_end(state).is_some_and(|end| state.now() < end);
@@ -329,7 +327,7 @@ impl Leader {
     /// Completes reads that are confirmed.
     fn complete(&self, state: &mut NodeState, confirmation: Confirmation) {
         let Confirmation { read_index, readers, began_at, .. } = confirmation;
-        state.on_read_index_confirmed(read_index, began_at);
+        state.freshness.on_confirmed(read_index, began_at, state.apply.applied());
         let mut requests = Vec::with_capacity(readers.len());
         for reader in readers {
             match reader {
@@ -349,9 +347,7 @@ impl Leader {
     pub(crate) fn end(self, state: &mut NodeState) {
         self.membership_changes.end(state);
         let refusal = state.not_leader();
-        for id in self.reads.into_requests() {
-            state.refuse(id, refusal);
-        }
+        state.effects.refuse_all(self.reads.into_requests(), refusal);
         self.transfer.await_successor(state);
     }
 

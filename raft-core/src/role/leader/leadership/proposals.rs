@@ -8,6 +8,7 @@ use super::Leader;
 use crate::entry::Entry;
 use crate::input::Proposal;
 use crate::message::{Body, Propose, ProposeRefusal, ProposeResponse};
+use crate::role::follower_proposals::refuse_proposal;
 use crate::role::leader::forwarded::Arrival;
 use crate::state::NodeState;
 use crate::types::{LogId, NodeId, RequestId};
@@ -18,7 +19,7 @@ impl Leader {
         let last_before = state.log().last();
         for Proposal { id, command } in proposals {
             if let Err(refusal) = self.append_command(state, command, Some(id)) {
-                state.refuse_proposal(id, refusal);
+                refuse_proposal(state, id, refusal);
             }
         }
         if state.log().last() != last_before {
@@ -45,7 +46,7 @@ impl Leader {
         let first = state.log().last().index.next();
         let (mut appended, mut refusal) = (0, None);
         // A node that does not know of its removal yet would not learn the outcome.
-        if state.accepts_forwarded() && is_member {
+        if state.settings.accepts_forwarded() && is_member {
             for command in propose.commands {
                 if let Err(reason) = self.append_command(state, command, None) {
                     refusal = Some(reason);
@@ -82,11 +83,14 @@ impl Leader {
         let entry = Entry::command(LogId::new(state.term(), index), command);
         // Entries of an earlier leadership that no caller waits for are not counted: they are
         // durable, since this node's vote for itself was made durable after them.
-        let unapplied_bytes = state.apply().unapplied_bytes() + entry.weight_bytes();
+        let unapplied_bytes = state.apply.unapplied_bytes() + entry.weight_bytes();
         if unapplied_bytes > limits.unapplied_bytes_max {
-            return Err(ProposeRefusal::Busy { retry_after: state.time_until_commands_fit() });
+            return Err(ProposeRefusal::Busy {
+                retry_after: state.apply.time_until_commands_fit(state.config(), state.now()),
+            });
         }
-        state.append_proposed(entry, request);
+        state.apply.register_proposed(&entry, request, state.now());
+        state.append(entry);
         Ok(())
     }
 }

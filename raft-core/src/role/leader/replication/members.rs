@@ -20,7 +20,7 @@ impl Replication {
         state: &NodeState,
         superseded: &[NodeId],
     ) {
-        let version = state.membership_version();
+        let version = state.memberships.version();
         let is_member = |peer| state.membership().contains(peer);
         for (&peer, progress) in &mut self.progress {
             if progress.departure.is_none() && !is_member(peer) {
@@ -29,7 +29,8 @@ impl Replication {
         }
         let keeps_session = |progress: &Progress| progress.departure.is_none();
         let begins: Vec<NodeId> = state
-            .peers()
+            .memberships
+            .peers_of(state.id())
             .filter(|peer| {
                 superseded.contains(peer) || !self.progress.get(peer).is_some_and(keeps_session)
             })
@@ -83,7 +84,7 @@ impl Replication {
             if is_silent && !progress.is_silent {
                 progress.is_silent = true;
                 let match_index = progress.match_index;
-                state.event(Event::FollowerSilent { follower, match_index });
+                state.effects.event(Event::FollowerSilent { follower, match_index });
             }
         }
     }

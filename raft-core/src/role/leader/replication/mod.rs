@@ -37,11 +37,11 @@ impl Replication {
         let (now, round) = (state.now(), Round(1));
         let new_progress = || Progress::new(next_index, round, now);
         let mut progress: BTreeMap<_, _> =
-            state.peers().map(|peer| (peer, new_progress())).collect();
-        if let Some(previous) = state.previous_membership() {
+            state.memberships.peers_of(state.id()).map(|peer| (peer, new_progress())).collect();
+        if let Some(previous) = state.memberships.previous() {
             for node in previous.members() {
                 if node != state.id() && !state.membership().contains(node) {
-                    let departure = Some(Departure::new(state.membership_version()));
+                    let departure = Some(Departure::new(state.memberships.version()));
                     progress.insert(node, Progress { departure, ..new_progress() });
                 }
             }
@@ -307,7 +307,7 @@ fn on_contact(state: &mut NodeState, follower: NodeId, progress: &mut Progress) 
         snapshots::on_contact_regained(progress);
     }
     if core::mem::take(&mut progress.is_silent) {
-        state.event(Event::FollowerResponds { follower });
+        state.effects.event(Event::FollowerResponds { follower });
     }
 }
 
@@ -324,7 +324,7 @@ fn report_lost_entries(
     if lost && !progress.acknowledgement_fell {
         progress.acknowledgement_fell = true;
         let (from, to) = (progress.match_index, last_index);
-        state.event(Event::AcknowledgementFell { follower, from, to });
+        state.effects.event(Event::AcknowledgementFell { follower, from, to });
     }
 }
 

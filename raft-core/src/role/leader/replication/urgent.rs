@@ -1,5 +1,6 @@
 //! Heartbeats that do not wait behind entries.
 
+use crate::effect::Effect;
 use crate::entries::Entries;
 use crate::message::{AppendEntries, Body, LogSlice};
 use crate::progress::{Progress, ReplicationMode};
@@ -32,6 +33,7 @@ pub(super) fn send_heartbeat(
     {
         let slice = LogSlice::of_own_log(LogId::new(term, index), Entries::new());
         let commit = state.commit_index();
-        state.send_urgent(peer, Body::AppendEntries(AppendEntries { slice, commit, round }));
+        let heartbeat = Body::AppendEntries(AppendEntries { slice, commit, round });
+        state.effects.push(Effect::SendUrgent(state.message(peer, heartbeat)));
     }
 }

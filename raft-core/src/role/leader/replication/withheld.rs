@@ -31,7 +31,7 @@ impl Replication {
             let leaves = !state.membership().voters.contains(&peer);
             let votes = state.membership().is_voter(peer);
             let withheld_by_joint = joint.filter(|_| leaves && votes);
-            progress.withheld_from = state.vote_lost_at(peer).or(withheld_by_joint);
+            progress.withheld_from = state.voting().vote_lost_at(peer).or(withheld_by_joint);
             if let Some(from) = progress.withheld_from {
                 progress.next_index =
                     progress.next_index.min(from).max(progress.match_index.next());
@@ -42,8 +42,8 @@ impl Replication {
     /// The joint configuration in force, if it is not committed and no majority of its incoming voters
     /// holds it.
     fn joint_that_few_hold(&self, state: &NodeState) -> Option<LogIndex> {
-        let (membership, version) = (state.membership(), state.membership_version());
-        if !membership.is_joint() || state.membership_is_committed() {
+        let (membership, version) = (state.membership(), state.memberships.version());
+        if !membership.is_joint() || state.memberships.is_committed(state.commit_index()) {
             return None;
         }
         let held = quorum::majority_index(&membership.voters, &mut |voter| {

@@ -1,31 +1,65 @@
-//! How far the state machine is while it is restored to a snapshot of the leader.
+//! Whether the state machine of this node is restored to a snapshot of the leader.
+//!
+//! That may take minutes. Meanwhile the log of the node is as long as any other: its entries and its vote
+//! count. But the node can serve no request, so that it should neither lead nor be promoted. It refuses
+//! requests at once, declines a transfer of the leadership, and leaves elections to others, unless no one
+//! else can win.
 
 use core::time::Duration;
 
 use crate::types::{LogIndex, Timestamp};
 
+/// Lasts from the reset of the log until the state machine keeps up with the commit index.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Restore {
+    round: Option<RestoreRound>,
+}
+
+impl Restore {
+    pub(crate) const fn is_in_progress(&self) -> bool {
+        self.round.is_some()
+    }
+
+    /// The entry that the state machine has to reach before this node serves requests, if a snapshot of the
+    /// leader has replaced the log that it had applied.
+    pub(crate) fn target(&self) -> Option<LogIndex> {
+        self.round.map(|round| round.target)
+    }
+
+    /// The log is reset to a snapshot that ends at `last`.
+    pub(super) const fn begin(&mut self, last: LogIndex, now: Timestamp) {
+        self.round = Some(RestoreRound::begin(last, now));
+    }
+
+    /// The state machine has applied more. It keeps up once a round takes less than `timeout`.
+    pub(super) fn on_applied(
+        &mut self,
+        applied: LogIndex,
+        commit: LogIndex,
+        now: Timestamp,
+        timeout: Duration,
+    ) {
+        self.round = self.round.and_then(|round| round.next(applied, commit, now, timeout));
+    }
+}
+
 /// A round in which the state machine applies what was committed when it began. The first one is the
 /// restore itself.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct RestoreRound {
+struct RestoreRound {
     target: LogIndex,
     began: Timestamp,
 }
 
 impl RestoreRound {
-    /// The entry that the state machine has to reach.
-    pub(crate) const fn target(self) -> LogIndex {
-        self.target
-    }
-
-    /// The log is reset to a snapshot that ends at `last`.
-    pub(crate) const fn begin(last: LogIndex, now: Timestamp) -> Self {
+    /// The first round, for a snapshot that ends at `last`.
+    const fn begin(last: LogIndex, now: Timestamp) -> Self {
         Self { target: last, began: now }
     }
 
     /// The next round, if this one has ended and took `timeout` or longer: what was committed meanwhile
     /// takes long as well. `None` once the state machine keeps up.
-    pub(crate) fn next(
+    fn next(
         self,
         applied: LogIndex,
         commit: LogIndex,
