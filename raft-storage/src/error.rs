@@ -1,12 +1,12 @@
 //! Why a data directory cannot be opened.
 
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use raft_core::Identity;
 use raft_core::ports::StoreError;
 
-use crate::data_directory::{DirectoryError, IdentityFile, Stage};
+use crate::data_directory::DirectoryError;
 
 /// What an operator does with damaged data. They may be the last copy of what other members have lost, too.
 pub(crate) const DAMAGE_ADVICE: &str =
@@ -115,13 +115,6 @@ pub enum OpenError {
     },
 }
 
-impl OpenError {
-    /// An error for a directory that was expected to contain a log.
-    pub(crate) fn without_log(directory: &Path) -> Self {
-        Self::Damaged { path: directory.to_owned(), detail: "it contains no log".to_owned() }
-    }
-}
-
 impl From<DirectoryError> for OpenError {
     fn from(error: DirectoryError) -> Self {
         match error {
@@ -136,24 +129,6 @@ impl From<DirectoryError> for OpenError {
             DirectoryError::Damaged { path, detail } => Self::Damaged { path, detail },
         }
     }
-}
-
-/// Checks that a directory is empty or belongs to this node.
-pub(crate) fn check_owner(
-    file: &IdentityFile,
-    directory: &Path,
-    identity: &Identity,
-) -> Result<Option<Stage>, OpenError> {
-    let Some((found, stage)) = file.read()? else { return Ok(None) };
-    if found != *identity {
-        let path = directory.to_owned();
-        return Err(OpenError::OtherIdentity {
-            path,
-            found: Box::new(found),
-            expected: Box::new(*identity),
-        });
-    }
-    Ok(Some(stage))
 }
 
 fn holder(pid: Option<u32>) -> String {

@@ -42,6 +42,7 @@ mod rocks;
 #[cfg(any(test, fuzzing))]
 mod samples;
 mod snapshots;
+mod store_directory;
 mod summary;
 
 pub use error::OpenError;

@@ -15,11 +15,12 @@ use super::index::Index;
 use super::options::FileLogOptions;
 use super::segment::Segment;
 use super::shared::Shared;
-use crate::data_directory::{self, DirectoryLock, IdentityFile, IdentityRecord, Stage};
-use crate::error::{OpenError, check_owner};
+use crate::data_directory::{IdentityFile, IdentityRecord, Stage};
+use crate::error::OpenError;
 use crate::last_sync::LastSync;
 use crate::poison::Poison;
 use crate::recovery::not_recovered;
+use crate::store_directory::StoreDirectory;
 use crate::summary::LogSummary;
 
 /// The format of the data directory that this release writes, and the only one that it reads.
@@ -45,17 +46,13 @@ impl FileLogStore {
         options: FileLogOptions,
     ) -> Result<Self, OpenError> {
         let directory = directory.as_ref();
-        let file = identity_file(directory);
-        // Before the lock is acquired, because that writes to the directory.
-        check_owner(&file, directory, &identity)?;
-        data_directory::create(directory)?;
-        let lock = DirectoryLock::acquire(directory)?;
+        let (lock, stage) = store_directory(directory).lock(&identity)?;
+        let file = store_directory(directory).identity_file;
         let segments = directory.join(SEGMENTS_DIRECTORY);
         let damaged = |detail: &str| OpenError::Damaged {
             path: directory.to_owned(),
             detail: detail.to_owned(),
         };
-        let stage = check_owner(&file, directory, &identity)?;
         let mark = match stage {
             Some(Stage::Ready) if segments.exists() => {
                 let record = file.read_record()?;
@@ -85,7 +82,7 @@ impl FileLogStore {
     /// # Errors
     /// When the directory cannot be read, is damaged, or is of another format.
     pub fn identity_of(directory: impl AsRef<Path>) -> Result<Option<Identity>, OpenError> {
-        Ok(identity_file(directory.as_ref()).read()?.map(|(identity, _)| identity))
+        store_directory(directory.as_ref()).owner()
     }
 
     /// Removes the broken mark from a log and returns it, for operators that have fixed the cause.
@@ -95,16 +92,12 @@ impl FileLogStore {
     /// When the directory is in use, contains no log, or cannot be read or written.
     pub fn mark_fixed(directory: impl AsRef<Path>) -> Result<Option<BrokenMark>, OpenError> {
         let directory = directory.as_ref();
-        let Some(identity) = Self::identity_of(directory)? else {
-            return Err(OpenError::without_log(directory));
-        };
-        let mut store = Self::open(directory, identity, FileLogOptions::default())?;
-        let mut take = || {
+        let open = |identity| Self::open(directory, identity, FileLogOptions::default());
+        store_directory(directory).change_log(open, |mut store| {
             store.recover()?;
             let log = store.log.as_mut().ok_or_else(not_recovered)?;
             log.mark_fixed(&store.shared)
-        };
-        take().map_err(|source| OpenError::Store { path: directory.to_owned(), source })
+        })
     }
 }
 
@@ -115,8 +108,8 @@ impl Shared {
     }
 }
 
-fn identity_file(directory: &Path) -> IdentityFile {
-    IdentityFile::new(directory, FileLogStore::KIND, FORMAT)
+fn store_directory(directory: &Path) -> StoreDirectory<'_> {
+    StoreDirectory::new(directory, FileLogStore::KIND, FORMAT)
 }
 
 /// Creates an empty log. What an interrupted creation has left is removed.

@@ -12,10 +12,11 @@ use rocksdb::{
 
 use super::incomplete_writes::remove_incomplete_writes;
 use super::{RocksLogStore, RocksOptions, Shared, keys, persist};
-use crate::data_directory::{self, DirectoryLock, IdentityFile, Stage};
-use crate::error::{OpenError, check_owner};
+use crate::data_directory::Stage;
+use crate::error::OpenError;
 use crate::last_sync::LastSync;
 use crate::poison::Poison;
+use crate::store_directory::StoreDirectory;
 
 /// The format of the data directory that this release writes, and the only one that it reads.
 pub const FORMAT: u32 = 2;
@@ -40,11 +41,7 @@ impl RocksLogStore {
         options: RocksOptions,
     ) -> Result<Self, OpenError> {
         let directory = directory.as_ref();
-        // Before the lock is acquired, because that writes to the directory.
-        check_owner(&identity_file(directory), directory, &identity)?;
-        data_directory::create(directory)?;
-        let lock = DirectoryLock::acquire(directory)?;
-        let stage = check_owner(&identity_file(directory), directory, &identity)?;
+        let (lock, stage) = store_directory(directory).lock(&identity)?;
         let database = directory.join(DATABASE_DIRECTORY);
         let db = match stage {
             Some(Stage::Ready) => {
@@ -66,7 +63,7 @@ impl RocksLogStore {
                 });
             }
             None => {
-                identity_file(directory).write(&identity, Stage::Creating)?;
+                store_directory(directory).identity_file.write(&identity, Stage::Creating)?;
                 create_database(directory, &identity, &options)?
             }
         };
@@ -91,7 +88,7 @@ impl RocksLogStore {
     /// # Errors
     /// When the directory cannot be read, is damaged, or is of another format.
     pub fn identity_of(directory: impl AsRef<Path>) -> Result<Option<Identity>, OpenError> {
-        Ok(identity_file(directory.as_ref()).read()?.map(|(identity, _)| identity))
+        store_directory(directory.as_ref()).owner()
     }
 
     /// Removes the broken mark from a log and returns it, for operators that have fixed the cause.
@@ -101,23 +98,19 @@ impl RocksLogStore {
     /// When the directory is in use, contains no log, or cannot be read or written.
     pub fn mark_fixed(directory: impl AsRef<Path>) -> Result<Option<BrokenMark>, OpenError> {
         let directory = directory.as_ref();
-        let Some(identity) = Self::identity_of(directory)? else {
-            return Err(OpenError::without_log(directory));
-        };
-        let store = Self::open(directory, identity, RocksOptions::default())?;
-        let take = || {
+        let open = |identity| Self::open(directory, identity, RocksOptions::default());
+        store_directory(directory).change_log(open, |store| {
             let broken = store.shared.small_record(keys::BROKEN)?;
             let mut batch = WriteBatch::default();
             batch.delete(keys::BROKEN);
             store.shared.write(batch, "removing the broken mark")?;
             Ok(broken)
-        };
-        take().map_err(|source| OpenError::Store { path: directory.to_owned(), source })
+        })
     }
 }
 
-fn identity_file(directory: &Path) -> IdentityFile {
-    IdentityFile::new(directory, KIND, FORMAT)
+fn store_directory(directory: &Path) -> StoreDirectory<'_> {
+    StoreDirectory::new(directory, KIND, FORMAT)
 }
 
 /// Creates the database, or completes an interrupted creation.
@@ -131,7 +124,7 @@ fn create_database(
     let record = keys::encode(keys::IDENTITY, &(FORMAT, identity));
     db.put_opt(keys::IDENTITY, record, &persist::synced())
         .map_err(|error| failed(&database, error))?;
-    identity_file(directory).write(identity, Stage::Ready)?;
+    store_directory(directory).identity_file.write(identity, Stage::Ready)?;
     Ok(db)
 }
 

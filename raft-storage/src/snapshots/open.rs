@@ -10,9 +10,10 @@ use raft_core::ports::SnapshotMetadata;
 
 use super::format::{FileStart, FormatError, Header, TRAILER_BYTES};
 use super::{Contents, FileKind, FileSnapshotStore, Shared, file_name, files_in};
-use crate::data_directory::{self, DirectoryError, DirectoryLock, IdentityFile, Stage};
-use crate::error::{OpenError, check_owner};
+use crate::data_directory::{DirectoryError, Stage};
+use crate::error::OpenError;
 use crate::removals::Removals;
+use crate::store_directory::StoreDirectory;
 
 /// The format of the directory that this release writes, and the only one that it reads.
 const FORMAT: u32 = 2;
@@ -42,12 +43,9 @@ impl FileSnapshotStore {
     /// use, or cannot be read or written.
     pub fn open(directory: impl AsRef<Path>, identity: Identity) -> Result<Self, OpenError> {
         let directory = directory.as_ref();
-        // Before the lock is acquired, because that writes to the directory.
-        check_owner(&identity_file(directory), directory, &identity)?;
-        data_directory::create(directory)?;
-        let lock = DirectoryLock::acquire(directory)?;
-        if check_owner(&identity_file(directory), directory, &identity)?.is_none() {
-            identity_file(directory).write(&identity, Stage::Ready)?;
+        let (lock, stage) = store_directory(directory).lock(&identity)?;
+        if stage.is_none() {
+            store_directory(directory).identity_file.write(&identity, Stage::Ready)?;
         }
         let removals = Removals::open(directory).map_err(io_error("read", directory))?;
         let (contents, damaged) = read_directory(directory, &removals)?;
@@ -67,8 +65,7 @@ impl FileSnapshotStore {
     /// # Errors
     /// When that is not so, or the directory cannot be read.
     pub fn check(directory: impl AsRef<Path>, identity: &Identity) -> Result<(), OpenError> {
-        let directory = directory.as_ref();
-        check_owner(&identity_file(directory), directory, identity).map(drop)
+        store_directory(directory.as_ref()).check_owner(identity).map(drop)
     }
 
     /// The files that were named like complete snapshots and were none when the store was opened.
@@ -78,8 +75,8 @@ impl FileSnapshotStore {
     }
 }
 
-fn identity_file(directory: &Path) -> IdentityFile {
-    IdentityFile::new(directory, KIND, FORMAT)
+fn store_directory(directory: &Path) -> StoreDirectory<'_> {
+    StoreDirectory::new(directory, KIND, FORMAT)
 }
 
 fn read_directory(
