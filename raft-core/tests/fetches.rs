@@ -1,6 +1,6 @@
 //! Entries that a leader no longer holds in memory and reads back for its followers.
 
-use raft_core::{Body, Entry, Message, NodeId, RoleKind};
+use raft_core::{Entry, NodeId, RoleKind};
 use raft_testkit::{Cluster, Crash, append};
 
 /// A leader that holds almost nothing in memory, and nodes that were stopped before the last
@@ -129,7 +129,7 @@ fn fetched_entries_obey_the_limits_of_an_append_and_of_the_window() {
         c.deliver_all();
         c.complete_fetch(1);
         for message in c.messages(&append().from(1).to(3)) {
-            largest = largest.max(weight_of(message));
+            largest = largest.max(message.body().weight_bytes());
         }
         let in_flight = c.status(1).progress[&NodeId(3)].inflight_appends;
         most = most.max(in_flight);
@@ -138,11 +138,6 @@ fn fetched_entries_obey_the_limits_of_an_append_and_of_the_window() {
     c.expect_last(3, 13, 1);
     assert_eq!(most, 2, "appends in a window of two");
     assert!(largest <= bytes_max, "{largest} bytes in an append of at most {bytes_max}");
-}
-
-fn weight_of(message: &Message) -> u64 {
-    let Body::AppendEntries(append) = message.body() else { return 0 };
-    append.entries().iter().map(Entry::weight_bytes).sum()
 }
 
 /// A fetch of an earlier leadership is still pending in the next one: it is counted, and its result

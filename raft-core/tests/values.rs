@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use raft_core::{
-    ADDRESS_BYTES_MAX, ClusterId, Entries, Entry, LimitName, LogId, LogIndex, MEMBERS_MAX,
-    MemberInfo, Membership, MembershipError, NodeId, Prng, Term,
+    ADDRESS_BYTES_MAX, ClusterId, Entries, Entry, FollowerProposals, LimitName, LogId, LogIndex,
+    MEMBERS_MAX, MemberInfo, Membership, MembershipError, NodeId, Prng, Term,
 };
+use raft_testkit::{Cluster, append, heartbeat, propose};
 
 /// Voters from 1 on, and learners from 101 on.
 fn members(voters: usize, learners: usize) -> Membership {
@@ -84,4 +85,19 @@ fn random_numbers_reach_every_value() {
     assert_eq!(indexes, BTreeSet::from([0, 1, 2]));
     let hits = (0..1_000).filter(|_| prng.one_in(4)).count();
     assert!((200..300).contains(&hits), "{hits} of 1000");
+}
+
+/// Queues of hosts and transports are bounded by it.
+#[test]
+fn weight_of_a_message_is_that_of_its_entries_or_commands() {
+    let mut c = Cluster::new(3).follower_proposals(FollowerProposals::Forward);
+    c.elect(1);
+    c.deliver_all();
+    c.heartbeat(1);
+    c.propose(1, "add 1");
+    c.propose(2, "add 100");
+    let weight = |select| c.message(&select).body().weight_bytes();
+    assert_eq!(weight(heartbeat().to(2)), 0);
+    assert_eq!(weight(append().to(2).entries(1)), Entry::COMMAND_OVERHEAD_BYTES + 5);
+    assert_eq!(weight(propose()), Entry::COMMAND_OVERHEAD_BYTES + 7);
 }

@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use raft_core::{Body, Message};
+use raft_core::Message;
 use tokio::sync::Notify;
 
 use crate::outgoing::Outgoing;
@@ -111,23 +111,7 @@ impl SendQueue {
 
 /// About how many bytes a message occupies, in memory and on the wire.
 pub(crate) fn weight(message: &Message) -> usize {
-    let entries_bytes = match message.body() {
-        Body::AppendEntries(append) => {
-            append.entries().iter().map(raft_core::Entry::weight_bytes).sum()
-        }
-        Body::Propose(propose) => propose.weight_bytes(),
-        Body::PreVote(_)
-        | Body::PreVoteResponse(_)
-        | Body::RequestVote(_)
-        | Body::RequestVoteResponse(_)
-        | Body::AppendEntriesResponse(_)
-        | Body::TimeoutNow(_)
-        | Body::TimeoutNowResponse(_)
-        | Body::ReadIndex(_)
-        | Body::ReadIndexResponse(_)
-        | Body::InstallSnapshot(_)
-        | Body::ProposeResponse(_) => 0,
-    };
+    let entries_bytes = message.body().weight_bytes();
     ENVELOPE_BYTES.saturating_add(usize::try_from(entries_bytes).unwrap_or(usize::MAX))
 }
 
@@ -140,7 +124,9 @@ mod tests {
     use std::pin::pin;
     use std::task::{Context, Poll, Waker};
 
-    use raft_core::{ClusterId, GroupId, Incarnation, NodeId, RequestVoteResponse, Rpc, Term};
+    use raft_core::{
+        Body, ClusterId, GroupId, Incarnation, NodeId, RequestVoteResponse, Rpc, Term,
+    };
 
     use super::*;
     use crate::outgoing::LastEntries;

@@ -280,6 +280,27 @@ impl Body {
             Self::ProposeResponse(_) => "propose_response",
         }
     }
+
+    /// The weight of its entries or commands in limits ([`Entry::weight_bytes`]). Zero for a message without
+    /// any: a queue has to limit the number of messages, too.
+    #[must_use]
+    pub fn weight_bytes(&self) -> u64 {
+        match self {
+            Self::AppendEntries(append) => append.entries().iter().map(Entry::weight_bytes).sum(),
+            Self::Propose(propose) => propose.weight_bytes(),
+            Self::PreVote(_)
+            | Self::PreVoteResponse(_)
+            | Self::RequestVote(_)
+            | Self::RequestVoteResponse(_)
+            | Self::AppendEntriesResponse(_)
+            | Self::TimeoutNow(_)
+            | Self::TimeoutNowResponse(_)
+            | Self::ReadIndex(_)
+            | Self::ReadIndexResponse(_)
+            | Self::InstallSnapshot(_)
+            | Self::ProposeResponse(_) => 0,
+        }
+    }
 }
 
 impl Propose {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use raft_core::ports::{Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse};
-use raft_core::{Body, Entry, Message, NodeId};
+use raft_core::{Message, NodeId};
 
 use super::counters::Counters;
 use super::mailbox::Mailbox;
@@ -23,7 +23,7 @@ pub(super) struct NodeInbox {
 impl Inbox for NodeInbox {
     fn deliver(&self, message: Message) {
         self.refusals.remove(message.from);
-        let bytes = weight_bytes(&message);
+        let bytes = message.body().weight_bytes();
         let dropped = self.mailbox.deliver(std::iter::once((message, bytes)));
         self.counters.inbox_dropped.add(dropped);
     }
@@ -34,7 +34,7 @@ impl Inbox for NodeInbox {
         }
         // The weights are computed before the lock is taken.
         let weighed: Vec<_> =
-            messages.into_iter().map(|message| (weight_bytes(&message), message)).collect();
+            messages.into_iter().map(|message| (message.body().weight_bytes(), message)).collect();
         let dropped =
             self.mailbox.deliver(weighed.into_iter().map(|(bytes, message)| (message, bytes)));
         self.counters.inbox_dropped.add(dropped);
@@ -65,31 +65,12 @@ impl Inbox for NodeInbox {
     }
 }
 
-/// The weight of a message: that of its entries or commands. Other messages are bounded by their
-/// number.
-fn weight_bytes(message: &Message) -> u64 {
-    match message.body() {
-        Body::AppendEntries(append) => append.entries().iter().map(Entry::weight_bytes).sum(),
-        Body::Propose(propose) => propose.weight_bytes(),
-        Body::PreVote(_)
-        | Body::PreVoteResponse(_)
-        | Body::RequestVote(_)
-        | Body::RequestVoteResponse(_)
-        | Body::AppendEntriesResponse(_)
-        | Body::TimeoutNow(_)
-        | Body::TimeoutNowResponse(_)
-        | Body::ReadIndex(_)
-        | Body::ReadIndexResponse(_)
-        | Body::InstallSnapshot(_)
-        | Body::ProposeResponse(_) => 0,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
     use raft_core::{
-        AppendEntries, ClusterId, GroupId, Incarnation, LogId, LogIndex, LogSlice, Round, Rpc, Term,
+        AppendEntries, Body, ClusterId, Entry, GroupId, Incarnation, LogId, LogIndex, LogSlice,
+        Round, Rpc, Term,
     };
 
     use super::super::queue_limits::QueueLimits;
@@ -136,7 +117,7 @@ mod tests {
 
     #[test]
     fn bytes_are_bounded_but_an_empty_queue_accepts_any_message() {
-        let inbox_bytes_max = 2 * weight_bytes(&append(400));
+        let inbox_bytes_max = 2 * append(400).body().weight_bytes();
         let inbox = inbox(QueueLimits { inbox_bytes_max, ..QueueLimits::default() });
         inbox.deliver(append(5000));
         inbox.deliver(append(10));
