@@ -1,46 +1,46 @@
-//! Five scenarios, message by message. The trace of each is compared row by row with the recorded
+//! Five scenario files, message by message. The trace of each is compared row by row with the recorded
 //! rows of another Raft engine, which are in `data`.
 
-mod command;
 mod compare;
-mod feature_definitions;
-mod follower_explodes;
-mod follower_rewrite;
-mod scenario_files;
-mod slow_voter;
 
-use raft_core::ApplyFailurePolicy;
-use raft_testkit::{Cluster, Selector, append, append_response, heartbeat};
+use std::fs;
+use std::path::Path;
 
-/// Three nodes, at most one entry in an append and one append in flight to each follower.
-fn cluster(name: &str, title: &str) -> Cluster {
-    Cluster::new(3)
-        .scenario(title)
-        .named(name)
-        .window(1, 1)
-        .apply_failure(ApplyFailurePolicy::Retry)
+use raft_testkit::{Cluster, script};
+
+#[test]
+fn a_command_step_by_step_has_the_recorded_rows() {
+    run_and_compare("test_command_1");
 }
 
-/// One message is sent and handled.
-fn step(c: &mut Cluster, select: Selector) {
-    c.send(select.clone().nth(0));
-    c.handle(select.nth(0));
+#[test]
+fn a_command_with_its_features_has_the_recorded_rows() {
+    run_and_compare("test_feature_defs_3");
 }
 
-/// An append from the leader to a follower, and the response.
-fn exchange(c: &mut Cluster, leader: u64, follower: u64) {
-    step(c, append().from(leader).to(follower));
-    step(c, append_response().from(follower).to(leader));
+#[test]
+fn a_command_succeeds_although_a_follower_cannot_apply_it() {
+    run_and_compare("test_follower_explodes_in_command");
 }
 
-/// The heartbeats of the leader, without those to one node.
-fn heartbeat_without(c: &mut Cluster, leader: u64, without: u64) {
-    c.heartbeat(leader);
-    c.drop(heartbeat().from(leader).to(without));
+#[test]
+fn votes_of_an_earlier_election_are_ignored() {
+    run_and_compare("test_slow_voter");
 }
 
-/// Ends a scenario: its trace is written in every format and compared with the rows.
-fn finish(c: &Cluster, rows: &str) {
+#[test]
+fn entries_of_an_isolated_leader_are_replaced() {
+    let c = run_and_compare("test_follower_rewrite_1");
+    assert_eq!(c.durable_commands(1), ["sub 1"]);
+}
+
+/// Runs a scenario file. Its trace is written in every format and compared with the recorded rows.
+fn run_and_compare(name: &str) -> Cluster {
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let scenario = package.join(format!("scenarios/{name}.raft"));
+    let c = script::run_file(&scenario).unwrap_or_else(|error| panic!("{error}"));
     c.save_trace();
-    compare::assert_same_rows(rows, &c.trace());
+    let rows = fs::read_to_string(package.join(format!("tests/seeds/data/{name}.json")));
+    compare::assert_same_rows(&rows.expect("each scenario has recorded rows"), &c.trace());
+    c
 }
