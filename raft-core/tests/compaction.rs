@@ -27,6 +27,24 @@ fn propose(c: &mut Cluster, commands: u64) {
     }
 }
 
+/// Node 3 acknowledges a snapshot up to entry 5. Leader 1 has appended four more during the transfer.
+fn install_snapshot_under_load(c: &mut Cluster) {
+    c.elect(1);
+    c.cut_off(3);
+    propose(c, 4);
+    c.take_snapshot(1);
+    c.heal();
+    c.heartbeat(1);
+    c.deliver_until(sent(install_snapshot()));
+    c.hold(install_snapshot());
+    propose(c, 4);
+    c.release(install_snapshot());
+    c.deliver(install_snapshot());
+    c.heartbeat(1);
+    c.deliver(heartbeat().to(3));
+    c.deliver(append_response().from(3));
+}
+
 #[test]
 fn nothing_is_compacted_that_is_not_durably_applied() {
     let mut c = cluster(&[], 5, |settings| settings.compaction.kept_entries_max = 0);
@@ -177,20 +195,7 @@ fn log_is_kept_until_a_follower_keeps_up_after_its_snapshot() {
         settings.limits.append_entries_max = 1;
         settings.limits.inflight_appends_max = 1;
     });
-    c.elect(1);
-    c.cut_off(3);
-    propose(&mut c, 4);
-    c.take_snapshot(1);
-    c.heal();
-    c.heartbeat(1);
-    c.deliver_until(sent(install_snapshot()));
-    c.hold(install_snapshot());
-    propose(&mut c, 4);
-    c.release(install_snapshot());
-    c.deliver(install_snapshot());
-    c.heartbeat(1);
-    c.deliver(heartbeat().to(3));
-    c.deliver(append_response().from(3));
+    install_snapshot_under_load(&mut c);
     for _ in 0..4 {
         // For each entry that the follower acknowledges, another one is appended.
         c.advance(Duration::from_millis(400));
@@ -219,20 +224,7 @@ fn log_is_kept_until_a_follower_has_caught_up_after_its_snapshot() {
         settings.compaction.follower_bytes_max = 0;
         settings.compaction.snapshot_bytes_max = 100 * weight();
     });
-    c.elect(1);
-    c.cut_off(3);
-    propose(&mut c, 4);
-    c.take_snapshot(1);
-    c.heal();
-    c.heartbeat(1);
-    c.deliver_until(sent(install_snapshot()));
-    c.hold(install_snapshot());
-    propose(&mut c, 4);
-    c.release(install_snapshot());
-    c.deliver(install_snapshot());
-    c.heartbeat(1);
-    c.deliver(heartbeat().to(3));
-    c.deliver(append_response().from(3));
+    install_snapshot_under_load(&mut c);
     assert_eq!(c.status(1).progress[&NodeId(3)].match_index, LogIndex(5), "the snapshot");
     c.flush(1);
     c.compact(1);

@@ -28,6 +28,23 @@ fn replace_3_by_4() -> MembershipChange {
     set(&[1, 2, 4], &[3], &[(3, 2), (4, 1)])
 }
 
+/// Nodes 1 and 3 commit a command while leader 2 is paused. Node 3 loses its disk, and node 2 continues
+/// without a link to node 1.
+fn supersede_leader_and_wipe_voter(c: &mut Cluster) {
+    c.elect(2);
+    c.deliver_all();
+    c.block(2);
+    c.elect_with(1, &[3]);
+    let write = c.propose(1, "add 7");
+    c.deliver_all();
+    c.expect(write).is_applied_with("7");
+    c.wipe(3);
+    c.drop(any().to(2));
+    c.cut(1, 2);
+    c.cut(2, 1);
+    c.unblock(2);
+}
+
 #[test]
 fn wiped_voters_leave_before_the_other_voters_change() {
     let mut c = Cluster::new(5).spares(2).scenario("a change of voters replaces a wiped one").described(
@@ -60,18 +77,7 @@ fn wiped_voters_leave_before_the_other_voters_change() {
 #[test]
 fn superseded_leader_commits_nothing_with_the_successor_of_a_voter() {
     let mut c = Cluster::new(3).spares(1);
-    c.elect(2);
-    c.deliver_all();
-    c.block(2);
-    c.elect_with(1, &[3]);
-    let write = c.propose(1, "add 7");
-    c.deliver_all();
-    c.expect(write).is_applied_with("7");
-    c.wipe(3);
-    c.drop(any().to(2));
-    c.cut(1, 2);
-    c.cut(2, 1);
-    c.unblock(2);
+    supersede_leader_and_wipe_voter(&mut c);
     let change = c.change_membership(2, replace_3_by_4());
     let other = c.propose(2, "add 1");
     c.deliver_all();
@@ -121,18 +127,7 @@ fn voter_keeps_the_incarnation_that_the_leader_has_met() {
 #[test]
 fn successor_of_a_voter_does_not_count_although_no_incarnation_is_pinned() {
     let mut c = Cluster::new(3).bootstrap_each_start();
-    c.elect(2);
-    c.deliver_all();
-    c.block(2);
-    c.elect_with(1, &[3]);
-    let write = c.propose(1, "add 7");
-    c.deliver_all();
-    c.expect(write).is_applied_with("7");
-    c.wipe(3);
-    c.drop(any().to(2));
-    c.cut(1, 2);
-    c.cut(2, 1);
-    c.unblock(2);
+    supersede_leader_and_wipe_voter(&mut c);
     c.campaign(3);
     c.deliver(pre_vote().from(3).to(2));
     let other = c.propose(2, "add 1");

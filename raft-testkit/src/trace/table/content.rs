@@ -1,5 +1,7 @@
 //! What tables and pages have in common: columns, cells, headings, titles of features.
 
+use std::fmt::Write as _;
+
 use raft_core::NodeId;
 
 use crate::features::{self, Feature};
@@ -58,8 +60,27 @@ pub(super) fn sections<'r, 't>(view: &'r TraceView<'t>) -> Vec<(&'r SectionView<
     paired
 }
 
+/// Lists the features that a section uses and tests. `quote` encloses literal text in the markup of the page.
+pub(super) fn write_features(out: &mut String, section: &SectionView<'_>, quote: &str) {
+    for (kind, paths) in [("used", section.uses), ("tested", section.tests)] {
+        if paths.is_empty() {
+            continue;
+        }
+        let _ = writeln!(out, "Raft features {kind}:\n");
+        for path in paths {
+            let _ = match feature_title(path) {
+                (title, Some(Feature { source, description, .. })) => {
+                    writeln!(out, "- **{title}** ({quote}{path}{quote}; {source}). {description}")
+                }
+                (_, None) => writeln!(out, "- {quote}{path}{quote}, not registered"),
+            };
+        }
+        out.push('\n');
+    }
+}
+
 /// The title of a feature; the path itself if it is not registered.
-pub(super) fn feature_title(path: &str) -> (String, Option<&'static Feature>) {
+fn feature_title(path: &str) -> (String, Option<&'static Feature>) {
     let found = features::find(path);
     let family = found.filter(|feature| feature.is_branch());
     let family = family.and_then(|feature| features::find(feature.family()));

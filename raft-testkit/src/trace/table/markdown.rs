@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::content::{DiagramPlacement, cells, feature_title, heading, heads, sections};
+use super::content::{DiagramPlacement, cells, heading, heads, sections, write_features};
 use crate::trace::event_table::Row;
 use crate::trace::sequence::mermaid;
 use crate::trace::view::{SectionView, TraceView};
@@ -47,8 +47,7 @@ fn write_section(
     if !section.description.is_empty() {
         let _ = writeln!(out, "{}\n", section.description);
     }
-    feature_list(out, "Raft features used", section.uses);
-    feature_list(out, "Raft features tested", section.tests);
+    write_features(out, section, "`");
     match diagrams {
         DiagramPlacement::Directory(directory) => {
             let (scenario, number) = (&view.trace.header.scenario, section.number.unwrap_or(0));
@@ -68,27 +67,6 @@ fn write_section(
         let _ =
             writeln!(out, "<details><summary>Table, {count} rows</summary>\n\n{table}\n</details>");
     }
-}
-
-fn feature_list(out: &mut String, heading: &str, paths: &[String]) {
-    if paths.is_empty() {
-        return;
-    }
-    let _ = writeln!(out, "{heading}:\n");
-    for path in paths {
-        let (title, feature) = feature_title(path);
-        let _ = match feature {
-            Some(feature) => {
-                writeln!(
-                    out,
-                    "- **{title}** (`{path}`; {}). {}",
-                    feature.source, feature.description
-                )
-            }
-            None => writeln!(out, "- `{path}`, not registered"),
-        };
-    }
-    out.push('\n');
 }
 
 /// Text with the markup characters of Markdown escaped.

@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use super::content::{DiagramPlacement, cells, feature_title, heading, heads, sections};
+use super::content::{DiagramPlacement, cells, heading, heads, sections, write_features};
 use crate::trace::event_table::Row;
 use crate::trace::sequence::plantuml;
 use crate::trace::view::{SectionView, TraceView};
@@ -62,8 +62,7 @@ fn write_section(
     if !section.description.is_empty() {
         let _ = writeln!(out, "{}\n", escaped(section.description));
     }
-    feature_list(out, "Raft features used:", section.uses);
-    feature_list(out, "Raft features tested:", section.tests);
+    write_features(out, section, "``");
     let number = section.number.unwrap_or(0);
     if !rows.is_empty() {
         let _ = writeln!(out, ".. collapse:: section {number} trace table (click to open)\n");
@@ -81,27 +80,6 @@ fn write_section(
             out.push_str(&indented(&indented(&plantuml::diagram(view, section))));
         }
     }
-}
-
-fn feature_list(out: &mut String, heading: &str, paths: &[String]) {
-    if paths.is_empty() {
-        return;
-    }
-    let _ = writeln!(out, "{heading}\n");
-    for path in paths {
-        let (title, feature) = feature_title(path);
-        let _ = match feature {
-            Some(feature) => {
-                writeln!(
-                    out,
-                    "- **{title}** (``{path}``; {}). {}",
-                    feature.source, feature.description
-                )
-            }
-            None => writeln!(out, "- ``{path}``, not registered"),
-        };
-    }
-    out.push('\n');
 }
 
 fn indented(text: &str) -> String {
