@@ -147,6 +147,7 @@ mod condition;
 mod condition_tracker;
 mod core_records;
 mod counter;
+mod difference;
 pub mod explore;
 pub mod features;
 #[cfg(any(test, fuzzing))]

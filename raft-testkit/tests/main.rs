@@ -5,6 +5,7 @@ mod control;
 mod explore;
 #[cfg(feature = "nodes")]
 mod node_swarm;
+mod outputs;
 mod records;
 mod scenario_files;
 mod scenario_grammar;

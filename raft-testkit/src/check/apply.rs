@@ -1,10 +1,12 @@
 //! Checks of applied entries and of their outputs.
 
+use bytes::Bytes;
 use raft_core::{Entry, LogIndex};
 
 use super::checker::Checker;
 use super::observed::{EntryDigest, ObservedNode, node_id, offset_of};
 use super::rule::Rule;
+use crate::difference::Difference;
 
 impl Checker {
     /// The state machine of a node applied an entry.
@@ -53,26 +55,22 @@ impl Checker {
     }
 
     /// The state machine of a node returned an output.
-    pub(crate) fn on_output(&mut self, at: usize, index: LogIndex, output: &[u8], record: u64) {
-        use std::hash::{DefaultHasher, Hash, Hasher};
+    pub(crate) fn on_output(&mut self, at: usize, index: LogIndex, output: &Bytes, record: u64) {
         let Some(place) = offset_of(index) else { return };
         let outputs = &mut self.committed.outputs;
         if outputs.len() <= place {
             outputs.resize(place + 1, None);
         }
-        let mut hasher = DefaultHasher::new();
-        output.hash(&mut hasher);
-        let digest = hasher.finish();
-        let Some(slot) = outputs.get_mut(place) else { return };
-        match *slot {
-            None => *slot = Some((digest, at, record)),
-            Some((known, _, _)) if known == digest => {}
-            Some((_, other, then)) => {
-                let earlier =
-                    (format!("{:?} returned an output for entry {index}", node_id(other)), then);
-                let later = (format!("{:?} returned another output for it", node_id(at)), record);
-                self.record_violation(Rule::SameOutputs, earlier, later);
-            }
+        let (known, first, then) =
+            outputs[place].get_or_insert_with(|| (output.clone(), at, record));
+        if let Some(Difference { offset, excerpts: [one, other] }) =
+            Difference::between(known, output)
+        {
+            let (first, id) = (node_id(*first), node_id(at));
+            let earlier = (format!("{first:?} returned {one} for entry {index}"), *then);
+            let later =
+                (format!("{id:?} returned {other}, which differs at byte {offset}"), record);
+            self.record_violation(Rule::SameOutputs, earlier, later);
         }
     }
 }

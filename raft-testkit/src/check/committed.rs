@@ -1,5 +1,6 @@
 //! Every entry that any node has committed.
 
+use bytes::Bytes;
 use raft_core::{HardState, LogIndex, Term};
 
 use super::observed::{EntryDigest, offset_of};
@@ -8,9 +9,8 @@ use super::observed::{EntryDigest, offset_of};
 #[derive(Clone, Debug, Default)]
 pub(super) struct CommittedEntries {
     pub(super) entries: Vec<CommittedEntry>,
-    /// By index: the hash of the output, the position of the first node that returned it, and the
-    /// record.
-    pub(super) outputs: Vec<Option<(u64, usize, u64)>>,
+    /// By index: the output, the position of the first node that returned it, and the record.
+    pub(super) outputs: Vec<Option<(Bytes, usize, u64)>>,
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -199,7 +199,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let started = self.record_at(at, record(id), None);
         let node = self.nodes[at].id;
         let floor = self.checker.client_seen();
-        let request = Request { node, outcome: None, collected: false, record: started, floor };
+        let request =
+            Request { node, outcome: None, output: None, collected: false, record: started, floor };
         self.clients.requests.push(request);
         (RequestId(id), started)
     }
@@ -277,7 +278,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.record_outcome(at, response.id.get(), outcome, record);
     }
 
-    pub(super) fn on_applied(&mut self, at: usize, id: RequestId, text: String, record: u64) {
+    pub(super) fn on_applied(&mut self, at: usize, id: RequestId, output: Bytes, record: u64) {
+        let text = command_text(&output);
+        if let Some(request) = self.clients.get_mut(id.get()) {
+            request.output.get_or_insert(output);
+        }
         self.record_outcome(at, id.get(), CommandOutcome::Applied(text), record);
     }
 

@@ -7,7 +7,7 @@ use super::sim_cluster::Cluster;
 use crate::core_records::{cause_text, event_kind, persist_kind};
 use crate::recorder::NewRecord;
 use crate::sim_node::{AppliedEntry, ApplyWork, Completion};
-use crate::trace::record::{Liveness, RecordKind, command_text};
+use crate::trace::record::{Liveness, RecordKind};
 
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Queues the effects of one step.
@@ -191,10 +191,9 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.report_durably_applied(at, done);
         for AppliedEntry { entry, request, output } in result.done {
             if let Some(request) = request {
-                let text = command_text(&output.unwrap_or_default());
                 self.checker.on_acknowledged(at, &entry, done);
                 self.checker.on_proposal_applied(request, &entry, done);
-                self.on_applied(at, request, text, done);
+                self.on_applied(at, request, output.unwrap_or_default(), done);
             }
         }
         self.panic_if_violated();

@@ -1,10 +1,12 @@
 //! Expectations about nodes and requests. A failure panics with a report.
 
+use bytes::Bytes;
 use raft_core::RoleKind;
 use raft_core::ports::{LogStore, StateMachine};
 
 use super::requests::RequestHandle;
 use super::sim_cluster::Cluster;
+use crate::difference::Difference;
 use crate::trace::record::{CommandOutcome, Liveness, MembershipView, cluster_settings};
 
 /// An expectation about the outcome of one request. Made by [`Cluster::expect`].
@@ -165,10 +167,30 @@ impl<M: StateMachine, S: LogStore> Expectation<'_, M, S> {
         self.check("applied", |outcome| matches!(outcome, CommandOutcome::Applied(_)));
     }
 
-    /// The command was applied and this is the output of the state machine.
+    /// The command was applied and this is the output of the state machine, as traces show it: as text if
+    /// it is printable, else in hexadecimal.
     pub fn is_applied_with(self, output: &str) {
         let what = format!("applied with {output:?}");
         self.check(&what, |outcome| matches!(outcome, CommandOutcome::Applied(o) if o == output));
+    }
+
+    /// The command was applied and the state machine returned exactly these bytes.
+    pub fn is_applied_with_bytes(self, output: impl AsRef<[u8]>) {
+        let found = self.cluster.expect(self.handle).output();
+        if let Some(difference) = Difference::between(output.as_ref(), &found) {
+            let number = self.handle.number();
+            self.cluster.fail(&format!(
+                "request {number} should have the first of these outputs: {difference}"
+            ));
+        }
+    }
+
+    /// The command was applied. Returns the output of the state machine, for a test that decodes it.
+    #[must_use = "`is_applied` expects the same without the output"]
+    pub fn output(self) -> Bytes {
+        self.cluster.expect(self.handle).is_applied();
+        let output = self.cluster.clients.get(self.handle).output.clone();
+        output.expect("an applied command has an output")
     }
 
     /// The state machine of the node failed at the command.

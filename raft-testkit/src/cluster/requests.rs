@@ -1,5 +1,6 @@
 //! The requests of the clients and how each of them ended.
 
+use bytes::Bytes;
 use raft_core::{LogIndex, NodeId};
 
 use crate::trace::record::CommandOutcome;
@@ -30,6 +31,8 @@ pub(crate) struct Clients {
 pub(super) struct Request {
     pub(super) node: NodeId,
     pub(super) outcome: Option<CommandOutcome>,
+    /// What the state machine returned, if the command was applied. The outcome has it as text.
+    pub(super) output: Option<Bytes>,
     /// Whether the test has taken the outcome.
     pub(super) collected: bool,
     /// The record of its outcome, or of its start.

@@ -338,14 +338,14 @@ fn messages_are_sent_after_the_state_that_they_depend_on_is_durable() {
 fn entries_are_applied_once_and_with_the_same_output() {
     let mut scenario = Scenario::committed_one();
     scenario.checker.on_apply(0, &entry(1, 1, b"add 1"), 20);
-    scenario.checker.on_output(0, LogIndex(1), b"1", 20);
+    scenario.checker.on_output(0, LogIndex(1), &"1".into(), 20);
     assert_eq!(scenario.violated(), None);
     scenario.checker.on_apply(0, &entry(1, 1, b"add 1"), 21);
     assert_eq!(scenario.violated(), Some(Rule::AppliedInOrder), "twice");
 
     let mut scenario = Scenario::committed_one();
-    scenario.checker.on_output(0, LogIndex(1), b"1", 20);
-    scenario.checker.on_output(1, LogIndex(1), b"2", 21);
+    scenario.checker.on_output(0, LogIndex(1), &"1".into(), 20);
+    scenario.checker.on_output(1, LogIndex(1), &"2".into(), 21);
     assert_eq!(scenario.violated(), Some(Rule::SameOutputs));
 }
 

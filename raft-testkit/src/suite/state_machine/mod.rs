@@ -4,6 +4,7 @@
 //! [`state_machine_suite!`](crate::state_machine_suite). The suite observes a state machine by its
 //! outputs and by the results of the queries of the factory.
 
+mod calls;
 mod factory;
 mod node;
 pub mod rules;

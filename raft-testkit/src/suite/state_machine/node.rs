@@ -1,9 +1,10 @@
 //! One state machine under test, with the log that it has applied.
 
 use bytes::Bytes;
-use raft_core::ports::{QueryError, SnapshotSource, StateMachine, StorageFailure};
+use raft_core::ports::{SnapshotSource, StateMachine, StorageFailure};
 use raft_core::{LogId, LogIndex, Term};
 
+use super::calls::Call;
 use super::factory::StateMachineFactory;
 
 /// Entries of one term.
@@ -14,7 +15,7 @@ const TERM_LENGTH: u64 = 64;
 pub(super) struct Captured {
     pub(super) last: LogId,
     pub(super) bytes: Bytes,
-    pub(super) observed: Vec<Result<Bytes, QueryError>>,
+    pub(super) observed: Vec<Call>,
 }
 
 /// A state machine and its log. The entry at index `i` holds the command number `i` plus an offset.
@@ -50,16 +51,17 @@ impl<F: StateMachineFactory> Node<F> {
     }
 
     /// Applies `count` entries without a flush. Returns their outputs.
-    pub(super) fn apply(&mut self, count: u64) -> Vec<Bytes> {
+    pub(super) fn apply(&mut self, count: u64) -> Vec<Call> {
         (0..count).map(|_| self.apply_next()).collect()
     }
 
-    fn apply_next(&mut self) -> Bytes {
+    fn apply_next(&mut self) -> Call {
         self.last = self.last.next();
         let id = id_at(self.last);
         let command = self.factory.command(self.last.get() + self.offset);
         let output = self.machine().apply(id, &command);
-        output.unwrap_or_else(|error| panic!("the command at {id} fails: {error}"))
+        let output = output.unwrap_or_else(|error| panic!("the command at {id} fails: {error}"));
+        Call { entry: Some(id.index), input: command, result: Ok(output) }
     }
 
     pub(super) fn flush(&mut self) {
@@ -68,7 +70,7 @@ impl<F: StateMachineFactory> Node<F> {
     }
 
     /// Applies `count` entries in batches of a few, and flushes each batch. Returns their outputs.
-    pub(super) fn run(&mut self, count: u64) -> Vec<Bytes> {
+    pub(super) fn run(&mut self, count: u64) -> Vec<Call> {
         const BATCH: u64 = 7;
         let mut outputs = Vec::new();
         let mut left = count;
@@ -82,10 +84,11 @@ impl<F: StateMachineFactory> Node<F> {
     }
 
     /// The results of all queries.
-    pub(super) fn observed(&mut self) -> Vec<Result<Bytes, QueryError>> {
+    pub(super) fn observed(&mut self) -> Vec<Call> {
         let queries = self.factory.queries();
         assert!(!queries.is_empty(), "the factory returns queries that show the state");
-        queries.iter().map(|query| self.machine().query(query)).collect()
+        let call = |input| Call { entry: None, result: self.machine().query(&input), input };
+        queries.into_iter().map(call).collect()
     }
 
     pub(super) fn durable_applied(&mut self) -> LogIndex {

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use raft_core::ports::{SnapshotSource, StateMachine, StorageFailure};
 use raft_core::{LogIndex, Prng};
 
+use super::calls::assert_same;
 use super::factory::StateMachineFactory;
 use super::node::{Captured, Node, read};
 use super::sources::{Crashing, Failing, ShortReads};
@@ -22,8 +23,8 @@ pub fn same_commands_give_the_same_outputs_and_state<F: StateMachineFactory>(
     mut fresh: impl FnMut() -> F,
 ) {
     let (mut one, mut other) = (Node::new(fresh()), Node::new(fresh()));
-    assert_eq!(one.run(COUNT), other.run(COUNT), "the outputs differ");
-    assert_eq!(one.observed(), other.observed(), "the states differ");
+    assert_same(&one.run(COUNT), &other.run(COUNT), "the outputs differ");
+    assert_same(&one.observed(), &other.observed(), "the states differ");
 }
 
 /// Nodes divide the log into different batches.
@@ -38,8 +39,8 @@ pub fn the_division_into_batches_does_not_matter<F: StateMachineFactory>(
         singly.extend(other.apply(1));
         other.flush();
     }
-    assert_eq!(at_once, singly, "the outputs differ");
-    assert_eq!(one.observed(), other.observed(), "the states differ");
+    assert_same(&at_once, &singly, "the outputs differ");
+    assert_same(&one.observed(), &other.observed(), "the states differ");
 }
 
 /// The node flushes when the staged bytes exceed its limit. If a flush did not reset them, it would
@@ -105,8 +106,8 @@ pub fn a_crash_loses_nothing_that_is_durable<F: StateMachineFactory>(mut fresh: 
     let first = node.last.get();
     outputs.truncate(usize::try_from(first).expect("a small number"));
     outputs.extend(node.run(last - first));
-    assert_eq!(outputs, reference.run(last), "an output differs after a crash");
-    assert_eq!(node.observed(), reference.observed(), "the state differs after a crash");
+    assert_same(&outputs, &reference.run(last), "an output differs after a crash");
+    assert_same(&node.observed(), &reference.observed(), "the state differs after a crash");
 }
 
 /// A new follower, or one that is far behind, begins with a captured state.
@@ -116,11 +117,11 @@ pub fn captured_state_restores_into_an_empty_machine<F: StateMachineFactory>(
     let captured = Node::after(fresh(), COUNT).capture();
     let mut restored = Node::new(fresh());
     restored.restore(&captured);
-    assert_eq!(restored.observed(), captured.observed, "the restored state differs");
+    assert_same(&restored.observed(), &captured.observed, "the restored state differs");
     // The state of an empty machine is a state as well.
     let empty = Node::new(fresh()).capture();
     restored.restore(&empty);
-    assert_eq!(restored.observed(), empty.observed, "the restored empty state differs");
+    assert_same(&restored.observed(), &empty.observed, "the restored empty state differs");
 }
 
 /// Nothing of the state before a restore remains.
@@ -132,7 +133,7 @@ pub fn captured_state_replaces_an_existing_state<F: StateMachineFactory>(
     restored.offset = OTHER_LOG;
     restored.run(COUNT / 2);
     restored.restore(&captured);
-    assert_eq!(restored.observed(), captured.observed, "the restored state differs");
+    assert_same(&restored.observed(), &captured.observed, "the restored state differs");
 }
 
 /// What decides later outputs is part of the captured state, whether or not a query shows it.
@@ -143,8 +144,8 @@ pub fn restored_machine_continues_like_the_original<F: StateMachineFactory>(
     let captured = original.capture();
     let mut restored = Node::new(fresh());
     restored.restore(&captured);
-    assert_eq!(restored.run(COUNT), original.run(COUNT), "an output differs after a restore");
-    assert_eq!(restored.observed(), original.observed(), "the states diverge after a restore");
+    assert_same(&restored.run(COUNT), &original.run(COUNT), "an output differs after a restore");
+    assert_same(&restored.observed(), &original.observed(), "the states diverge after a restore");
 }
 
 /// A follower that was restored may lead next and send its own snapshot.
@@ -154,8 +155,8 @@ pub fn restored_machine_can_be_captured<F: StateMachineFactory>(mut fresh: impl 
     second.restore(&original.capture());
     let mut third = Node::new(fresh());
     third.restore(&second.capture());
-    assert_eq!(third.observed(), original.observed(), "the restored state differs");
-    assert_eq!(third.run(COUNT), original.run(COUNT), "an output differs after two restores");
+    assert_same(&third.observed(), &original.observed(), "the restored state differs");
+    assert_same(&third.run(COUNT), &original.run(COUNT), "an output differs after two restores");
 }
 
 /// The state is captured while commands are applied: later commands are not part of it, whether
@@ -202,7 +203,11 @@ pub fn captured_state_remains_readable_after_a_restore<F: StateMachineFactory>(
     let mut source = node.capture_unread();
     node.restore(&later);
     expect_state(&mut fresh, &captured, read(&mut *source, 1 << 10));
-    assert_eq!(node.observed(), later.observed, "reading a captured state changed the current one");
+    assert_same(
+        &node.observed(),
+        &later.observed,
+        "reading a captured state changed the current one",
+    );
 }
 
 /// A read may return fewer bytes than the buffer holds, on both sides.
@@ -214,7 +219,7 @@ pub fn short_reads_restore_the_same_state<F: StateMachineFactory>(mut fresh: imp
     restored
         .restore_from(&captured, &mut ShortReads(bytes))
         .unwrap_or_else(|error| panic!("short reads are not restored: {error}"));
-    assert_eq!(restored.observed(), captured.observed, "the restored state differs");
+    assert_same(&restored.observed(), &captured.observed, "the restored state differs");
 }
 
 /// A part of a state is not a state.
@@ -260,11 +265,11 @@ pub fn changed_bytes_are_refused_or_restored<F: StateMachineFactory>(mut fresh: 
         bytes[at] ^= 1 << (change % 8);
         let before = node.observed();
         if node.restore_from(&captured, &mut Bytes::from(bytes)).is_err() {
-            assert_eq!(node.observed(), before, "a refused state changed the current one");
+            assert_same(&node.observed(), &before, "a refused state changed the current one");
         }
     }
     node.restore(&captured);
-    assert_eq!(node.observed(), captured.observed, "the restored state differs");
+    assert_same(&node.observed(), &captured.observed, "the restored state differs");
 }
 
 /// The disk that holds the snapshot may fail.
@@ -291,11 +296,11 @@ pub fn a_crash_after_a_restore_keeps_what_is_durable<F: StateMachineFactory>(
     let applied = node.crash();
     assert!(applied >= durable, "{durable} was durable, but {applied} is left after a crash");
     if applied == LogIndex::ZERO {
-        assert_eq!(node.observed(), empty, "a part of a restored state is left after a crash");
+        assert_same(&node.observed(), &empty, "a part of a restored state is left after a crash");
         node.restore(&captured);
     }
-    assert_eq!(node.observed(), captured.observed, "the restored state differs after a crash");
-    assert_eq!(node.run(COUNT), original.run(COUNT), "an output differs after a crash");
+    assert_same(&node.observed(), &captured.observed, "the restored state differs after a crash");
+    assert_same(&node.run(COUNT), &original.run(COUNT), "an output differs after a crash");
 }
 
 /// A crash in the middle of a restore leaves no mixture.
@@ -321,8 +326,8 @@ pub fn a_crash_during_a_restore_keeps_the_old_state<F: StateMachineFactory>(
     let first = node.last.get();
     node.run(COUNT - first);
     reference.run(COUNT);
-    assert_eq!(node.observed(), reference.observed(), "the old state differs after a crash");
-    assert_eq!(node.run(COUNT), reference.run(COUNT), "an output differs after a crash");
+    assert_same(&node.observed(), &reference.observed(), "the old state differs after a crash");
+    assert_same(&node.run(COUNT), &reference.run(COUNT), "an output differs after a crash");
 }
 
 /// Each source is refused by a machine with a state of its own, which it keeps.
@@ -340,9 +345,9 @@ fn expect_refused<F: StateMachineFactory, const SOURCES: usize>(
             panic!("the unusable state {number} is restored");
         };
         assert!(!reason.is_empty(), "the failure has no reason");
-        assert_eq!(node.observed(), before, "a refused state changed the current one");
+        assert_same(&node.observed(), &before, "a refused state changed the current one");
     }
-    assert_eq!(node.run(COUNT), reference.run(COUNT), "a refused state changed a later output");
+    assert_same(&node.run(COUNT), &reference.run(COUNT), "a refused state changed a later output");
 }
 
 /// The bytes restore the state that was observed at the capture.
@@ -353,7 +358,7 @@ fn expect_state<F: StateMachineFactory>(
 ) {
     let mut restored = Node::new(fresh());
     restored.restore(&Captured { bytes, ..captured.clone() });
-    assert_eq!(restored.observed(), captured.observed, "the captured state has changed");
+    assert_same(&restored.observed(), &captured.observed, "the captured state has changed");
 }
 
 /// After a crash the state is that of the applied index.
@@ -363,7 +368,11 @@ fn expect_state_at<F: StateMachineFactory>(
     applied: LogIndex,
 ) {
     let expected = Node::after(fresh(), applied.get()).observed();
-    assert_eq!(node.observed(), expected, "the state after a crash is not that of {applied}");
+    assert_same(
+        &node.observed(),
+        &expected,
+        &format!("the state after a crash is not that of {applied}"),
+    );
 }
 
 /// Reads a captured state in small parts, and calls `then` after each of the first ones.

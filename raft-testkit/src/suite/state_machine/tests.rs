@@ -400,3 +400,15 @@ fn every_defect_is_found_by_its_rule() {
         a_crash_during_a_restore_keeps_the_old_state: RestoresInPlace,
     }
 }
+
+#[test]
+#[should_panic(expected = r"\x02` at entry 2: `None 2 2` and `None 2 1` differ at byte 7")]
+fn different_outputs_are_reported_with_their_command() {
+    rules::the_division_into_batches_does_not_matter(machines(Defect::OutputCountsTheBatch));
+}
+
+#[test]
+#[should_panic(expected = "the restored state differs: query `")]
+fn different_states_are_reported_with_their_query() {
+    rules::captured_state_restores_into_an_empty_machine(machines(Defect::CapturesOneKeyLess));
+}
