@@ -1,5 +1,7 @@
 //! Random runs of whole nodes.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StateMachine, StorageFailure};
 use raft_core::{Identity, LogId, LogIndex};
@@ -42,19 +44,27 @@ fn messages_that_are_held_back_arrive_too_late() {
     assert_eq!(leaders.iter().sum::<u64>(), 4, "{leaders:?}");
 }
 
-/// Counts writes. After a restore the last one is missing.
-#[derive(Default)]
-struct MisrestoredCount(u64);
+/// Counts writes. After a restore `lost` of them are missing.
+struct MisrestoredCount {
+    count: u64,
+    lost: u64,
+}
 
-struct Misrestored;
+struct Misrestored {
+    lost: u64,
+}
 
 fn encode(number: u64) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
+fn decode(bytes: &[u8]) -> Option<u64> {
+    bytes.try_into().ok().map(u64::from_be_bytes)
+}
+
 impl Workload for Misrestored {
     fn open(&self, _identity: Identity) -> Result<Box<dyn StateMachine>, StorageFailure> {
-        Ok(Box::new(MisrestoredCount::default()))
+        Ok(Box::new(MisrestoredCount { count: 0, lost: self.lost }))
     }
 
     fn write(&self, number: u64) -> Bytes {
@@ -66,7 +76,7 @@ impl Workload for Misrestored {
     }
 
     fn writes_in(&self, output: &Bytes) -> Option<u64> {
-        output[..].try_into().ok().map(u64::from_be_bytes)
+        decode(output)
     }
 }
 
@@ -80,8 +90,8 @@ impl StateMachine for MisrestoredCount {
     }
 
     fn apply(&mut self, _id: LogId, _command: &Bytes) -> Result<Bytes, ApplyError> {
-        self.0 += 1;
-        Ok(encode(self.0))
+        self.count += 1;
+        Ok(encode(self.count))
     }
 
     fn flush(&mut self, _applied: LogId) -> Result<(), StorageFailure> {
@@ -89,11 +99,11 @@ impl StateMachine for MisrestoredCount {
     }
 
     fn query(&mut self, _query: &Bytes) -> Result<Bytes, QueryError> {
-        Ok(encode(self.0))
+        Ok(encode(self.count))
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        Ok(Box::new(encode(self.0)))
+        Ok(Box::new(encode(self.count)))
     }
 
     fn restore(
@@ -102,14 +112,14 @@ impl StateMachine for MisrestoredCount {
         source: &mut dyn SnapshotSource,
     ) -> Result<(), StorageFailure> {
         let captured = source.read_to_end(8)?;
-        self.0 = Misrestored.writes_in(&captured.into()).unwrap_or(0).saturating_sub(1);
+        self.count = decode(&captured).unwrap_or(0).saturating_sub(self.lost);
         Ok(())
     }
 }
 
 #[test]
 fn failing_run_becomes_a_short_plan_that_repeats_it() {
-    let swarm = NodeSwarm::of_seeds(0..RUNS).workload(|| Misrestored);
+    let swarm = NodeSwarm::of_seeds(0..RUNS).workload(|| Misrestored { lost: 1 });
     let (_, failure) = swarm.search();
     let failure = failure.expect("nodes restore snapshots in every run");
     let first = failure.plan.clone();
@@ -130,6 +140,18 @@ fn failing_run_becomes_a_short_plan_that_repeats_it() {
     assert_eq!(plan, failure.plan);
     let repeated = swarm.carry_out(plan).unwrap_err();
     assert_eq!(*repeated, failure);
+}
+
+/// A state machine that is not deterministic may pass the run that records the trace.
+#[test]
+fn failure_that_does_not_repeat_is_reported() {
+    let lost = AtomicU64::new(1);
+    let only_once = move || Misrestored { lost: lost.swap(0, Ordering::Relaxed) };
+    let swarm = NodeSwarm::of_seeds(0..1).workload(only_once);
+    let failure = swarm.shrink(swarm.search().1.expect("the first run fails"));
+    assert!(failure.violation.starts_with("histories are linearizable"), "{failure}");
+    assert!(failure.violation.ends_with("the run is not deterministic"), "{failure}");
+    failure.save().expect("a trace without records can be written");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Runs many seeds.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io;
@@ -34,7 +35,8 @@ pub struct NodeFailure {
     pub violation: String,
     /// The last events of the run, one line each.
     pub events: Vec<String>,
-    /// Everything that happened, for the formats of [`trace`](crate::trace).
+    /// Everything that happened, for the formats of [`trace`](crate::trace). Without records if the
+    /// failure did not repeat.
     pub trace: Trace,
 }
 
@@ -75,18 +77,29 @@ impl NodeSwarm {
     /// failed.
     #[must_use]
     pub fn search(&self) -> (NodeStatistics, Option<NodeFailure>) {
-        let total = Mutex::new(NodeStatistics::default());
+        let results = Mutex::new((NodeStatistics::default(), BTreeMap::new()));
         let failed = lowest_failure(&self.seeds, |seed| {
-            let Outcome { statistics, violation, .. } =
-                run::run(&NodePlan::of_seed(seed), (self.workload)(), false);
-            total.lock().unwrap_or_else(PoisonError::into_inner).merge(&statistics);
-            violation.is_none()
+            let plan = NodePlan::of_seed(seed);
+            let Outcome { statistics, violation, events, trace, .. } =
+                run::run(&plan, (self.workload)(), false);
+            let (total, failures) = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
+            total.merge(&statistics);
+            let Some(violation) = violation else { return true };
+            failures.insert(seed, NodeFailure { plan, violation, events, trace });
+            false
         });
-        let failure = failed.and_then(|seed| self.carry_out(NodePlan::of_seed(seed)).err());
-        (
-            total.into_inner().unwrap_or_else(PoisonError::into_inner),
-            failure.map(|failure| *failure),
-        )
+        let (total, mut failures) = results.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let failure = failed.and_then(|seed| failures.remove(&seed));
+        (total, failure.map(|failure| self.with_trace(failure)))
+    }
+
+    /// Repeats a run that has failed, to record its trace. If it passes then, the first failure counts.
+    fn with_trace(&self, mut failure: NodeFailure) -> NodeFailure {
+        if let Err(repeated) = self.carry_out(failure.plan.clone()) {
+            return *repeated;
+        }
+        failure.violation += "; the seed passes in a second run: the run is not deterministic";
+        failure
     }
 
     /// Carries out a plan. Equal plans have equal runs.
