@@ -15,5 +15,5 @@ copy_workspace() {
     rm -rf "$1"
     mkdir -p "$1"
     tar --create --exclude target Cargo.toml Cargo.lock raft-{core,server,storage,testkit,transport-*} bench \
-        docs scripts | tar --extract --directory "$1"
+        docs scripts LICENSE-* | tar --extract --directory "$1"
 }
