@@ -10,16 +10,16 @@ use tracing::Instrument;
 
 use super::clock::Clock;
 use super::driver::Driver;
+use super::driver::pending_requests::PendingRequests;
 use super::error::{BoxError, StartError};
 use super::handle::NodeHandle;
 use super::host::{Host, SimulatedHost};
-use super::peer_set::{Connections, PeerSet};
-use super::pending_requests::PendingRequests;
-use super::queue_limits::QueueLimits;
+use super::mailbox::queue_limits::QueueLimits;
+use super::peers::peer_set::{Connections, PeerSet};
 use super::shared::Shared;
 use super::snapshots::SnapshotOptions;
 use super::start::{StartTransport, Starter};
-use super::worker::EndTime;
+use super::threads::worker::EndTime;
 
 /// How long a proposal or a read may take by default, and how long a shutdown waits for the ports.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);

@@ -18,59 +18,39 @@
 //! No other task or thread reads the core. The driver publishes what others need to see: the
 //! leadership and the membership after each change, the status on request ([`shared`]).
 
-mod ages;
-mod applier;
-mod arrivals;
 mod builder;
 mod clock;
 mod consistency;
-mod count;
-mod counters;
 mod driver;
 mod error;
-mod event_log;
-mod event_stream;
-mod exclusion;
-mod executor;
-mod explanation;
 mod handle;
-mod histogram;
 mod host;
-mod inbox;
-mod log_limit;
-mod log_reader;
 mod mailbox;
-mod outsiders;
-mod peer_refusals;
-mod peer_set;
-mod pending_requests;
-mod persister;
-mod queue_limits;
-mod request;
+mod observation;
+mod peers;
 mod shared;
 mod snapshots;
 mod start;
-mod status;
 mod threads;
-mod work_queue;
-mod worker;
 
 pub use builder::{Node, NodeBuilder};
 pub use consistency::{Consistency, Freshness, ReadOutput};
-pub use counters::NodeCounters;
 pub use error::{
     BoxError, ChangeMembershipError, ProposeError, ReadError, StartError, StopReason, TransferError,
 };
-pub use event_stream::{EventStream, StreamedEvent};
-pub use exclusion::Exclusion;
-pub use explanation::{HostFinding, HostInsight, NodeExplanation};
 pub use handle::NodeHandle;
-pub use histogram::{DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations};
 pub use host::{NodeTask, NodeThread, SimulatedHost};
-pub use peer_refusals::RefusedBy;
-pub use queue_limits::QueueLimits;
+pub use mailbox::queue_limits::QueueLimits;
+pub use observation::counters::NodeCounters;
+pub use observation::event_stream::{EventStream, StreamedEvent};
+pub use observation::exclusion::Exclusion;
+pub use observation::explanation::{HostFinding, HostInsight, NodeExplanation};
+pub use observation::histogram::{
+    DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations,
+};
+pub use observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
+pub use peers::peer_refusals::RefusedBy;
 pub use snapshots::{
     CapturedState, RestoreError, SnapshotOptions, SnapshotRequestError, TooLittleSpace,
     TransferDirection, TransferProgress,
 };
-pub use status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};

@@ -13,14 +13,14 @@ use std::time::Instant;
 use raft_core::{Contradiction, Explanation, Identity, NodeId, Timestamp};
 use tokio::sync::watch;
 
-use super::counters::Counters;
 use super::error::StopReason;
-use super::event_stream::EventSource;
-use super::explanation::HostInsight;
 use super::mailbox::Mailbox;
-use super::peer_refusals::PeerRefusals;
+use super::observation::counters::Counters;
+use super::observation::event_stream::EventSource;
+use super::observation::explanation::HostInsight;
+use super::observation::status::{Leadership, MembershipInForce};
+use super::peers::peer_refusals::PeerRefusals;
 use super::snapshots::Snapshots;
-use super::status::{Leadership, MembershipInForce};
 
 /// What a node's handles and its driver share.
 pub(super) struct Shared {

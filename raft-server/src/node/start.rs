@@ -9,25 +9,25 @@ use raft_core::{
 };
 use tokio::sync::oneshot;
 
-use super::applier::{Applier, ApplierTask};
-use super::arrivals::ApplierReport;
 use super::clock::Clock;
-use super::counters::Counters;
 use super::error::{BoxError, StartError, StopReason};
 use super::host::{Host, NodeThread};
-use super::inbox::NodeInbox;
-use super::log_reader;
 use super::mailbox::Mailbox;
-use super::peer_refusals::PeerRefusals;
-use super::persister::{LogTask, Persister};
-use super::queue_limits::QueueLimits;
+use super::mailbox::arrivals::ApplierReport;
+use super::mailbox::inbox::NodeInbox;
+use super::mailbox::queue_limits::QueueLimits;
+use super::observation::counters::Counters;
+use super::peers::peer_refusals::PeerRefusals;
 use super::snapshots::recovery::{self, Position};
 use super::snapshots::report::SnapshotReport;
 use super::snapshots::writer::{self, SnapshotTask};
 use super::snapshots::{SnapshotOptions, Snapshots};
 use super::threads::Threads;
-use super::work_queue::WorkQueue;
-use super::worker::{EndTime, Worker};
+use super::threads::applier::{Applier, ApplierTask};
+use super::threads::log_reader;
+use super::threads::persister::{LogTask, Persister};
+use super::threads::work_queue::WorkQueue;
+use super::threads::worker::{EndTime, Worker};
 
 /// Starts the transport with the inbox for what it receives.
 pub(super) type StartTransport =

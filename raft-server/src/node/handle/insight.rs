@@ -4,10 +4,10 @@ use std::sync::{Arc, PoisonError};
 
 use raft_core::NodeId;
 
-use super::{NodeHandle, STATUS_TIME_MAX};
-use crate::node::event_stream::EventStream;
-use crate::node::exclusion::Exclusion;
-use crate::node::explanation::{HostFinding, HostInsight, NodeExplanation};
+use super::node_handle::{NodeHandle, STATUS_TIME_MAX};
+use crate::node::observation::event_stream::EventStream;
+use crate::node::observation::exclusion::Exclusion;
+use crate::node::observation::explanation::{HostFinding, HostInsight, NodeExplanation};
 
 impl NodeHandle {
     /// What the node waits for, and why: a missing leader, entries that are not committed, reads,

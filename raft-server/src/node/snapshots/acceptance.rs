@@ -105,10 +105,10 @@ mod tests {
     use raft_core::{LogIndex, Membership, Term};
     use raft_storage::MemSnapshotStore;
 
-    use super::super::super::mailbox::Mailbox;
-    use super::super::super::queue_limits::QueueLimits;
     use super::super::options::SnapshotOptions;
     use super::*;
+    use crate::node::mailbox::Mailbox;
+    use crate::node::mailbox::queue_limits::QueueLimits;
 
     /// A transfer that continues begins after the bytes that are checked.
     #[test]

@@ -9,13 +9,13 @@ use raft_core::{
     Body, Input, LogId, LogIndex, Message, NodeId, RoleKind, SendOutcome, SnapshotTaken,
 };
 
-use super::super::mailbox::Mailbox;
-use super::super::threads::Threads;
 use super::capture::{CapturePurpose, Captured, CapturedState, Unwanted};
 use super::error::SnapshotRequestError;
 use super::host::Snapshots;
 use super::report::{CompactionSender, SnapshotReport, SnapshotRequest};
 use super::writer::SnapshotTask;
+use crate::node::mailbox::Mailbox;
+use crate::node::threads::Threads;
 
 /// Executes the core's effects that concern snapshots.
 #[derive(Debug)]

@@ -7,15 +7,15 @@ use std::sync::{Arc, OnceLock};
 use raft_core::LogIndex;
 use raft_core::ports::{SnapshotMetadata, SnapshotStore, StateCheck};
 
-use super::super::counters::Counters;
-use super::super::host::Host;
-use super::super::mailbox::Mailbox;
 use super::deliveries::Deliveries;
 use super::options::SnapshotOptions;
 use super::progress::{TransferProgress, Transfers};
 use super::reception::Receptions;
 use super::report::SnapshotReport;
 use super::spare_space::SpareSpace;
+use crate::node::host::Host;
+use crate::node::mailbox::Mailbox;
+use crate::node::observation::counters::Counters;
 
 /// The snapshot store of a node, and what its parts share about it.
 pub(in crate::node) struct Snapshots {

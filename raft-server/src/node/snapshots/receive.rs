@@ -176,10 +176,10 @@ mod tests {
     use raft_storage::FileSnapshotStore;
     use tempfile::TempDir;
 
-    use super::super::super::mailbox::Mailbox;
-    use super::super::super::queue_limits::QueueLimits;
     use super::super::options::SnapshotOptions;
     use super::*;
+    use crate::node::mailbox::Mailbox;
+    use crate::node::mailbox::queue_limits::QueueLimits;
 
     const RESERVE_BYTES: u64 = 1 << 20;
     const SIZE_BYTES: u64 = 4 << 20;

@@ -7,8 +7,8 @@
 use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, TermRuns};
 
-use super::super::error::StartError;
 use super::host::Snapshots;
+use crate::node::error::StartError;
 
 /// Where the state machine is when the core is created.
 #[derive(Clone, Copy, Debug)]

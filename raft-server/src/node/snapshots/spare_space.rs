@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::super::host::Host;
 use super::options::DiskBudget;
+use crate::node::host::Host;
 
 /// How often the free space is read. What is written in this time fits into the reserve.
 const INTERVAL: Duration = Duration::from_millis(500);

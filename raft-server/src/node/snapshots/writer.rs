@@ -5,11 +5,11 @@ use std::fmt;
 use raft_core::ports::{SnapshotError, StorageFailure};
 use raft_core::{LogId, LogIndex, Membership};
 
-use super::super::work_queue::WorkQueue;
 use super::capture::{Captured, Unwanted};
 use super::host::Snapshots;
 use super::options::TooLittleSpace;
 use super::report::SnapshotReport;
+use crate::node::threads::work_queue::WorkQueue;
 
 /// Bytes that are read from a captured state at a time.
 const READ_BYTES: usize = 256 << 10;

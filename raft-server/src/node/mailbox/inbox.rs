@@ -5,19 +5,19 @@ use std::sync::Arc;
 use raft_core::ports::{Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse};
 use raft_core::{Message, NodeId};
 
-use super::counters::Counters;
-use super::mailbox::Mailbox;
-use super::peer_refusals::{PeerRefusals, RefusedBy};
-use super::snapshots::Snapshots;
+use super::queue::Mailbox;
+use crate::node::observation::counters::Counters;
+use crate::node::peers::peer_refusals::{PeerRefusals, RefusedBy};
+use crate::node::snapshots::Snapshots;
 
 /// Puts what the transport receives into the mailbox.
 #[derive(Debug)]
-pub(super) struct NodeInbox {
-    pub(super) mailbox: Arc<Mailbox>,
-    pub(super) counters: Arc<Counters>,
-    pub(super) refusals: Arc<PeerRefusals>,
+pub(in crate::node) struct NodeInbox {
+    pub(in crate::node) mailbox: Arc<Mailbox>,
+    pub(in crate::node) counters: Arc<Counters>,
+    pub(in crate::node) refusals: Arc<PeerRefusals>,
     /// `None` in a node without a snapshot store.
-    pub(super) snapshots: Option<Arc<Snapshots>>,
+    pub(in crate::node) snapshots: Option<Arc<Snapshots>>,
 }
 
 impl Inbox for NodeInbox {
@@ -73,8 +73,8 @@ mod tests {
         Round, Rpc, Term,
     };
 
-    use super::super::queue_limits::QueueLimits;
     use super::*;
+    use crate::node::mailbox::queue_limits::QueueLimits;
 
     /// An append with one entry that weighs `payload_bytes` and the allowance for an entry.
     fn append(payload_bytes: usize) -> Message {

@@ -13,25 +13,27 @@ use raft_core::{Body, Effect, HaltReason, Input, ReadConsistency, RequestId, Rol
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::arrivals::Arrivals;
-use super::clock::{Clock, Timer};
-use super::counters::Counters;
-use super::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
-use super::event_log::EventLog;
-use super::executor::panic_message;
-use super::peer_set::{Connections, PeerSet};
 use super::pending_requests::{AdmittedRead, PendingRequests};
-use super::request::{QueuedProposal, QueuedRead};
-use super::shared::{PublishedStatus, Shared, StopGuard};
-use super::snapshots::dispatch::SnapshotDispatch;
-use super::status::Leadership;
-use super::threads::Threads;
+use crate::node::clock::{Clock, Timer};
+use crate::node::error::{
+    ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError,
+};
+use crate::node::mailbox::arrivals::Arrivals;
+use crate::node::mailbox::request::{QueuedProposal, QueuedRead};
+use crate::node::observation::counters::Counters;
+use crate::node::observation::event_log::EventLog;
+use crate::node::observation::status::Leadership;
+use crate::node::peers::peer_set::{Connections, PeerSet};
+use crate::node::shared::{PublishedStatus, Shared, StopGuard};
+use crate::node::snapshots::dispatch::SnapshotDispatch;
+use crate::node::threads::Threads;
+use crate::node::threads::executor::panic_message;
 
 /// Steps the core with everything that arrives and dispatches the effects, until the node stops.
 ///
 /// Fields are dropped in the order of declaration: the transport is closed and the threads have
 /// ended when the guard reports that the node has stopped.
-pub(super) struct Driver {
+pub(in crate::node) struct Driver {
     core: raft_core::Node,
     clock: Clock,
     /// The core's time in the current cycle.
@@ -64,7 +66,7 @@ pub(super) struct Driver {
 impl Driver {
     /// A driver for a core that has not made a step. A shutdown waits at most `drain_time_max` for
     /// pending requests.
-    pub(super) fn new(
+    pub(in crate::node) fn new(
         shared: Arc<Shared>,
         core: raft_core::Node,
         clock: Clock,
@@ -103,7 +105,7 @@ impl Driver {
     }
 
     /// Runs the node until it stops. A panic of the core or the transport stops this node only.
-    pub(super) async fn run(mut self) {
+    pub(in crate::node) async fn run(mut self) {
         self.snapshots.limit_log(&mut self.core);
         let reason = loop {
             self.receive().await;

@@ -13,24 +13,24 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::error::StopReason;
 use super::executor::panic_message;
-use super::host::{Host, NodeThread};
-use super::mailbox::Mailbox;
 use super::work_queue::WorkQueue;
+use crate::node::error::StopReason;
+use crate::node::host::{Host, NodeThread};
+use crate::node::mailbox::Mailbox;
 
 /// The longest time that is waited: a later end may be no valid time.
 const DISTANT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// How long the end of a node waits for all its threads together. The time begins with the first wait.
 #[derive(Debug)]
-pub(super) struct EndTime {
+pub(in crate::node) struct EndTime {
     time_max: Duration,
     deadline: OnceLock<Instant>,
 }
 
 impl EndTime {
-    pub(super) const fn new(time_max: Duration) -> Self {
+    pub(in crate::node) const fn new(time_max: Duration) -> Self {
         Self { time_max, deadline: OnceLock::new() }
     }
 
@@ -44,7 +44,7 @@ impl EndTime {
 /// that does not return keeps neither the runtime nor the process from ending: when the [`EndTime`] is
 /// over, the thread is left behind.
 #[derive(Debug)]
-pub(super) struct Worker<T> {
+pub(in crate::node) struct Worker<T> {
     kind: NodeThread,
     queue: Arc<WorkQueue<T>>,
     end_time: Arc<EndTime>,
@@ -63,7 +63,7 @@ struct Running {
 impl<T: Send + 'static> Worker<T> {
     /// Starts a thread that runs `work` until its queue is closed. A panic of `work` stops the node.
     /// `prefix` is the beginning of the thread's name.
-    pub(super) fn start<F: Future<Output = ()> + Send>(
+    pub(in crate::node) fn start<F: Future<Output = ()> + Send>(
         prefix: &str,
         kind: NodeThread,
         host: &Host,
@@ -108,18 +108,18 @@ impl<T: Send + 'static> Worker<T> {
 
 impl<T> Worker<T> {
     /// Moves all items into the queue of the thread.
-    pub(super) fn push_all(&self, items: &mut Vec<T>) {
+    pub(in crate::node) fn push_all(&self, items: &mut Vec<T>) {
         self.queue.push_all(items);
     }
 
     /// Accepts no more work: the thread ends once it has finished what was submitted.
-    pub(super) fn close(&self) {
+    pub(in crate::node) fn close(&self) {
         self.queue.close();
     }
 
     /// Waits until the thread has finished the work that was submitted, and has ended. Returns false if
     /// it is left behind in a call that does not return.
-    pub(super) async fn finish(&mut self) -> bool {
+    pub(in crate::node) async fn finish(&mut self) -> bool {
         self.close();
         let Some(running) = &mut self.running else { return true };
         // The thread sends nothing.
@@ -155,7 +155,7 @@ impl<T> Drop for Worker<T> {
 }
 
 /// Runs a future on this thread, which sleeps while the future waits.
-pub(super) fn block_on<T>(future: impl Future<Output = T>) -> T {
+pub(in crate::node) fn block_on<T>(future: impl Future<Output = T>) -> T {
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut context = Context::from_waker(&waker);
     let mut future = pin!(future);

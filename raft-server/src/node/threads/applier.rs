@@ -11,18 +11,18 @@ use raft_core::{
     RequestId,
 };
 
-use super::arrivals::ApplierReport;
-use super::clock::nanos;
-use super::counters::Counters;
-use super::error::StopReason;
 use super::executor::Executor;
 use super::executor::panic_message;
-use super::mailbox::Mailbox;
-use super::snapshots::capture::{CapturePurpose, Captured};
-use super::snapshots::recovery::Position;
-use super::snapshots::report::SnapshotReport;
-use super::snapshots::unsecured::Unsecured;
-use super::snapshots::{RestoreError, SnapshotRequestError, Snapshots};
+use crate::node::clock::nanos;
+use crate::node::error::StopReason;
+use crate::node::mailbox::Mailbox;
+use crate::node::mailbox::arrivals::ApplierReport;
+use crate::node::observation::counters::Counters;
+use crate::node::snapshots::capture::{CapturePurpose, Captured};
+use crate::node::snapshots::recovery::Position;
+use crate::node::snapshots::report::SnapshotReport;
+use crate::node::snapshots::unsecured::Unsecured;
+use crate::node::snapshots::{RestoreError, SnapshotRequestError, Snapshots};
 
 /// Staged effects and outputs that cause a flush when they exceed this, in bytes. A state machine
 /// bounds what it stages for one command itself.
@@ -30,7 +30,7 @@ const UNFLUSHED_BYTES_MAX: u64 = 16 << 20;
 
 /// Work for the applier.
 #[derive(Debug)]
-pub(super) enum ApplierTask {
+pub(in crate::node) enum ApplierTask {
     /// Apply these entries.
     Apply(CommittedEntries),
     /// Apply entries again: the core has taken the failure at this entry, and emitted the entries
@@ -45,7 +45,7 @@ pub(super) enum ApplierTask {
 }
 
 /// Owns the state machine on its thread.
-pub(super) struct Applier {
+pub(in crate::node) struct Applier {
     state_machine: Box<dyn StateMachine>,
     mailbox: Arc<Mailbox>,
     counters: Arc<Counters>,
@@ -93,7 +93,7 @@ impl Executor<ApplierTask> for Applier {
 }
 
 impl Applier {
-    pub(super) fn new(
+    pub(in crate::node) fn new(
         state_machine: Box<dyn StateMachine>,
         position: &Position,
         snapshots: Option<Arc<Snapshots>>,

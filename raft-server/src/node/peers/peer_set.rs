@@ -9,7 +9,7 @@ use raft_core::{Event, LogIndex, Membership, NodeId, Participation, Timestamp};
 use tokio::sync::watch;
 
 use super::outsiders::Outsiders;
-use super::status::MembershipInForce;
+use crate::node::observation::status::MembershipInForce;
 
 /// How many election timeouts a node waits for a leader that it knows, and for a removed node to learn of its
 /// removal.
@@ -23,7 +23,7 @@ const PATIENCE_ELECTION_TIMEOUTS: u32 = 10;
 /// A peer is accepted only under the incarnation that a committed configuration pins, unless it may have
 /// a later configuration. This is an early refusal with a reason for the operator; the core checks every
 /// message itself.
-pub(super) struct PeerSet {
+pub(in crate::node) struct PeerSet {
     transport: Arc<dyn Transport>,
     /// The addresses that the host knows without a configuration.
     listed: BTreeMap<NodeId, PeerAddress>,
@@ -46,15 +46,15 @@ pub(super) struct PeerSet {
 }
 
 /// The transport and its peers.
-pub(super) struct Connections {
-    pub(super) transport: Arc<dyn Transport>,
-    pub(super) peers: PeerSet,
+pub(in crate::node) struct Connections {
+    pub(in crate::node) transport: Arc<dyn Transport>,
+    pub(in crate::node) peers: PeerSet,
 }
 
 impl PeerSet {
     /// Sets the peers of a transport for the first time. `is_committed` is whether the published
     /// configuration is known to be committed.
-    pub(super) fn new(
+    pub(in crate::node) fn new(
         transport: Arc<dyn Transport>,
         own: NodeId,
         listed: Vec<PeerAddress>,
@@ -89,7 +89,7 @@ impl PeerSet {
     }
 
     /// Notices that another configuration is in force.
-    pub(super) fn on_event(&mut self, event: &Event) {
+    pub(in crate::node) fn on_event(&mut self, event: &Event) {
         if let Event::MembershipInForce { version, membership } = event {
             self.on_membership(*version, membership);
         }
@@ -110,7 +110,7 @@ impl PeerSet {
 
     /// Follows the state of the core: whether the configuration in force is committed, and which leader is in
     /// contact.
-    pub(super) fn observe(&mut self, core: &raft_core::Node, now: Timestamp) {
+    pub(in crate::node) fn observe(&mut self, core: &raft_core::Node, now: Timestamp) {
         self.settle(core);
         let patience = core.election_timeout_min().saturating_mul(PATIENCE_ELECTION_TIMEOUTS);
         self.observe_leader(core.leader_in_contact(), now, patience);
@@ -170,7 +170,7 @@ impl PeerSet {
     }
 
     /// When [`observe`](Self::observe) has to be called again although nothing happens.
-    pub(super) fn deadline(&self) -> Option<Timestamp> {
+    pub(in crate::node) fn deadline(&self) -> Option<Timestamp> {
         let removal = self.previous_until.filter(|_| !self.previous.members().is_empty());
         [removal, self.outsiders.deadline()].into_iter().flatten().min()
     }

@@ -71,61 +71,61 @@ pub struct NodeCounters {
 
 /// A write of the log.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct LogWrite {
-    pub(super) began: Instant,
-    pub(super) changes: u64,
+pub(in crate::node) struct LogWrite {
+    pub(in crate::node) began: Instant,
+    pub(in crate::node) changes: u64,
     /// The weight of the entries.
-    pub(super) bytes: u64,
+    pub(in crate::node) bytes: u64,
 }
 
 /// The counters while the node runs.
 #[derive(Debug, Default)]
-pub(super) struct Counters {
-    pub(super) proposals: Count,
-    pub(super) proposals_busy: Count,
-    pub(super) proposals_redirected: Count,
-    pub(super) proposals_failed_otherwise: Count,
-    pub(super) reads: Count,
-    pub(super) reads_failed: Count,
-    pub(super) persists: Count,
-    pub(super) persist_time: DurationRecorder,
-    pub(super) apply_batches: Count,
-    pub(super) applied_entries: Count,
-    pub(super) apply_failures: Count,
-    pub(super) apply_nanos: Count,
-    pub(super) messages_received: Count,
-    pub(super) messages_sent: Count,
-    pub(super) inbox_dropped: Count,
-    pub(super) messages_refused: Count,
-    pub(super) acknowledgements_fell: Count,
-    pub(super) leader_changes: Count,
-    pub(super) leaders_seen: Count,
-    pub(super) storage_stalls: Count,
-    pub(super) snapshots_taken: Count,
-    pub(super) snapshots_failed: Count,
-    pub(super) snapshots_sent: Count,
-    pub(super) snapshots_received: Count,
-    pub(super) snapshots_restored: Count,
+pub(in crate::node) struct Counters {
+    pub(in crate::node) proposals: Count,
+    pub(in crate::node) proposals_busy: Count,
+    pub(in crate::node) proposals_redirected: Count,
+    pub(in crate::node) proposals_failed_otherwise: Count,
+    pub(in crate::node) reads: Count,
+    pub(in crate::node) reads_failed: Count,
+    pub(in crate::node) persists: Count,
+    pub(in crate::node) persist_time: DurationRecorder,
+    pub(in crate::node) apply_batches: Count,
+    pub(in crate::node) applied_entries: Count,
+    pub(in crate::node) apply_failures: Count,
+    pub(in crate::node) apply_nanos: Count,
+    pub(in crate::node) messages_received: Count,
+    pub(in crate::node) messages_sent: Count,
+    pub(in crate::node) inbox_dropped: Count,
+    pub(in crate::node) messages_refused: Count,
+    pub(in crate::node) acknowledgements_fell: Count,
+    pub(in crate::node) leader_changes: Count,
+    pub(in crate::node) leaders_seen: Count,
+    pub(in crate::node) storage_stalls: Count,
+    pub(in crate::node) snapshots_taken: Count,
+    pub(in crate::node) snapshots_failed: Count,
+    pub(in crate::node) snapshots_sent: Count,
+    pub(in crate::node) snapshots_received: Count,
+    pub(in crate::node) snapshots_restored: Count,
     /// The write of the log that is in progress; no part of [`NodeCounters`].
-    pub(super) log_write: Mutex<Option<LogWrite>>,
+    pub(in crate::node) log_write: Mutex<Option<LogWrite>>,
     /// The number of pending requests: it may fall, and is no part of [`NodeCounters`].
-    pub(super) pending: Count,
+    pub(in crate::node) pending: Count,
     /// The proposals among them.
-    pub(super) pending_proposals: Count,
+    pub(in crate::node) pending_proposals: Count,
 }
 
 impl Counters {
     /// A write of the log begins, or has ended.
-    pub(super) fn set_log_write(&self, write: Option<LogWrite>) {
+    pub(in crate::node) fn set_log_write(&self, write: Option<LogWrite>) {
         *self.log_write.lock().unwrap_or_else(PoisonError::into_inner) = write;
     }
 
     /// The write of the log that is in progress.
-    pub(super) fn log_write(&self) -> Option<LogWrite> {
+    pub(in crate::node) fn log_write(&self) -> Option<LogWrite> {
         *self.log_write.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn values(&self) -> NodeCounters {
+    pub(in crate::node) fn values(&self) -> NodeCounters {
         let (persist_time, long_persists) = self.persist_time.values();
         let proposals_busy = self.proposals_busy.get();
         let proposals_redirected = self.proposals_redirected.get();

@@ -1,7 +1,4 @@
-//! The caller's side of a running node.
-
-mod insight;
-mod settings;
+//! The handle, and the requests that it passes to the driver once.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,19 +9,21 @@ use bytes::Bytes;
 use raft_core::{Contradiction, Input, LogIndex, MembershipChange, NodeId, ReadConsistency};
 use tokio::sync::{oneshot, watch};
 
-use super::consistency::{Consistency, Freshness, ReadOutput};
-use super::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
-use super::peer_refusals::RefusedBy;
-use super::request::{
+use crate::node::consistency::{Consistency, Freshness, ReadOutput};
+use crate::node::error::{
+    ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError,
+};
+use crate::node::mailbox::request::{
     AdminCommand, QueuedMembershipChange, QueuedProposal, QueuedRead, QueuedTransfer,
 };
-use super::shared::Shared;
-use super::snapshots::report::SnapshotRequest;
-use super::snapshots::{CapturedState, SnapshotRequestError};
-use super::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
+use crate::node::observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
+use crate::node::peers::peer_refusals::RefusedBy;
+use crate::node::shared::Shared;
+use crate::node::snapshots::report::SnapshotRequest;
+use crate::node::snapshots::{CapturedState, SnapshotRequestError};
 
 /// How long [`NodeHandle::status`] waits for the driver.
-const STATUS_TIME_MAX: Duration = Duration::from_secs(1);
+pub(super) const STATUS_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// A handle to a node.
 ///
@@ -68,7 +67,7 @@ struct LastHandle {
 }
 
 impl NodeHandle {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
+    pub(in crate::node) fn new(shared: Arc<Shared>) -> Self {
         Self { inner: Arc::new(LastHandle { shared }) }
     }
 
@@ -297,7 +296,7 @@ impl NodeHandle {
         let _ = receiver.await;
     }
 
-    fn shared(&self) -> &Shared {
+    pub(super) fn shared(&self) -> &Shared {
         &self.inner.shared
     }
 }

@@ -8,13 +8,15 @@ use raft_core::{Budget, Message};
 use tokio::sync::oneshot;
 
 use super::arrivals::Arrivals;
-use super::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
 use super::queue_limits::{QueueLimits, busy};
 use super::request::{
     AdminCommand, QueuedMembershipChange, QueuedProposal, QueuedRead, QueuedTransfer,
 };
-use super::snapshots::SnapshotRequestError;
-use super::snapshots::report::SnapshotRequest;
+use crate::node::error::{
+    ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError,
+};
+use crate::node::snapshots::SnapshotRequestError;
+use crate::node::snapshots::report::SnapshotRequest;
 
 /// Transfers, and changes of the membership, that wait for the driver. The core carries out one at a time.
 const TRANSFERS_MAX: usize = 16;
@@ -25,7 +27,7 @@ const SNAPSHOT_REQUESTS_MAX: usize = 16;
 /// Collects what arrives from callers, peers and threads, and wakes the driver once for all of it.
 /// The driver takes the whole content in exchange for an empty one.
 #[derive(Debug)]
-pub(super) struct Mailbox {
+pub(in crate::node) struct Mailbox {
     limits: QueueLimits,
     state: Mutex<State>,
 }
@@ -54,12 +56,12 @@ enum Phase {
 }
 
 impl Mailbox {
-    pub(super) fn new(limits: QueueLimits) -> Self {
+    pub(in crate::node) fn new(limits: QueueLimits) -> Self {
         Self { limits, state: Mutex::default() }
     }
 
     /// Queues a proposal.
-    pub(super) fn propose(&self, proposal: QueuedProposal) -> Result<(), ProposeError> {
+    pub(in crate::node) fn propose(&self, proposal: QueuedProposal) -> Result<(), ProposeError> {
         let mut state = self.state();
         if state.phase > Phase::Open {
             return Err(ProposeError::Stopped);
@@ -78,7 +80,7 @@ impl Mailbox {
     }
 
     /// Queues a read.
-    pub(super) fn read(&self, read: QueuedRead) -> Result<(), ReadError> {
+    pub(in crate::node) fn read(&self, read: QueuedRead) -> Result<(), ReadError> {
         let mut state = self.state();
         if state.phase > Phase::Open {
             return Err(ReadError::Stopped);
@@ -97,7 +99,7 @@ impl Mailbox {
     }
 
     /// Queues a transfer of the leadership.
-    pub(super) fn transfer(&self, transfer: QueuedTransfer) -> Result<(), TransferError> {
+    pub(in crate::node) fn transfer(&self, transfer: QueuedTransfer) -> Result<(), TransferError> {
         let mut state = self.state();
         if state.phase > Phase::Open {
             return Err(TransferError::Stopped);
@@ -111,7 +113,10 @@ impl Mailbox {
     }
 
     /// Queues a request for a capture or a compaction.
-    pub(super) fn snapshot(&self, request: SnapshotRequest) -> Result<(), SnapshotRequestError> {
+    pub(in crate::node) fn snapshot(
+        &self,
+        request: SnapshotRequest,
+    ) -> Result<(), SnapshotRequestError> {
         let mut state = self.state();
         if state.phase > Phase::Open {
             return Err(SnapshotRequestError::Stopped);
@@ -125,7 +130,7 @@ impl Mailbox {
     }
 
     /// Queues a change of the membership.
-    pub(super) fn change_membership(
+    pub(in crate::node) fn change_membership(
         &self,
         change: QueuedMembershipChange,
     ) -> Result<(), ChangeMembershipError> {
@@ -142,7 +147,7 @@ impl Mailbox {
     }
 
     /// Queues an admin command. It is dropped when the node shuts down or has stopped.
-    pub(super) fn admin(&self, command: AdminCommand) {
+    pub(in crate::node) fn admin(&self, command: AdminCommand) {
         let mut state = self.state();
         if state.phase == Phase::Open {
             state.arrivals.admin_commands.push(command);
@@ -152,7 +157,7 @@ impl Mailbox {
 
     /// Requests that the driver publishes the status. The request is dropped once the driver has
     /// published the last one.
-    pub(super) fn request_status(&self, published: oneshot::Sender<()>) {
+    pub(in crate::node) fn request_status(&self, published: oneshot::Sender<()>) {
         let mut state = self.state();
         if state.phase < Phase::Stopping {
             state.arrivals.status_requests.push(published);
@@ -161,7 +166,7 @@ impl Mailbox {
     }
 
     /// Queues messages with their weights in bytes; returns how many did not fit.
-    pub(super) fn deliver(&self, messages: impl Iterator<Item = (Message, u64)>) -> u64 {
+    pub(in crate::node) fn deliver(&self, messages: impl Iterator<Item = (Message, u64)>) -> u64 {
         let mut dropped = 0;
         let mut state = self.state();
         if state.phase >= Phase::Stopping {
@@ -185,7 +190,7 @@ impl Mailbox {
 
     /// Adds content that needs no limit here: completions, whose number the core's limits bound,
     /// and unreachable peers.
-    pub(super) fn post(&self, add: impl FnOnce(&mut Arrivals)) {
+    pub(in crate::node) fn post(&self, add: impl FnOnce(&mut Arrivals)) {
         let mut state = self.state();
         if state.phase < Phase::Closed {
             add(&mut state.arrivals);
@@ -194,20 +199,24 @@ impl Mailbox {
     }
 
     /// Refuses further requests and lets the driver stop once no request is pending.
-    pub(super) fn shut_down(&self) {
+    pub(in crate::node) fn shut_down(&self) {
         self.advance(Phase::Draining);
         self.post(|arrivals| arrivals.shutdown = true);
     }
 
     /// Stops the node; the first of several reasons counts.
-    pub(super) fn fail(&self, reason: StopReason) {
+    pub(in crate::node) fn fail(&self, reason: StopReason) {
         self.post(|arrivals| {
             arrivals.failure.get_or_insert(reason);
         });
     }
 
     /// Exchanges the content for `empty`, or registers the driver's waker if there is none.
-    pub(super) fn poll_take(&self, context: &Context<'_>, empty: &mut Arrivals) -> Poll<()> {
+    pub(in crate::node) fn poll_take(
+        &self,
+        context: &Context<'_>,
+        empty: &mut Arrivals,
+    ) -> Poll<()> {
         let mut state = self.state();
         if state.pending {
             state.pending = false;
@@ -222,18 +231,18 @@ impl Mailbox {
     }
 
     /// Accepts only completions from now on, and drops the status requests.
-    pub(super) fn stop(&self) {
+    pub(in crate::node) fn stop(&self) {
         self.advance(Phase::Stopping);
         self.state().arrivals.status_requests.clear();
     }
 
     /// Whether the driver runs no further cycle.
-    pub(super) fn is_stopping(&self) -> bool {
+    pub(in crate::node) fn is_stopping(&self) -> bool {
         self.state().phase >= Phase::Stopping
     }
 
     /// Accepts nothing from now on, and returns the content.
-    pub(super) fn close(&self) -> Arrivals {
+    pub(in crate::node) fn close(&self) -> Arrivals {
         self.advance(Phase::Closed);
         let mut state = self.state();
         state.pending = false;
@@ -241,12 +250,12 @@ impl Mailbox {
     }
 
     /// The bounds of the queues.
-    pub(super) const fn limits(&self) -> QueueLimits {
+    pub(in crate::node) const fn limits(&self) -> QueueLimits {
         self.limits
     }
 
     /// The number of messages, proposals and reads in the mailbox.
-    pub(super) fn depths(&self) -> (usize, usize, usize) {
+    pub(in crate::node) fn depths(&self) -> (usize, usize, usize) {
         let state = self.state();
         let queued = &state.arrivals;
         (queued.messages.len(), queued.proposals.len(), queued.reads.len())
@@ -277,7 +286,7 @@ fn wake(mut state: MutexGuard<'_, State>) {
 #[cfg(test)]
 impl Mailbox {
     /// What the driver would take now.
-    pub(super) fn take_now(&self) -> Option<Arrivals> {
+    pub(in crate::node) fn take_now(&self) -> Option<Arrivals> {
         let mut arrivals = Arrivals::default();
         let taken = self.poll_take(&Context::from_waker(Waker::noop()), &mut arrivals);
         taken.is_ready().then_some(arrivals)
@@ -289,8 +298,8 @@ mod tests {
     use bytes::Bytes;
     use raft_core::{Input, MembershipChange, NodeId};
 
-    use super::super::consistency::Consistency;
     use super::*;
+    use crate::node::consistency::Consistency;
 
     fn mailbox() -> Mailbox {
         let mut limits = QueueLimits::default();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use raft_core::NodeId;
 
 use super::exclusion::Exclusion;
-use super::snapshots::{TransferDirection, TransferProgress};
+use crate::node::snapshots::{TransferDirection, TransferProgress};
 
 /// What a node waits for at one moment, and why.
 ///

@@ -5,47 +5,47 @@ use raft_core::ports::QueryError;
 use raft_core::{ApplyFailure, EntriesFetched, LogIndex, Message, NodeId, PersistId, RequestId};
 use tokio::sync::oneshot;
 
-use super::error::StopReason;
 use super::request::{
     AdminCommand, QueuedMembershipChange, QueuedProposal, QueuedRead, QueuedTransfer,
 };
-use super::snapshots::report::{SnapshotReport, SnapshotRequest};
+use crate::node::error::StopReason;
+use crate::node::snapshots::report::{SnapshotReport, SnapshotRequest};
 
 /// Everything that has arrived since the driver's last cycle.
 #[derive(Debug, Default)]
-pub(super) struct Arrivals {
+pub(in crate::node) struct Arrivals {
     /// From peers, in the order of arrival.
-    pub(super) messages: Vec<Message>,
+    pub(in crate::node) messages: Vec<Message>,
     /// The weight of `messages`.
-    pub(super) message_bytes: u64,
+    pub(in crate::node) message_bytes: u64,
     /// Peers that the transport cannot reach, without duplicates.
-    pub(super) unreachable: Vec<NodeId>,
-    pub(super) proposals: Vec<QueuedProposal>,
+    pub(in crate::node) unreachable: Vec<NodeId>,
+    pub(in crate::node) proposals: Vec<QueuedProposal>,
     /// The length of the commands in `proposals`.
-    pub(super) proposal_bytes: u64,
-    pub(super) reads: Vec<QueuedRead>,
+    pub(in crate::node) proposal_bytes: u64,
+    pub(in crate::node) reads: Vec<QueuedRead>,
     /// The length of the queries in `reads`.
-    pub(super) read_bytes: u64,
-    pub(super) transfers: Vec<QueuedTransfer>,
-    pub(super) membership_changes: Vec<QueuedMembershipChange>,
-    pub(super) admin_commands: Vec<AdminCommand>,
-    pub(super) snapshot_requests: Vec<SnapshotRequest>,
+    pub(in crate::node) read_bytes: u64,
+    pub(in crate::node) transfers: Vec<QueuedTransfer>,
+    pub(in crate::node) membership_changes: Vec<QueuedMembershipChange>,
+    pub(in crate::node) admin_commands: Vec<AdminCommand>,
+    pub(in crate::node) snapshot_requests: Vec<SnapshotRequest>,
     /// Notified when the driver has published the status.
-    pub(super) status_requests: Vec<oneshot::Sender<()>>,
+    pub(in crate::node) status_requests: Vec<oneshot::Sender<()>>,
     /// The highest persist that is durable.
-    pub(super) persisted: Option<PersistId>,
-    pub(super) fetched: Vec<EntriesFetched>,
-    pub(super) applier_reports: Vec<ApplierReport>,
-    pub(super) snapshot_reports: Vec<SnapshotReport>,
+    pub(in crate::node) persisted: Option<PersistId>,
+    pub(in crate::node) fetched: Vec<EntriesFetched>,
+    pub(in crate::node) applier_reports: Vec<ApplierReport>,
+    pub(in crate::node) snapshot_reports: Vec<SnapshotReport>,
     /// Whether the node shuts down once its pending requests have an outcome.
-    pub(super) shutdown: bool,
+    pub(in crate::node) shutdown: bool,
     /// Why the node must stop now.
-    pub(super) failure: Option<StopReason>,
+    pub(in crate::node) failure: Option<StopReason>,
 }
 
 /// A completion of the applier.
 #[derive(Debug)]
-pub(super) enum ApplierReport {
+pub(in crate::node) enum ApplierReport {
     /// Everything up to `last` is applied and flushed, with these outputs.
     Applied { last: LogIndex, outputs: Vec<(RequestId, Bytes)> },
     /// The effect of every entry up to this one is durable in the state machine.
@@ -58,7 +58,7 @@ pub(super) enum ApplierReport {
 
 impl Arrivals {
     /// Prepares the processed content for reuse: its vectors are empty and keep their capacity.
-    pub(super) const fn reset_weights(&mut self) {
+    pub(in crate::node) const fn reset_weights(&mut self) {
         self.message_bytes = 0;
         self.proposal_bytes = 0;
         self.read_bytes = 0;

@@ -13,7 +13,7 @@ use super::log_limit::LogLimit;
 /// Publishes, logs and counts the events of the core. Events that a peer or a failing state machine can cause
 /// at any rate have a limit on their lines.
 #[derive(Debug)]
-pub(super) struct EventLog {
+pub(in crate::node) struct EventLog {
     counters: Arc<Counters>,
     publisher: EventPublisher,
     pre_votes: LogLimit,
@@ -23,7 +23,7 @@ pub(super) struct EventLog {
 }
 
 impl EventLog {
-    pub(super) fn new(counters: Arc<Counters>, publisher: EventPublisher) -> Self {
+    pub(in crate::node) fn new(counters: Arc<Counters>, publisher: EventPublisher) -> Self {
         Self {
             counters,
             publisher,
@@ -34,7 +34,7 @@ impl EventLog {
         }
     }
 
-    pub(super) fn record(&mut self, event: Event) {
+    pub(in crate::node) fn record(&mut self, event: Event) {
         self.publisher.publish(&event);
         match event {
             Event::RoleChanged { role, term, cause } => self.record_role(role, term, cause),
@@ -167,8 +167,8 @@ mod tests {
     use tracing::field::{Field, Visit};
     use tracing::span;
 
-    use super::super::event_stream::EventSource;
     use super::*;
+    use crate::node::observation::event_stream::EventSource;
 
     /// Keeps what is logged: the level, the message, and the fields in their order.
     #[derive(Clone, Default)]

@@ -6,15 +6,15 @@ use std::time::Instant;
 use raft_core::ports::{LogStore, StoreError};
 use raft_core::{Entry, LogId, Persist};
 
-use super::counters::{Counters, LogWrite};
-use super::error::StopReason;
 use super::executor::Executor;
-use super::mailbox::Mailbox;
+use crate::node::error::StopReason;
+use crate::node::mailbox::Mailbox;
+use crate::node::observation::counters::{Counters, LogWrite};
 
 /// Work for the persister.
 #[allow(clippy::large_enum_variant, reason = "nearly every task is a persist")]
 #[derive(Debug)]
-pub(super) enum LogTask {
+pub(in crate::node) enum LogTask {
     /// Make this change durable.
     Persist(Persist),
     /// Remove the entries up to this one.
@@ -22,12 +22,12 @@ pub(super) enum LogTask {
 }
 
 /// Owns the log store on its thread.
-pub(super) struct Persister {
-    pub(super) store: Box<dyn LogStore>,
-    pub(super) mailbox: Arc<Mailbox>,
-    pub(super) counters: Arc<Counters>,
+pub(in crate::node) struct Persister {
+    pub(in crate::node) store: Box<dyn LogStore>,
+    pub(in crate::node) mailbox: Arc<Mailbox>,
+    pub(in crate::node) counters: Arc<Counters>,
     /// Empty between batches.
-    pub(super) persists: Vec<Persist>,
+    pub(in crate::node) persists: Vec<Persist>,
 }
 
 impl Executor<LogTask> for Persister {

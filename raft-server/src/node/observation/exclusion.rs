@@ -6,7 +6,7 @@ use std::fmt;
 use raft_core::ports::PeerRefusal;
 use raft_core::{Identity, Incarnation, NodeId, Participation};
 
-use super::peer_refusals::RefusedBy;
+use crate::node::peers::peer_refusals::RefusedBy;
 
 /// Why a node takes no part in its cluster. Displayed with the command that ends it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -31,7 +31,7 @@ pub enum Exclusion {
 impl Exclusion {
     /// What the configuration in force and the peers make of a node. A node that knows a leader is refused
     /// only if that leader refuses it: what other followers think may be older than its admission.
-    pub(super) fn of(
+    pub(in crate::node) fn of(
         identity: Identity,
         participation: Participation,
         leader: Option<NodeId>,

@@ -1,0 +1,7 @@
+//! The task that owns the core, and the requests that it has taken.
+
+mod ages;
+mod cycle;
+pub(super) mod pending_requests;
+
+pub(super) use cycle::Driver;

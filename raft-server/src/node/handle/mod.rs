@@ -1,0 +1,7 @@
+//! The caller's side of a running node.
+
+mod insight;
+mod node_handle;
+mod settings;
+
+pub use node_handle::NodeHandle;
