@@ -29,6 +29,9 @@ use crate::node::snapshots::dispatch::SnapshotDispatch;
 use crate::node::threads::Threads;
 use crate::node::threads::executor::panic_message;
 
+/// The name by which filters of logs select these lines.
+const TARGET: &str = "raft_server::node::driver";
+
 /// Steps the core with everything that arrives and dispatches the effects, until the node stops.
 ///
 /// Fields are dropped in the order of declaration: the transport is closed and the threads have
@@ -377,7 +380,7 @@ impl Driver {
             before.map(|before| before.term) != found.map(|found| found.term)
         });
         if let (true, Some(found)) = (changed, found) {
-            tracing::error!("{found}");
+            tracing::error!(target: TARGET, "{found}");
         }
     }
 
@@ -434,10 +437,10 @@ impl Driver {
             (reason, _) => reason,
         };
         if matches!(reason, StopReason::Shutdown) {
-            tracing::info!("the node has shut down");
+            tracing::info!(target: TARGET, "the node has shut down");
         } else {
             let error: &dyn std::error::Error = &reason;
-            tracing::error!(error, "the node has stopped");
+            tracing::error!(target: TARGET, error, "the node has stopped");
         }
         self.stop.reason = Some(reason);
     }

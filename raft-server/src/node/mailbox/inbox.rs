@@ -10,6 +10,9 @@ use crate::node::observation::counters::Counters;
 use crate::node::peers::peer_refusals::{PeerRefusals, RefusedBy};
 use crate::node::snapshots::Snapshots;
 
+/// The name by which filters of logs select these lines.
+const TARGET: &str = "raft_server::node::inbox";
+
 /// Puts what the transport receives into the mailbox.
 #[derive(Debug)]
 pub(in crate::node) struct NodeInbox {
@@ -51,7 +54,7 @@ impl Inbox for NodeInbox {
     }
 
     fn refused_by_peer(&self, peer: NodeId, refusal: PeerRefusal, reason: &str) {
-        tracing::error!(%peer, reason, "a peer refuses this node");
+        tracing::error!(target: TARGET, %peer, reason, "a peer refuses this node");
         self.refusals.insert(peer, RefusedBy { refusal, reason: reason.to_owned() });
     }
 

@@ -10,6 +10,9 @@ use super::counters::Counters;
 use super::event_stream::EventPublisher;
 use super::log_limit::LogLimit;
 
+/// The name by which filters of logs select these lines.
+const TARGET: &str = "raft_server::node::event_log";
+
 /// Publishes, logs and counts the events of the core. Events that a peer or a failing state machine can cause
 /// at any rate have a limit on their lines.
 #[derive(Debug)]
@@ -38,43 +41,43 @@ impl EventLog {
         self.publisher.publish(&event);
         match event {
             Event::RoleChanged { role, term, cause } => self.record_role(role, term, cause),
-            Event::TermEntered { term } => tracing::debug!(%term, "term entered"),
+            Event::TermEntered { term } => tracing::debug!(target: TARGET, %term, "term entered"),
             Event::FollowerSilent { follower, match_index } => {
-                tracing::warn!(%follower, acknowledged = %match_index, "follower does not respond");
+                tracing::warn!(target: TARGET, %follower, acknowledged = %match_index, "follower does not respond");
             }
             Event::FollowerResponds { follower } => {
-                tracing::info!(%follower, "follower responds again");
+                tracing::info!(target: TARGET, %follower, "follower responds again");
             }
             Event::LeaderDiscovered { leader, term } => {
-                tracing::info!(%leader, %term, "leader known");
+                tracing::info!(target: TARGET, %leader, %term, "leader known");
             }
             Event::Truncated { from, last } => {
-                tracing::info!(%from, %last, "conflicting suffix of the log removed");
+                tracing::info!(target: TARGET, %from, %last, "conflicting suffix of the log removed");
             }
             Event::MessageRefused { from, kind, reason } => {
                 self.counters.messages_refused.add(1);
                 if let Some(suppressed) = self.refused_messages.permit(Instant::now()) {
-                    tracing::warn!(%from, kind, ?reason, suppressed, "message refused");
+                    tracing::warn!(target: TARGET, %from, kind, ?reason, suppressed, "message refused");
                 }
             }
             Event::ApplyFailed { index, reason } => {
                 if let Some(suppressed) = self.apply_failures.permit(Instant::now()) {
-                    tracing::error!(%index, reason, suppressed, "the state machine failed");
+                    tracing::error!(target: TARGET, %index, reason, suppressed, "the state machine failed");
                 }
             }
             Event::ApplyRetried { index } => {
                 if let Some(suppressed) = self.apply_retries.permit(Instant::now()) {
-                    tracing::info!(%index, suppressed, "the failed entry is retried");
+                    tracing::info!(target: TARGET, %index, suppressed, "the failed entry is retried");
                 }
             }
             Event::TransferStarted { to } => {
-                tracing::info!(%to, "leadership is being transferred");
+                tracing::info!(target: TARGET, %to, "leadership is being transferred");
             }
             Event::TransferCompleted { leader, term } => {
-                tracing::info!(%leader, %term, "leadership transferred");
+                tracing::info!(target: TARGET, %leader, %term, "leadership transferred");
             }
             Event::TransferFailed { to, failure } => {
-                tracing::warn!(%to, %failure, "leadership not transferred");
+                tracing::warn!(target: TARGET, %to, %failure, "leadership not transferred");
             }
             Event::Compacted { .. }
             | Event::SnapshotSending { .. }
@@ -86,7 +89,7 @@ impl EventLog {
             }
             Event::SettingsContradicted { version, rule } => {
                 tracing::warn!(
-                    %version, %rule,
+                    target: TARGET, %version, %rule,
                     "the replicated settings contradict those of this node; change one of them"
                 );
             }
@@ -101,7 +104,7 @@ impl EventLog {
         if cause == RoleCause::StorageStalled {
             self.counters.storage_stalls.add(1);
             tracing::error!(
-                ?role, %term,
+                target: TARGET, ?role, %term,
                 "the disk of the log makes no progress: leadership or candidacy is given up"
             );
         }
@@ -111,14 +114,14 @@ impl EventLog {
             RoleKind::Follower | RoleKind::Candidate | RoleKind::Leader => Some(0),
         };
         if let Some(suppressed) = permitted {
-            tracing::info!(?role, %term, ?cause, suppressed, "role changed");
+            tracing::info!(target: TARGET, ?role, %term, ?cause, suppressed, "role changed");
         }
     }
 
     fn record_fallen_acknowledgement(&self, follower: NodeId, from: LogIndex, to: LogIndex) {
         self.counters.acknowledgements_fell.add(1);
         tracing::error!(
-            %follower, acknowledged = %from, last = %to,
+            target: TARGET, %follower, acknowledged = %from, last = %to,
             "a follower has lost entries that it had acknowledged: start it with another data directory \
              and replace the member"
         );
@@ -129,16 +132,18 @@ impl EventLog {
 #[allow(clippy::wildcard_enum_match_arm, reason = "`record` handles every other event")]
 fn record_snapshot(event: &Event) {
     match event {
-        Event::Compacted { base } => tracing::debug!(%base, "log compacted"),
-        Event::SnapshotSending { to, last } => tracing::info!(%to, %last, "sending a snapshot"),
+        Event::Compacted { base } => tracing::debug!(target: TARGET, %base, "log compacted"),
+        Event::SnapshotSending { to, last } => {
+            tracing::info!(target: TARGET, %to, %last, "sending a snapshot")
+        }
         Event::SnapshotSent { to, last, outcome } => {
-            tracing::info!(%to, %last, ?outcome, "transfer of a snapshot ended");
+            tracing::info!(target: TARGET, %to, %last, ?outcome, "transfer of a snapshot ended");
         }
         Event::SnapshotInstalled { last, replaced, keeps_later_entries } => {
-            tracing::info!(%last, %replaced, keeps_later_entries, "snapshot installed");
+            tracing::info!(target: TARGET, %last, %replaced, keeps_later_entries, "snapshot installed");
         }
         Event::SnapshotDiscarded { last } => {
-            tracing::debug!(%last, "snapshot discarded: its last entry is committed here");
+            tracing::debug!(target: TARGET, %last, "snapshot discarded: its last entry is committed here");
         }
         _ => {}
     }
@@ -150,7 +155,7 @@ fn log_membership(version: LogIndex, membership: &Membership) {
         ids.join(" ")
     };
     tracing::info!(
-        %version,
+        target: TARGET, %version,
         voters = list(&membership.voters),
         outgoing = list(&membership.outgoing),
         learners = list(&membership.learners),

@@ -11,6 +11,9 @@ use tokio::sync::watch;
 use super::outsiders::Outsiders;
 use crate::node::observation::status::MembershipInForce;
 
+/// The name by which filters of logs select these lines.
+const TARGET: &str = "raft_server::node::peer_set";
+
 /// How many election timeouts a node waits for a leader that it knows, and for a removed node to learn of its
 /// removal.
 const PATIENCE_ELECTION_TIMEOUTS: u32 = 10;
@@ -227,12 +230,14 @@ impl PeerSet {
 
 fn log_participation(participation: Participation) {
     match participation {
-        Participation::Voter => tracing::info!("this node is a voter"),
-        Participation::Learner => tracing::info!("this node is a learner"),
-        Participation::NotAMember => tracing::info!("this node is not a member"),
-        Participation::Removed => tracing::warn!("this node was removed and has no vote"),
+        Participation::Voter => tracing::info!(target: TARGET, "this node is a voter"),
+        Participation::Learner => tracing::info!(target: TARGET, "this node is a learner"),
+        Participation::NotAMember => tracing::info!(target: TARGET, "this node is not a member"),
+        Participation::Removed => {
+            tracing::warn!(target: TARGET, "this node was removed and has no vote")
+        }
         Participation::NotAdmitted { admitted } => {
-            tracing::error!(%admitted, "another incarnation of this node is admitted");
+            tracing::error!(target: TARGET, %admitted, "another incarnation of this node is admitted");
         }
     }
 }

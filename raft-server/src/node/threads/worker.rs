@@ -19,6 +19,9 @@ use crate::node::error::StopReason;
 use crate::node::host::{Host, NodeThread};
 use crate::node::mailbox::Mailbox;
 
+/// The name by which filters of logs select these lines.
+const TARGET: &str = "raft_server::node::worker";
+
 /// The longest time that is waited: a later end may be no valid time.
 const DISTANT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
@@ -135,7 +138,7 @@ impl<T> Worker<T> {
     fn on_left_behind(&self) {
         let (port, waited) = (self.kind.port(), self.end_time.time_max);
         tracing::error!(
-            port,
+            target: TARGET, port,
             ?waited,
             "a call of a port does not return: its thread is left behind, and what it has open is \
              closed only when the call returns or the process ends"
