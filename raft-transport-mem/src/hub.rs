@@ -3,8 +3,10 @@
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use bytes::Bytes;
 use raft_core::ports::{
-    Inbox, MembershipVersions, PeerAddress, SnapshotOutcome, SnapshotTransfer, Transport,
+    HOST_MESSAGE_BYTES_MAX, Inbox, MembershipVersions, NotSent, PeerAddress, SnapshotOutcome,
+    SnapshotTransfer, Transport,
 };
 use raft_core::{LogIndex, Message, NodeId};
 
@@ -123,20 +125,31 @@ impl Hub {
     }
 }
 
+impl MemTransport {
+    /// The way to a peer, while the two are connected.
+    fn link_to(&self, to: NodeId) -> Option<Arc<Link>> {
+        let network = self.hub.read();
+        let connects = network.is_current(self.node, self.join) && network.connects(self.node, to);
+        network.endpoints.get(&to).filter(|_| connects).map(|endpoint| endpoint.link.clone())
+    }
+}
+
 impl Transport for MemTransport {
     fn send(&self, message: Message) {
-        let link = {
-            let network = self.hub.read();
-            let is_current = network.is_current(self.node, self.join);
-            if !is_current || message.from != self.node || !network.connects(self.node, message.to)
-            {
-                return;
-            }
-            network.endpoints.get(&message.to).map(|endpoint| endpoint.link.clone())
-        };
-        if let Some(link) = link {
+        if message.from == self.node
+            && let Some(link) = self.link_to(message.to)
+        {
             link.push(message);
         }
+    }
+
+    fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {
+        if payload.len() > HOST_MESSAGE_BYTES_MAX {
+            return Err(NotSent::Unsupported);
+        }
+        let link = self.link_to(to).ok_or(NotSent::Unreachable)?;
+        link.inbox().deliver_from_host(self.node, payload);
+        Ok(())
     }
 
     /// Starts a thread for the transfer.

@@ -135,8 +135,14 @@ fn hellos() -> Vec<Vec<u8>> {
         bootstrap_fingerprint: Some(0xf00d),
         membership_version: Some(LogIndex(9)),
     };
-    let hello =
-        Hello { versions: SUPPORTED, instance: 7, sequence: 2, frame_bytes_max: 16 << 20, claims };
+    let hello = Hello {
+        versions: SUPPORTED,
+        instance: 7,
+        sequence: 2,
+        frame_bytes_max: 16 << 20,
+        claims,
+        has_host_messages: true,
+    };
     vec![encoded_hello(hello)]
 }
 

@@ -24,6 +24,8 @@ pub(crate) const SUPPORTED: VersionRange = match VersionRange::new(1, SNAPSHOT_S
 };
 /// The first version with streams of snapshots, and with claims in the hello.
 pub(crate) const SNAPSHOT_STREAMS: u16 = 2;
+/// The flag for host messages. It shares a byte with those for the claims that are present.
+const HOST_MESSAGES: u8 = 1 << 7;
 /// The size of the fields of version 1.
 const BYTES: usize = 2 + 2 + 8 + 8 + 4;
 /// The size of the fields that version 2 adds.
@@ -45,6 +47,8 @@ pub(crate) struct Hello {
     pub(crate) frame_bytes_max: u32,
     /// What the sender states about the two nodes, from version 2 on.
     pub(crate) claims: Claims,
+    /// Whether the sender accepts streams with host messages.
+    pub(crate) has_host_messages: bool,
 }
 
 /// What a node states about itself and about the receiver of its hello. Absent values are not
@@ -72,7 +76,7 @@ impl Hello {
         buffer.put_u64(self.sequence);
         buffer.put_u32(self.frame_bytes_max);
         if self.versions.highest() >= SNAPSHOT_STREAMS {
-            self.claims.encode(buffer);
+            self.claims.encode(if self.has_host_messages { HOST_MESSAGES } else { 0 }, buffer);
         }
     }
 
@@ -87,6 +91,8 @@ impl Hello {
             instance: frame.get_u64(),
             sequence: frame.get_u64(),
             frame_bytes_max: frame.get_u32(),
+            has_host_messages: highest >= SNAPSHOT_STREAMS
+                && frame.first().is_some_and(|flags| flags & HOST_MESSAGES != 0),
             claims: if highest < SNAPSHOT_STREAMS {
                 Claims::default()
             } else {
@@ -103,10 +109,10 @@ impl Claims {
         [number(self.incarnation), number(self.admitted), self.bootstrap_fingerprint, version]
     }
 
-    fn encode(self, buffer: &mut Vec<u8>) {
+    fn encode(self, flags: u8, buffer: &mut Vec<u8>) {
         let values = self.values();
         let present = (0..).zip(values).map(|(bit, value)| u8::from(value.is_some()) << bit);
-        buffer.put_u8(present.sum());
+        buffer.put_u8(flags | present.sum::<u8>());
         for value in values {
             buffer.put_u64(value.unwrap_or_default());
         }
@@ -144,6 +150,7 @@ mod tests {
     fn hello() -> Hello {
         Hello {
             versions: SUPPORTED,
+            has_host_messages: false,
             instance: 7,
             sequence: 2,
             frame_bytes_max: 16 << 20,
@@ -174,7 +181,7 @@ mod tests {
     #[test]
     fn hello_round_trips_and_may_have_further_fields() {
         let versions = VersionRange::new(2, 7).unwrap();
-        let hello = Hello { versions, sequence: u64::MAX, ..hello() };
+        let hello = Hello { versions, sequence: u64::MAX, has_host_messages: true, ..hello() };
         let mut bytes = Vec::new();
         hello.encode(&mut bytes);
         assert_eq!(Hello::decode(Bytes::from(bytes.clone())), Some(hello));

@@ -72,6 +72,7 @@ pub(crate) async fn send_hello(
     let mut outgoing = open_stream(connection, StreamKind::Control).await?;
     let hello = Hello {
         versions: SUPPORTED,
+        has_host_messages: true,
         instance: shared.instance,
         sequence,
         frame_bytes_max: shared.config.frame_bytes_max,

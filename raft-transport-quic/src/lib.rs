@@ -39,6 +39,7 @@ pub mod fuzz_targets;
 mod handshake;
 mod hello;
 mod hello_exchange;
+mod host_messages;
 mod log_limit;
 mod metrics;
 mod names;

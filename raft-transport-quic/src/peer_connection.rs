@@ -2,17 +2,22 @@
 
 use std::array;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use quinn::Connection;
 use raft_core::ports::MembershipVersions;
 use raft_core::{Incarnation, NodeId};
+use tokio::sync::Semaphore;
 
 use crate::close::CloseCode;
 use crate::hello::Hello;
 use crate::outgoing::Outgoing;
 use crate::send_queue::{PushError, QueueLimits, SendQueue};
 use crate::stream_kind::StreamKind;
+
+/// The host messages to one peer that may wait for a stream.
+const HOST_MESSAGES_MAX: usize = 64;
 
 /// A connection to a peer on which the peer's hello has arrived.
 #[derive(Debug)]
@@ -24,6 +29,8 @@ pub(crate) struct PeerConnection {
     pub(crate) hello: Hello,
     /// The protocol version that both sides use.
     pub(crate) version: u16,
+    /// Limits the host messages that wait for a stream.
+    pub(crate) host_messages: Arc<Semaphore>,
     queues: [SendQueue; StreamKind::ALL.len()],
     /// The kinds of streams that the peer has opened, one bit each.
     opened: AtomicU8,
@@ -39,7 +46,8 @@ impl PeerConnection {
         let queues = array::from_fn(|_| SendQueue::new(limits));
         // The hello has arrived on the control stream.
         let opened = AtomicU8::new(bit(StreamKind::Control));
-        Self { quic, dialled_by, hello, version, queues, opened }
+        let host_messages = Arc::new(Semaphore::new(HOST_MESSAGES_MAX));
+        Self { quic, dialled_by, hello, version, host_messages, queues, opened }
     }
 
     /// Adds a message to the queue of a stream.

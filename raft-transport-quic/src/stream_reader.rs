@@ -10,6 +10,7 @@ use raft_core::wire::{self, DecodeError};
 use crate::close::CloseCode;
 use crate::connection_context::ConnectionContext;
 use crate::frame::{FRAME_HEADER_BYTES, FrameReader, FrameTooLarge};
+use crate::host_messages;
 use crate::metrics::{add, increment};
 use crate::peer_connection::PeerConnection;
 use crate::stream_kind::StreamKind;
@@ -24,6 +25,9 @@ pub(crate) async fn read_new_stream(
     let mut tag = [0];
     if incoming.read_exact(&mut tag).await.is_err() {
         return;
+    }
+    if tag[0] == host_messages::TAG {
+        return host_messages::receive(connection, context, incoming).await;
     }
     let Some(kind) = StreamKind::from_tag(tag[0]) else {
         if context.peer_is_newer {

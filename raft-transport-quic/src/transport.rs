@@ -6,8 +6,9 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_core::ports::{
-    Inbox, MembershipVersions, PeerAddress, SnapshotOutcome, SnapshotTransfer, Transport,
+    Inbox, MembershipVersions, NotSent, PeerAddress, SnapshotOutcome, SnapshotTransfer, Transport,
 };
 use raft_core::{LogIndex, Message, NodeId};
 use tokio::runtime::Handle;
@@ -17,6 +18,7 @@ use tokio::time::timeout;
 use crate::admission::{Admission, AdmissionLimits};
 use crate::config::QuicConfig;
 use crate::error::TransportError;
+use crate::host_messages;
 use crate::metrics::{AcceptCounts, AcceptMetrics, PeerStatus};
 use crate::names::Names;
 use crate::outgoing::LastEntries;
@@ -160,6 +162,12 @@ impl Transport for QuicTransport {
     /// The control stream has no entries, and a higher priority than the appends.
     fn send_urgent(&self, message: Message) {
         self.send_on(StreamKind::Control, message);
+    }
+
+    fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {
+        let connection = self.shared.peers().get(&to).and_then(|peer| peer.connection());
+        let connection = connection.ok_or(NotSent::Unreachable)?;
+        host_messages::send(&connection, &self.shared.runtime, payload)
     }
 
     fn send_snapshot(&self, transfer: SnapshotTransfer) {

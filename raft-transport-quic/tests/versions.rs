@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quinn::{ConnectionError, Endpoint};
-use raft_core::ports::{PeerAddress, Transport};
+use raft_core::ports::{HOST_MESSAGE_BYTES_MAX, NotSent, PeerAddress, Transport};
 use raft_transport_quic::tls::{PeerIdentity, Protocol, server_config};
 use raft_transport_quic::{CloseCode, PeerStatus, QuicTransport};
 
@@ -100,4 +100,29 @@ async fn dial_without_a_common_version_reports_both_ranges() {
     let end = tokio::time::timeout(WAIT_MAX, connection.closed()).await.unwrap();
     assert!(matches!(end, ConnectionError::ApplicationClosed(close)
         if close.error_code == CloseCode::Version.into()));
+}
+
+/// A node of release 0.1.0 would close the connection because of the unknown stream.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn host_messages_need_the_flag_in_the_hello_and_have_a_limit() {
+    const FLAGS_AT: usize = 1 + 4 + 24;
+    for (flags, sent) in [(0, Err(NotSent::Unsupported)), (0x80, Ok(()))] {
+        let ca = Authority::new("ours");
+        let (two, inbox) = start(TWO, ca.node(TWO));
+        configure(&two, ONE);
+        assert_eq!(two.send_to_host(ONE, "early".into()), Err(NotSent::Unreachable));
+        let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
+        let connection =
+            raw_dial(Some(&issued), &ca, Protocol::Peer, two.local_addr()).await.unwrap();
+        let mut hello = hello_of(1, 2);
+        hello[FLAGS_AT] = flags;
+        send_raw(&connection, &[hello, frame(&vote(ONE, TWO))].concat()).await.unwrap();
+        inbox.wait("the message behind the hello", |seen| seen.messages == 1);
+        assert_eq!(two.send_to_host(ONE, "request".into()), sent);
+
+        // The connection may be closed before everything is written.
+        let _ = send_raw(&connection, &vec![3; 1 + HOST_MESSAGE_BYTES_MAX + 1]).await;
+        let end = tokio::time::timeout(WAIT_MAX, connection.closed()).await.unwrap();
+        assert!(end.to_string().contains("a host message of more than"), "{end}");
+    }
 }

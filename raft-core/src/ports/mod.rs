@@ -28,4 +28,4 @@ pub use state_machine::{
     ApplyError, QueryError, STATE_CHECK_BYTES, SnapshotSource, StateCheck, StateMachine,
     StorageFailure,
 };
-pub use transport::{Inbox, PeerAddress, PeerRefusal, Transport};
+pub use transport::{HOST_MESSAGE_BYTES_MAX, Inbox, NotSent, PeerAddress, PeerRefusal, Transport};

@@ -1,7 +1,10 @@
 //! The transport of messages between nodes.
 
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
+
+use bytes::Bytes;
 
 use super::membership_versions::MembershipVersions;
 use super::snapshot_transfer::{
@@ -44,6 +47,20 @@ pub enum PeerRefusal {
     Version,
 }
 
+/// The length of the longest payload of [`Transport::send_to_host`].
+pub const HOST_MESSAGE_BYTES_MAX: usize = 256 << 10;
+
+/// Why a host message was not sent. It certainly does not arrive.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum NotSent {
+    /// The transport or the release of the peer has no host messages, or none of this length.
+    #[error("the transport or the peer does not support this host message")]
+    Unsupported,
+    /// There is no connection to the peer, or too much waits for it. Try again later.
+    #[error("the peer cannot be reached")]
+    Unreachable,
+}
+
 /// Sends messages to peers. The thread that steps the node calls it.
 pub trait Transport: Send + Sync + 'static {
     /// Sends a message to `message.to`. Never blocks. May drop the message without a report, but
@@ -56,6 +73,16 @@ pub trait Transport: Send + Sync + 'static {
     /// it like them.
     fn send_urgent(&self, message: Message) {
         self.send(message);
+    }
+
+    /// Sends a host message: bytes for the host of a peer ([`Inbox::deliver_from_host`]), which no core
+    /// sees. Never blocks. It arrives unaltered and **at most once**, in any order with others.
+    ///
+    /// # Errors
+    /// When it is known at once that the message does not arrive. The default supports none.
+    fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {
+        let _ = (to, payload);
+        Err(NotSent::Unsupported)
     }
 
     /// Replaces the set of peers: the nodes that are connected. Connections to other nodes are closed,
@@ -108,11 +135,52 @@ pub trait Transport: Send + Sync + 'static {
     }
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the method of the transport")]
+impl<T: Transport + ?Sized> Transport for Arc<T> {
+    fn send(&self, message: Message) {
+        T::send(self, message);
+    }
+
+    fn send_urgent(&self, message: Message) {
+        T::send_urgent(self, message);
+    }
+
+    fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {
+        T::send_to_host(self, to, payload)
+    }
+
+    fn set_peers(&self, peers: &[PeerAddress], membership_version: Option<LogIndex>) {
+        T::set_peers(self, peers, membership_version);
+    }
+
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
+        T::set_peers_of(self, peers, versions);
+    }
+
+    fn send_snapshot(&self, transfer: SnapshotTransfer) {
+        T::send_snapshot(self, transfer);
+    }
+
+    fn cancel_snapshot(&self, to: NodeId) {
+        T::cancel_snapshot(self, to);
+    }
+
+    fn message_bytes_max(&self) -> Option<u64> {
+        T::message_bytes_max(self)
+    }
+}
+
 /// Receives messages from a transport. Several threads of the transport call it at the same time.
 pub trait Inbox: Send + Sync + 'static {
     /// Takes a message whose sender is authenticated as `message.from`. Never blocks; a full inbox
     /// drops the message.
     fn deliver(&self, message: Message);
+
+    /// Takes a host message of the peer `from`, which is authenticated ([`Transport::send_to_host`]). Never
+    /// blocks. The default drops it; an inbox that wraps another one passes it on.
+    fn deliver_from_host(&self, from: NodeId, payload: Bytes) {
+        let _ = (from, payload);
+    }
 
     /// The transport has lost its connection to a peer or cannot establish one. Called once for
     /// each loss, not for each message.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerRefusal, SnapshotOffer, SnapshotResponse};
 use raft_core::{GroupId, Message, NodeId};
 
@@ -26,6 +27,7 @@ pub struct RecordingInbox {
 #[derive(Default, Debug)]
 pub(super) struct Record {
     pub(super) messages: Vec<Message>,
+    pub(super) host_messages: Vec<(NodeId, Bytes)>,
     pub(super) unreachable: Vec<NodeId>,
     /// The refusals of this node: by which peer, and the reason for logs.
     pub(super) refusals: Vec<(NodeId, PeerRefusal, String)>,
@@ -90,6 +92,11 @@ impl Inbox for RecordingInbox {
             record.messages.push(message);
         }
         drop(record);
+        self.changed.notify_all();
+    }
+
+    fn deliver_from_host(&self, from: NodeId, payload: Bytes) {
+        self.record().host_messages.push((from, payload));
         self.changed.notify_all();
     }
 

@@ -34,6 +34,7 @@ macro_rules! transport_suite {
             drops_messages_with_another_sender
             keeps_the_order_of_messages_of_a_kind
             carries_large_appends
+            delivers_host_messages_once_if_it_supports_them
             send_never_blocks_on_an_unreachable_peer
             queues_a_bounded_amount_for_an_unreachable_peer
             large_appends_do_not_delay_votes

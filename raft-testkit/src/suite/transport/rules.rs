@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::Transport;
+use raft_core::ports::{HOST_MESSAGE_BYTES_MAX, NotSent, Transport};
 use raft_core::{
     AppendEntries, AppendEntriesResponse, AppendOutcome, Body, DeclineReason, Entry, ForwardingId,
     LogId, LogIndex, LogSlice, Membership, Message, NodeId, PreVote, PreVoteResponse, Prng,
@@ -43,6 +43,24 @@ pub fn delivers_every_kind_of_message_unaltered<F: TransportFactory>(mut factory
         assert_eq!(copies, 1, "of {message:?} in {arrived:?}");
     }
     assert_eq!(arrived.len(), sent.len());
+}
+
+/// Host messages arrive unaltered, with their sender. One that arrives twice would change a membership twice.
+pub fn delivers_host_messages_once_if_it_supports_them<F: TransportFactory>(mut factory: F) {
+    let members = connected(&mut factory, 2);
+    let lengths = (0..10).chain([HOST_MESSAGE_BYTES_MAX]);
+    let sent: Vec<_> = lengths.map(|length| (ONE, Bytes::from(vec![7; length]))).collect();
+    for (_, payload) in &sent {
+        match members[0].transport.send_to_host(TWO, payload.clone()) {
+            Err(NotSent::Unsupported) if payload.is_empty() => return,
+            outcome => assert_eq!(outcome, Ok(()), "{} bytes", payload.len()),
+        }
+    }
+    let inbox = &members[1].inbox;
+    inbox.wait_until("every host message has arrived", |r| r.host_messages.len() >= sent.len());
+    let mut arrived = inbox.record().host_messages.clone();
+    arrived.sort();
+    assert!(arrived == sent, "other host messages have arrived than were sent");
 }
 
 /// Three nodes send to each other; each of them receives only the messages addressed to it.

@@ -1,0 +1,58 @@
+//! Host messages. They are rare, so that each has a unidirectional stream of its own.
+
+use bytes::Bytes;
+use quinn::{ReadToEndError, RecvStream, WriteError};
+use raft_core::ports::{HOST_MESSAGE_BYTES_MAX, NotSent};
+use tokio::runtime::Handle;
+
+use crate::close::CloseCode;
+use crate::connection_context::ConnectionContext;
+use crate::peer_connection::PeerConnection;
+use crate::stream_kind::StreamKind;
+use crate::violation::{Violation, close_violated};
+
+/// The first byte of such a stream. The message is the rest.
+pub(crate) const TAG: u8 = 3;
+
+/// Starts a task that sends a message.
+pub(crate) fn send(
+    connection: &PeerConnection,
+    runtime: &Handle,
+    payload: Bytes,
+) -> Result<(), NotSent> {
+    if !connection.hello.has_host_messages || payload.len() > HOST_MESSAGE_BYTES_MAX {
+        return Err(NotSent::Unsupported);
+    }
+    let place =
+        connection.host_messages.clone().try_acquire_owned().map_err(|_| NotSent::Unreachable)?;
+    let quic = connection.quic.clone();
+    runtime.spawn(async move {
+        let _place = place;
+        let mut stream = quic.open_uni().await?;
+        stream.set_priority(StreamKind::Append.priority())?;
+        stream.write_all_chunks(&mut [Bytes::from_static(&[TAG]), payload]).await?;
+        stream.finish().map_err(WriteError::from)
+    });
+    Ok(())
+}
+
+/// Reads a stream after its tag, and delivers the message. QUIC limits the number of streams.
+pub(crate) async fn receive(
+    connection: &PeerConnection,
+    context: &ConnectionContext,
+    mut stream: RecvStream,
+) {
+    match stream.read_to_end(HOST_MESSAGE_BYTES_MAX).await {
+        Ok(payload) => context.inbox.deliver_from_host(context.peer, payload.into()),
+        Err(ReadToEndError::TooLong) => {
+            let reason = format!("a host message of more than {HOST_MESSAGE_BYTES_MAX} bytes");
+            close_violated(
+                connection,
+                context,
+                &Violation { code: CloseCode::FrameTooLarge, reason },
+            );
+        }
+        // The message is lost with its stream or connection.
+        Err(ReadToEndError::Read(_)) => {}
+    }
+}
