@@ -2,7 +2,7 @@
 
 use alloc::string::String;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::config::ConfigError;
 use crate::input::SendOutcome;
@@ -209,7 +209,7 @@ pub enum RoleCause {
 }
 
 /// Why the target of a transfer does not lead. A retry is safe.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransferFailure {
     /// The target did not lead within an election timeout. This node leads on and accepts proposals

@@ -19,8 +19,13 @@ struct ReadmeDoctests;
 #[doc = include_str!("../../docs/rust-client.md")]
 struct ClientDoctests;
 
+#[cfg(all(doctest, feature = "client"))]
+#[doc = include_str!("../../docs/embedding.md")]
+struct EmbeddingDoctests;
+
 #[cfg(any(feature = "server", all(test, feature = "client")))]
 pub mod certificates;
+mod encoding;
 #[cfg(feature = "client")]
 pub mod kv;
 #[cfg(feature = "server")]
@@ -30,6 +35,7 @@ pub mod loopback_proxy;
 mod node;
 #[cfg(feature = "client")]
 pub mod space;
+pub mod typed;
 
 pub use node::{
     BoxError, CapturedState, ChangeMembershipError, Consistency, DURATION_BUCKETS,
@@ -38,5 +44,5 @@ pub use node::{
     NodeCounters, NodeExplanation, NodeHandle, NodeStatus, NodeTask, NodeThread, ProposeError,
     QueueDepths, QueueLimits, ReadError, ReadOutput, RefusedBy, RestoreError, SimulatedHost,
     SnapshotOptions, SnapshotRequestError, StartError, StopReason, StreamedEvent, TooLittleSpace,
-    TransferDirection, TransferError, TransferProgress,
+    TransferDirection, TransferError, TransferProgress, WaitError,
 };

@@ -3,6 +3,7 @@
 //! The data and their words are here. Each part of a node finds what applies to it
 //! (`state::insight`, `Role::explain`); [`Node::explain`](crate::Node::explain) joins them.
 
+mod events;
 mod explanation;
 mod finding;
 mod leader;

@@ -4,6 +4,8 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 
+use serde::{Deserialize, Serialize};
+
 use super::configuration::{MemberInfo, Membership};
 use super::priority::Priority;
 use super::refusal::MembershipRefusal;
@@ -30,7 +32,7 @@ pub struct MembershipRequest {
 ///
 /// Voters that differ by at most one node change in one step (thesis §4.2); others change through a
 /// joint configuration (thesis §4.3), which the leader leaves without a further request.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum MembershipChange {
     /// Adds a node that receives the log and does not vote.
     AddLearner {
@@ -108,7 +110,7 @@ pub enum MembershipChange {
 /// Replication to a learner is divided into rounds: each replicates the entries that the leader's
 /// log held when the round began. A learner has caught up when its last round, and the one in
 /// progress, took less than an election timeout.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum PromoteWhen {
     /// Promote now, or refuse if the learner lags.
     Now,

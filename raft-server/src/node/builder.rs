@@ -1,11 +1,15 @@
 //! Builds and starts a node.
 
 use std::fmt;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::ports::{Inbox, LogStore, PeerAddress, StateMachine, Transport};
-use raft_core::{Config, Membership, RecoveryError};
+use raft_core::{
+    Config, ConfigError, FirstElection, FollowerProposals, FollowerReads, Identity, Membership,
+    RecoveryError, Settings,
+};
 use tracing::Instrument;
 
 use super::clock::Clock;
@@ -36,7 +40,7 @@ impl Node {
     /// ```no_run
     /// # use std::sync::Arc;
     /// # use raft_core::ports::{Inbox, LogStore, StateMachine, Transport};
-    /// # use raft_core::{Config, Identity, Membership, NodeId, Settings};
+    /// # use raft_core::{Identity, Membership, NodeId};
     /// # use raft_server::{BoxError, Node, NodeHandle};
     /// # async fn example(
     /// #     log: (impl LogStore, Identity),
@@ -47,7 +51,7 @@ impl Node {
     /// // constant lets a node vote that has lost its data.
     /// let (store, identity) = log;
     /// let node: NodeHandle = Node::builder()
-    ///     .config(Config::new(identity, 42, Settings::default())?)
+    ///     .identity(identity, Node::settings())
     ///     .bootstrap(Membership::of_voters([NodeId(1), NodeId(2), NodeId(3)]))
     ///     .store(store)
     ///     .state_machine(state_machine)
@@ -98,13 +102,24 @@ impl Node {
     pub fn builder() -> NodeBuilder {
         NodeBuilder::default()
     }
+
+    /// The settings that most embedders want: every node serves commands and linearizable reads, and the
+    /// first election needs every voter, so that [`NodeBuilder::bootstrap`] is safe at every start.
+    #[must_use]
+    pub fn settings() -> Settings {
+        let mut settings = Settings::default();
+        settings.follower_proposals = FollowerProposals::Forward;
+        settings.follower_reads = FollowerReads::ReadIndex;
+        settings.first_election = FirstElection::EveryVoter;
+        settings
+    }
 }
 
 /// Describes a node; [`NodeBuilder::start`] starts it. See [`Node::builder`].
 #[derive(Default)]
 pub struct NodeBuilder {
     host: Host,
-    config: Option<Config>,
+    config: Option<Result<Config, ConfigError>>,
     bootstrap: Option<Membership>,
     peers: Vec<PeerAddress>,
     queues: QueueLimits,
@@ -117,10 +132,20 @@ pub struct NodeBuilder {
 }
 
 impl NodeBuilder {
-    /// The identity of the node, its seed, its timeouts and its limits. Required.
+    /// The identity of the node, its seed, its timeouts and its limits. This or
+    /// [`identity`](Self::identity) is required.
     #[must_use]
     pub fn config(mut self, config: Config) -> Self {
-        self.config = Some(config);
+        self.config = Some(Ok(config));
+        self
+    }
+
+    /// As [`config`](Self::config), with a random seed. The identity comes from `open_node` of a log store;
+    /// for the settings see [`Node::settings`]. The start fails if they are invalid.
+    #[must_use]
+    pub fn identity(mut self, identity: Identity, settings: Settings) -> Self {
+        let seed = RandomState::new().hash_one(identity.node);
+        self.config = Some(Config::new(identity, seed, settings));
         self
     }
 
@@ -198,6 +223,16 @@ impl NodeBuilder {
         self
     }
 
+    /// As [`transport`](Self::transport), for a function that returns the transport's own type:
+    /// `.connect(move |inbox| Ok(hub.join(identity, inbox)))`.
+    #[must_use]
+    pub fn connect<T: Transport>(
+        self,
+        start: impl FnOnce(Arc<dyn Inbox>) -> Result<T, BoxError> + Send + 'static,
+    ) -> Self {
+        self.transport(|inbox| Ok(Arc::new(start(inbox)?)))
+    }
+
     /// How long a proposal or a read may take, from the time at which the node takes it from its queue.
     /// Then a proposal ends with [`ProposeError::Unknown`](crate::ProposeError::Unknown) and a read with
     /// [`ReadError::TimedOut`](crate::ReadError::TimedOut), if nothing has ended it before: its entry is
@@ -240,7 +275,7 @@ impl NodeBuilder {
     /// # Panics
     /// Outside of a Tokio runtime, and on one without timers.
     pub async fn start(self) -> Result<NodeHandle, StartError> {
-        let config = self.config.ok_or(StartError::Missing("a config"))?;
+        let config = self.config.ok_or(StartError::Missing("a config"))??;
         let store = self.store.ok_or(StartError::Missing("a log store"))?;
         let state_machine = self.state_machine.ok_or(StartError::Missing("a state machine"))?;
         let transport = self.transport.ok_or(StartError::Missing("a transport"))?;

@@ -108,6 +108,24 @@ pub enum TransferError {
     /// The node shuts down or has stopped.
     #[error("the node has stopped")]
     Stopped,
+    /// The leader did not respond in time: the transfer may or may not happen.
+    #[error("the outcome is unknown: the leader did not respond in time")]
+    Unknown,
+}
+
+/// Why a wait for a leader ended without one.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum WaitError {
+    /// The time is over.
+    #[error("no leader was known in time: {explanation}")]
+    TimedOut {
+        /// What the node waits for.
+        explanation: String,
+    },
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
 }
 
 /// Why the outcome of a change of the membership is not success.
@@ -117,9 +135,11 @@ pub enum ChangeMembershipError {
     /// The membership is not changed by this request; the refusal states what to do.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The node lost its leadership or stopped while the change was in progress: it may or may not
-    /// take effect. The membership in force shows whether it did.
-    #[error("the outcome is unknown: the node lost leadership or stopped during the change")]
+    /// The leader changed, stopped or did not respond in time: the change may take effect, also later.
+    /// With the same `if_version` a retry is safe.
+    #[error(
+        "the outcome is unknown: the leader changed, stopped or did not respond during the change"
+    )]
     Unknown {
         /// The leader, if the node knows it.
         leader: Option<NodeId>,
@@ -136,7 +156,7 @@ pub enum StartError {
     /// A required part was not set at the builder.
     #[error("the node needs {0} before it can start")]
     Missing(&'static str),
-    /// The transport does not deliver every message that the limits permit.
+    /// The settings are invalid, or the transport does not deliver every message that the limits permit.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// The bootstrap configuration or the recovered log is invalid. A log with a broken mark is

@@ -36,7 +36,8 @@ mod threads;
 pub use builder::{Node, NodeBuilder};
 pub use consistency::{Consistency, Freshness, ReadOutput};
 pub use error::{
-    BoxError, ChangeMembershipError, ProposeError, ReadError, StartError, StopReason, TransferError,
+    BoxError, ChangeMembershipError, ProposeError, ReadError, StartError, StopReason,
+    TransferError, WaitError,
 };
 pub use handle::NodeHandle;
 pub use host::{NodeTask, NodeThread, SimulatedHost};

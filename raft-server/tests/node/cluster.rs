@@ -21,7 +21,7 @@ use super::disk::{Disk, DiskStore};
 use super::machine::{Machine, MachinePort};
 
 /// Fails a test that would wait forever. No step of a test takes nearly as long.
-const WAIT_MAX: Duration = Duration::from_secs(30);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The default consistency.
 pub(super) const LINEARIZABLE: Consistency = Consistency::Linearizable;

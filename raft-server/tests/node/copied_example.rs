@@ -2,83 +2,54 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_core::ports::{
-    ApplyError, PeerAddress, QueryError, SnapshotSource, StateMachine, StorageFailure, Transport,
-};
 use raft_core::{
-    ClusterId, Config, FirstElection, Identity, Incarnation, LogId, LogIndex, Membership,
-    MembershipChange, NodeId, PromoteWhen, Settings,
+    ClusterId, Identity, Incarnation, Membership, MembershipChange, NodeId, PromoteWhen,
 };
+use raft_server::typed::{InMemory, TypedMachine};
 use raft_server::{BoxError, MembershipInForce, Node, NodeHandle, ProposeError, ReadError};
 use raft_storage::{FileLogOptions, FileLogStore, new_identity};
 use raft_transport_mem::Hub;
 use tempfile::TempDir;
 
-use super::cluster::{LINEARIZABLE, LOCAL, current, within};
+use super::cluster::{LINEARIZABLE, LOCAL, within};
 
-/// The state machine. A command is a number to add, as one byte; every query returns the sum.
+/// The state machine. A command is a number to add; commands and queries return the sum.
+#[derive(serde::Serialize, serde::Deserialize)]
 struct Counter(u64);
 
-impl StateMachine for Counter {
-    fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        Ok(LogIndex::ZERO) // the state is in memory: a restart applies the whole log
+impl TypedMachine for Counter {
+    type Command = u64;
+    type Output = u64;
+    type Query = ();
+    type Answer = u64;
+
+    fn execute(&mut self, number: u64) -> u64 {
+        self.0 = self.0.saturating_add(number);
+        self.0
     }
-    fn apply(&mut self, _id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
-        self.0 += command.iter().copied().map(u64::from).sum::<u64>();
-        Ok(self.0.to_string().into())
-    }
-    fn flush(&mut self, _applied: LogId) -> Result<(), StorageFailure> {
-        Ok(())
-    }
-    fn query(&mut self, _query: &Bytes) -> Result<Bytes, QueryError> {
-        Ok(self.0.to_string().into())
-    }
-    fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        Ok(LogIndex::ZERO) // nothing survives a crash: the log or a snapshot must contain it
-    }
-    fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        Ok(Box::new(Bytes::copy_from_slice(&self.0.to_be_bytes())))
-    }
-    fn restore(
-        &mut self,
-        _applied: LogId,
-        source: &mut dyn SnapshotSource,
-    ) -> Result<(), StorageFailure> {
-        let state = source.read_to_end(size_of::<u64>())?;
-        let sum = state.try_into().map_err(|_| StorageFailure { reason: "not a sum".into() })?;
-        self.0 = u64::from_be_bytes(sum);
-        Ok(())
+
+    fn answer(&self, (): ()) -> u64 {
+        self.0
     }
 }
 
-async fn start(
-    hub: Hub,
-    directory: &Path,
-    node: NodeId,
-    members: [NodeId; 3],
-) -> Result<NodeHandle, BoxError> {
+const MEMBERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+async fn start(hub: Hub, directory: &Path, node: NodeId) -> Result<NodeHandle, BoxError> {
     // The identity is created with the log and kept there: a node that has lost its disk has another one,
     // and neither votes nor counts until the others admit it.
     let directory = directory.join(node.to_string());
     let (store, identity) =
         FileLogStore::open_node(directory, ClusterId(1), node, FileLogOptions::default())?;
-    // So nodes that have lost their disks cannot elect the first leader of an empty log.
-    let mut settings = Settings::default();
-    settings.first_election = FirstElection::EveryVoter;
-    // Every start needs a different seed.
-    let config = Config::new(identity, RandomState::new().hash_one(node), settings)?;
     let node = Node::builder()
-        .config(config)
-        .bootstrap(Membership::of_voters(members))
-        .peers(members.map(|node| PeerAddress::new(node, "")).into())
-        .state_machine(Counter(0))
+        .identity(identity, Node::settings())
+        .bootstrap(Membership::of_voters(MEMBERS))
+        .state_machine(InMemory(Counter(0)))
         .store(store)
-        .transport(move |inbox| Ok(Arc::new(hub.join(identity, inbox)) as Arc<dyn Transport>));
+        .connect(move |inbox| Ok(hub.join(identity, inbox)));
     Ok(node.start().await?)
 }
 
@@ -93,7 +64,7 @@ fn this_program_is_a_copy_of_the_example() {
     assert_eq!(copy, code_of(include_str!("../../examples/counter.rs"), "\n#[tokio::main]"));
 }
 
-const MEMBERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+/// A number below 128 is encoded as one byte.
 const DEPOSIT: u8 = 100;
 
 /// Three nodes: the first and the third have acknowledged a deposit, and the first has lost its disk since.
@@ -111,7 +82,7 @@ impl Bank {
         let mut nodes = Vec::new();
         for node in MEMBERS {
             create(directory.path(), node, constant);
-            nodes.push(start(hub.clone(), directory.path(), node, MEMBERS).await.unwrap());
+            nodes.push(start(hub.clone(), directory.path(), node).await.unwrap());
         }
         let [first, second, third] = <[NodeHandle; 3]>::try_from(nodes).unwrap();
         first.campaign().await;
@@ -134,7 +105,7 @@ impl Bank {
     }
 
     async fn start(&self, node: u64) -> NodeHandle {
-        start(self.hub.clone(), self.directory.path(), NodeId(node), MEMBERS).await.unwrap()
+        start(self.hub.clone(), self.directory.path(), NodeId(node)).await.unwrap()
     }
 }
 
@@ -150,7 +121,7 @@ async fn deposit(nodes: &[&NodeHandle]) {
 }
 
 async fn until_it_has_the_deposit(node: &NodeHandle) {
-    while node.read(Bytes::new(), LOCAL).await.unwrap().output != "100" {
+    while node.read(Bytes::new(), LOCAL).await.unwrap().output != vec![DEPOSIT] {
         tokio::task::yield_now().await;
     }
 }
@@ -187,7 +158,7 @@ async fn acknowledged_write_stays_if_a_disk_is_wiped_under_an_old_id() {
             }
         }
     });
-    assert_eq!(read.await, current("100"));
+    assert_eq!(read.await.output, vec![DEPOSIT]);
 
     // The cluster admits the new disk.
     let identity = FileLogStore::identity_of(bank.directory.path().join("1")).unwrap().unwrap();
@@ -209,7 +180,7 @@ async fn node_that_refuses_the_log_of_its_leader_serves_no_reads_and_states_why(
     let (second, _first) = (bank.start(2).await, bank.start(1).await);
     second.campaign().await;
     within(second.subscribe().wait_for(|known| known.leader == Some(NodeId(2)))).await.unwrap();
-    assert_eq!(within(second.propose(Bytes::from(vec![1]))).await, Ok("1".into()));
+    assert_eq!(within(second.propose(Bytes::from(vec![1]))).await, Ok(vec![1].into()));
 
     bank.hub.heal_all();
     let refused = within(async {

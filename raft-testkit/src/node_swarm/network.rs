@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{
-    Inbox, IncomingSnapshot, MembershipVersions, PeerAddress, PeerRefusal, SnapshotOutcome,
-    SnapshotResponse, SnapshotTransfer, Transport,
+    Inbox, IncomingSnapshot, MembershipVersions, NotSent, PeerAddress, PeerRefusal,
+    SnapshotOutcome, SnapshotResponse, SnapshotTransfer, Transport,
 };
 use raft_core::{Incarnation, LogIndex, Message, NodeId, wire};
 use tokio::sync::Notify;
@@ -58,6 +58,7 @@ struct SnapshotLink {
 
 enum NetworkEvent {
     Arrives { to: NodeId, frame: Bytes },
+    HostMessage { from: NodeId, to: NodeId, payload: Bytes },
     Unreachable { at: NodeId, peer: NodeId },
     Refused { at: NodeId, by: NodeId, refusal: PeerRefusal },
 }
@@ -119,6 +120,11 @@ impl Network {
                     Err(error) => {
                         self.shared.violate("messages can be decoded", &error.to_string());
                     }
+                }
+            }
+            NetworkEvent::HostMessage { from, to, payload } => {
+                if let Some(inbox) = self.inbox(to) {
+                    inbox.deliver_from_host(from, payload);
                 }
             }
             NetworkEvent::Unreachable { at, peer } => {
@@ -374,6 +380,18 @@ impl Transport for ProcessTransport {
         if !self.machine.is_down() {
             self.network.send(&message);
         }
+    }
+
+    fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {
+        let (network, from) = (&self.network, self.node);
+        let start = network.start_of(to).ok_or(NotSent::Unreachable)?;
+        let Conditions { lost, delay_millis, .. } = network.state().conditions;
+        let is_connected = !self.machine.is_down() && network.connected(from, to, start);
+        if is_connected && network.shared.below(1_000) >= lost {
+            let due = network.shared.elapsed() + network.delay(delay_millis);
+            network.add(due, NetworkEvent::HostMessage { from, to, payload });
+        }
+        Ok(())
     }
 
     fn set_peers(&self, peers: &[PeerAddress], membership_version: Option<LogIndex>) {

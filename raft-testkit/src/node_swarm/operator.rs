@@ -8,7 +8,7 @@ use raft_core::{
     LogIndex, MemberInfo, Membership, MembershipChange, NodeId, PromoteWhen, ReadConsistency,
     RoleKind,
 };
-use raft_server::ChangeMembershipError;
+use raft_server::{ChangeMembershipError, NodeHandle};
 use tokio::sync::RwLock;
 use tokio::time::{sleep, timeout};
 
@@ -29,13 +29,26 @@ impl Operator {
     /// How long an operator waits for a response.
     pub(super) const RESPONSE_TIME_MAX: Duration = Duration::from_secs(10);
 
+    /// How long a request at any node may take.
+    const FORWARDING_TIME_MAX: Duration = Duration::from_secs(1);
+
     pub(super) fn new(shared: &Arc<Shared>, nodes: &Arc<Nodes>) -> Self {
         Self { shared: Arc::clone(shared), nodes: Arc::clone(nodes), voters: RwLock::default() }
     }
 
+    /// Some requests go to any node, which passes them on to its leader.
+    fn forwarding_node(&self) -> Option<NodeHandle> {
+        self.nodes.handle(self.nodes.ids().into_iter().find(|_| self.shared.one_in(16))?)
+    }
+
     pub(super) async fn transfer(&self) {
         let Some(leader) = self.nodes.leader_handle() else { return };
-        let transferred = timeout(Self::RESPONSE_TIME_MAX, leader.transfer_leadership(None)).await;
+        let transferred = match self.forwarding_node() {
+            Some(node) => {
+                Ok(node.transfer_leadership_within(None, Self::FORWARDING_TIME_MAX).await)
+            }
+            None => timeout(Self::RESPONSE_TIME_MAX, leader.transfer_leadership(None)).await,
+        };
         if let Ok(Ok(to)) = transferred {
             self.shared.log(format_args!("the leadership was transferred to node {to}"));
             self.shared.count(|count| count.transfers += 1);
@@ -170,8 +183,13 @@ impl Operator {
             count_change(inputs, &change, &membership);
             inputs.version_none += u64::from(if_version.is_none());
         });
-        let changing = leader.change_membership(change.clone(), if_version);
-        let changed = timeout(Self::RESPONSE_TIME_MAX, changing).await;
+        let changed = if let Some(node) = self.forwarding_node() {
+            let time_max = Self::FORWARDING_TIME_MAX;
+            Ok(node.change_membership_within(change.clone(), if_version, time_max).await)
+        } else {
+            timeout(Self::RESPONSE_TIME_MAX, leader.change_membership(change.clone(), if_version))
+                .await
+        };
         self.count_inputs(|inputs| match &changed {
             Ok(Ok(_)) => inputs.change_committed += 1,
             Ok(Err(ChangeMembershipError::Refused(_))) => inputs.change_refused += 1,

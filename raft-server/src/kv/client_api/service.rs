@@ -282,7 +282,7 @@ impl Service {
         match self.node.transfer_leadership(to).await {
             Ok(leader) => ResponseBody::Transferred { leader },
             Err(TransferError::Refused(refusal)) => ResponseBody::Refused(self.refusal(refusal)),
-            Err(error @ TransferError::Failed(_)) => {
+            Err(error @ (TransferError::Failed(_) | TransferError::Unknown)) => {
                 ResponseBody::Refused(Refusal::NotTransferred { reason: error.to_string() })
             }
             Err(TransferError::Stopped) => ResponseBody::Refused(Refusal::Stopped),

@@ -13,6 +13,7 @@ use raft_core::{Body, Effect, HaltReason, Input, ReadConsistency, RequestId, Rol
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::forwarding::Forwarding;
 use super::pending_requests::{AdmittedRead, PendingRequests};
 use crate::node::clock::{Clock, Timer};
 use crate::node::error::{
@@ -49,6 +50,7 @@ pub(in crate::node) struct Driver {
     /// Notified at the end of the cycle in which the core has taken their admin commands.
     taken_commands: Vec<oneshot::Sender<()>>,
     requests: PendingRequests,
+    forwarding: Forwarding,
     transport: Arc<dyn Transport>,
     peers: PeerSet,
     threads: Threads,
@@ -93,6 +95,7 @@ impl Driver {
             effects: Vec::new(),
             taken_commands: Vec::new(),
             requests,
+            forwarding: Forwarding::new(shared.identity),
             transport,
             peers,
             threads,
@@ -158,6 +161,7 @@ impl Driver {
         self.step_completions(&mut arrivals);
         self.step_snapshots(&mut arrivals);
         self.step_messages(&mut arrivals);
+        self.forwarding.take(&mut arrivals, &self.core, &*self.transport);
         self.step_transfers(&mut arrivals);
         self.step_admin_commands(&mut arrivals);
         self.step_proposals(&mut arrivals.proposals);
@@ -165,6 +169,7 @@ impl Driver {
         self.step_tick();
         self.threads.submit();
         self.publish(&mut arrivals);
+        self.forwarding.respond(&*self.transport);
         let outcome = self.check_stop(&mut arrivals);
         arrivals.reset_weights();
         self.arrivals = arrivals;

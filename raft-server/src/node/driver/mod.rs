@@ -2,6 +2,7 @@
 
 mod ages;
 mod cycle;
+mod forwarding;
 pub(super) mod pending_requests;
 
 pub(super) use cycle::Driver;

@@ -2,6 +2,7 @@
 
 mod insight;
 mod node_handle;
+mod retries;
 mod settings;
 
 pub use node_handle::NodeHandle;

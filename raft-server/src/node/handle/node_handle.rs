@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_core::{Contradiction, Input, LogIndex, MembershipChange, NodeId, ReadConsistency};
 use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, timeout_at};
 
 use crate::node::consistency::{Consistency, Freshness, ReadOutput};
 use crate::node::error::{
@@ -42,8 +43,11 @@ pub(super) const STATUS_TIME_MAX: Duration = Duration::from_secs(1);
 /// [`Settings::follower_reads`](raft_core::Settings::follower_reads) permit it. Otherwise only the
 /// leader does. Another node refuses with
 /// [`Refusal::NotLeader`](raft_core::Refusal::NotLeader), which names the leader, or with
-/// [`Refusal::NoLeader`](raft_core::Refusal::NoLeader). Changes of the membership and transfers of the
-/// leadership are always requested of the leader.
+/// [`Refusal::NoLeader`](raft_core::Refusal::NoLeader).
+///
+/// Each request is made once. The methods that end in `_within`, such as
+/// [`propose_within`](Self::propose_within), repeat it through elections while that is safe, and pass
+/// changes of the membership and transfers on to the leader.
 ///
 /// Proposals and reads have an outcome within
 /// [`NodeBuilder::response_time_max`](crate::NodeBuilder::response_time_max), whatever the quorum, the disk
@@ -82,6 +86,42 @@ impl NodeHandle {
         self.shared().mailbox.propose(QueuedProposal { command, outcome })?;
         // A driver that was dropped may have accepted the command before.
         receiver.await.unwrap_or(Err(ProposeError::Unknown { leader: None }))
+    }
+
+    /// Proposes several commands as one batch, and returns their outcomes in the same order. Those that take
+    /// effect do so in this order. The batch is not atomic: some may be refused or have an unknown outcome,
+    /// such as those beyond [`QueueLimits::pending_max`](crate::QueueLimits::pending_max).
+    pub async fn propose_all(
+        &self,
+        commands: impl IntoIterator<Item = Bytes>,
+    ) -> Vec<Result<Bytes, ProposeError>> {
+        self.propose_all_for(commands, None).await
+    }
+
+    /// As [`propose_all`](Self::propose_all). Outcomes that are missing after `time_max` are unknown.
+    pub(crate) async fn propose_all_for(
+        &self,
+        commands: impl IntoIterator<Item = Bytes>,
+        time_max: Option<Duration>,
+    ) -> Vec<Result<Bytes, ProposeError>> {
+        let deadline = time_max.and_then(|time_max| Instant::now().checked_add(time_max));
+        let queued = |command| {
+            let (outcome, receiver) = oneshot::channel();
+            (QueuedProposal { command, outcome }, receiver)
+        };
+        let (proposals, receivers): (Vec<_>, Vec<_>) = commands.into_iter().map(queued).unzip();
+        if let Err(refused) = self.shared().mailbox.propose_all(proposals) {
+            return vec![Err(refused); receivers.len()];
+        }
+        let mut outcomes = Vec::with_capacity(receivers.len());
+        for receiver in receivers {
+            let outcome = match deadline {
+                Some(deadline) => timeout_at(deadline, receiver).await.ok().and_then(Result::ok),
+                None => receiver.await.ok(),
+            };
+            outcomes.push(outcome.unwrap_or(Err(ProposeError::Unknown { leader: None })));
+        }
+        outcomes
     }
 
     /// Waits until the state of this node is as fresh as `consistency` requires. Afterwards a read

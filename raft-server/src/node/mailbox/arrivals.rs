@@ -6,7 +6,8 @@ use raft_core::{ApplyFailure, EntriesFetched, LogIndex, Message, NodeId, Persist
 use tokio::sync::oneshot;
 
 use super::request::{
-    AdminCommand, QueuedMembershipChange, QueuedProposal, QueuedRead, QueuedTransfer,
+    AdminCommand, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal, QueuedRead,
+    QueuedTransfer,
 };
 use crate::node::error::StopReason;
 use crate::node::snapshots::report::{SnapshotReport, SnapshotRequest};
@@ -28,6 +29,9 @@ pub(in crate::node) struct Arrivals {
     pub(in crate::node) read_bytes: u64,
     pub(in crate::node) transfers: Vec<QueuedTransfer>,
     pub(in crate::node) membership_changes: Vec<QueuedMembershipChange>,
+    pub(in crate::node) leader_requests: Vec<QueuedLeaderRequest>,
+    /// From the hosts of peers.
+    pub(in crate::node) host_messages: Vec<(NodeId, Bytes)>,
     pub(in crate::node) admin_commands: Vec<AdminCommand>,
     pub(in crate::node) snapshot_requests: Vec<SnapshotRequest>,
     /// Notified when the driver has published the status.

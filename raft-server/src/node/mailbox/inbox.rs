@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse};
 use raft_core::{Message, NodeId};
 
@@ -12,6 +13,9 @@ use crate::node::snapshots::Snapshots;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::inbox";
+
+/// The host messages that may wait for the driver.
+const HOST_MESSAGES_MAX: usize = 256;
 
 /// Puts what the transport receives into the mailbox.
 #[derive(Debug)]
@@ -43,6 +47,16 @@ impl Inbox for NodeInbox {
         self.counters.inbox_dropped.add(dropped);
     }
 
+    fn deliver_from_host(&self, from: NodeId, payload: Bytes) {
+        self.mailbox.post(|arrivals| {
+            if arrivals.host_messages.len() < HOST_MESSAGES_MAX {
+                arrivals.host_messages.push((from, payload));
+            } else {
+                self.counters.inbox_dropped.add(1);
+            }
+        });
+    }
+
     fn snapshot_offered(&self, from: NodeId, offer: &SnapshotOffer) -> SnapshotResponse {
         match &self.snapshots {
             Some(snapshots) => snapshots.offered(from, offer),
@@ -70,7 +84,6 @@ impl Inbox for NodeInbox {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
     use raft_core::{
         AppendEntries, Body, ClusterId, Entry, GroupId, Incarnation, LogId, LogIndex, LogSlice,
         Round, Rpc, Term,

@@ -4,13 +4,14 @@ use std::mem;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
-use raft_core::{Budget, Message};
+use raft_core::{Budget, Message, Refusal};
 use tokio::sync::oneshot;
 
 use super::arrivals::Arrivals;
 use super::queue_limits::{QueueLimits, busy};
 use super::request::{
-    AdminCommand, QueuedMembershipChange, QueuedProposal, QueuedRead, QueuedTransfer,
+    AdminCommand, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal, QueuedRead,
+    QueuedTransfer,
 };
 use crate::node::error::{
     ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError,
@@ -62,19 +63,28 @@ impl Mailbox {
 
     /// Queues a proposal.
     pub(in crate::node) fn propose(&self, proposal: QueuedProposal) -> Result<(), ProposeError> {
+        self.propose_all([proposal])
+    }
+
+    /// Queues all of these proposals, or none. An empty queue takes any number.
+    pub(in crate::node) fn propose_all(
+        &self,
+        proposals: impl AsRef<[QueuedProposal]> + IntoIterator<Item = QueuedProposal>,
+    ) -> Result<(), ProposeError> {
+        let added_bytes = proposals.as_ref().iter().map(|one| one.command.len() as u64).sum();
         let mut state = self.state();
         if state.phase > Phase::Open {
             return Err(ProposeError::Stopped);
         }
         let queued = &mut state.arrivals;
-        let bytes = queued.proposal_bytes.saturating_add(proposal.command.len() as u64);
-        let full = queued.proposals.len() >= self.limits.proposals_max
+        let bytes = queued.proposal_bytes.saturating_add(added_bytes);
+        let full = queued.proposals.len() + proposals.as_ref().len() > self.limits.proposals_max
             || bytes > self.limits.proposals_bytes_max;
         if full && !queued.proposals.is_empty() {
             return Err(busy(Budget::QueuedProposals).into());
         }
         queued.proposal_bytes = bytes;
-        queued.proposals.push(proposal);
+        queued.proposals.extend(proposals);
         wake(state);
         Ok(())
     }
@@ -142,6 +152,23 @@ impl Mailbox {
             return Err(busy(Budget::QueuedChanges).into());
         }
         state.arrivals.membership_changes.push(change);
+        wake(state);
+        Ok(())
+    }
+
+    /// Queues a request for the leader.
+    pub(in crate::node) fn request_of_leader(
+        &self,
+        request: QueuedLeaderRequest,
+    ) -> Result<(), Refusal> {
+        let mut state = self.state();
+        if state.phase > Phase::Open {
+            return Err(Refusal::Stopped);
+        }
+        if state.arrivals.leader_requests.len() >= TRANSFERS_MAX {
+            return Err(busy(Budget::QueuedChanges));
+        }
+        state.arrivals.leader_requests.push(request);
         wake(state);
         Ok(())
     }

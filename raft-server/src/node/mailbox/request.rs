@@ -7,6 +7,7 @@ use bytes::Bytes;
 use raft_core::{Input, LogIndex, MembershipChange, NodeId, ReadConsistency};
 use tokio::sync::oneshot;
 
+use super::host_message::{LeaderRequest, LeaderResponse};
 use crate::node::consistency::{Consistency, Freshness, ReadOutput};
 use crate::node::error::{ChangeMembershipError, ProposeError, ReadError, TransferError};
 
@@ -53,6 +54,13 @@ pub(in crate::node) struct QueuedMembershipChange {
     /// The version that the membership must have.
     pub(in crate::node) if_version: Option<LogIndex>,
     pub(in crate::node) outcome: MembershipChangeSender,
+}
+
+/// A request for the leader, whichever node that is.
+#[derive(Debug)]
+pub(in crate::node) struct QueuedLeaderRequest {
+    pub(in crate::node) request: LeaderRequest,
+    pub(in crate::node) outcome: oneshot::Sender<LeaderResponse>,
 }
 
 /// An input that an operator requests.

@@ -1,5 +1,6 @@
 //! The events of a node as a stream.
 
+use std::fmt;
 use std::sync::OnceLock;
 
 use raft_core::Event;
@@ -26,6 +27,15 @@ pub enum StreamedEvent {
     Event(Event),
     /// The reader was too slow: this many events are lost. The next one follows.
     Missed(u64),
+}
+
+impl fmt::Display for StreamedEvent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Event(event) => write!(f, "{event}"),
+            Self::Missed(count) => write!(f, "{count} events were missed"),
+        }
+    }
 }
 
 impl EventStream {

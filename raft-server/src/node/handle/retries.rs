@@ -1,0 +1,258 @@
+//! Requests that are made again until a time limit.
+//!
+//! This module owns the retries of embedders. It repeats only what was refused, and so had no effect. A
+//! command with an unknown outcome needs a session for that, as in `kv/client_api/commands`.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_core::{
+    FollowerProposals, FollowerReads, LogIndex, MembershipChange, MembershipRefusal, NodeId,
+    Refusal, Settings,
+};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::node_handle::NodeHandle;
+use crate::node::consistency::{Consistency, ReadOutput};
+use crate::node::error::{
+    ChangeMembershipError, ProposeError, ReadError, TransferError, WaitError,
+};
+use crate::node::mailbox::host_message::{LeaderRequest, LeaderResponse};
+use crate::node::mailbox::request::QueuedLeaderRequest;
+
+/// The pauses between attempts double from the first of these to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+/// How long the response of a leader is expected after the next one is known.
+const LATE_RESPONSE_MAX: Duration = Duration::from_secs(1);
+
+/// These need a Tokio runtime with timers, and panic without one.
+impl NodeHandle {
+    /// Waits until this node knows a leader, which may be the node itself, and returns it. A leader that has
+    /// failed stays known until the next election begins.
+    ///
+    /// # Errors
+    /// When the node stops, or the time is over: the error then explains what the node waits for.
+    pub async fn wait_for_leader(&self, time_max: Duration) -> Result<NodeId, WaitError> {
+        let mut leadership = self.subscribe();
+        let known =
+            async { leadership.wait_for(|known| known.leader.is_some()).await.ok()?.leader };
+        tokio::select! {
+            biased;
+            _ = self.stopped() => Err(WaitError::Stopped),
+            Some(leader) = known => Ok(leader),
+            () = sleep(time_max) => {
+                Err(WaitError::TimedOut { explanation: self.explain().await.to_string() })
+            }
+        }
+    }
+
+    /// As [`propose`](Self::propose), and again while the command is refused for a reason that passes: an
+    /// election, a transfer, a full queue. The command takes effect at most once.
+    ///
+    /// # Errors
+    /// The last refusal when the time is over, or [`ProposeError::Unknown`] if it ends during an attempt.
+    /// [`Refusal::NotLeader`] at once if followers do not forward commands.
+    pub async fn propose_within(
+        &self,
+        command: Bytes,
+        time_max: Duration,
+    ) -> Result<Bytes, ProposeError> {
+        let mut attempts = Attempts::within(time_max);
+        loop {
+            let outcome = timeout(attempts.left(), self.propose(command.clone())).await;
+            let outcome =
+                outcome.map_err(|_| ProposeError::Unknown { leader: self.leadership().leader })?;
+            let forwards =
+                |settings: &Settings| settings.follower_proposals == FollowerProposals::Forward;
+            let passes = if let Err(ProposeError::Refused(refusal)) = outcome {
+                self.passes(refusal, forwards).await
+            } else {
+                matches!(outcome, Err(ProposeError::Restoring { .. }))
+            };
+            if !passes || !attempts.pause().await {
+                return outcome;
+            }
+        }
+    }
+
+    /// As [`read`](Self::read), and again while this node cannot serve it yet.
+    ///
+    /// # Errors
+    /// The last error when the time is over. [`Refusal::NotLeader`] at once if followers serve no reads.
+    pub async fn read_within(
+        &self,
+        query: Bytes,
+        consistency: Consistency,
+        time_max: Duration,
+    ) -> Result<ReadOutput, ReadError> {
+        let mut attempts = Attempts::within(time_max);
+        loop {
+            let outcome = timeout(attempts.left(), self.read(query.clone(), consistency)).await;
+            let outcome = outcome.map_err(|_| ReadError::TimedOut)?;
+            let serves = |settings: &Settings| settings.follower_reads == FollowerReads::ReadIndex;
+            let passes = if let Err(ReadError::Refused(refusal)) = outcome {
+                self.passes(refusal, serves).await
+            } else {
+                matches!(outcome, Err(ReadError::Restoring { .. } | ReadError::TimedOut))
+            };
+            if !passes || !attempts.pause().await {
+                return outcome;
+            }
+        }
+    }
+
+    /// As [`change_membership`](Self::change_membership), at any member: it forwards the request to the
+    /// leader, and waits for an election or for an earlier change to end. This node may learn of the new
+    /// membership a moment after the return.
+    ///
+    /// # Errors
+    /// The last refusal, or an unknown outcome, which is not repeated. [`Refusal::NotLeader`] if the
+    /// transport or the release of the leader has no
+    /// [host messages](raft_core::ports::Transport::send_to_host).
+    pub async fn change_membership_within(
+        &self,
+        change: MembershipChange,
+        if_version: Option<LogIndex>,
+        time_max: Duration,
+    ) -> Result<LogIndex, ChangeMembershipError> {
+        let request = LeaderRequest::ChangeMembership { change, if_version };
+        match self.request_of_leader(request, time_max).await {
+            LeaderResponse::MembershipChanged(version) => Ok(version),
+            LeaderResponse::Refused(Refusal::Stopped) => Err(ChangeMembershipError::Stopped),
+            LeaderResponse::Refused(refusal) => Err(refusal.into()),
+            LeaderResponse::Unsupported => Err(self.redirection().into()),
+            LeaderResponse::Unknown
+            | LeaderResponse::Transferred(_)
+            | LeaderResponse::TransferFailed(_) => {
+                Err(ChangeMembershipError::Unknown { leader: self.leadership().leader })
+            }
+        }
+    }
+
+    /// As [`transfer_leadership`](Self::transfer_leadership), at any member. A target that leads already is
+    /// a success. Before a shutdown use `transfer_leadership`, which leaves another leader alone.
+    ///
+    /// # Errors
+    /// As [`change_membership_within`](Self::change_membership_within), and when the transfer fails.
+    pub async fn transfer_leadership_within(
+        &self,
+        to: Option<NodeId>,
+        time_max: Duration,
+    ) -> Result<NodeId, TransferError> {
+        match self.request_of_leader(LeaderRequest::Transfer { to }, time_max).await {
+            LeaderResponse::Transferred(leader) => Ok(leader),
+            LeaderResponse::Refused(Refusal::InvalidTarget { node })
+                if self.leadership().leader == Some(node) =>
+            {
+                Ok(node)
+            }
+            LeaderResponse::Refused(Refusal::Stopped) => Err(TransferError::Stopped),
+            LeaderResponse::Refused(refusal) => Err(refusal.into()),
+            LeaderResponse::TransferFailed(failure) => Err(failure.into()),
+            LeaderResponse::Unsupported => Err(self.redirection().into()),
+            LeaderResponse::Unknown | LeaderResponse::MembershipChanged(_) => {
+                Err(TransferError::Unknown)
+            }
+        }
+    }
+
+    async fn request_of_leader(
+        &self,
+        request: LeaderRequest,
+        time_max: Duration,
+    ) -> LeaderResponse {
+        let mut attempts = Attempts::within(time_max);
+        loop {
+            let response = timeout(attempts.left(), self.request_once(request.clone())).await;
+            let response = response.unwrap_or(LeaderResponse::Unknown);
+            let passes =
+                matches!(response, LeaderResponse::Refused(refusal) if is_transient(refusal));
+            if !passes || !attempts.pause().await {
+                return response;
+            }
+        }
+    }
+
+    async fn request_once(&self, request: LeaderRequest) -> LeaderResponse {
+        let mut leadership = self.subscribe();
+        let before = *leadership.borrow();
+        if before.leader.is_none() && !self.shared().mailbox.is_stopping() {
+            return LeaderResponse::Refused(Refusal::NoLeader);
+        }
+        let (outcome, response) = oneshot::channel();
+        if let Err(refusal) =
+            self.shared().mailbox.request_of_leader(QueuedLeaderRequest { request, outcome })
+        {
+            return LeaderResponse::Refused(refusal);
+        }
+        // A leader that has failed never responds. One that has transferred its leadership does so late.
+        let superseded = async {
+            let _ = leadership.wait_for(|now| now.term > before.term && now.leader.is_some()).await;
+            sleep(LATE_RESPONSE_MAX).await;
+        };
+        tokio::select! {
+            biased;
+            response = response => response.unwrap_or(LeaderResponse::Unknown),
+            () = superseded => LeaderResponse::Unknown,
+        }
+    }
+
+    /// Whether a refusal passes. That of a follower does if the settings let followers serve the request.
+    async fn passes(&self, refusal: Refusal, followers_serve: fn(&Settings) -> bool) -> bool {
+        if matches!(refusal, Refusal::NotLeader { .. }) {
+            followers_serve(&self.status().await.raft.settings)
+        } else {
+            is_transient(refusal)
+        }
+    }
+
+    fn redirection(&self) -> Refusal {
+        self.leadership().leader.map_or(Refusal::NoLeader, |leader| Refusal::NotLeader { leader })
+    }
+}
+
+const fn is_transient(refusal: Refusal) -> bool {
+    match refusal {
+        Refusal::NotLeader { .. }
+        | Refusal::NoLeader
+        | Refusal::NotReady
+        | Refusal::NoReadIndex
+        | Refusal::TooStale { .. }
+        | Refusal::Busy { .. }
+        | Refusal::TransferInProgress { .. }
+        | Refusal::NoTarget => true,
+        Refusal::Membership(refusal) => {
+            matches!(refusal, MembershipRefusal::ChangeInProgress { .. })
+        }
+        Refusal::TooLarge { .. } | Refusal::InvalidTarget { .. } | Refusal::Stopped => false,
+    }
+}
+
+/// The time for the attempts of one request.
+struct Attempts {
+    began: Instant,
+    time_max: Duration,
+    pause: Duration,
+}
+
+impl Attempts {
+    fn within(time_max: Duration) -> Self {
+        Self { began: Instant::now(), time_max, pause: PAUSE_MIN }
+    }
+
+    fn left(&self) -> Duration {
+        self.time_max.saturating_sub(self.began.elapsed())
+    }
+
+    /// Pauses, and returns whether there is time for another attempt. One that began just before the end
+    /// would turn a refusal into an unknown outcome.
+    async fn pause(&mut self) -> bool {
+        let pause = self.pause;
+        self.pause = PAUSE_MAX.min(pause * 2);
+        sleep(pause.min(self.left())).await;
+        self.left() > pause
+    }
+}

@@ -1,0 +1,135 @@
+//! What the hosts of two nodes exchange: requests for the leader, and their responses.
+//!
+//! The format is in docs/peer-protocol.md. Variants keep their positions; new ones are appended.
+
+use bytes::Bytes;
+use raft_core::{Incarnation, LogIndex, MembershipChange, NodeId, Refusal, Term, TransferFailure};
+use serde::{Deserialize, Serialize};
+
+use crate::encoding::{decode, encode};
+use crate::node::error::{ChangeMembershipError, TransferError};
+
+/// Relates a response to its request.
+pub(in crate::node) type ForwardId = [u8; 8];
+
+/// A request or a response.
+#[derive(PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(in crate::node) enum HostMessage {
+    /// For the leader of `term` only: a request that is delayed beyond an election has no effect.
+    Request {
+        id: ForwardId,
+        term: Term,
+        incarnation: Incarnation,
+        request: LeaderRequest,
+    },
+    Response {
+        id: ForwardId,
+        response: LeaderResponse,
+    },
+}
+
+/// What only a leader can do.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(in crate::node) enum LeaderRequest {
+    Transfer { to: Option<NodeId> },
+    ChangeMembership { change: MembershipChange, if_version: Option<LogIndex> },
+}
+
+/// How a [`LeaderRequest`] has ended.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(in crate::node) enum LeaderResponse {
+    Refused(Refusal),
+    /// It may or may not take effect.
+    Unknown,
+    /// It cannot be sent to the leader, or the leader cannot decode it.
+    Unsupported,
+    MembershipChanged(LogIndex),
+    Transferred(NodeId),
+    TransferFailed(TransferFailure),
+}
+
+/// The beginning of a message, which every release can decode.
+#[derive(Deserialize)]
+enum Head {
+    Request(ForwardId),
+    Response(ForwardId),
+}
+
+impl HostMessage {
+    pub(in crate::node) fn encode(&self) -> Bytes {
+        encode(self).expect("postcard supports these types")
+    }
+
+    /// A response of a later release is an unknown outcome. For a request of one, the error has its id.
+    pub(in crate::node) fn decode(payload: &[u8]) -> Result<Self, Option<ForwardId>> {
+        decode(payload).or_else(|_| match postcard::from_bytes(payload) {
+            Ok(Head::Request(id)) => Err(Some(id)),
+            Ok(Head::Response(id)) => Ok(Self::Response { id, response: LeaderResponse::Unknown }),
+            Err(_) => Err(None),
+        })
+    }
+}
+
+/// A leader that stops is, for the other nodes, a cluster without one.
+const STOPPED: LeaderResponse = LeaderResponse::Refused(Refusal::NoLeader);
+
+impl From<Result<NodeId, TransferError>> for LeaderResponse {
+    fn from(outcome: Result<NodeId, TransferError>) -> Self {
+        match outcome {
+            Ok(leader) => Self::Transferred(leader),
+            Err(TransferError::Stopped | TransferError::Refused(Refusal::Stopped)) => STOPPED,
+            Err(TransferError::Refused(refusal)) => Self::Refused(refusal),
+            Err(TransferError::Failed(failure)) => Self::TransferFailed(failure),
+            Err(TransferError::Unknown) => Self::Unknown,
+        }
+    }
+}
+
+impl From<Result<LogIndex, ChangeMembershipError>> for LeaderResponse {
+    fn from(outcome: Result<LogIndex, ChangeMembershipError>) -> Self {
+        use ChangeMembershipError::{Refused, Stopped, Unknown};
+        match outcome {
+            Ok(version) => Self::MembershipChanged(version),
+            Err(Stopped | Refused(Refusal::Stopped)) => STOPPED,
+            Err(Refused(refusal)) => Self::Refused(refusal),
+            Err(Unknown { .. }) => Self::Unknown,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ID: ForwardId = [9; 8];
+
+    /// Later releases must read these bytes.
+    #[test]
+    fn messages_have_the_documented_bytes() {
+        let change = MembershipChange::Remove { node: NodeId(4) };
+        let request = LeaderRequest::ChangeMembership { change, if_version: Some(LogIndex(6)) };
+        let request =
+            HostMessage::Request { id: ID, term: Term(2), incarnation: Incarnation(5), request };
+        let response = HostMessage::Response {
+            id: ID,
+            response: LeaderResponse::MembershipChanged(LogIndex(7)),
+        };
+        for (message, bytes) in [
+            (request, [&[0][..], &ID, &[2, 5, 1, 3, 4, 1, 6]].concat()),
+            (response, [&[1][..], &ID, &[3, 7]].concat()),
+        ] {
+            assert_eq!(message.encode(), bytes);
+            assert_eq!(HostMessage::decode(&bytes), Ok(message));
+        }
+    }
+
+    #[test]
+    fn messages_of_later_releases_are_not_taken_for_known_ones() {
+        let decode = |kind, rest: &[u8]| HostMessage::decode(&[&[kind][..], &ID, rest].concat());
+        assert_eq!(decode(0, &[2, 5, 99]), Err(Some(ID)));
+        assert_eq!(decode(0, &[2, 5, 1, 3, 4, 1, 6, 0]), Err(Some(ID)), "a further field");
+        let unknown = HostMessage::Response { id: ID, response: LeaderResponse::Unknown };
+        assert_eq!(decode(1, &[99]), Ok(unknown));
+        assert_eq!(decode(2, &[]), Err(None));
+    }
+}

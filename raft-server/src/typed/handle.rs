@@ -1,0 +1,139 @@
+//! Requests in the types of a state machine.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_core::Refusal;
+use tokio::time::Instant;
+
+use super::machine::TypedMachine;
+use crate::encoding::{EncodingError, decode, encode};
+use crate::node::{Consistency, NodeHandle, ProposeError, ReadError, WaitError};
+
+/// How long a request may take by default.
+const TIME_MAX: Duration = Duration::from_secs(10);
+
+/// A handle to a node whose state machine is an `M`. Its requests wait through elections.
+pub struct TypedHandle<M> {
+    node: NodeHandle,
+    time_max: Duration,
+    machine: PhantomData<fn(M)>,
+}
+
+/// Why a typed request returned no result.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum TypedError<E> {
+    /// The error of the node, which states whether a command may have taken effect.
+    #[error(transparent)]
+    Node(E),
+    /// The request was not made, because of its type.
+    #[error(transparent)]
+    Request(EncodingError),
+    /// The request was executed, and its result cannot be decoded.
+    #[error("the request was executed, but its result is lost: {0}")]
+    Response(EncodingError),
+}
+
+impl<M: TypedMachine> TypedHandle<M> {
+    /// A handle whose requests take at most 10 seconds.
+    #[must_use]
+    pub const fn new(node: NodeHandle) -> Self {
+        Self { node, time_max: TIME_MAX, machine: PhantomData }
+    }
+
+    /// Sets how long a request may take, with all its attempts. One attempt takes at most
+    /// [`NodeBuilder::response_time_max`](crate::NodeBuilder::response_time_max).
+    #[must_use]
+    pub const fn time_max(mut self, time_max: Duration) -> Self {
+        self.time_max = time_max;
+        self
+    }
+
+    /// The node, for members, events, status and shutdown.
+    #[must_use]
+    pub const fn node(&self) -> &NodeHandle {
+        &self.node
+    }
+
+    /// Replicates a command, and returns its output. It takes effect at most once.
+    ///
+    /// # Errors
+    /// Those of [`NodeHandle::propose_within`], and when postcard does not support a type.
+    pub async fn propose(
+        &self,
+        command: &M::Command,
+    ) -> Result<M::Output, TypedError<ProposeError>> {
+        let command = Self::encode_command(command).map_err(TypedError::Request)?;
+        Self::output(self.node.propose_within(command, self.time_max).await)
+    }
+
+    /// Waits for a leader, and proposes several commands as [`NodeHandle::propose_all`] does. None is
+    /// repeated: that would change their order.
+    pub async fn propose_all(
+        &self,
+        commands: &[M::Command],
+    ) -> Vec<Result<M::Output, TypedError<ProposeError>>> {
+        let all = |error: TypedError<_>| commands.iter().map(|_| Err(error.clone())).collect();
+        let encoded: Vec<Bytes> = match commands.iter().map(Self::encode_command).collect() {
+            Ok(encoded) => encoded,
+            Err(error) => return all(TypedError::Request(error)),
+        };
+        let began = Instant::now();
+        match self.node.wait_for_leader(self.time_max).await {
+            Ok(_) => {}
+            Err(WaitError::Stopped) => return all(TypedError::Node(ProposeError::Stopped)),
+            Err(WaitError::TimedOut { .. }) => {
+                return all(TypedError::Node(Refusal::NoLeader.into()));
+            }
+        }
+        let left = self.time_max.saturating_sub(began.elapsed());
+        self.node.propose_all_for(encoded, Some(left)).await.into_iter().map(Self::output).collect()
+    }
+
+    /// Answers a query linearizably.
+    ///
+    /// # Errors
+    /// Those of [`NodeHandle::read_within`], and when postcard does not support a type.
+    pub async fn read(&self, query: &M::Query) -> Result<M::Answer, TypedError<ReadError>> {
+        self.read_with(query, Consistency::Linearizable).await
+    }
+
+    /// Answers a query once the state is as fresh as `consistency` requires.
+    ///
+    /// # Errors
+    /// As [`read`](Self::read).
+    pub async fn read_with(
+        &self,
+        query: &M::Query,
+        consistency: Consistency,
+    ) -> Result<M::Answer, TypedError<ReadError>> {
+        let query = encode(query).map_err(TypedError::Request)?;
+        let read = self.node.read_within(query, consistency, self.time_max).await;
+        decode(&read.map_err(TypedError::Node)?.output).map_err(TypedError::Response)
+    }
+
+    /// A command in the log that cannot be decoded would stop every node.
+    fn encode_command(command: &M::Command) -> Result<Bytes, EncodingError> {
+        let encoded = encode(command)?;
+        decode::<M::Command>(&encoded)?;
+        Ok(encoded)
+    }
+
+    fn output(outcome: Result<Bytes, ProposeError>) -> Result<M::Output, TypedError<ProposeError>> {
+        decode(&outcome.map_err(TypedError::Node)?).map_err(TypedError::Response)
+    }
+}
+
+impl<M> Clone for TypedHandle<M> {
+    fn clone(&self) -> Self {
+        Self { node: self.node.clone(), ..*self }
+    }
+}
+
+impl<M> fmt::Debug for TypedHandle<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("TypedHandle").field(&self.node).finish()
+    }
+}

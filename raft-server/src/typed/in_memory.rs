@@ -1,0 +1,91 @@
+//! A typed state machine whose state is a value in memory.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raft_core::ports::{
+    ApplyError, QueryError, SnapshotSource, StateCheck, StateMachine, StorageFailure,
+};
+use raft_core::{LogId, LogIndex};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::machine::TypedMachine;
+use crate::encoding::{decode, encode};
+
+/// Makes a [`StateMachine`] of a [`TypedMachine`]. Every node passes the same initial state at every start;
+/// the latest snapshot and the log restore the rest.
+///
+/// A snapshot is the version and the encoded state. No command is applied while the state is encoded and
+/// checked, which takes memory for two further copies of it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct InMemory<M>(pub M);
+
+impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M> {
+    fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
+        Ok(LogIndex::ZERO)
+    }
+
+    fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
+        Ok(LogIndex::ZERO)
+    }
+
+    fn apply(&mut self, _id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
+        self.0.execute_encoded(command)
+    }
+
+    fn flush(&mut self, _applied: LogId) -> Result<(), StorageFailure> {
+        Ok(())
+    }
+
+    fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError> {
+        self.0.answer_encoded(query)
+    }
+
+    fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        let captured = encode(&(M::STATE_VERSION, &self.0)).map_err(failure)?;
+        // The snapshot replaces the log. Some types are encoded without an error, and cannot be decoded.
+        state_in::<M>(&captured)?;
+        Ok(Box::new(captured))
+    }
+
+    fn state_check(&self) -> Option<StateCheck> {
+        Some(Arc::new(|_, beginning| split_version::<M>(beginning).map(drop)))
+    }
+
+    fn restore(
+        &mut self,
+        _applied: LogId,
+        source: &mut dyn SnapshotSource,
+    ) -> Result<(), StorageFailure> {
+        self.0 = state_in(&source.read_to_end(usize::MAX)?)?;
+        Ok(())
+    }
+}
+
+fn state_in<M: TypedMachine + DeserializeOwned>(captured: &[u8]) -> Result<M, StorageFailure> {
+    let (version, state) = split_version::<M>(captured)?;
+    if version == M::STATE_VERSION {
+        return decode(state).map_err(failure);
+    }
+    M::migrate(version, state).ok_or_else(|| {
+        failure(format!("`TypedMachine::migrate` cannot read a state of version {version}"))
+    })
+}
+
+/// The version of a captured state, unless a later program has written it, and the bytes after it.
+fn split_version<M: TypedMachine>(captured: &[u8]) -> Result<(u32, &[u8]), StorageFailure> {
+    let (version, state) = postcard::take_from_bytes(captured).map_err(failure)?;
+    let own = M::STATE_VERSION;
+    if version > own {
+        return Err(failure(format!(
+            "the state has version {version}, and this program reads up to {own}: upgrade it"
+        )));
+    }
+    Ok((version, state))
+}
+
+fn failure(reason: impl Display) -> StorageFailure {
+    StorageFailure { reason: reason.to_string() }
+}

@@ -1,0 +1,62 @@
+//! The logic of a state machine, in its own types.
+
+use bytes::Bytes;
+use raft_core::ports::{ApplyError, QueryError};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::encoding::{decode, encode};
+
+/// A state machine with typed commands and queries. The rules of
+/// [`StateMachine`](raft_core::ports::StateMachine) apply: above all it is deterministic.
+///
+/// [`InMemory`](super::InMemory) does the rest for a state that fits into memory. A machine with storage of
+/// its own also implements `StateMachine`, with [`execute_encoded`](Self::execute_encoded) and
+/// [`answer_encoded`](Self::answer_encoded).
+pub trait TypedMachine: Sized + Send + 'static {
+    /// What changes the state.
+    type Command: Serialize + DeserializeOwned;
+    /// The result of a command, also a negative one.
+    type Output: Serialize + DeserializeOwned;
+    /// What reads the state.
+    type Query: Serialize + DeserializeOwned;
+    /// The result of a query.
+    type Answer: Serialize + DeserializeOwned;
+
+    /// The version of the state in the snapshots of `InMemory`. Raise it when the fields of the state change,
+    /// and implement [`migrate`](Self::migrate). A node refuses snapshots of a higher version.
+    const STATE_VERSION: u32 = 1;
+
+    /// Executes a committed command.
+    fn execute(&mut self, command: Self::Command) -> Self::Output;
+
+    /// Answers a query.
+    fn answer(&self, query: Self::Query) -> Self::Answer;
+
+    /// The state in a snapshot of an earlier version: [`decode`] the earlier type, and convert it.
+    #[must_use]
+    fn migrate(version: u32, state: &[u8]) -> Option<Self> {
+        let _ = (version, state);
+        None
+    }
+
+    /// Decodes a command, executes it, and encodes its output. An output that cannot be encoded is empty, and
+    /// its caller gets an error: the command has taken effect, so that the node must continue.
+    ///
+    /// # Errors
+    /// [`ApplyError::Unsupported`] when the command cannot be decoded.
+    fn execute_encoded(&mut self, command: &[u8]) -> Result<Bytes, ApplyError> {
+        let command = decode(command)
+            .map_err(|error| ApplyError::Unsupported { reason: error.to_string() })?;
+        Ok(encode(&self.execute(command)).unwrap_or_default())
+    }
+
+    /// Decodes a query, answers it, and encodes the answer.
+    ///
+    /// # Errors
+    /// When the query cannot be decoded, or the answer cannot be encoded.
+    fn answer_encoded(&self, query: &[u8]) -> Result<Bytes, QueryError> {
+        let answer = decode(query).and_then(|query| encode(&self.answer(query)));
+        answer.map_err(|error| QueryError { reason: error.to_string() })
+    }
+}
