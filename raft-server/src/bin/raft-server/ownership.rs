@@ -47,6 +47,13 @@ impl KeptOwner {
     pub(crate) fn of(directory: &Path) -> Self {
         Self(geteuid().is_root().then(|| Owned::find(directory)).flatten())
     }
+
+    /// These entries of the directory count as created by this process, although they were there before.
+    pub(crate) fn replaces(&mut self, names: &[&str]) {
+        if let Some(Owned { path, of_root, .. }) = &mut self.0 {
+            of_root.retain(|file| !names.iter().any(|name| file.starts_with(path.join(name))));
+        }
+    }
 }
 
 impl Owned {
@@ -246,6 +253,8 @@ mod tests {
         fs::write(path.join("key"), "").unwrap();
         drop(KeptOwner::of(path));
         assert_eq!(fs::metadata(path.join("key")).unwrap().uid(), 0, "it was there before");
+        KeptOwner::of(path).replaces(&["key"]);
+        assert_eq!(problem(path), None);
         assert_eq!(fs::metadata(other.path()).unwrap().uid(), 0);
     }
 }

@@ -55,8 +55,9 @@ pub(crate) fn restore(
     reader.seek(0).map_err(|error| unusable(file, &error))?;
 
     // Dropped after the stores are closed.
-    let _kept = KeptOwner::of(data_dir);
+    let mut kept = KeptOwner::of(data_dir);
     let _lock = claim(data_dir)?;
+    kept.replaces(&[LOCK_FILE, DRAFT_DIRECTORY, LOG_DIRECTORY, STORE_DIRECTORY]);
     let draft = data_dir.join(DRAFT_DIRECTORY);
     write(&draft, config, &mut *reader, skipped_revisions)?;
     publish(&draft, data_dir)

@@ -27,8 +27,12 @@ pub(super) fn has_quoted_argument(arguments: Vec<OsString>) -> bool {
 }
 
 fn is_quoted_argument(token: &Token) -> bool {
+    let Some(Argument { bytes, token_count: 1 }) = &token.argument else { return false };
+    // Blanks and comments make no tokens. A comment would take the separator with it.
+    let with_separator = format!("{};", String::from_utf8_lossy(bytes));
     matches!(token.kind, TokenKind::Quoted(_))
-        && token.argument.as_ref().is_some_and(|argument| argument.token_count == 1)
+        && matches!(bytes[..], [b'"', .., b'"'] | [b'\'', .., b'\''])
+        && lex(&with_separator).is_ok_and(|tokens| tokens.len() == 2)
 }
 
 fn parse_tokens(text: &str, tokens: &[Token]) -> Result<Txn, SyntaxError> {
@@ -201,7 +205,8 @@ impl Parser<'_> {
             });
         };
         match kind {
-            TokenKind::Word(word) if *token_count == 1 => Ok(word != "else"),
+            TokenKind::Word(word) if bytes == word.as_bytes() => Ok(word != "else"),
+            TokenKind::Word(_) if bytes == "--prefix;" => Ok(false),
             TokenKind::Quoted(_) if *token_count == 1 => Ok(true),
             TokenKind::Separator if bytes.iter().all(|byte| b" \t\r\n;".contains(byte)) => {
                 Ok(false)
@@ -387,6 +392,8 @@ mod tests {
             "done; del a --prefix",
             "http://host/#main",
             "#fff",
+            "'Dune' #1 in 'books'",
+            " 'a' ",
             "it's",
             "'a' or 'b'",
             "{\"a\": \"b\"}",
@@ -447,9 +454,11 @@ mod tests {
     /// Whether a variable is the end of the range or an operation must not depend on what it holds.
     #[test]
     fn end_of_a_range_is_never_an_operation() {
-        for end in ["; put b 1", "b c", "#b", "b;", "--prefix; del x", "else del x"] {
+        for end in ["; put b 1", "b c", "#b", "b;", "--prefix; del x", "--prefix #1", "else del x"]
+        {
             assert!(parse_words(&["del", "a", end]).is_err(), "{end}");
         }
+        assert_eq!(parse_words(&["del", "a", "--prefix;", "get", "b"]).unwrap().then.len(), 2);
         let span = KeyRange::Span { start: "a".into(), end: "b".into() };
         let delete = |range| TxnOp::DeleteRange(DeleteRange { range, prev_kv: false });
         assert_eq!(parse_words(&["del", "a", "b"]).unwrap().then, [delete(span)]);
