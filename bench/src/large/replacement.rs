@@ -26,7 +26,7 @@ impl Steps<'_> {
         let leader = self.cluster.leader(&self.client).await?;
         let place = (leader + 1) % 3;
         self.cluster.kill(place).await?;
-        fs::remove_dir_all(self.cluster.data_directory(place))?;
+        fs::rename(self.cluster.data_directory(place), self.scratch_directory())?;
         self.cluster.start_again(place)?;
 
         let log = self.cluster.data_directory(place).join("log");

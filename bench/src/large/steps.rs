@@ -46,7 +46,9 @@ impl Steps<'_> {
         table.step("compaction", within(60, 30), self.compact(rewritten)).await;
         table.step("backup", within(20, 20), self.back_up()).await;
         table.step("restore", within(30, 40), self.restore()).await;
+        self.clean_up().await;
         table.step("replacement", within(60, 60), self.replace(writers)).await;
+        self.clean_up().await;
         table.step("deletion", within(30, 30), self.delete()).await;
     }
 
@@ -93,6 +95,18 @@ impl Steps<'_> {
         Ok(format!("{} MiB superseded", (self.data.bytes() / REWRITTEN) >> 20))
     }
 
+    /// For data that is removed after its step.
+    pub(crate) fn scratch_directory(&self) -> PathBuf {
+        self.dir.join("scratch")
+    }
+
+    /// Freeing gigabytes at once holds up the disk. No node does that, so that it is a part of no step.
+    async fn clean_up(&self) {
+        // A step that was skipped has left nothing.
+        let _ = tokio::fs::remove_dir_all(self.scratch_directory()).await;
+        let _ = tokio::fs::remove_file(self.backup_file()).await;
+    }
+
     fn backup_file(&self) -> PathBuf {
         self.dir.join("backup.snapshot")
     }
@@ -111,7 +125,7 @@ impl Steps<'_> {
         let reserved = LoopbackPorts::reserve(2, 0)?;
         let addresses: Vec<String> = reserved.udp().map(|address| address.to_string()).collect();
         let [peer, client] = &addresses[..] else { anyhow::bail!("there are two ports") };
-        let data = self.dir.join("restored");
+        let data = self.scratch_directory();
         let config = self.dir.join("restored.toml");
         fs::write(&config, config_of_restored(&self.dir, &data, peer, client)?)?;
         let mut restore = Command::new(&self.program.server);
@@ -126,8 +140,6 @@ impl Steps<'_> {
         let program = Program::with_endpoints(&self.program.server, &file, &addresses[1..])?;
         check_count(&program, self.data.keys).await?;
         node.kill().await?;
-        fs::remove_dir_all(data)?;
-        fs::remove_file(self.backup_file())?;
         Ok("into a cluster of one node".to_owned())
     }
 

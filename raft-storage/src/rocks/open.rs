@@ -194,7 +194,10 @@ fn failed(path: &Path, error: rocksdb::Error) -> OpenError {
 }
 
 fn database_options() -> Options {
-    let mut options = Options::default();
+    // Each part of a table file waits for the one before: on a slow disk they would queue in front of the syncs.
+    let mut options = Options::default()
+        .get_options_from_string("strict_bytes_per_sync=true")
+        .expect("RocksDB has this option");
     // The default mode ends the recovery silently at the first unreadable record, wherever it is,
     // which can lose synced votes. This mode ignores an incomplete final record only.
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);

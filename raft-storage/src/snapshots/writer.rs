@@ -10,7 +10,7 @@ use super::format::{CHUNK_BYTES, CRC_BYTES, FileStart, FormatError, Header};
 use super::{FileKind, Registration, damaged, failed};
 
 /// Data that may wait for a sync. A single sync of everything would delay those of the log.
-const UNSYNCED_BYTES_MAX: u64 = 4 << 20;
+const UNSYNCED_BYTES_MAX: u64 = 2 << 20;
 
 /// Writes a file that is not visible as a snapshot before it is complete.
 #[derive(Debug)]

@@ -335,7 +335,10 @@ fn open_error(path: &Path, source: rocksdb::Error) -> OpenError {
 }
 
 fn database_options() -> Options {
-    let mut options = Options::default();
+    // Each part of a table file waits for the one before: on a slow disk they would queue in front of the log.
+    let mut options = Options::default()
+        .get_options_from_string("strict_bytes_per_sync=true")
+        .expect("RocksDB has this option");
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     // Without a write-ahead log this keeps the column families consistent after a crash.

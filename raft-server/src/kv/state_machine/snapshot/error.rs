@@ -8,6 +8,8 @@ use super::super::error::{OpenError, ReadError};
 /// Why a captured state does not replace the database. The database was not changed.
 #[derive(Debug, thiserror::Error)]
 pub(in super::super) enum RestoreError {
+    #[error("syncing a table file of the restored state failed: {0}")]
+    Sync(std::io::Error),
     #[error("reading the captured state failed: {0}")]
     Source(#[from] StorageFailure),
     #[error("this is not a captured state of a key-value store")]

@@ -108,7 +108,9 @@ fn check(
 fn restore_records(database: &Database, reader: &mut Reader<'_>) -> Result<(), RestoreError> {
     let options = table_files::options();
     let mut files = TableFiles::new(database, &options)?;
-    while restore_frame(database, &mut files, reader)? {}
+    while restore_frame(database, &mut files, reader)? {
+        files.sync_part().map_err(RestoreError::Sync)?;
+    }
     Ok(files.finish()?)
 }
 

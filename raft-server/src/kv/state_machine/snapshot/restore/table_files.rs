@@ -1,7 +1,8 @@
 //! Table files with the versions of a captured state.
 
-use std::mem;
+use std::fs::File;
 use std::path::PathBuf;
+use std::{io, mem};
 
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, DBCompressionType, IngestExternalFileOptions, Options,
@@ -13,8 +14,10 @@ use super::super::super::error::ReadError;
 use super::super::super::layout;
 use crate::kv::data::Revision;
 
-/// The size of a file. It is synced at once, which delays the log on the same disk.
+/// The size of a file.
 const FILE_BYTES: u64 = 32 << 20;
+/// Data that may wait for a sync. A log on the same disk waits behind all of it.
+const UNSYNCED_BYTES_MAX: u64 = 1 << 20;
 /// The versions of one key that are kept in memory: a table file begins with the newest, a captured state
 /// with the oldest.
 const KEY_BYTES_MAX: usize = 8 << 20;
@@ -30,6 +33,8 @@ pub(super) struct TableFiles<'a> {
     /// The number of the last file, and whether it is open.
     number: u64,
     is_open: bool,
+    /// Its size at its last sync.
+    synced_bytes: u64,
     /// The key whose versions arrive.
     key: Vec<u8>,
     /// Its versions that are not written yet, ascending, and their bytes.
@@ -62,6 +67,7 @@ impl<'a> TableFiles<'a> {
             writer: SstFileWriter::create(options),
             number: 0,
             is_open: false,
+            synced_bytes: 0,
             key: Vec::new(),
             versions: Vec::new(),
             bytes: 0,
@@ -93,6 +99,15 @@ impl<'a> TableFiles<'a> {
         Ok(())
     }
 
+    /// Syncs the open file if it has grown enough. RocksDB would do so only at its end.
+    pub(super) fn sync_part(&mut self) -> io::Result<()> {
+        if self.is_open && self.writer.file_size() >= self.synced_bytes + UNSYNCED_BYTES_MAX {
+            self.synced_bytes = self.writer.file_size();
+            File::open(self.path())?.sync_data()?;
+        }
+        Ok(())
+    }
+
     /// Adds the last versions to the database.
     pub(super) fn finish(mut self) -> Result<(), ReadError> {
         self.end_key()?;
@@ -107,7 +122,7 @@ impl<'a> TableFiles<'a> {
         if !self.is_open && !self.versions.is_empty() {
             self.number += 1;
             self.writer.open(self.path()).map_err(failed)?;
-            self.is_open = true;
+            (self.is_open, self.synced_bytes) = (true, 0);
         }
         for (at, version) in self.versions.drain(..).rev() {
             let at = layout::timestamp(at);
