@@ -38,6 +38,8 @@
 //! - After the faults a write succeeds and all nodes agree within a bounded time.
 //! - A majority that is connected accepts writes soon, whatever the others do.
 //! - Every request has an outcome in time, also while a disk or a state machine hangs.
+//! - A node installs only snapshots that its state machine has checked, and refuses commands at once while it restores one.
+//! - A leader with free space keeps the log after a snapshot that it sends. Any other ends the transfer when it compacts that log.
 //! - No node stops by itself, unless its disk has failed.
 //! - A change of the membership that requires a version is made to the membership that was read.
 //!
@@ -83,6 +85,7 @@ mod runner;
 mod settings;
 mod shared;
 mod shrink;
+mod snapshot_records;
 mod statistics;
 mod wire_records;
 mod workload;

@@ -331,6 +331,7 @@ impl Network {
             if !self.connected(from, to, start) {
                 return broken(offset);
             }
+            self.observer.on_chunk(from, transfer.offer.last);
             let left = usize::try_from(transfer.offer.size_bytes - offset).unwrap_or(usize::MAX);
             if left == 0 {
                 return match into.finish() {

@@ -18,7 +18,7 @@ use super::network::Network;
 use super::observed::ObservedMachine;
 use super::observer::Observer;
 use super::plan::NodePlan;
-use super::settings::random_settings;
+use super::settings::{has_ample_space, random_settings};
 use super::shared::{SIMULATED_FAULT, Shared};
 use super::workload::Workload;
 use crate::trace::record::{Liveness, RecordKind};
@@ -56,6 +56,12 @@ struct Disks {
 impl Disks {
     fn empty(incarnation: Incarnation) -> Self {
         Self { incarnation, log: MemLogStore::new(), snapshots: MemSnapshotStore::new() }
+    }
+
+    /// The snapshots, for a process that starts.
+    fn snapshot_options(&self, node: NodeId) -> SnapshotOptions {
+        let options = SnapshotOptions::new(self.snapshots.restarted());
+        if has_ample_space(node) { options.disk(0, || Ok(1 << 40)) } else { options }
     }
 }
 
@@ -177,10 +183,11 @@ impl Nodes {
             .shutdown_time_max(Duration::from_secs(1))
             .config(config)
             .store(store)
-            .snapshots(SnapshotOptions::new(disks.snapshots.restarted()))
+            .snapshots(disks.snapshot_options(node))
             .state_machine(ObservedMachine {
                 node,
                 shared,
+                observer: Arc::clone(&self.observer),
                 machine: opened,
                 fails: self.command_faults,
             })

@@ -9,6 +9,7 @@ use raft_core::ports::{
 };
 use raft_core::{LogId, LogIndex, NodeId};
 
+use super::observer::Observer;
 use super::shared::{SIMULATED_FAULT, Shared};
 
 /// The state machine fails at one command in so many. The node tries again.
@@ -18,6 +19,7 @@ const COMMANDS_TO_FAILURE: u64 = 500;
 pub(super) struct ObservedMachine {
     pub(super) node: NodeId,
     pub(super) shared: Arc<Shared>,
+    pub(super) observer: Arc<Observer>,
     pub(super) machine: Box<dyn StateMachine>,
     /// Whether it fails now and then.
     pub(super) fails: bool,
@@ -65,7 +67,13 @@ impl StateMachine for ObservedMachine {
     }
 
     fn state_check(&self) -> Option<StateCheck> {
-        self.machine.state_check()
+        let (node, observer) = (self.node, Arc::clone(&self.observer));
+        let check = self.machine.state_check();
+        Some(Arc::new(move |last, beginning| {
+            check.as_ref().map_or(Ok(()), |check| check(last, beginning))?;
+            observer.on_snapshot_checked(node, last);
+            Ok(())
+        }))
     }
 
     fn restore(

@@ -14,6 +14,7 @@ use raft_core::{
 
 use super::membership_records::MembershipRecords;
 use super::shared::Shared;
+use super::snapshot_records::SnapshotRecords;
 use super::wire_records::{Handled, WireRecords};
 use crate::check::Checker;
 use crate::core_records::{cause_text, event_kind, input_kind, persist_kind};
@@ -50,6 +51,18 @@ struct Observed {
     is_starting: bool,
     /// The record of the last request of a client.
     request: Option<u64>,
+    snapshots: SnapshotRecords,
+}
+
+impl Observed {
+    /// Whether a step leaves a command without a response while the state machine is being restored.
+    fn delays_command(&self, input: &Input, effects: &[Effect]) -> bool {
+        let Input::Propose(proposals) = input else { return false };
+        let has_response =
+            |id| effects.iter().any(|effect| matches!(effect, Effect::Respond(to) if to.id == id));
+        self.applying.iter().any(|next| matches!(next, Applying::Restore(_)))
+            && !proposals.iter().all(|proposal| has_response(proposal.id))
+    }
 }
 
 #[derive(Clone)]
@@ -114,6 +127,7 @@ impl Observer {
             applying: VecDeque::new(),
             is_starting: true,
             request: None,
+            snapshots: SnapshotRecords::default(),
         };
         let record = state.record(now, at, kind, None);
         state.checker.on_crash(at);
@@ -128,6 +142,11 @@ impl Observer {
         let (at, now) = (slot_of(status.node), self.now());
         let state = &mut *self.state();
         let Some(node) = state.nodes.get_mut(at) else { return };
+        node.snapshots.on_step(effects, &status, &self.shared);
+        if node.delays_command(input, effects) {
+            let observed = format!("node {} accepts one", status.node);
+            self.shared.violate("nodes that restore a snapshot refuse commands", &observed);
+        }
         let earlier = node.state.replace(NodeState::of(
             &status,
             status.role.into(),
@@ -157,6 +176,20 @@ impl Observer {
         });
         if let Some(observed) = contradiction {
             self.shared.violate("changes are made to the membership that was read", &observed);
+        }
+    }
+
+    /// The state machine of a node can restore this snapshot.
+    pub(super) fn on_snapshot_checked(&self, node: NodeId, last: LogId) {
+        if let Some(node) = self.state().nodes.get_mut(slot_of(node)) {
+            node.snapshots.on_checked(last);
+        }
+    }
+
+    /// A node sends a part of this snapshot.
+    pub(super) fn on_chunk(&self, from: NodeId, last: LogId) {
+        if let Some(node) = self.state().nodes.get(slot_of(from)) {
+            node.snapshots.on_chunk(from, last, &self.shared);
         }
     }
 

@@ -1,6 +1,8 @@
 //! The settings of a process.
 
-use raft_core::{ApplyFailurePolicy, CompactionPolicy, FollowerProposals, FollowerReads, Settings};
+use raft_core::{
+    ApplyFailurePolicy, CompactionPolicy, FollowerProposals, FollowerReads, NodeId, Settings,
+};
 
 use super::shared::Shared;
 
@@ -19,6 +21,12 @@ pub(super) fn random_settings(shared: &Shared) -> Settings {
     compaction.kept_entries_max = 5 + shared.below(100);
     compaction.kept_bytes_max = 1 << 10;
     compaction.follower_bytes_max = 1 << 10;
+    compaction.snapshot_bytes_max = 1 << 10;
     settings.compaction = compaction;
     settings
+}
+
+/// Whether a node knows that its disk has much free space. The others do not measure it.
+pub(super) const fn has_ample_space(node: NodeId) -> bool {
+    !node.get().is_multiple_of(2)
 }
