@@ -62,6 +62,10 @@ mod files {
             assert_eq!(store.damaged(), []);
             store
         }
+
+        fn receptions_take_space(&self) -> bool {
+            true
+        }
     }
 
     raft_storage::snapshot_store_suite!(OnDisk::new());

@@ -53,6 +53,7 @@ fn space_of_a_large_snapshot_is_freed_after_its_last_reader() {
         assert!(data.len() == MIB << 20 && data.iter().all(|found| *found == byte));
     }
     assert!(removed(directory.path()).is_some_and(|bytes| bytes > (MIB as u64) << 20));
+    assert!(directory.path().join("removed-1").exists(), "the second one is freed at once");
     drop((first, second, store));
     // What the process did not complete is continued by the next one.
     let store = open(directory.path());

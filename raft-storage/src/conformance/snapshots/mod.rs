@@ -43,6 +43,12 @@ pub trait SnapshotStoreFactory {
     /// made durable, as after a restart. The previous store, its writers and its readers have been
     /// dropped.
     fn open(&mut self) -> Self::Store;
+
+    /// Whether interrupted receptions take space on a disk. Then the store must implement
+    /// [`SnapshotStore::prepare_reception`].
+    fn receptions_take_space(&self) -> bool {
+        false
+    }
 }
 
 /// Passes the name of every rule to a macro. The only list of rules.
@@ -65,6 +71,7 @@ macro_rules! __each_snapshot_store_rule {
             received_snapshot_is_that_of_its_sender
             interrupted_reception_continues_where_it_stopped
             reception_of_other_data_begins_anew
+            preparation_counts_its_own_reception_and_removes_others
             received_data_that_differs_from_its_description_is_refused
             reception_keeps_the_complete_snapshots
             any_sequence_of_snapshot_operations_matches_the_model

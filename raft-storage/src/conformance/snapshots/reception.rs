@@ -82,6 +82,31 @@ pub fn reception_of_other_data_begins_anew<F: SnapshotStoreFactory>(factory: &mu
     assert_holds(&store, &[&sent]);
 }
 
+/// A host compares the free space with what is missing before it begins a reception. What an interrupted
+/// one has stored must not count against it, also after a restart.
+pub fn preparation_counts_its_own_reception_and_removes_others<F: SnapshotStoreFactory>(
+    factory: &mut F,
+) {
+    const WRITTEN_BYTES: u64 = 2 << 20;
+    let mut store = factory.open();
+    let sent = sample(2, 7, 3 << 20);
+    for (other, restarts) in [(sample(2, 8, 10), false), (sample(2, 7, 10), true)] {
+        write_parts(&mut *receive(&store, &sent), &sent.data[..WRITTEN_BYTES as usize], 50_000);
+        if restarts {
+            drop(store);
+            store = factory.open();
+        }
+        let stored = store.prepare_reception(&sent.metadata).expect("prepares");
+        let continued = receive(&store, &sent).offset();
+        assert!(continued >= WRITTEN_BYTES - BUFFERED_BYTES_MAX, "its own data is kept");
+        assert_eq!(store.prepare_reception(&other.metadata).expect("prepares"), 0);
+        if factory.receptions_take_space() {
+            assert!(stored >= continued, "{stored} of {continued} bytes are counted");
+            assert_eq!(receive(&store, &sent).offset(), 0, "the data of another one is removed");
+        }
+    }
+}
+
 /// Data that is longer, shorter or other than its sender describes is refused and removed.
 pub fn received_data_that_differs_from_its_description_is_refused<F: SnapshotStoreFactory>(
     factory: &mut F,
