@@ -18,6 +18,7 @@
 //! - The runs generate every kind of request, and each of its fields in every class of values ([`coverage`]).
 //! - Followers that lack compacted entries get a snapshot over QUIC, and continue from it.
 //! - After the faults every client writes within [`run::RECOVERY_MAX`], and all nodes have the same state.
+//! - At last the disks are full, and a new client deletes the keys and compacts the store.
 //!
 //! # What a seed determines
 //!

@@ -15,6 +15,7 @@ use raft_server::kv::client_api::{ClientApi, ClientApiConfig, MemberAddresses};
 use raft_server::kv::state_machine::{
     HashResult, KvOptions, KvReader, KvStateMachine, QueryResultBody,
 };
+use raft_server::space::SpaceMonitor;
 use raft_server::{
     BoxError, EventStream, Node, NodeHandle, SnapshotOptions, StopReason, StreamedEvent,
 };
@@ -54,6 +55,8 @@ pub(super) struct Nodes {
     settings: Settings,
     places: BTreeMap<NodeId, Place>,
     log: Arc<AppliedLog>,
+    /// Of all disks. They have space until the first sample.
+    space: Arc<SpaceMonitor>,
 }
 
 /// The place of a node, which outlives its processes.
@@ -126,6 +129,7 @@ impl Nodes {
             settings,
             places: (1..).zip(&certificates.nodes).map(place).collect(),
             log: Arc::default(),
+            space: Arc::new(SpaceMonitor::new(1 << 30, || Ok(0))),
         }
     }
 
@@ -145,6 +149,11 @@ impl Nodes {
         compaction.kept_entries_max = 20;
         compaction.kept_bytes_max = 1 << 10;
         compaction.follower_bytes_max = 1 << 10;
+    }
+
+    /// From now on no disk has free space.
+    pub(super) fn fill_disks(&self) {
+        self.space.sample().unwrap();
     }
 
     pub(super) fn ids(&self) -> Vec<NodeId> {
@@ -207,6 +216,7 @@ impl Nodes {
         let mut config =
             ClientApiConfig::new(client_address(node), CLUSTER, node, place.tls.clone());
         config.network = self.network.at(node_ip(node));
+        config.space = Some(Arc::clone(&self.space));
         let addresses = |&id: &NodeId| {
             let (peer, client) = (peer_address(id).to_string(), client_address(id).to_string());
             (id, MemberAddresses { peer, client })

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{NodeId, Prng};
-use raft_server::kv::client::{Client, ClientConfig, Retry};
+use raft_server::kv::client::{Client, ClientConfig, Error, Retry};
+use raft_server::kv::state_machine::{DeleteRange, KeyRange};
 use raft_testkit::history::History;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, NodeStatistics, Shared};
 use serde::{Deserialize, Serialize};
@@ -145,6 +146,21 @@ async fn run_in(
         shared.violate("histories are linearizable", &contradiction);
     }
     drop(clients);
+    nodes.fill_disks();
+    let new = self::client(&network, &certificates, &nodes.ids(), 4, Retry::ExactlyOnce);
+    if let Err(error) = free_space(&new).await {
+        shared.violate("clients free space on full disks", &error.to_string());
+    }
+}
+
+/// Does what a refusal for lack of space advises.
+async fn free_space(client: &Client) -> Result<(), Error> {
+    let deleted = client.delete(DeleteRange { range: KeyRange::all(), prev_kv: false }).await?;
+    // Without a new revision the store may be compacted already.
+    if deleted.value.count > 0 {
+        client.compact(deleted.revision).await?;
+    }
+    Ok(())
 }
 
 /// A client that knows the addresses of some nodes.
