@@ -170,10 +170,31 @@ pub(super) fn unreadable(error: &ReadError) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kv::state_machine::test_store::TestStore;
 
     #[test]
     fn number_of_concurrent_reads_depends_on_the_cores() {
         assert_eq!([1, 2, 8, 1_000].map(reads_max_with), [READS_MIN, 4, 16, READS_MAX]);
         assert!((READS_MIN..=READS_MAX).contains(&reads_max_default()));
+    }
+
+    /// A count whose client has left would keep its permit, and delay the ranges of others.
+    #[tokio::test]
+    async fn read_in_progress_is_notified_when_its_caller_is_cancelled() {
+        let store = TestStore::new();
+        let reads = DiskReads::new(store.reader(), UdpNetwork::default(), 1);
+        let (begins, begun) = tokio::sync::oneshot::channel();
+        let (_continues, continued) = std::sync::mpsc::channel::<()>();
+        let mut read = Box::pin(reads.run(&reads.ranges, move |_, waiting| {
+            begins.send(waiting.clone()).unwrap();
+            Ok(continued.recv())
+        }));
+        let waiting = tokio::select! {
+        ended = &mut read => panic!("{ended:?}"),
+        waiting = begun => waiting.unwrap(),
+        };
+        assert!(!waiting.has_ended());
+        drop(read);
+        assert!(waiting.has_ended());
     }
 }

@@ -37,7 +37,7 @@ mod staged;
 mod store;
 mod sweep;
 #[cfg(test)]
-mod test_store;
+pub(super) mod test_store;
 mod txn;
 mod versions;
 mod view;

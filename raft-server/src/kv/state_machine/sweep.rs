@@ -253,6 +253,36 @@ mod tests {
         assert_eq!(first_superseded(database, &all, Revision(4)).unwrap(), None);
     }
 
+    /// Readers make steps fail at any point, and processes end before the next attempt.
+    #[test]
+    fn random_sweeps_end_only_when_nothing_superseded_is_left() {
+        let all = Part { start: vec![], end: None };
+        for seed in 0..4 {
+            let mut rng = fastrand::Rng::with_seed(seed);
+            let (mut store, mut sweep) = (TestDatabase::new(), Sweep::new(NODE));
+            let mut revision = 0;
+            for _ in 0..6 {
+                let mut readers = Vec::new();
+                for _ in 0..rng.u32(1..12) {
+                    revision += 1;
+                    store.write(&format!("k{}", rng.u32(..3)), revision);
+                    readers.extend((rng.u32(..6) == 0).then(|| store.database().db().snapshot()));
+                }
+                store.write_compaction(revision);
+                for _ in 0..rng.u32(..3) {
+                    sweep.step(store.database(), TIME);
+                }
+                drop(readers);
+                if rng.bool() {
+                    (store, sweep) = (store.reopened(), Sweep::new(NODE));
+                }
+                assert_eq!(steps(&mut sweep, store.database()), None, "seed {seed}");
+                let left = first_superseded(store.database(), &all, Revision(revision)).unwrap();
+                assert_eq!(left, None, "seed {seed}, revision {revision}");
+            }
+        }
+    }
+
     /// The next process continues a sweep that did not end, and does not repeat one that did.
     #[test]
     fn end_of_a_sweep_is_recorded() {
@@ -317,5 +347,17 @@ mod tests {
             }
         }
         assert_eq!(turns, [0, 80, 80, 80]);
+    }
+
+    /// Otherwise all nodes rewrite their files at the same time.
+    #[test]
+    fn sweep_of_a_large_store_waits_for_the_turn_of_its_node() {
+        let store = TestDatabase::new();
+        let parts = parts(vec![(6, vec![1], STEP_BYTES), (6, vec![2], STEP_BYTES)]).into();
+        let mut sweep = Sweep { is_large: true, parts, ..Sweep::new(NODE) };
+        assert_eq!(sweep.step(store.database(), Duration::ZERO), Some(TIME));
+        assert_eq!(sweep.parts.len(), 2);
+        assert_eq!(sweep.step(store.database(), TIME), Some(Duration::ZERO));
+        assert_eq!(sweep.parts.len(), 1);
     }
 }

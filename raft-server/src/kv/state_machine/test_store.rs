@@ -22,20 +22,20 @@ const IDENTITY: Identity = Identity {
 const OPTIONS: KvOptions = KvOptions { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20 };
 
 /// A store that applies commands.
-pub(super) struct TestStore {
+pub(in crate::kv) struct TestStore {
     machine: KvStateMachine,
     last: LogId,
     _dir: TempDir,
 }
 
 impl TestStore {
-    pub(super) fn new() -> Self {
+    pub(in crate::kv) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let machine = KvStateMachine::open(dir.path(), IDENTITY, &OPTIONS).unwrap();
         Self { machine, last: LogId::ORIGIN, _dir: dir }
     }
 
-    pub(super) fn reader(&self) -> KvReader {
+    pub(in crate::kv) fn reader(&self) -> KvReader {
         self.machine.reader()
     }
 

@@ -13,7 +13,7 @@ impl Waiting {
         self.0.store(true, Ordering::Relaxed);
     }
 
-    fn has_ended(&self) -> bool {
+    pub(in crate::kv) fn has_ended(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }
