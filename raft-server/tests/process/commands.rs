@@ -121,6 +121,30 @@ fn flags_and_variables_are_read_alike_by_all_commands() {
     cluster.stop();
 }
 
+/// A node that ignored the roles of its file would permit everything to every client.
+#[test]
+fn roles_of_the_configuration_limit_the_commands_of_a_client() {
+    let roles = "roles = [{ clients = ['test'], read = [''], write = ['own/'] }]\n";
+    let mut cluster = Cluster::started_with(1, roles);
+    block_on(cluster.leader(&cluster.client()));
+    succeed(&cluster, &["put", "own/a", "1"]);
+    for refused in [&["put", "other/a", "1"][..], &["compact", "1"]] {
+        let (code, message) = ended(&mut client(&cluster, refused));
+        assert_eq!(code, Some(4), "{refused:?}: {message}");
+        assert!(message.contains("role"), "{refused:?}: {message}");
+    }
+    cluster.stop();
+}
+
+/// A terminal would execute them.
+#[test]
+fn control_characters_of_an_address_are_escaped_in_the_message() {
+    let arguments = ["get", "a", "--endpoints", "a\u{1b}[2Jb"];
+    let (code, message) = ended(&mut client(&Cluster::new(1), &arguments));
+    assert_eq!(code, Some(2), "{message:?}");
+    assert!(message.contains("a\\u{1b}[2Jb") && !message.contains('\u{1b}'), "{message:?}");
+}
+
 /// A client file that names one node must not hide the others.
 #[test]
 fn commands_about_nodes_reach_every_member_and_fail_without_a_leader() {

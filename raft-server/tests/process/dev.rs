@@ -1,6 +1,7 @@
 //! `raft-server dev`, used as its output describes.
 
 use std::io::{BufRead, BufReader};
+use std::net::UdpSocket;
 use std::process::{Child, Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -81,6 +82,21 @@ fn printed_commands_work_and_the_data_survives_a_restart() {
     let (success, output) = run_in_shell(&format!("{}\n{get}", commands[0]));
     assert!(success && output.contains("hello"), "{output}");
     again.interrupt();
+}
+
+/// As beside another cluster with the same ports. The nodes would fail one by one.
+#[test]
+fn port_in_use_is_reported_before_the_nodes_start() {
+    let directory = tempfile::tempdir().unwrap();
+    let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let port = taken.local_addr().unwrap().port().to_string();
+    let mut command = Command::new(BINARY);
+    command.args(["dev", "--nodes", "1", "--base-port", &port, "--dir"]).arg(directory.path());
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut dev = Dev(command.spawn().unwrap());
+    let status = ended(&mut dev.0);
+    let message = std::io::read_to_string(dev.0.stderr.take().unwrap()).unwrap();
+    assert!(!status.success() && message.contains("another `raft-server dev`"), "{message}");
 }
 
 /// `make demo` runs these flags where there is no terminal.
