@@ -176,6 +176,13 @@ impl Machine {
         self.state().hangs.insert(thread, until);
     }
 
+    /// Some restores take so long that requests arrive meanwhile.
+    fn on_restore(&self) {
+        if !self.shared.faults_ended() && !self.hangs() && self.shared.one_in(4) {
+            self.hang(NodeThread::Apply, self.shared.millis(0..SNAPSHOT_MILLIS));
+        }
+    }
+
     pub(super) fn resume(&self) {
         let mut state = self.state();
         state.pauses += 1;
@@ -243,6 +250,9 @@ impl SimulatedHost for ProcessHost {
     fn core_stepped(&self, input: &Input, effects: &[Effect], core: &raft_core::Node) {
         if let Some(observer) = &self.observer {
             observer.core_stepped(input, effects, core);
+            if effects.iter().any(|effect| matches!(effect, Effect::RestoreSnapshot(_))) {
+                self.machine.on_restore();
+            }
         }
     }
 }

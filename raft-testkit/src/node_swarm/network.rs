@@ -22,6 +22,8 @@ use crate::trace::record::{Loss, RecordKind};
 
 /// The size of the chunks of a snapshot: small, so that transfers are interrupted.
 const CHUNK_BYTES: u32 = 256;
+/// One transfer in so many is as slow as that of a large state: the log outgrows its limit meanwhile.
+const TRANSFERS_TO_SLOW: u64 = 4;
 
 /// Connects the nodes of a run.
 pub(super) struct Network {
@@ -317,6 +319,9 @@ impl Network {
                 offset
             }
         };
+        if !self.shared.faults_ended() && self.shared.one_in(TRANSFERS_TO_SLOW) {
+            sleep(self.shared.millis(1_000..4_000)).await;
+        }
         let mut chunk = vec![0; transfer.chunk_bytes(CHUNK_BYTES) as usize];
         loop {
             sleep(self.held_for((from, to)) + self.delay(3)).await;

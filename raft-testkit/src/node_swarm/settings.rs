@@ -21,7 +21,7 @@ pub(super) fn random_settings(shared: &Shared) -> Settings {
     compaction.kept_entries_max = 5 + shared.below(100);
     compaction.kept_bytes_max = 1 << 10;
     compaction.follower_bytes_max = 1 << 10;
-    compaction.snapshot_bytes_max = 1 << 10;
+    compaction.snapshot_bytes_max = 1 << 8;
     settings.compaction = compaction;
     settings
 }
