@@ -74,6 +74,7 @@ mod minority;
 mod network;
 mod nodes;
 mod observed;
+mod observed_node;
 mod observer;
 mod operator;
 mod plan;

@@ -8,11 +8,12 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_core::{
-    Effect, Entry, Event, Incarnation, Input, LogId, LogIndex, Membership, Message, Node, NodeId,
-    Outcome, Persist, RoleKind, SnapshotTaken, Timestamp,
+    Effect, Event, Incarnation, Input, LogId, LogIndex, Membership, Message, Node, NodeId, Outcome,
+    Persist, RoleKind, SnapshotTaken, Timestamp,
 };
 
 use super::membership_records::MembershipRecords;
+use super::observed_node::{Applying, Observed};
 use super::shared::Shared;
 use super::snapshot_records::SnapshotRecords;
 use super::wire_records::{Handled, WireRecords};
@@ -38,46 +39,6 @@ struct State {
     nodes: Vec<Observed>,
     /// The number of requests of clients.
     requests: u64,
-}
-
-/// A node between two steps.
-#[derive(Clone, Default)]
-struct Observed {
-    /// Its state at the last record; `None` before its first process starts.
-    state: Option<NodeState>,
-    /// What its state machine has to do, in this order.
-    applying: VecDeque<Applying>,
-    /// Whether the process has not reported yet how far its state machine is.
-    is_starting: bool,
-    /// The record of the last request of a client.
-    request: Option<u64>,
-    snapshots: SnapshotRecords,
-}
-
-impl Observed {
-    /// Whether a step leaves a command without a response while the state machine is being restored.
-    fn delays_command(&self, input: &Input, effects: &[Effect]) -> bool {
-        let Input::Propose(proposals) = input else { return false };
-        let has_response =
-            |id| effects.iter().any(|effect| matches!(effect, Effect::Respond(to) if to.id == id));
-        self.applying.iter().any(|next| matches!(next, Applying::Restore(_)))
-            && !proposals.iter().all(|proposal| has_response(proposal.id))
-    }
-}
-
-#[derive(Clone)]
-enum Applying {
-    Entry(Entry),
-    Restore(LogId),
-}
-
-impl Applying {
-    const fn index(&self) -> LogIndex {
-        match self {
-            Self::Entry(entry) => entry.id.index,
-            Self::Restore(last) => last.index,
-        }
-    }
 }
 
 impl Observer {
