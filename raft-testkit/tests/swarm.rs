@@ -32,7 +32,7 @@ fn steered_schedules_reach_more_situations() {
     // `RAFT_SWARM_SEEDS` gives both the same number of seeds.
     if unsteered.statistics.runs > steered.statistics.runs {
         assert!(steered.statistics.events <= unsteered.statistics.events);
-        assert!(steered.situations > unsteered.situations * 6 / 5);
+        assert!(steered.situations > unsteered.situations * 5 / 4);
     }
 }
 

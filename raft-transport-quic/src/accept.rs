@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::admission::{Decision, HandshakePermit, Source};
 use crate::claims::ClaimsRefusal;
-use crate::close::{CloseCode, describe_close, is_withdrawn};
+use crate::close::{CloseCode, describe_close, is_dropped, is_withdrawn};
 use crate::establish::{self, NewConnection};
 use crate::handshake::{Handshake, HandshakeRuntime};
 use crate::hello_exchange::{HelloError, receive_hello, send_hello};
@@ -138,6 +138,9 @@ async fn establish_accepted(
         Ok(received) => received,
         // The peer prefers another connection that came into use while it dialled this one.
         Err(_) if establish::was_replaced_by_peer(connection) => return Ok(()),
+        Err(_) if connection.close_reason().is_some_and(|close| is_dropped(&close)) => {
+            return Ok(());
+        }
         Err(error) => {
             connection.close(error.code().into(), error.to_string().as_bytes());
             if matches!(error, HelloError::Claims(ClaimsRefusal::NotAPeer { .. })) {

@@ -69,6 +69,15 @@ pub fn is_withdrawn(close: &ConnectionError) -> bool {
     )
 }
 
+/// Whether the peer has given a dial up just after its handshake, as when another connection was quicker.
+pub(crate) fn is_dropped(close: &ConnectionError) -> bool {
+    is_withdrawn(close)
+        || matches!(
+            close,
+            ConnectionError::ApplicationClosed(close) if close.error_code == CloseCode::Shutdown.into()
+        )
+}
+
 /// Whether the peer closed a connection because it prefers another one of the pair.
 pub(crate) fn is_replaced(close: &ConnectionError) -> bool {
     matches!(
