@@ -7,9 +7,10 @@
 //! a status is as recent as one that was read from the core itself.
 
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
+use raft_core::ports::SnapshotMetadata;
 use raft_core::{Contradiction, Explanation, Identity, NodeId, Timestamp};
 use tokio::sync::watch;
 
@@ -27,8 +28,10 @@ pub(super) struct Shared {
     pub(super) identity: Identity,
     pub(super) mailbox: Arc<Mailbox>,
     pub(super) counters: Arc<Counters>,
-    /// `None` in a node without a snapshot store.
-    pub(super) snapshots: Option<Arc<Snapshots>>,
+    /// Taken when the node stops: a handle must not keep the store, and its lock, from the next start.
+    snapshots: Mutex<Option<Arc<Snapshots>>>,
+    /// What the store held then.
+    last_snapshots: OnceLock<Vec<SnapshotMetadata>>,
     /// The streams of the events of the core.
     pub(super) events: EventSource,
     /// What explains more than the core knows.
@@ -79,7 +82,8 @@ impl Shared {
             identity,
             mailbox,
             counters,
-            snapshots,
+            snapshots: Mutex::new(snapshots),
+            last_snapshots: OnceLock::new(),
             events: EventSource::default(),
             insights: Mutex::default(),
             leadership: watch::Sender::new(Leadership::of(core)),
@@ -89,6 +93,22 @@ impl Shared {
             status: watch::Sender::new(PublishedStatus::of(core, Timestamp(0))),
             stopped: watch::Sender::new(None),
         }
+    }
+
+    /// `None` in a node that has no snapshot store, or has stopped.
+    pub(super) fn snapshots(&self) -> Option<Arc<Snapshots>> {
+        self.snapshots.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The complete snapshots, ascending.
+    pub(super) fn list_snapshots(&self) -> Vec<SnapshotMetadata> {
+        let listed = self.snapshots().map(|open| open.list());
+        listed.or_else(|| self.last_snapshots.get().cloned()).unwrap_or_default()
+    }
+
+    fn close_snapshots(&self) {
+        let _ = self.last_snapshots.set(self.list_snapshots());
+        *self.snapshots.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 }
 
@@ -121,6 +141,7 @@ impl StopGuard {
 impl Drop for StopGuard {
     fn drop(&mut self) {
         drop(self.shared.mailbox.close());
+        self.shared.close_snapshots();
         let reason = self.reason.take().unwrap_or(StopReason::RuntimeEnded);
         self.shared.stopped.send_replace(Some(reason));
     }

@@ -16,9 +16,7 @@ use tokio::time::Instant;
 use super::forwarding::Forwarding;
 use super::pending_requests::{AdmittedRead, PendingRequests};
 use crate::node::clock::{Clock, Timer};
-use crate::node::error::{
-    ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError,
-};
+use crate::node::error::{ProposeError, ReadError, StopReason};
 use crate::node::mailbox::arrivals::Arrivals;
 use crate::node::mailbox::request::{QueuedProposal, QueuedRead};
 use crate::node::observation::counters::Counters;
@@ -99,7 +97,7 @@ impl Driver {
             transport,
             peers,
             threads,
-            snapshots: SnapshotDispatch::new(shared.snapshots.clone(), Arc::clone(&shared.mailbox)),
+            snapshots: SnapshotDispatch::new(shared.snapshots(), Arc::clone(&shared.mailbox)),
             events: EventLog::new(Arc::clone(&counters), shared.events.publisher()),
             counters,
             halt: None,
@@ -415,26 +413,15 @@ impl Driver {
         self.shared.mailbox.stop();
         self.snapshots.on_role(RoleKind::Follower, &*self.transport);
         let left_behind = self.threads.finish().await;
-        let remaining = self.shared.mailbox.close();
-        for report in remaining.applier_reports {
+        let mut remaining = self.shared.mailbox.close();
+        for report in remaining.applier_reports.drain(..) {
             // The core takes no further inputs.
             drop(self.requests.complete(report));
         }
         self.requests.abandon_all(self.leadership.leader);
         self.counters.pending.set(0);
         self.counters.pending_proposals.set(0);
-        for proposal in remaining.proposals {
-            let _ = proposal.outcome.send(Err(ProposeError::Stopped));
-        }
-        for read in remaining.reads {
-            read.fail(ReadError::Stopped);
-        }
-        for change in remaining.membership_changes {
-            let _ = change.outcome.send(Err(ChangeMembershipError::Stopped));
-        }
-        for transfer in remaining.transfers {
-            let _ = transfer.outcome.send(Err(TransferError::Stopped));
-        }
+        remaining.refuse_requests();
         let reason = match (reason, left_behind) {
             (StopReason::Shutdown, Some(thread)) => {
                 StopReason::ShutdownTimedOut { port: thread.port() }

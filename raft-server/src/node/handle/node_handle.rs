@@ -172,8 +172,8 @@ impl NodeHandle {
             queues: QueueDepths { inbox, proposals, reads, pending, pending_proposals },
             counters: shared.counters.values(),
             refused_by: shared.refusals.current(),
-            snapshots: shared.snapshots.as_ref().map(|own| own.list()).unwrap_or_default(),
-            transfers: shared.snapshots.as_ref().map(|own| own.transfers()).unwrap_or_default(),
+            snapshots: shared.list_snapshots(),
+            transfers: shared.snapshots().map(|own| own.transfers()).unwrap_or_default(),
             stopped: shared.stopped.borrow().clone(),
         }
     }

@@ -2,14 +2,19 @@
 
 use bytes::Bytes;
 use raft_core::ports::QueryError;
-use raft_core::{ApplyFailure, EntriesFetched, LogIndex, Message, NodeId, PersistId, RequestId};
+use raft_core::{
+    ApplyFailure, EntriesFetched, LogIndex, Message, NodeId, PersistId, Refusal, RequestId,
+};
 use tokio::sync::oneshot;
 
+use super::host_message::LeaderResponse;
 use super::request::{
     AdminCommand, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal, QueuedRead,
     QueuedTransfer,
 };
-use crate::node::error::StopReason;
+use crate::node::error::{
+    ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError,
+};
 use crate::node::snapshots::report::{SnapshotReport, SnapshotRequest};
 
 /// Everything that has arrived since the driver's last cycle.
@@ -61,6 +66,25 @@ pub(in crate::node) enum ApplierReport {
 }
 
 impl Arrivals {
+    /// Ends the requests that a driver has not taken before it stopped.
+    pub(in crate::node) fn refuse_requests(self) {
+        for proposal in self.proposals {
+            let _ = proposal.outcome.send(Err(ProposeError::Stopped));
+        }
+        for read in self.reads {
+            read.fail(ReadError::Stopped);
+        }
+        for change in self.membership_changes {
+            let _ = change.outcome.send(Err(ChangeMembershipError::Stopped));
+        }
+        for transfer in self.transfers {
+            let _ = transfer.outcome.send(Err(TransferError::Stopped));
+        }
+        for request in self.leader_requests {
+            let _ = request.outcome.send(LeaderResponse::Refused(Refusal::Stopped));
+        }
+    }
+
     /// Prepares the processed content for reuse: its vectors are empty and keep their capacity.
     pub(in crate::node) const fn reset_weights(&mut self) {
         self.message_bytes = 0;
