@@ -71,8 +71,9 @@ async fn start<const VERSION: u32>(
     Ok(TypedHandle::new(node.start().await?).time_max(WAIT_MAX))
 }
 
+/// The handle of the first node still exists, and must keep no store locked.
 #[tokio::test]
-async fn state_returns_from_snapshot_and_log_and_is_migrated() {
+async fn state_returns_after_a_restart_in_the_same_process() {
     let directory = tempfile::tempdir().unwrap();
     let list = start::<1>(directory.path()).await.unwrap();
     assert_eq!(list.propose_all(&[item(1), item(2)]).await, [Ok(1), Ok(2)]);
@@ -83,10 +84,16 @@ async fn state_returns_from_snapshot_and_log_and_is_migrated() {
     let list = start::<1>(directory.path()).await.unwrap();
     assert_eq!(list.read(&()).await.unwrap(), [1, 2, 3].map(item));
     list.node().shutdown().await;
+}
 
-    let list = start::<2>(directory.path()).await.unwrap();
-    assert_eq!(list.read(&()).await.unwrap(), [2, 1, 3].map(item));
-    list.node().shutdown().await;
+#[test]
+fn snapshot_is_restored_and_one_of_an_earlier_version_is_migrated() {
+    let mut captured = InMemory(List::<1>(vec![item(1), item(2)]));
+    let (mut same, mut later) = (InMemory(List::<1>::default()), InMemory(List::<2>::default()));
+    same.restore(LogId::ORIGIN, &mut *captured.capture().unwrap()).unwrap();
+    assert_eq!(same.0.answer(()), [1, 2].map(item));
+    later.restore(LogId::ORIGIN, &mut *captured.capture().unwrap()).unwrap();
+    assert_eq!(later.0.answer(()), [2, 1].map(item));
 }
 
 /// In the log it would stop every node, at every start.
