@@ -15,7 +15,7 @@ use std::thread;
 use std::time::Duration;
 
 /// Space that is freed at once. What is not larger is removed at once.
-const STEP_BYTES: u64 = 64 << 20;
+pub(crate) const STEP_BYTES: u64 = 64 << 20;
 /// Between two steps, for the syncs of others.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The beginning of the names of what is removed in the background.
@@ -72,7 +72,7 @@ impl Removals {
         Self::open(directory)
     }
 
-    fn with_steps(directory: &Path, step_bytes: u64) -> io::Result<Self> {
+    pub(crate) fn with_steps(directory: &Path, step_bytes: u64) -> io::Result<Self> {
         let mut left = Vec::new();
         for entry in fs::read_dir(directory)? {
             let name = entry?.file_name();

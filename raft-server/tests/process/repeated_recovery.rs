@@ -77,26 +77,61 @@ impl Survivors {
     }
 
     fn apply(&self, node: u64) {
+        expect(&self.try_apply(node), 0, &["plan: epoch 1, voters 3, 4", "applied."]);
+    }
+
+    fn try_apply(&self, node: u64) -> (Option<i32>, String) {
         let other = SURVIVORS.into_iter().find(|other| *other != node).unwrap();
         let report = self.cluster.path(&format!("report-{other}.json"));
         let report = format!("--report={}", report.display());
-        let applied = recover(&self.cluster, node, &["--apply", &self.members, &report]);
-        expect(&applied, 0, &["plan: epoch 1, voters 3, 4", "applied."]);
+        recover(&self.cluster, node, &["--apply", &self.members, &report])
     }
 
     /// Brings a data directory into the state that an interrupted attempt leaves.
     fn attempt(&self, node: u64, attempt: Attempt) {
-        let (data, kept) =
-            (self.cluster.data_dir(node), self.cluster.path(&format!("kept-{node}")));
-        copy(&kept, &data);
+        copy(&self.cluster.path(&format!("kept-{node}")), &self.cluster.data_dir(node));
+        self.attempt_again(node, attempt);
+    }
+
+    /// The same after the attempts so far.
+    fn attempt_again(&self, node: u64, attempt: Attempt) {
+        let data = self.cluster.data_dir(node);
         match attempt {
             Attempt::None => {}
             Attempt::Draft => fs::write(data.join("IDENTITY.new"), "raft-server 1\nclu").unwrap(),
             Attempt::Identity => {
+                let (log, before) = (data.join("log"), self.cluster.path("log-before"));
+                copy(&log, &before);
                 self.apply(node);
-                copy(&kept.join("log"), &data.join("log"));
+                copy(&before, &log);
             }
             Attempt::Complete => self.apply(node),
+        }
+    }
+
+    /// Starts a survivor without the other one, and kills it once it responds.
+    fn run_alone(&mut self, node: u64, runtime: &Runtime) {
+        self.cluster.start(node);
+        runtime.block_on(self.cluster.until(&self.cluster.client(), node, |_| true));
+        self.cluster.kill(node);
+    }
+
+    /// Starts the survivors, which have all writes and accept another one, and kills them.
+    fn run_as_one_cluster(&mut self, runtime: &Runtime) {
+        let cluster = &mut self.cluster;
+        SURVIVORS.iter().for_each(|node| cluster.start(*node));
+        let endpoints = SURVIVORS.map(|node| cluster.ports(node).client.to_string());
+        let client = cluster.client_of(endpoints.into(), super::poll::PATIENCE);
+        runtime.block_on(async {
+            for number in 0..WRITES {
+                let read = client.get(put(number).key).await.unwrap();
+                assert!(read.value.is_some(), "write {number} is lost");
+            }
+            client.put(put(WRITES)).await.unwrap();
+        });
+        for node in SURVIVORS {
+            assert!(cluster.is_running(node), "{}", cluster.log(node));
+            cluster.kill(node);
         }
     }
 }
@@ -134,24 +169,48 @@ fn survivors_form_one_cluster_after_a_crash_at_each_write_of_a_recovery() {
         survivors.apply(node);
         survivors.apply(node);
     }
-    let cluster = &mut survivors.cluster;
-    SURVIVORS.iter().for_each(|node| cluster.start(*node));
-    let endpoints = SURVIVORS.map(|node| cluster.ports(node).client.to_string());
-    let client = cluster.client_of(endpoints.into(), super::poll::PATIENCE);
-    runtime.block_on(async {
-        for number in 0..WRITES {
-            let read = client.get(put(number).key).await.unwrap();
-            assert!(read.value.is_some(), "write {number} is lost");
-        }
-        client.put(put(WRITES)).await.unwrap();
-    });
-    for node in SURVIVORS {
-        assert!(cluster.is_running(node), "{}", cluster.log(node));
-        cluster.kill(node);
-    }
+    survivors.run_as_one_cluster(&runtime);
     // The recovered cluster was in operation: it has a majority, which continues without a recovery.
-    let report = format!("--report={}", cluster.path("report-4.json").display());
+    let report = format!("--report={}", survivors.cluster.path("report-4.json").display());
     survivors.report(4);
     let refused = recover(&survivors.cluster, 3, &["--apply", &survivors.members, &report]);
     expect(&refused, 78, &["2 of 2 voters have their data"]);
+}
+
+/// In an incident operators repeat commands, write reports at any time and start nodes too early.
+#[test]
+fn survivors_form_one_cluster_after_random_attempts() {
+    let seeds = std::env::var("RECOVERY_SEEDS").map_or(4, |seeds| seeds.parse().unwrap());
+    let runtime = runtime();
+    let mut survivors = Survivors::new(&runtime);
+    for seed in 0..seeds {
+        println!("seed {seed}");
+        let mut rng = fastrand::Rng::with_seed(seed);
+        for node in SURVIVORS {
+            survivors.attempt(node, Attempt::None);
+            survivors.report(node);
+        }
+        for _ in 0..rng.u32(4..12) {
+            let node = rng.choice(SURVIVORS).unwrap();
+            match rng.u32(..6) {
+                0 => survivors.attempt_again(node, Attempt::Draft),
+                1 => survivors.attempt_again(node, Attempt::Identity),
+                2 => survivors.attempt_again(node, Attempt::Complete),
+                3 => survivors.run_alone(node, &runtime),
+                _ => survivors.report(node),
+            }
+        }
+        SURVIVORS.iter().for_each(|node| survivors.apply(*node));
+        if seed % 2 == 1 {
+            // Both run, and are killed before one of them has stored an entry.
+            let data = survivors.cluster.data_dir(rng.choice(SURVIVORS).unwrap());
+            let before = survivors.cluster.path("data-before");
+            copy(&data, &before);
+            survivors.run_as_one_cluster(&runtime);
+            copy(&before, &data);
+            SURVIVORS.iter().for_each(|node| survivors.report(*node));
+            SURVIVORS.iter().for_each(|node| println!("{:?}", survivors.try_apply(*node)));
+        }
+        survivors.run_as_one_cluster(&runtime);
+    }
 }

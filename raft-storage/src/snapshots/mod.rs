@@ -34,6 +34,8 @@ mod format;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz_target;
 mod open;
+#[cfg(all(test, unix))]
+mod random_removals;
 mod reader;
 mod receptions;
 mod writer;

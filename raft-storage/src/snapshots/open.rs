@@ -12,7 +12,7 @@ use super::format::{FileStart, FormatError, Header, TRAILER_BYTES};
 use super::{Contents, FileKind, FileSnapshotStore, Shared, file_name, files_in};
 use crate::data_directory::{DirectoryError, Stage};
 use crate::error::OpenError;
-use crate::removals::Removals;
+use crate::removals::{Removals, STEP_BYTES};
 use crate::store_directory::StoreDirectory;
 
 /// The format of the directory that this release writes, and the only one that it reads.
@@ -42,12 +42,21 @@ impl FileSnapshotStore {
     /// When the directory has another format or another identity (nothing is written then), is in
     /// use, or cannot be read or written.
     pub fn open(directory: impl AsRef<Path>, identity: Identity) -> Result<Self, OpenError> {
-        let directory = directory.as_ref();
+        Self::open_with_steps(directory.as_ref(), identity, STEP_BYTES)
+    }
+
+    /// A removal frees at most `step_bytes` at a time.
+    pub(super) fn open_with_steps(
+        directory: &Path,
+        identity: Identity,
+        step_bytes: u64,
+    ) -> Result<Self, OpenError> {
         let (lock, stage) = store_directory(directory).lock(&identity)?;
         if stage.is_none() {
             store_directory(directory).identity_file.write(&identity, Stage::Ready)?;
         }
-        let removals = Removals::open(directory).map_err(io_error("read", directory))?;
+        let removals =
+            Removals::with_steps(directory, step_bytes).map_err(io_error("read", directory))?;
         let (contents, damaged) = read_directory(directory, &removals)?;
         let shared = Shared {
             directory: directory.to_owned(),

@@ -2,5 +2,6 @@
 
 mod every_byte;
 mod files;
+mod lost_files;
 #[cfg(feature = "rocksdb")]
 pub(crate) mod rocks;

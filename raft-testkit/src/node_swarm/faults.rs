@@ -17,6 +17,9 @@ use super::plan::{Admission, Fault, NodePlan, PlannedFault};
 use super::shared::Shared;
 use crate::history::History;
 
+/// How long a slow transfer of a snapshot takes.
+const CATCH_UP_TIME: Duration = Duration::from_secs(4);
+
 /// Causes the faults of a plan, each of which ends after a while.
 #[derive(Clone)]
 pub(super) struct Faults {
@@ -82,6 +85,7 @@ impl Faults {
                 self.rival_memberships(returning, commands, at_millis, millis).await;
             }
             Fault::Capture => self.operator.capture(node).await,
+            Fault::FallBehind { millis } => self.fall_behind(node, millis).await,
         }
     }
 
@@ -102,8 +106,13 @@ impl Faults {
     async fn shut_down(&self, node: NodeId, down_millis: u64) {
         if let Some(handle) = self.nodes.handle(node) {
             self.shared.log(format_args!("node {node} is shut down"));
+            let pauses = self.nodes.machine(node).pauses();
+            let ended = timeout(Operator::RESPONSE_TIME_MAX, handle.shutdown()).await;
             // A node whose process crashes or pauses meanwhile may not end.
-            let _ = timeout(Operator::RESPONSE_TIME_MAX, handle.shutdown()).await;
+            if ended.is_err() && self.nodes.machine(node).pauses() == pauses {
+                let observed = format!("node {node} still runs");
+                self.shared.violate("shutdowns end in time, whatever the ports do", &observed);
+            }
         }
         self.restart(node, down_millis).await;
     }
@@ -166,6 +175,21 @@ impl Faults {
         for (from, to) in cuts {
             self.network.heal(from, to);
         }
+    }
+
+    async fn fall_behind(&self, node: NodeId, millis: u64) {
+        let mut others = self.nodes.ids();
+        others.retain(|&other| other != node);
+        let compactions = async {
+            loop {
+                sleep(self.shared.millis(100..600)).await;
+                if let Some(leader) = self.nodes.leader() {
+                    self.operator.compact(leader).await;
+                }
+            }
+        };
+        let compactions = timeout(Duration::from_millis(millis) + CATCH_UP_TIME, compactions);
+        let _ = tokio::join!(self.cut(node, &others, true, millis), compactions);
     }
 
     async fn hold_back(&self, node: NodeId, to: &[NodeId], millis: u64) {

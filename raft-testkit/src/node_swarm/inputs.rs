@@ -142,6 +142,7 @@ pub(super) fn count_fault(inputs: &mut NodeInputs, fault: &Fault) {
         | Fault::Replace { .. }
         | Fault::Request { .. }
         | Fault::Rival { .. }
+        | Fault::FallBehind { .. }
         | Fault::Capture => None,
     };
     if let Some(millis) = down_millis {

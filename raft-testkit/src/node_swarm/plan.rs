@@ -171,6 +171,12 @@ pub enum Fault {
     },
     /// Its state is captured in a snapshot.
     Capture,
+    /// It is cut off for a while, and the leader compacts its log again and again: also while it sends the
+    /// snapshot.
+    FallBehind {
+        /// How long it is cut off.
+        millis: u64,
+    },
 }
 
 /// How a new node is admitted in the place of one that has lost its disks.
@@ -303,12 +309,13 @@ impl Fault {
             | Self::HangMachine { .. }
             | Self::Replace { .. }
             | Self::Rival { .. }
+            | Self::FallBehind { .. }
             | Self::Capture => Vec::new(),
         }
     }
 
     fn random(prng: &mut Prng, node: NodeId, nodes: u64) -> Self {
-        match prng.below(27) {
+        match prng.below(28) {
             0..4 => Self::Crash { down_millis: prng.below(3_000) },
             4 => Self::Pause { millis: within(prng, &(10..3_000)) },
             5 => Self::SlowDisk {
@@ -351,6 +358,7 @@ impl Fault {
                 millis: within(prng, &(1_000..8_000)),
             },
             25 => Self::Capture,
+            26 => Self::FallBehind { millis: within(prng, &(500..2_000)) },
             _ => Self::ShutDown { down_millis: prng.below(3_000) },
         }
     }

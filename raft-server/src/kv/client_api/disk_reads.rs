@@ -110,11 +110,7 @@ impl DiskReads {
     /// The first turn of a range: most of them end with it.
     async fn begin(&self, request: RangeRequest) -> Result<RangeTurn, Refusal> {
         self.run(&self.ranges, move |reader, waiting| {
-            let work = Work::of_short_range(waiting);
-            match reader.short_range(&request, &work)? {
-                Some(result) => Ok(RangeTurn::Ended(result)),
-                None => reader.range_turn(LongRange::new(request), &work),
-            }
+            reader.range_turn(LongRange::new(request), &Work::of_short_range(waiting))
         })
         .await
     }

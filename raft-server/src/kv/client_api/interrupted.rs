@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use crate::kv::state_machine::{LongRange, RangeRequest};
 
-/// Interrupted ranges that are kept; the oldest is dropped beyond, and begins again.
+/// Interrupted ranges that are kept, each with at most a page of keys. The oldest is dropped beyond, and begins again.
 const RANGES_MAX: usize = 64;
 
 /// How far ranges are read that name a revision: what it contains never changes, so that the next equal

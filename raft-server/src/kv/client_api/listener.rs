@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use quinn::{Endpoint, EndpointConfig, IdleTimeout, TransportConfig, VarInt};
@@ -19,9 +19,9 @@ use super::config::{ClientApiConfig, MemberAddresses};
 use super::context::Context;
 use super::error::ClientApiError;
 use super::monitor::ClientApiMonitor;
-use crate::NodeHandle;
 use crate::kv::state_machine::KvReader;
 use crate::space::{SpaceLevel, SpaceMonitor};
+use crate::{MembershipInForce, NodeHandle};
 
 /// How long a connection may receive nothing before QUIC closes it. Clients send keep-alive
 /// packets more often.
@@ -82,7 +82,9 @@ impl ClientApi {
         let space_watch = config.space.clone().map(|space| {
             tokio::spawn(redirect_while_short_of_space(space, node.clone())).abort_handle()
         });
+        let membership = node.membership();
         let context = Arc::new(Context::new(config, buffers, node, reader));
+        tokio::spawn(follow_rank(membership, Arc::downgrade(&context)));
         handshakes.spawn_handshake(accept(endpoint.clone(), Arc::clone(&context), stop));
         info!(%address, "listening for clients");
         Ok(Self { endpoint, address, context, stopping, space_watch })
@@ -144,6 +146,17 @@ async fn redirect_while_short_of_space(space: Arc<SpaceMonitor>, node: NodeHandl
         if levels.changed().await.is_err() {
             return;
         }
+    }
+}
+
+/// Passes the place of this node among the voters to its store. Their ids may be any numbers.
+async fn follow_rank(mut known: watch::Receiver<MembershipInForce>, context: Weak<Context>) {
+    known.mark_changed();
+    while known.changed().await.is_ok()
+        && let Some(context) = context.upgrade()
+    {
+        let rank = known.borrow().membership.voters.range(..context.config.node).count();
+        context.service.reader().set_rank(rank as u64);
     }
 }
 

@@ -74,6 +74,10 @@ impl Service {
         &self.disk_reads
     }
 
+    pub(super) const fn reader(&self) -> &KvReader {
+        &self.reader
+    }
+
     pub(super) const fn saves(&self) -> &Saves {
         &self.saves
     }
@@ -240,6 +244,14 @@ impl Service {
     /// The response to a command whose ranges are too much work for the log, which every other command would
     /// wait for.
     async fn refused_for_cost(&self, command: &Command) -> Option<ResponseBody> {
+        // A follower that lags may lack the keys that make it expensive. One that serves no reads cannot wait
+        // for them.
+        if self.node.leadership().role != RoleKind::Leader
+            && let Err(refusal) = self.wait_until_readable(Consistency::Linearizable).await
+            && !matches!(refusal, Refusal::NotLeader { .. })
+        {
+            return Some(ResponseBody::Refused(refusal));
+        }
         let refusal = match self.disk_reads.refusal_for_cost(command.op.clone()).await {
             Ok(refusal) => refusal?,
             Err(refusal) => return Some(ResponseBody::Refused(refusal)),

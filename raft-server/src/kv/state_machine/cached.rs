@@ -5,8 +5,9 @@ use rocksdb::{DBPinnableSlice, ErrorKind, ReadOptions, ReadTier};
 use super::database::{Database, Family};
 use super::error::{OperationError, ReadError};
 use super::layout::{NEWEST, STATE_KEY, State};
+use super::lookup::Record;
 use super::reader::KvReader;
-use super::view::{self, Record};
+use super::view;
 use crate::kv::data::{KeyRange, QueryResult, QueryResultBody, RangeRequest};
 
 /// The result of a read in memory: the record, if the key has one; or `None` if the memory does not

@@ -7,29 +7,34 @@
 
 use std::ops::ControlFlow;
 
+use bytes::Bytes;
+
 use super::error::ReadError;
+use super::layout::State;
 use super::reader::{self, KvReader};
-use super::txn::holds;
-use super::view::{Record, View};
+use super::view::View;
 use super::work::{Waiting, Work};
 use crate::kv::data::{
-    KeyRange, Op, Projection, RangeBounds, RangeRequest, Rules, StoreRefusal, Txn, TxnOp,
+    KeyRange, Op, Projection, RangeBounds, RangeRequest, Revision, Rules, StoreRefusal, TxnOp,
 };
 
 /// What the ranges of a command have cost so far.
 struct Cost<'a> {
     view: View<'a>,
+    state: State,
     work: &'a Work,
     keys: u64,
     bytes: u64,
     /// Keys that exist: the rules bound these.
     live_keys: u64,
+    /// The ranges that earlier operations have deleted or written. Their keys may not fill a page.
+    changed: Vec<(Bytes, Option<Bytes>)>,
 }
 
 impl Op {
     /// Whether its cost depends on the content of the store.
     pub(in crate::kv) fn has_ranges(&self) -> bool {
-        let is_range = |op: &TxnOp| range_of(op).is_some();
+        let is_range = |op: &TxnOp| Scan::of(op).is_some();
         match self {
             Self::DeleteRange(delete) => !matches!(delete.range, KeyRange::Key(_)),
             Self::Txn(txn) => txn.then.iter().chain(&txn.otherwise).any(is_range),
@@ -53,60 +58,77 @@ impl KvReader {
         self.refusal_beyond(op, &Work::of_one_turn(waiting))
     }
 
-    fn refusal_beyond(&self, op: &Op, work: &Work) -> Result<Option<StoreRefusal>, ReadError> {
+    pub(super) fn refusal_beyond(
+        &self,
+        op: &Op,
+        work: &Work,
+    ) -> Result<Option<StoreRefusal>, ReadError> {
         let database = self.database();
         let snapshot = database.db().snapshot();
         let state = database.state(Some(&snapshot))?;
         let view = reader::view(&database, Some(&snapshot), state.compact_revision);
-        let mut cost = Cost { view, work, keys: 0, bytes: 0, live_keys: 0 };
+        let cost =
+            || Cost { view, state, work, keys: 0, bytes: 0, live_keys: 0, changed: Vec::new() };
         let refused = match op {
-            Op::DeleteRange(delete) => cost.add(&delete.range, None)?,
-            Op::Txn(txn) => cost.add_txn(txn)?,
+            Op::DeleteRange(delete) => cost().add(Scan::of_all(&delete.range)),
+            // The comparisons may have another result when it is applied.
+            Op::Txn(txn) => match cost().add_all(&txn.then) {
+                Ok(ControlFlow::Continue(())) if !txn.compare.is_empty() => {
+                    cost().add_all(&txn.otherwise)
+                }
+                ended => ended,
+            },
             Op::Put(_) | Op::Compact(_) | Op::OpenSession | Op::ChangeSessionLimits(_) => {
-                ControlFlow::Continue(())
+                return Ok(None);
             }
         };
-        Ok(refused.break_value())
+        // A sweep lets lookups of earlier revisions fail in spite of the snapshot.
+        if refused.is_err() && database.swept() > state.compact_revision {
+            return self.refusal_beyond(op, work);
+        }
+        Ok(refused?.break_value())
     }
 }
 
 impl Cost<'_> {
-    /// Adds the list that the comparisons select now.
-    fn add_txn(&mut self, txn: &Txn) -> Result<ControlFlow<StoreRefusal>, ReadError> {
-        let mut succeeds = true;
-        for compare in &txn.compare {
-            let record = self.view.get(&compare.key)?;
-            let version = record.as_ref().map(Record::version).transpose()?;
-            succeeds = succeeds && holds(compare, version.as_ref());
-        }
-        for op in if succeeds { &txn.then } else { &txn.otherwise } {
-            if let Some((range, page)) = range_of(op)
-                && let ControlFlow::Break(refusal) = self.add(range, page)?
+    /// Adds a list of a transaction.
+    fn add_all(&mut self, ops: &[TxnOp]) -> Result<ControlFlow<StoreRefusal>, ReadError> {
+        for op in ops {
+            if let Some(scan) = Scan::of(op)
+                && let ControlFlow::Break(refusal) = self.add(scan)?
             {
                 return Ok(ControlFlow::Break(refusal));
             }
+            let changed = match op {
+                TxnOp::Put(put) => &KeyRange::Key(put.key.clone()),
+                TxnOp::DeleteRange(delete) => &delete.range,
+                TxnOp::Range(_) => continue,
+            };
+            self.changed.push((changed.start().clone(), changed.end()));
         }
         Ok(ControlFlow::Continue(()))
     }
 
     /// Adds a range, or the part of it that fills a page.
-    fn add(
-        &mut self,
-        range: &KeyRange,
-        page: Option<Page>,
-    ) -> Result<ControlFlow<StoreRefusal>, ReadError> {
+    fn add(&mut self, scan: Scan<'_>) -> Result<ControlFlow<StoreRefusal>, ReadError> {
+        let Scan { range, revision, mut page } = scan;
         let (start, end) = (range.start(), range.end());
-        if matches!(range, KeyRange::Key(_)) || end.as_ref().is_some_and(|end| end <= start) {
+        let at = revision.unwrap_or(self.state.revision);
+        // The log refuses a compacted revision before it reads anything.
+        if at < self.state.compact_revision || end.as_ref().is_some_and(|end| end <= start) {
             return Ok(ControlFlow::Continue(()));
         }
-        let mut page = page;
         let mut versions = self.view.versions_once(end.as_deref());
         versions.seek(start);
         while let Some(newest) = versions.get()? {
             self.keys += 1;
-            if let Some(version) = newest.version {
+            // A read that names a revision does not see the changes of its own transaction.
+            if let Some(record) = self.view.as_of(&newest, at, &mut self.bytes)?
+                && (revision.is_some() || !self.is_changed(newest.key))
+            {
                 self.live_keys += 1;
-                if page.as_mut().is_some_and(|page| page.is_full_with(newest.key, version.value)) {
+                let value = record.version()?.value;
+                if page.as_mut().is_some_and(|page| page.is_full_with(newest.key, value)) {
                     break;
                 }
             }
@@ -118,6 +140,11 @@ impl Cost<'_> {
             self.bytes += versions.bytes() - before;
         }
         Ok(ControlFlow::Continue(()))
+    }
+
+    fn is_changed(&self, key: &[u8]) -> bool {
+        let mut ranges = self.changed.iter();
+        ranges.any(|(start, end)| start <= key && end.as_ref().is_none_or(|end| key < end))
     }
 
     fn refusal(&self) -> Option<StoreRefusal> {
@@ -135,44 +162,62 @@ struct Page {
     keys: u64,
     bytes: u64,
     has_values: bool,
+    /// The first key is returned whatever its size.
+    is_empty: bool,
 }
 
 impl Page {
     /// Adds a key. Returns whether the range ends with it.
     fn is_full_with(&mut self, key: &[u8], value: &[u8]) -> bool {
         let weight = Rules::weight(key, if self.has_values { value } else { &[] });
-        if self.keys == 0 || weight > self.bytes {
+        if self.keys == 0 || (weight > self.bytes && !self.is_empty) {
             return true;
         }
         self.keys -= 1;
-        self.bytes -= weight;
+        self.bytes = self.bytes.saturating_sub(weight);
+        self.is_empty = false;
         false
     }
 }
 
-/// The keys that an operation reads in their order; `None` if it names one key.
-fn range_of(op: &TxnOp) -> Option<(&KeyRange, Option<Page>)> {
-    let (range, page) = match op {
-        TxnOp::Put(_) => return None,
-        TxnOp::DeleteRange(delete) => (&delete.range, None),
-        TxnOp::Range(RangeRequest { range, projection: Projection::CountOnly, .. }) => {
-            (range, None)
-        }
-        TxnOp::Range(RangeRequest { range, limit, projection, .. }) => {
-            let RangeBounds { keys_default, keys_max, bytes_max } = Rules::CURRENT.range;
-            let keys = limit.unwrap_or(keys_default).min(keys_max);
-            let has_values = *projection == Projection::KeysAndValues;
-            (range, Some(Page { keys, bytes: bytes_max, has_values }))
-        }
-    };
-    (!matches!(range, KeyRange::Key(_))).then_some((range, page))
+/// The keys that an operation reads in their order.
+struct Scan<'a> {
+    range: &'a KeyRange,
+    revision: Option<Revision>,
+    /// `None` if it reads the whole range.
+    page: Option<Page>,
+}
+
+impl<'a> Scan<'a> {
+    /// `None` if the operation names one key.
+    fn of(op: &'a TxnOp) -> Option<Self> {
+        let scan = match op {
+            TxnOp::Put(_) => return None,
+            TxnOp::DeleteRange(delete) => Self::of_all(&delete.range),
+            TxnOp::Range(RangeRequest { range, revision, limit, projection }) => {
+                let RangeBounds { keys_default, keys_max, bytes_max } = Rules::CURRENT.range;
+                let page = (*projection != Projection::CountOnly).then(|| Page {
+                    keys: limit.unwrap_or(keys_default).min(keys_max),
+                    bytes: bytes_max,
+                    has_values: *projection == Projection::KeysAndValues,
+                    is_empty: true,
+                });
+                Self { range, revision: *revision, page }
+            }
+        };
+        (!matches!(scan.range, KeyRange::Key(_))).then_some(scan)
+    }
+
+    const fn of_all(range: &'a KeyRange) -> Self {
+        Self { range, revision: None, page: None }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::test_store::TestStore;
     use super::*;
-    use crate::kv::data::{Compare, DeleteRange, Expected, Relation};
+    use crate::kv::data::{Compare, DeleteRange, Expected, Relation, Txn};
 
     fn delete(range: KeyRange) -> Op {
         Op::DeleteRange(DeleteRange { range, prev_kv: false })
@@ -207,8 +252,8 @@ mod tests {
             assert_eq!(refusal(&delete(range.clone()), 5, 2_000), too_many, "{prefix}");
             let too_large = Some(StoreRefusal::TooLarge { bytes_max: 500 });
             assert_eq!(refusal(&delete(range.clone()), 11, 500), too_large, "{prefix}");
-            // The other list is not applied.
-            assert_eq!(refusal(&txn(vec![], vec![read(range)]), 1, 1), None, "{prefix}");
+            // The key may be deleted before the transaction is applied.
+            assert_eq!(refusal(&txn(vec![], vec![read(range)]), 1, 2_000), too_many, "{prefix}");
         }
         let page =
             |prefix: &str| txn(vec![read(KeyRange::Prefix(prefix.to_owned().into()))], vec![]);

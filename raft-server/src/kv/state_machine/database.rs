@@ -314,14 +314,21 @@ impl Database {
 
     /// Permits RocksDB to drop the versions that were superseded before a revision, from now on.
     fn raise_swept(&self, compact_revision: Revision) -> Result<(), ReadError> {
-        if self.swept.fetch_max(compact_revision.get(), Ordering::AcqRel) >= compact_revision.get()
-        {
+        self.swept.fetch_max(compact_revision.get(), Ordering::AcqRel);
+        self.raise_horizon(compact_revision)
+    }
+
+    /// Permits RocksDB to drop the versions that were superseded before `horizon`, which is at most the
+    /// revision after [`Database::swept`]. RocksDB persists it.
+    pub(super) fn raise_horizon(&self, horizon: Revision) -> Result<(), ReadError> {
+        let failure = |source| ReadError::io("releasing superseded versions", source);
+        let versions = self.family(Family::Versions);
+        let current = self.db.get_full_history_ts_low(versions).map_err(failure)?;
+        // It is empty until it is set.
+        if horizon <= layout::revision_of(&current).unwrap_or_default() {
             return Ok(());
         }
-        let oldest = layout::timestamp(compact_revision);
-        self.db
-            .increase_full_history_ts_low(self.family(Family::Versions), oldest)
-            .map_err(|source| ReadError::io("releasing superseded versions", source))
+        self.db.increase_full_history_ts_low(versions, layout::timestamp(horizon)).map_err(failure)
     }
 }
 

@@ -23,6 +23,7 @@ use super::session::Lookup;
 use super::shared::SharedDatabase;
 use super::snapshot::{self, CapturedState, Header, Origin, RestoreError};
 use super::store::Store;
+use super::sweep::Rank;
 use crate::kv::data::{Command, FormatError, Outcome, Output, Query, Rules, StoreRefusal};
 
 /// Written bytes after which a flush to table files is requested. The log retains the commands since
@@ -58,6 +59,7 @@ pub struct KvStateMachine {
     /// The applied index at that flush.
     flush_requested: LogIndex,
     maintenance: Maintenance,
+    rank: Rank,
     /// Set once the storage has failed: memory and disk may differ, and the machine refuses to
     /// apply or flush anything further.
     failed: Option<String>,
@@ -84,8 +86,8 @@ impl KvStateMachine {
         let (database, state) = Database::open(database, options)?;
         let store =
             Store::of(database, state).map_err(|source| OpenError::Read { path, source })?;
-        let maintenance =
-            Maintenance::start(&store.database, identity.node).map_err(OpenError::Thread)?;
+        let rank = Rank::new(identity.node.get());
+        let maintenance = Maintenance::start(&store.database, &rank).map_err(OpenError::Thread)?;
         Ok(Self {
             identity,
             options: *options,
@@ -96,6 +98,7 @@ impl KvStateMachine {
             unflushed_bytes: 0,
             flush_requested: state.applied.index,
             maintenance,
+            rank,
             failed: None,
         })
     }
@@ -112,7 +115,7 @@ impl KvStateMachine {
     /// A reader for other threads. It reads what was flushed.
     #[must_use]
     pub fn reader(&self) -> KvReader {
-        KvReader::new(self.shared.clone())
+        KvReader::new(self.shared.clone(), self.rank.clone())
     }
 
     /// The last log entry that was applied, whether or not its effect is flushed.
@@ -246,7 +249,7 @@ impl KvStateMachine {
             snapshot::restore(source, (&self.identity, origin), applied, directory, &self.options)?;
         let store = Store::of(database, state)?;
         let maintenance =
-            Maintenance::start(&store.database, self.identity.node).map_err(OpenError::Thread)?;
+            Maintenance::start(&store.database, &self.rank).map_err(OpenError::Thread)?;
         Ok((store, maintenance))
     }
 
@@ -418,25 +421,18 @@ mod tests {
         const OTHER: Rules = Rules { version: 77, ..Rules::CURRENT };
         let directory = tempfile::tempdir().unwrap();
         let mut machine = open(directory.path());
-        let mut last = LogIndex::ZERO;
-        let mut apply = |serial: Option<u64>, op: &Op| {
-            last = last.next();
-            let session = serial.map(|serial| SessionSerial { session: SessionId(1), serial });
-            let command = Command { session, op: op.clone() };
-            machine.apply_command(&OTHER, LogId::new(Term(1), last), &command).unwrap()
-        };
-        let value = "v".repeat(OTHER.kept_output_bytes_max).into();
-        let large = Op::Put(Put { key: "a".into(), value, prev_kv: true });
-        let outputs = [
-            apply(None, &Op::OpenSession),
-            apply(Some(0), &large),
-            apply(Some(1), &large),
-            apply(Some(1), &large),
-            apply(Some(2), &large),
-            // The output of the last one was too large to keep.
-            apply(Some(2), &large),
-            apply(Some(1), &large),
-        ];
-        assert_eq!(outputs.map(|output| output[0]), [OTHER.version; 7]);
+        let seed = 16;
+        let mut rng = fastrand::Rng::with_seed(seed);
+        for index in 1..2_000_u64 {
+            // New commands, retries, stale ones and unknown sessions; outputs that are kept, and larger ones.
+            let session = SessionId(index.saturating_sub(rng.u64(..8)));
+            let session = rng.bool().then(|| SessionSerial { session, serial: rng.u64(..3) });
+            let value = "v".repeat(rng.usize(..2 * OTHER.kept_output_bytes_max)).into();
+            let put = Op::Put(Put { key: "a".into(), value, prev_kv: true });
+            let command = Command { session, op: if rng.bool() { Op::OpenSession } else { put } };
+            let id = LogId::new(Term(1), LogIndex(index));
+            let output = machine.apply_command(&OTHER, id, &command).unwrap();
+            assert_eq!(output[0], OTHER.version, "seed {seed}, command {index} of {session:?}");
+        }
     }
 }

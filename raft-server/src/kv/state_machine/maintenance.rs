@@ -3,11 +3,9 @@
 use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use raft_core::NodeId;
-
 use super::background::Background;
 use super::database::Database;
-use super::sweep::Sweep;
+use super::sweep::{Rank, Sweep};
 
 /// The threads that work on one database. Reads below a compact revision are refused before a
 /// sweep begins, and the durable applied index rises after a flush, so nothing else depends on their
@@ -20,8 +18,8 @@ pub(super) struct Maintenance {
 }
 
 impl Maintenance {
-    pub(super) fn start(database: &Arc<Database>, node: NodeId) -> std::io::Result<Self> {
-        let (swept, mut sweep) = (Arc::clone(database), Sweep::new(node));
+    pub(super) fn start(database: &Arc<Database>, rank: &Rank) -> std::io::Result<Self> {
+        let (swept, mut sweep) = (Arc::clone(database), Sweep::new(rank.clone()));
         let sweeper = Background::start("kv-sweeper", move || {
             // The clocks of the nodes decide whose turn it is; nothing depends on whether they agree.
             let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

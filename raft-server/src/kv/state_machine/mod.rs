@@ -25,9 +25,12 @@ mod hash;
 mod identity;
 mod layout;
 mod long_range;
+mod lookup;
 mod machine;
 mod maintenance;
 mod options;
+#[cfg(test)]
+mod random_work;
 mod reader;
 mod session;
 mod session_index;

@@ -8,6 +8,7 @@ use super::error::{OperationError, ReadError};
 use super::hash;
 use super::shared::SharedDatabase;
 use super::staged::EMPTY;
+use super::sweep::Rank;
 use super::view::View;
 use crate::kv::data::{
     HashResult, KeyRange, Query, QueryResult, QueryResultBody, RangeRequest, Revision,
@@ -23,6 +24,7 @@ use crate::kv::data::{
 #[derive(Clone)]
 pub struct KvReader {
     shared: SharedDatabase,
+    rank: Rank,
 }
 
 impl fmt::Debug for KvReader {
@@ -32,8 +34,13 @@ impl fmt::Debug for KvReader {
 }
 
 impl KvReader {
-    pub(super) const fn new(shared: SharedDatabase) -> Self {
-        Self { shared }
+    pub(super) const fn new(shared: SharedDatabase, rank: Rank) -> Self {
+        Self { shared, rank }
+    }
+
+    /// Sets the place of this node among the members. They free space in turns, in that order.
+    pub(in crate::kv) fn set_rank(&self, rank: u64) {
+        self.rank.set(rank);
     }
 
     /// The database of one read.

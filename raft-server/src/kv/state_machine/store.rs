@@ -11,10 +11,11 @@ use super::budget::Budget;
 use super::database::{Database, Family};
 use super::error::{OperationError, ReadError};
 use super::layout::{self, STATE_KEY, State, Version};
+use super::lookup::Record;
 use super::session::Sessions;
 use super::session_index;
 use super::staged::{Change, KEPT_BYTES, NewVersion, Staged};
-use super::view::{self, RangeVisitor, Record, View};
+use super::view::{self, RangeVisitor, View};
 use crate::kv::data::{
     DeleteRange, Deleted, KeyValue, Put, Revision, Rules, SessionId, SessionLimitChange,
     SessionLimits, StoreRefusal,

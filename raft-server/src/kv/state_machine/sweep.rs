@@ -5,15 +5,15 @@
 //! after. What is left is tried again later.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-
-use raft_core::NodeId;
 
 use super::database::Database;
 use super::error::ReadError;
 use super::reader;
 use super::versions::Written;
-use crate::kv::data::Revision;
+use crate::kv::data::{Revision, Rules};
 
 /// Bytes of table files that one step rewrites, approximately.
 const STEP_BYTES: usize = 128 << 20;
@@ -26,6 +26,28 @@ const TURN_REST: Duration = Duration::from_secs(2);
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
 
+/// So much of what the compact revision itself has superseded is left to the next sweep. To free it takes a
+/// later horizon, with which release 0.1.0 does not open the database.
+const KEPT_BYTES_MAX: u64 = 2 << 20;
+
+/// The place of this node among the members, which decides when it has its turn. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Rank(Arc<AtomicU64>);
+
+impl Rank {
+    pub(super) fn new(rank: u64) -> Self {
+        Self(Arc::new(AtomicU64::new(rank)))
+    }
+
+    pub(super) fn set(&self, rank: u64) {
+        self.0.store(rank, Ordering::Relaxed);
+    }
+
+    fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
 /// The keys from `start`, included, to `end`, excluded.
 #[derive(Clone, PartialEq, Eq, Debug)]
 struct Part {
@@ -36,9 +58,13 @@ struct Part {
 /// The sweep in progress.
 #[derive(Debug)]
 pub(super) struct Sweep {
-    node: NodeId,
+    rank: Rank,
     /// The compact revision that it began with.
     revision: Revision,
+    /// It frees what was superseded before this revision: the compact revision, or the next one.
+    horizon: Revision,
+    /// What was superseded at the horizon itself, in the parts so far.
+    kept_bytes: u64,
     is_large: bool,
     parts: VecDeque<Part>,
     /// Steps without an effect since the last one that had one.
@@ -46,10 +72,12 @@ pub(super) struct Sweep {
 }
 
 impl Sweep {
-    pub(super) const fn new(node: NodeId) -> Self {
+    pub(super) const fn new(rank: Rank) -> Self {
         Self {
-            node,
+            rank,
             revision: Revision::ZERO,
+            horizon: Revision::ZERO,
+            kept_bytes: 0,
             is_large: false,
             parts: VecDeque::new(),
             failures: 0,
@@ -78,17 +106,23 @@ impl Sweep {
             return Ok(Step::Done(None));
         }
         if self.is_large
-            && let Some(wait) = time_until_turn(self.node, time)
+            && let Some(wait) = time_until_turn(self.rank.get(), time)
         {
             return Ok(Step::Done(Some(wait)));
         }
         let Some(part) = self.parts.pop_front() else { return Ok(Step::Done(None)) };
-        match free(database, &part, self.revision) {
+        match free(database, &part, self.horizon, &mut self.kept_bytes) {
             Ok(true) => self.failures = 0,
             failed => {
                 self.parts.push_back(part);
                 return failed.map(|_| Step::NothingFreed);
             }
+        }
+        if self.horizon == self.revision && self.kept_bytes > KEPT_BYTES_MAX {
+            // A large deletion was the last change. With a full disk there may never be another revision.
+            self.parts = parts(database.version_files()?).into();
+            database.raise_horizon(self.revision.next())?;
+            self.horizon = self.revision.next();
         }
         if self.parts.is_empty() {
             database.end_sweep(self.revision)?;
@@ -104,7 +138,7 @@ impl Sweep {
             return Ok(false);
         }
         database.release_versions(compact_revision)?;
-        self.revision = compact_revision;
+        (self.revision, self.horizon, self.kept_bytes) = (compact_revision, compact_revision, 0);
         self.parts = parts(database.version_files()?).into();
         self.is_large = self.parts.len() > 1;
         Ok(true)
@@ -118,9 +152,9 @@ enum Step {
 }
 
 /// How long a node waits for its turn; `None` if it has it.
-fn time_until_turn(node: NodeId, time: Duration) -> Option<Duration> {
+fn time_until_turn(rank: u64, time: Duration) -> Option<Duration> {
     let round = TURN * u32::try_from(TURNS).unwrap_or(1);
-    let begins = TURN * u32::try_from(node.get() % TURNS).unwrap_or(0);
+    let begins = TURN * u32::try_from(rank % TURNS).unwrap_or(0);
     let now = Duration::from_millis(u64::try_from(time.as_millis() % round.as_millis()).ok()?);
     if (begins..begins + TURN - TURN_REST).contains(&now) {
         return None;
@@ -157,15 +191,22 @@ fn parts(files: Vec<(i32, Vec<u8>, usize)>) -> Vec<Part> {
 
 /// Frees what was superseded before a revision. Returns whether nothing of it is left. There are two attempts: a
 /// compaction in progress keeps all versions, and the first one omits its files.
-fn free(database: &Database, part: &Part, revision: Revision) -> Result<bool, ReadError> {
+fn free(
+    database: &Database,
+    part: &Part,
+    revision: Revision,
+    kept_bytes: &mut u64,
+) -> Result<bool, ReadError> {
     let mut left = part.clone();
     // RocksDB includes the upper bound, which is in the next file.
     for end in [part.end.as_deref().map(key_before), part.end.clone()] {
-        let Some(first) = first_superseded(database, &left, revision)? else { return Ok(true) };
+        let Some(first) = first_superseded(database, &left, revision, kept_bytes)? else {
+            return Ok(true);
+        };
         left.start = first;
         database.compact_versions(&part.start, end.as_deref());
     }
-    Ok(first_superseded(database, &left, revision)?.is_none())
+    Ok(first_superseded(database, &left, revision, kept_bytes)?.is_none())
 }
 
 /// A key that is above almost all others below `key`.
@@ -180,11 +221,13 @@ fn key_before(key: &[u8]) -> Vec<u8> {
     before
 }
 
-/// The first key that has a version which RocksDB may drop.
+/// The first key that has a version which RocksDB may drop. Adds the versions before it that were
+/// superseded at the revision itself to `kept_bytes`.
 fn first_superseded(
     database: &Database,
     part: &Part,
     revision: Revision,
+    kept_bytes: &mut u64,
 ) -> Result<Option<Vec<u8>>, ReadError> {
     let view = reader::view(database, None, revision);
     let mut versions = view.versions_once(part.end.as_deref());
@@ -192,6 +235,9 @@ fn first_superseded(
     while let Some(written) = versions.get()? {
         if may_be_dropped(&written, revision) {
             return Ok(Some(written.key.to_vec()));
+        }
+        if let Some(version) = written.version.filter(|_| written.superseded == Some(revision)) {
+            *kept_bytes += Rules::weight(written.key, version.value);
         }
         versions.next()?;
     }
@@ -212,7 +258,6 @@ mod tests {
     use super::super::test_store::TestDatabase;
     use super::*;
 
-    const NODE: NodeId = NodeId(1);
     const TIME: Duration = Duration::from_secs(10);
 
     fn files(database: &Database) -> Vec<String> {
@@ -235,7 +280,7 @@ mod tests {
     /// keeps all of them.
     #[test]
     fn sweep_without_an_effect_is_repeated() {
-        let (store, mut sweep) = (TestDatabase::new(), Sweep::new(NODE));
+        let (store, mut sweep) = (TestDatabase::new(), Sweep::new(Rank::new(1)));
         let database = store.database();
         store.write("a", 1);
         let snapshot = database.db().snapshot();
@@ -250,7 +295,7 @@ mod tests {
         assert_eq!(steps(&mut sweep, database), None);
         assert_eq!(database.sweep_ended(), Revision(4));
         let all = Part { start: vec![], end: None };
-        assert_eq!(first_superseded(database, &all, Revision(4)).unwrap(), None);
+        assert_eq!(first_superseded(database, &all, Revision(4), &mut 0).unwrap(), None);
     }
 
     /// Readers make steps fail at any point, and processes end before the next attempt.
@@ -259,7 +304,7 @@ mod tests {
         let all = Part { start: vec![], end: None };
         for seed in 0..4 {
             let mut rng = fastrand::Rng::with_seed(seed);
-            let (mut store, mut sweep) = (TestDatabase::new(), Sweep::new(NODE));
+            let (mut store, mut sweep) = (TestDatabase::new(), Sweep::new(Rank::new(1)));
             let mut revision = 0;
             for _ in 0..6 {
                 let mut readers = Vec::new();
@@ -274,10 +319,11 @@ mod tests {
                 }
                 drop(readers);
                 if rng.bool() {
-                    (store, sweep) = (store.reopened(), Sweep::new(NODE));
+                    (store, sweep) = (store.reopened(), Sweep::new(Rank::new(1)));
                 }
                 assert_eq!(steps(&mut sweep, store.database()), None, "seed {seed}");
-                let left = first_superseded(store.database(), &all, Revision(revision)).unwrap();
+                let left =
+                    first_superseded(store.database(), &all, Revision(revision), &mut 0).unwrap();
                 assert_eq!(left, None, "seed {seed}, revision {revision}");
             }
         }
@@ -293,7 +339,7 @@ mod tests {
         store.write_compaction(3);
         store = store.reopened();
         assert_eq!(store.database().sweep_ended(), Revision::ZERO);
-        assert_eq!(steps(&mut Sweep::new(NODE), store.database()), None);
+        assert_eq!(steps(&mut Sweep::new(Rank::new(1)), store.database()), None);
         store = store.reopened();
         assert_eq!(store.database().sweep_ended(), Revision(3));
     }
@@ -301,7 +347,7 @@ mod tests {
     /// To write all versions again takes minutes, and as much space again.
     #[test]
     fn files_without_superseded_versions_are_not_rewritten() {
-        let (store, mut sweep) = (TestDatabase::new(), Sweep::new(NODE));
+        let (store, mut sweep) = (TestDatabase::new(), Sweep::new(Rank::new(1)));
         let database = store.database();
         for revision in 1..=9 {
             store.write(&format!("k{revision}"), revision);
@@ -337,12 +383,12 @@ mod tests {
         let mut turns = [0; 4];
         for second in 0..300 {
             let time = Duration::from_secs(second);
-            let wait = |node| time_until_turn(NodeId(node), time);
+            let wait = |node| time_until_turn(node, time);
             assert!((1..=3).filter(|node| wait(*node).is_none()).count() <= 1, "{second}");
             for node in 1..=3 {
                 match wait(node) {
                     None => turns[usize::try_from(node).unwrap()] += 1,
-                    Some(wait) => assert_eq!(time_until_turn(NodeId(node), time + wait), None),
+                    Some(wait) => assert_eq!(time_until_turn(node, time + wait), None),
                 }
             }
         }
@@ -354,10 +400,12 @@ mod tests {
     fn sweep_of_a_large_store_waits_for_the_turn_of_its_node() {
         let store = TestDatabase::new();
         let parts = parts(vec![(6, vec![1], STEP_BYTES), (6, vec![2], STEP_BYTES)]).into();
-        let mut sweep = Sweep { is_large: true, parts, ..Sweep::new(NODE) };
+        let mut sweep = Sweep { is_large: true, parts, ..Sweep::new(Rank::new(1)) };
         assert_eq!(sweep.step(store.database(), Duration::ZERO), Some(TIME));
         assert_eq!(sweep.parts.len(), 2);
-        assert_eq!(sweep.step(store.database(), TIME), Some(Duration::ZERO));
+        sweep.rank.set(2);
+        assert_eq!(sweep.step(store.database(), TIME), Some(TIME));
+        assert_eq!(sweep.step(store.database(), 2 * TIME), Some(Duration::ZERO));
         assert_eq!(sweep.parts.len(), 1);
     }
 }

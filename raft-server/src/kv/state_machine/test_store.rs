@@ -11,7 +11,9 @@ use super::layout::{self, STATE_KEY, State, Version};
 use super::machine::KvStateMachine;
 use super::options::KvOptions;
 use super::reader::KvReader;
-use crate::kv::data::{Command, DeleteRange, KeyRange, Op, Put, Revision};
+use crate::kv::data::{
+    Command, DeleteRange, KeyRange, Op, Put, Revision, SessionId, SessionSerial,
+};
 
 const IDENTITY: Identity = Identity {
     cluster: ClusterId(7),
@@ -23,16 +25,24 @@ const OPTIONS: KvOptions = KvOptions { block_cache_bytes: 1 << 20, write_buffer_
 
 /// A store that applies commands.
 pub(in crate::kv) struct TestStore {
-    machine: KvStateMachine,
+    pub(super) machine: KvStateMachine,
     last: LogId,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 impl TestStore {
     pub(in crate::kv) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let machine = KvStateMachine::open(dir.path(), IDENTITY, &OPTIONS).unwrap();
-        Self { machine, last: LogId::ORIGIN, _dir: dir }
+        Self { machine, last: LogId::ORIGIN, dir }
+    }
+
+    /// Closes it and opens it again.
+    pub(super) fn reopened(self) -> Self {
+        let Self { machine, last, dir } = self;
+        drop(machine);
+        let machine = KvStateMachine::open(dir.path(), IDENTITY, &OPTIONS).unwrap();
+        Self { machine, last, dir }
     }
 
     pub(in crate::kv) fn reader(&self) -> KvReader {
@@ -52,9 +62,20 @@ impl TestStore {
         self.run(Op::Compact(revision));
     }
 
-    fn run(&mut self, op: Op) {
+    pub(super) fn run(&mut self, op: Op) {
+        self.apply(&Command::without_session(op));
+    }
+
+    /// Opens a session for an operation, whose output the store keeps.
+    pub(super) fn run_in_session(&mut self, op: Op) {
+        self.run(Op::OpenSession);
+        let session = SessionSerial { session: SessionId(self.last.index.get()), serial: 1 };
+        self.apply(&Command { session: Some(session), op });
+    }
+
+    fn apply(&mut self, command: &Command) {
         self.last = LogId::new(Term(1), LogIndex(self.last.index.get() + 1));
-        self.machine.apply(self.last, &Command::without_session(op).encode()).unwrap();
+        self.machine.apply(self.last, &command.encode()).unwrap();
         self.machine.flush(self.last).unwrap();
     }
 }

@@ -5,8 +5,8 @@ use std::cmp::Ordering;
 use super::budget::Budget;
 use super::error::OperationError;
 use super::layout::Version;
+use super::lookup::Record;
 use super::store::Store;
-use super::view::Record;
 use crate::kv::data::{
     Compare, Expected, Outcome, Relation, Revision, Txn, TxnOp, TxnOpResult, TxnResult,
 };
@@ -87,7 +87,7 @@ fn all_hold(
 }
 
 /// Whether a comparison holds for a key; `version` is `None` if the key does not exist.
-pub(super) fn holds(compare: &Compare, version: Option<&Version<'_>>) -> bool {
+fn holds(compare: &Compare, version: Option<&Version<'_>>) -> bool {
     let ordering = match &compare.expected {
         Expected::Value(expected) => match version {
             Some(version) => version.value.cmp(expected),

@@ -3,15 +3,16 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use rocksdb::{DBPinnableSlice, ReadOptions, Snapshot};
+use rocksdb::{ReadOptions, Snapshot};
 
 use super::budget::Budget;
 use super::cursor::Cursor;
 use super::database::{Database, Family};
 use super::error::{OperationError, ReadError};
-use super::layout::{self, NEWEST, Version};
+use super::layout::{NEWEST, Version};
+use super::lookup::{Record, version_at};
 use super::staged::Newest;
-use super::versions::Versions;
+use super::versions::{Versions, Written};
 use crate::kv::data::{
     KeyRange, KeyValue, Projection, RangeBounds, RangeRequest, RangeResult, Revision, Rules,
 };
@@ -34,12 +35,6 @@ pub(super) trait RangeVisitor {
     /// error ends the scan.
     fn examine(&mut self) -> Result<(), OperationError>;
 
-    /// The most deleted and superseded versions that a scan of the newest state skips at a time: it fails
-    /// as incomplete beyond. 0 permits any number, as commands must: nodes store different ones.
-    fn skips_max(&self) -> u64 {
-        0
-    }
-
     /// Called for every key of the range with its version at the revision of the scan.
     fn visit(
         &mut self,
@@ -48,26 +43,11 @@ pub(super) trait RangeVisitor {
     ) -> Result<ControlFlow<()>, OperationError>;
 }
 
-/// A version, as its record on disk or staged.
-pub(super) enum Record<'a> {
-    Disk(DBPinnableSlice<'a>),
-    Staged(Version<'a>),
-}
-
-impl Record<'_> {
-    pub(super) fn version(&self) -> Result<Version<'_>, ReadError> {
-        match self {
-            Self::Disk(record) => Ok(Version::decode(record)?),
-            Self::Staged(version) => Ok(*version),
-        }
-    }
-}
-
 impl<'a> View<'a> {
     /// The newest version of one key.
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Record<'a>>, ReadError> {
         match self.staged.get(key) {
-            Some(change) => Ok(change.version().map(Record::Staged)),
+            Some(change) => Ok(change.version().map(Record::Decoded)),
             None => self.get_on_disk(key, None),
         }
     }
@@ -79,14 +59,35 @@ impl<'a> View<'a> {
         revision: Option<Revision>,
     ) -> Result<Option<Record<'a>>, ReadError> {
         let (db, family) = (self.database.db(), self.database.family(Family::Versions));
-        let record = if revision.is_none() && self.snapshot.is_none() {
+        if let Some(revision) = revision {
+            return version_at(db, family, read_options(self.snapshot), key, revision);
+        }
+        let record = if self.snapshot.is_none() {
             db.get_pinned_cf_opt(family, key, self.database.newest())
         } else {
             let mut options = read_options(self.snapshot);
-            options.set_timestamp(revision.map_or(NEWEST, layout::timestamp));
+            options.set_timestamp(NEWEST);
             db.get_pinned_cf_opt(family, key, &options)
         };
         Ok(record.map_err(|source| ReadError::io("reading a key", source))?.map(Record::Disk))
+    }
+
+    /// The version as of `revision` of the key whose newest one is given. If that takes a lookup, its bytes
+    /// are added to `read_bytes`.
+    pub(super) fn as_of(
+        &self,
+        newest: &Written<'a>,
+        revision: Revision,
+        read_bytes: &mut u64,
+    ) -> Result<Option<Record<'a>>, ReadError> {
+        if newest.at <= revision {
+            return Ok(newest.version.map(Record::Decoded));
+        }
+        let past = self.get_on_disk(newest.key, Some(revision))?;
+        if let Some(past) = &past {
+            *read_bytes += past.version()?.value.len() as u64;
+        }
+        Ok(past)
     }
 
     /// Reads a range as of the request's revision, or the newest state. The caller checks
@@ -139,7 +140,6 @@ impl<'a> View<'a> {
     ) -> Result<(), OperationError> {
         let mut options = self.bounded(end);
         options.set_timestamp(NEWEST);
-        options.set_max_skippable_internal_keys(visitor.skips_max());
         let family = self.database.family(Family::Versions);
         let disk = self.database.db().raw_iterator_cf_opt(family, options);
         let mut cursor = Cursor::new(disk, self.staged, end);
@@ -230,6 +230,7 @@ fn read_options(snapshot: Option<&Snapshot<'_>>) -> ReadOptions {
 }
 
 /// Collects the result of a range within its bounds.
+#[derive(Debug)]
 pub(super) struct Collector<'a> {
     result: RangeResult,
     projection: Projection,
@@ -253,6 +254,11 @@ impl<'a> Collector<'a> {
             count: 0,
             budget,
         }
+    }
+
+    /// The keys so far.
+    pub(super) const fn count(&self) -> u64 {
+        self.count
     }
 
     pub(super) fn finish(self) -> RangeResult {

@@ -9,7 +9,8 @@ use std::ops::Range;
 use rocksdb::{ColumnFamily, DB, DBRawIteratorWithThreadMode, ReadOptions};
 
 use super::super::error::ReadError;
-use super::super::layout::{self, Version};
+use super::super::layout;
+use super::super::lookup::version_at;
 use super::super::versions::{Versions, Written};
 use super::format::FRAME_BYTES;
 use super::records::Records;
@@ -83,11 +84,12 @@ impl<'a> History<'a> {
 
     /// Appends all versions of a key.
     fn append_all(&self, key: &[u8], frame: &mut Records) -> Result<Filled, ReadError> {
-        let mut options = uncached();
-        options.set_timestamp(layout::timestamp(self.compact_revision));
-        let first = self.checkpoint.get_pinned_cf_opt(self.family, key, &options);
-        if let Some(record) = first.map_err(failure)? {
-            let filled = append(key, Version::decode(&record)?.modified, &record, frame)?;
+        let first =
+            version_at(self.checkpoint, self.family, uncached(), key, self.compact_revision)?;
+        if let Some(first) = first {
+            let (version, mut record) = (first.version()?, Vec::new());
+            version.encode(&mut record);
+            let filled = append(key, version.modified, &record, frame)?;
             if filled.is_some() {
                 return Ok(filled);
             }
@@ -223,6 +225,7 @@ fn failure(source: rocksdb::Error) -> ReadError {
 
 #[cfg(test)]
 mod tests {
+    use super::layout::Version;
     use super::*;
 
     /// Otherwise nodes that sweep at different times capture different bytes at the same entry.

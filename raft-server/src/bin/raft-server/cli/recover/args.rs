@@ -76,6 +76,9 @@ pub(in crate::cli) fn run(args: &RecoverArgs) -> Result<(), Failure> {
             if let Some(pending) = report.pending {
                 printed["pending"] = json!(pending);
             }
+            if report.is_in_operation {
+                printed["in_operation"] = json!(true);
+            }
             output::print_json(&printed)?;
         }
         Format::Table | Format::Raw if applied => output::print_text(text::APPLIED)?,

@@ -132,7 +132,11 @@ impl Plan {
         }
         let all = || others.iter().chain([own]);
         // A repeated recovery gives the epoch of the first attempt, whichever survivors had it.
-        let epoch = all().map(Report::epoch_in_operation).max().unwrap_or(0) + 1;
+        let epoch = if force == Force::No && others_have_started(own, others, &members) {
+            own.epoch_in_operation() + 1
+        } else {
+            all().map(Report::epoch_in_operation).max().unwrap_or(0) + 1
+        };
         let term = all().map(|report| report.term).max().unwrap_or(0) + TERMS_SKIPPED;
         let leader = all()
             .filter(|report| members.contains(&report.node))
@@ -202,6 +206,19 @@ fn quorum_exists(own: &Report, others: &[Report]) -> Option<Objection> {
         let voters = voters(own);
         let present = voters.intersection(&inspected).copied().collect();
         Objection::QuorumExists { present, voter_count: voters.len() }
+    })
+}
+
+/// Whether the cluster of this very recovery has started without this node. Its members refuse to be
+/// recovered again, so this node has to join their epoch.
+fn others_have_started(own: &Report, others: &[Report], members: &BTreeSet<u64>) -> bool {
+    let epoch = own.epoch_in_operation() + 1;
+    let has_epoch = |report: &&Report| report.epoch == epoch && members.contains(&report.node);
+    let is_majority = others.iter().chain([own]).filter(has_epoch).count() > members.len() / 2;
+    others.iter().filter(has_epoch).any(|other| {
+        other.pending.is_none()
+            && voters(other) == *members
+            && (other.is_in_operation || is_majority)
     })
 }
 
@@ -328,6 +345,23 @@ mod tests {
                 assert_eq!(plan.epoch, 1, "{at_two:?} {at_three:?}");
                 assert_eq!(plan.part, Part::Follows { node: 2 });
             }
+        }
+    }
+
+    /// Two of three survivors may run before the operator turns to the third.
+    #[test]
+    fn late_survivor_gets_the_epoch_of_those_that_have_started() {
+        let old = |node| Report { voters: (1..=7).collect(), ..report(node, 4, 10) };
+        let started = |node, is_in_operation| Report {
+            epoch: 1,
+            voters: vec![1, 2, 3],
+            is_in_operation,
+            ..report(node, 7 + TERMS_SKIPPED, 12)
+        };
+        // Reports of release 0.1.0 do not state that a node is in operation.
+        for others in [[old(1), started(2, true)], [started(1, false), started(2, false)]] {
+            let plan = make(&old(3), &others, &[1, 2, 3]).unwrap();
+            assert_eq!((plan.epoch, plan.part), (1, Part::Follows { node: 2 }));
         }
     }
 

@@ -64,6 +64,8 @@ struct Printed {
     /// Absent in the output of release 0.1.0.
     #[serde(default)]
     pending: Option<PendingRecovery>,
+    #[serde(default)]
+    in_operation: bool,
 }
 
 impl Report {
@@ -95,7 +97,11 @@ impl Report {
         let printed: Printed =
             serde_json::from_str(&text).map_err(|error| failure(error.to_string()))?;
         if printed.report.format == FORMAT {
-            Ok(Self { pending: printed.pending, ..printed.report })
+            Ok(Self {
+                pending: printed.pending,
+                is_in_operation: printed.in_operation,
+                ..printed.report
+            })
         } else {
             Err(failure(format!("it has format {}, not {FORMAT}", printed.report.format)))
         }

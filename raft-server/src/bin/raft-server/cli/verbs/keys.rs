@@ -248,11 +248,13 @@ async fn read_once(
     consistency: Consistency,
 ) -> Result<Read<RangeResult>, VerbError> {
     // The nodes know the number of all keys.
-    let is_part = !request.range.start().is_empty() || request.range.end().is_some();
-    let mut whole = if request.projection == Projection::CountOnly && is_part {
-        client.long_range(request.clone(), consistency, report).await?
-    } else {
+    let is_all = request.range.start().is_empty() && request.range.end().is_none();
+    let is_known =
+        is_all && request.projection == Projection::CountOnly && request.revision.is_none();
+    let mut whole = if is_known || matches!(request.range, KeyRange::Key(_)) {
         client.range(request.clone(), consistency).await?
+    } else {
+        client.long_range(request.clone(), consistency, report).await?
     };
     let revision = request.revision.unwrap_or(whole.revision);
     loop {

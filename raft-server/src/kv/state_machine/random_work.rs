@@ -1,0 +1,232 @@
+//! The work of reads, commands, starts and captures in stores of random shapes, as RocksDB counts it.
+//!
+//! A comparison of results does not find an operation that is right and takes too long. The bounds here are
+//! small, so that small stores exceed them.
+
+use fastrand::Rng;
+use raft_core::ports::StateMachine;
+use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
+
+use super::database::Family;
+use super::long_range::{LongRange, RangeTurn};
+use super::test_store::TestStore;
+use super::work::{Waiting, Work};
+use crate::kv::data::{
+    Compare, DeleteRange, Expected, KeyRange, Op, Projection, Put, RangeRequest, Relation,
+    Revision, Txn, TxnOp,
+};
+
+/// Few enough to stay in the write buffer, where RocksDB counts steps.
+const KEYS: u32 = 1_500;
+/// The key that transactions compare. Another client changes it.
+const FLAG: &str = "flag";
+/// The keys that a turn of a read, or a command, may pass.
+const WORK_KEYS: u64 = 20;
+/// RocksDB steps over some versions of a key before it seeks the next one.
+const STEPS_MAX: u64 = 10 * WORK_KEYS;
+
+#[test]
+fn each_turn_of_a_read_is_bounded_and_the_result_is_complete() {
+    with_seeds(20, |rng| {
+        let store = with_deleted_keys(rng);
+        let reader = store.reader();
+        for _ in 0..30 {
+            let request = random_request(rng, &store);
+            let mut range = LongRange::new(request.clone());
+            let result = loop {
+                let (turn, steps) = steps(|| reader.range_turn(range, &work()).unwrap());
+                assert!(steps <= STEPS_MAX, "{steps} steps in a turn of {request:?}");
+                match turn {
+                    RangeTurn::Ended(result) => break result,
+                    RangeTurn::Interrupted(rest) => range = rest,
+                }
+                assert!(steps >= WORK_KEYS, "a turn of {request:?} ends after {steps} steps");
+            };
+            assert!(result == reader.range(&request).unwrap(), "another result of {request:?}");
+        }
+    });
+}
+
+#[test]
+fn command_is_refused_before_the_log_or_its_work_is_bounded() {
+    with_seeds(40, |rng| {
+        let mut store = with_deleted_keys(rng);
+        let mut applied = 0;
+        for _ in 0..300 {
+            let op = random_txn(rng, &store);
+            let (refusal, checked) = steps(|| store.reader().refusal_beyond(&op, &work()).unwrap());
+            assert!(checked <= 2 * STEPS_MAX, "{checked} steps to check {op:?}");
+            if refusal.is_none() || !op.has_ranges() {
+                store.put(FLAG, &rng.bool().to_string());
+                let ((), steps) = steps(|| store.run(op.clone()));
+                assert!(steps <= STEPS_MAX, "{steps} steps to apply {op:?}");
+                applied += u32::from(steps > 0);
+            }
+        }
+        assert!((1..300).contains(&applied), "{applied} commands are applied");
+    });
+}
+
+#[test]
+fn start_memory_and_capture_stay_within_their_budgets() {
+    with_seeds(8, |rng| {
+        let store = with_one_large_part(rng);
+        let (mut store, read) = counted(PerfMetric::BlockReadByte, || store.reopened());
+        assert!(read < 256 << 10, "a start reads {read} bytes");
+
+        let database = store.reader().database();
+        // Without compactions in progress the files stay as they are.
+        database.compact_versions(&[], None);
+        let files = database.version_files().unwrap().len() as u64;
+        let memory = database.property(Family::Versions, "rocksdb.estimate-table-readers-mem");
+        assert!(memory <= (files + 4) * (8 << 10), "{memory} bytes for {files} files");
+
+        let mut captured = store.machine.capture().unwrap();
+        let (state, read) =
+            counted(PerfMetric::BlockReadByte, || captured.read_to_end(usize::MAX).unwrap());
+        let bytes = state.len() as u64;
+        assert!(read < 4 * bytes + (1 << 20), "a capture of {bytes} bytes reads {read}");
+    });
+}
+
+/// What an operator does with a full disk: the deletion may be the last change that is possible.
+#[test]
+fn compaction_frees_deleted_values_and_its_revision_stays_readable() {
+    with_seeds(8, |rng| {
+        let mut store = TestStore::new();
+        let value = "v".repeat(600 << 10);
+        (0..12).for_each(|number| store.put(&key(number), &value));
+        store.delete(span(2, 12));
+        (0..rng.u32(..3) / 2).for_each(|_| store.put(FLAG, "later"));
+        let revision = store.reader().revision();
+        let past = RangeRequest { revision: Some(revision), ..RangeRequest::new(KeyRange::all()) };
+        let expected = store.reader().range(&past).unwrap().body;
+        store.compact(revision);
+        while store.reader().swept_revision() < revision {
+            std::thread::yield_now();
+        }
+        let files = store.reader().database().version_files().unwrap();
+        let bytes: usize = files.iter().map(|(.., bytes)| bytes).sum();
+        assert!(bytes < 3 * value.len(), "{bytes} bytes for two values");
+
+        for _ in 0..6 {
+            let number = rng.u32(..3);
+            match rng.u32(..4) {
+                0 => store.delete(span(number, number + 1)),
+                1 => store = store.reopened(),
+                _ => store.put(&key(number), &value[1..]),
+            }
+            store.reader().database().compact_versions(&[], None);
+            assert!(store.reader().range(&past).unwrap().body == expected);
+        }
+        let (mut restored, last) = (TestStore::new(), store.machine.applied_id());
+        restored.machine.restore(last, &mut *store.machine.capture().unwrap()).unwrap();
+        assert!(restored.reader().range(&past).unwrap().body == expected);
+    });
+}
+
+/// `KV_SEED` selects a single seed.
+fn with_seeds(count: u64, test: impl Fn(&mut Rng)) {
+    let chosen = std::env::var("KV_SEED").ok().map(|seed| seed.parse().unwrap());
+    for seed in chosen.map_or(0..count, |seed| seed..seed + 1) {
+        eprintln!("KV_SEED={seed}");
+        test(&mut Rng::with_seed(seed));
+    }
+}
+
+fn work() -> Work {
+    Work { keys: WORK_KEYS, bytes: u64::MAX, waiting: Waiting::default() }
+}
+
+fn steps<T>(work: impl FnOnce() -> T) -> (T, u64) {
+    counted(PerfMetric::NextOnMemtableCount, work)
+}
+
+/// What RocksDB counts on this thread during some work.
+fn counted<T>(metric: PerfMetric, work: impl FnOnce() -> T) -> (T, u64) {
+    set_perf_stats(PerfStatsLevel::EnableCount);
+    let mut context = PerfContext::default();
+    context.reset();
+    let result = work();
+    (result, context.metric(metric))
+}
+
+/// Keys that exist and deleted ones in turn, few or many at a time. One key has many versions.
+fn with_deleted_keys(rng: &mut Rng) -> TestStore {
+    let mut store = TestStore::new();
+    let hot = rng.u32(..KEYS);
+    for number in (0..KEYS).chain([hot; 300]) {
+        store.put(&key(number), "v");
+    }
+    let [live_max, deleted_max] = [(); 2].map(|()| rng.choice([2, 10, 30, 400]).unwrap());
+    let mut start = 0;
+    while start < KEYS {
+        let end = start + rng.u32(deleted_max / 2..deleted_max);
+        store.delete(span(start, end));
+        start = end + rng.u32(1..live_max);
+    }
+    store
+}
+
+/// Many keys, a long history of one key, or many kept outputs.
+fn with_one_large_part(rng: &mut Rng) -> TestStore {
+    let mut store = TestStore::new();
+    let value = "v".repeat(rng.usize(8_000..16_000));
+    store.put("large", &value);
+    match rng.u32(..3) {
+        0 => (0..rng.u32(60_000..90_000)).for_each(|number| store.put(&key(number), "v")),
+        1 => (0..rng.u32(600..900)).for_each(|_| store.put("large", &value)),
+        _ => {
+            let read = txn(vec![TxnOp::Range(RangeRequest::new(KeyRange::all()))]);
+            (0..rng.u32(100..300)).for_each(|_| store.run_in_session(read.clone()));
+        }
+    }
+    store
+}
+
+/// Its operations begin at neighbouring keys, so that they affect each other.
+fn random_txn(rng: &mut Rng, store: &TestStore) -> Op {
+    let near = rng.u32(..KEYS);
+    let [then, otherwise] =
+        [(); 2].map(|()| (0..rng.u32(..4)).map(|_| random_op(rng, near, store)).collect());
+    let (relation, expected) = (Relation::Equal, Expected::Value("true".into()));
+    let compare = rng.bool().then(|| Compare { key: FLAG.into(), relation, expected });
+    Op::Txn(Txn { compare: compare.into_iter().collect(), then, otherwise })
+}
+
+fn random_op(rng: &mut Rng, near: u32, store: &TestStore) -> TxnOp {
+    let range = random_range(rng, near);
+    match rng.u32(..7) {
+        0 => TxnOp::Put(Put { key: range.start().clone(), value: "v".into(), prev_kv: false }),
+        1..4 => TxnOp::DeleteRange(DeleteRange { range, prev_kv: false }),
+        _ => TxnOp::Range(RangeRequest { range, ..random_request(rng, store) }),
+    }
+}
+
+fn random_request(rng: &mut Rng, store: &TestStore) -> RangeRequest {
+    let projections = [Projection::KeysAndValues, Projection::KeysOnly, Projection::CountOnly];
+    let near = rng.u32(..KEYS);
+    RangeRequest {
+        range: random_range(rng, near),
+        revision: rng.bool().then(|| Revision(rng.u64(..=store.reader().revision().get()))),
+        limit: rng.choice([None, Some(0), Some(1), Some(5)]).unwrap(),
+        projection: rng.choice(projections).unwrap(),
+    }
+}
+
+fn random_range(rng: &mut Rng, near: u32) -> KeyRange {
+    let start = near + rng.u32(..2);
+    span(start, start + if rng.bool() { rng.u32(..15) } else { rng.u32(..KEYS) })
+}
+
+fn txn(then: Vec<TxnOp>) -> Op {
+    Op::Txn(Txn { compare: vec![], then, otherwise: vec![] })
+}
+
+fn span(start: u32, end: u32) -> KeyRange {
+    KeyRange::Span { start: key(start).into(), end: key(end).into() }
+}
+
+fn key(number: u32) -> String {
+    format!("{number:06}")
+}

@@ -1,0 +1,88 @@
+//! Random operations, none of which may free a large file at once: that holds up the syncs of the log.
+
+use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use raft_core::ports::{SnapshotMetadata, SnapshotStore};
+use raft_core::{ClusterId, LogId, LogIndex, Membership, NodeId, Prng, Term};
+
+use super::{FileKind, FileSnapshotStore, files_in};
+use crate::new_identity;
+
+const STEP_BYTES: u64 = 100_000;
+/// One below a step, and two above.
+const SIZES: [usize; 3] = [1_000, 140_000, 150_000];
+
+/// Keeps files open. One without a name has the length that was freed at once.
+#[derive(Default)]
+struct WatchedFiles(Vec<(PathBuf, File)>);
+
+impl WatchedFiles {
+    fn add_all(&mut self, directory: &Path) {
+        let paths = files_in(directory).unwrap().into_iter();
+        for path in paths.filter(|path| FileKind::of(path).is_some()) {
+            self.0.push((path.clone(), File::open(path).unwrap()));
+        }
+    }
+
+    fn freed_at_once(self) -> Option<PathBuf> {
+        // The length is read after the name is gone: another thread may be shortening the file.
+        let is_freed = |file: &File| {
+            file.metadata().unwrap().nlink() == 0 && file.metadata().unwrap().len() > STEP_BYTES
+        };
+        self.0.into_iter().find(|(_, file)| is_freed(file)).map(|(path, _)| path)
+    }
+}
+
+#[test]
+fn no_operation_frees_a_large_file_at_once() {
+    let seed = std::env::var("LOG_STORE_SEED").map_or(18, |seed| seed.parse().unwrap());
+    let mut prng = Prng::new(seed);
+    let directory = tempfile::tempdir().unwrap();
+    let (directory, identity) = (directory.path(), new_identity(ClusterId(1), NodeId(1)));
+    let open = || FileSnapshotStore::open_with_steps(directory, identity, STEP_BYTES).unwrap();
+    let mut store = open();
+    for number in 0..300 {
+        let mut files = WatchedFiles::default();
+        files.add_all(directory);
+        let (metadata, data) = random_snapshot(&mut prng);
+        match prng.below(10) {
+            0 => store.remove(metadata.last).unwrap(),
+            1 => store.remove_before(metadata.last.index).unwrap(),
+            2 => drop(store.prepare_reception(&metadata).unwrap()),
+            3 => {
+                // A crash while a file is written.
+                let kind = *prng.pick(&[FileKind::Draft, FileKind::Received]);
+                fs::write(store.shared.path(metadata.last, kind), data).unwrap();
+                files.add_all(directory);
+                drop(store);
+                store = open();
+            }
+            kind => {
+                let mut writer = match kind {
+                    4..7 => store.create(metadata.last, metadata.membership).unwrap(),
+                    _ => store.receive(&metadata).unwrap(),
+                };
+                writer.write(&data[usize::try_from(writer.offset()).unwrap()..]).unwrap();
+                files.add_all(directory);
+                if prng.one_in(2) {
+                    // It fails if the checksum is wrong.
+                    let _ = writer.finish();
+                }
+            }
+        }
+        assert_eq!(files.freed_at_once(), None, "LOG_STORE_SEED={seed}, operation {number}");
+    }
+}
+
+fn random_snapshot(prng: &mut Prng) -> (SnapshotMetadata, Vec<u8>) {
+    let data = vec![7; *prng.pick(&SIZES)];
+    let metadata = SnapshotMetadata {
+        last: LogId::new(Term(1), LogIndex(1 + prng.below(3))),
+        membership: (LogIndex::ZERO, Membership::of_voters([NodeId(1)])),
+        size_bytes: data.len() as u64,
+        checksum: crc32c::crc32c(&data) ^ u32::from(prng.one_in(5)),
+    };
+    (metadata, data)
+}
