@@ -14,9 +14,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-/// Space that is freed at once. What is not larger is removed at once.
+/// What is not larger is removed at once.
 pub(crate) const STEP_BYTES: u64 = 64 << 20;
-/// Between two steps, for the syncs of others.
+/// The thread frees a step in so many parts. A disk that discards a whole one does nothing else for 30 ms.
+const PARTS: u64 = 8;
+/// The files of a log are removed at once up to so many steps: that is more than a usual compaction frees.
+const LOG_STEPS: u64 = 4;
+/// Between two parts, for the syncs of others.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The beginning of the names of what is removed in the background.
 const PREFIX: &str = "removed-";
@@ -152,6 +156,23 @@ impl Removals {
         fs::hard_link(path, &name).ok()?;
         Some(Removed { path: name, removals: Arc::clone(&self.0) })
     }
+
+    /// Prepares the removal of files of a log. If they are large together, they keep their space until the
+    /// returned value is dropped. A file that is not removed in the meantime keeps its data.
+    #[must_use]
+    pub(crate) fn before_removal(&self, paths: &[PathBuf]) -> Option<Removed> {
+        let lengths = paths.iter().filter_map(|path| Some(fs::symlink_metadata(path).ok()?.len()));
+        if lengths.sum::<u64>() <= LOG_STEPS * self.0.step_bytes {
+            return None;
+        }
+        let name = self.0.next_name();
+        fs::create_dir(&name).ok()?;
+        for (number, path) in paths.iter().enumerate() {
+            // Without the link the removal is slow, and does no other harm.
+            let _ = fs::hard_link(path, name.join(number.to_string()));
+        }
+        Some(Removed { path: name, removals: Arc::clone(&self.0) })
+    }
 }
 
 impl Drop for Removed {
@@ -171,9 +192,9 @@ impl Shared {
         let mut thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner);
         if thread.is_none() {
             let (sender, paths) = mpsc::channel();
-            let (directory, step_bytes) = (self.directory.clone(), self.step_bytes);
+            let (directory, part_bytes) = (self.directory.clone(), self.step_bytes / PARTS);
             let work = move || {
-                Thread { paths, queue: VecDeque::new(), directory, step_bytes, freed: 0 }.run();
+                Thread { paths, queue: VecDeque::new(), directory, part_bytes, freed: 0 }.run();
             };
             match thread::Builder::new().name("remove-files".to_owned()).spawn(work) {
                 Ok(_) => *thread = Some(sender),
@@ -201,7 +222,7 @@ struct Thread {
     /// Received during a pause.
     queue: VecDeque<PathBuf>,
     directory: PathBuf,
-    step_bytes: u64,
+    part_bytes: u64,
     /// Since the last pause.
     freed: u64,
 }
@@ -236,40 +257,33 @@ impl Thread {
     fn remove(&mut self, path: &Path) -> Result<(), Interruption> {
         // A power failure must not leave a shorter file under its former name.
         File::open(&self.directory)?.sync_all()?;
-        if fs::symlink_metadata(path)?.is_dir() {
-            return self.remove_directory(path);
-        }
-        // Others may have the file under another name.
-        while is_only_name(&fs::symlink_metadata(path)?) {
-            let file = OpenOptions::new().write(true).open(path)?;
-            let length = file.metadata()?.len();
-            if length <= self.step_bytes {
-                break;
-            }
-            file.set_len(length - self.step_bytes)?;
-            self.on_freed(self.step_bytes)?;
-        }
-        Ok(fs::remove_file(path)?)
+        self.remove_in_parts(path)
     }
 
-    /// The files of a database are no larger than a step.
-    fn remove_directory(&mut self, path: &Path) -> Result<(), Interruption> {
-        for entry in fs::read_dir(path)? {
-            let path = entry?.path();
-            let metadata = fs::symlink_metadata(&path)?;
-            if metadata.is_dir() {
-                self.remove_directory(&path)?;
-            } else {
-                fs::remove_file(&path)?;
-                self.on_freed(if is_only_name(&metadata) { metadata.len() } else { 0 })?;
+    fn remove_in_parts(&mut self, path: &Path) -> Result<(), Interruption> {
+        if fs::symlink_metadata(path)?.is_dir() {
+            for entry in fs::read_dir(path)? {
+                self.remove_in_parts(&entry?.path())?;
             }
+            return Ok(fs::remove_dir(path)?);
         }
-        Ok(fs::remove_dir(path)?)
+        loop {
+            let metadata = fs::symlink_metadata(path)?;
+            // Others may have the file under another name.
+            let length =
+                if metadata.is_file() && is_only_name(&metadata) { metadata.len() } else { 0 };
+            if length <= self.part_bytes {
+                fs::remove_file(path)?;
+                return self.on_freed(length);
+            }
+            OpenOptions::new().write(true).open(path)?.set_len(length - self.part_bytes)?;
+            self.on_freed(self.part_bytes)?;
+        }
     }
 
     fn on_freed(&mut self, bytes: u64) -> Result<(), Interruption> {
         self.freed += bytes;
-        if self.freed < self.step_bytes {
+        if self.freed < self.part_bytes {
             return Ok(());
         }
         self.freed = 0;

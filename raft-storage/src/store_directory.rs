@@ -5,8 +5,9 @@ use std::path::Path;
 use raft_core::Identity;
 use raft_core::ports::StoreError;
 
-use crate::data_directory::{self, DirectoryLock, IdentityFile, Stage};
+use crate::data_directory::{self, DirectoryError, DirectoryLock, IdentityFile, Stage};
 use crate::error::OpenError;
+use crate::removals::Removals;
 
 /// The directory of a store of one kind and format. It belongs to one node.
 pub(crate) struct StoreDirectory<'a> {
@@ -47,6 +48,16 @@ impl<'a> StoreDirectory<'a> {
         data_directory::create(self.path)?;
         let lock = DirectoryLock::acquire(self.path)?;
         Ok((lock, self.check_owner(identity)?))
+    }
+
+    /// Continues the removals of an earlier process. The directory must be locked.
+    pub(crate) fn removals(&self) -> Result<Removals, DirectoryError> {
+        let path = self.path.to_owned();
+        Removals::open(self.path).map_err(|source| DirectoryError::Io {
+            action: "read",
+            path,
+            source,
+        })
     }
 
     /// Opens the log in it as its owner, and changes it. Never creates a log.

@@ -5,6 +5,7 @@ mod crash;
 mod damage;
 mod directory;
 mod history;
+mod long_logs;
 mod setup;
 mod snapshots;
 mod suite;

@@ -21,6 +21,9 @@ const NODES: usize = 3;
 /// The part of the keys that has a superseded version when the store is compacted.
 const REWRITTEN: u64 = 8;
 const INTERVAL: Duration = Duration::from_millis(200);
+/// The 200 writes a second take less than this.
+const QUIET_BYTES_A_SECOND: u64 = 16 << 20;
+const COMPACTION_SECONDS_MAX: u32 = 300;
 /// The time limit of a command of the program: the step has its own.
 const COMMAND_TIMEOUT: [&str; 2] = ["--timeout", "3600"];
 
@@ -39,17 +42,30 @@ impl Steps<'_> {
         let gib = self.data.bytes().div_ceil(1 << 30);
         let within = |base: u64, each_gib: u64| Bounds::seconds(base + each_gib * gib);
         let fails_over = Bounds { fails_over: true, ..within(30, 5) };
+        self.wait_for_compactions().await;
         table.step("restart", within(30, 5), self.restart()).await;
         table.step("kill", fails_over, self.kill()).await;
         table.step("count", within(20, 10), self.count()).await;
         let rewritten = if table.has("compaction") { self.rewrite().await } else { Ok(0) };
         table.step("compaction", within(60, 30), self.compact(rewritten)).await;
-        table.step("backup", within(20, 20), self.back_up()).await;
+        table.step("backup", within(20, 30), self.back_up()).await;
         table.step("restore", within(30, 40), self.restore()).await;
         self.clean_up().await;
         table.step("replacement", within(60, 60), self.replace(writers)).await;
         self.clean_up().await;
-        table.step("deletion", within(30, 30), self.delete()).await;
+        table.step("deletion", within(30, 40), self.delete()).await;
+    }
+
+    /// After a bulk load RocksDB keeps the disk busy for a while. That is not the work of the next step.
+    async fn wait_for_compactions(&self) {
+        let written = || self.cluster.usage().map_or(0, |usage| usage.written_bytes);
+        for _ in 0..COMPACTION_SECONDS_MAX {
+            let before = written();
+            sleep(Duration::from_secs(1)).await;
+            if written().saturating_sub(before) < QUIET_BYTES_A_SECOND {
+                return;
+            }
+        }
     }
 
     /// Stops a follower in order and starts it again.

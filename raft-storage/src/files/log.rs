@@ -71,7 +71,7 @@ impl Log {
         self.write(shared, &head, &change)?;
         change.update_memberships(&mut self.memberships);
         self.broken = change.broken.cloned().or_else(|| self.broken.take());
-        self.release();
+        self.release(shared);
         Ok(())
     }
 
@@ -164,7 +164,7 @@ impl Log {
     }
 
     /// Frees the segments without an entry of the log. The base on disk is the one in memory.
-    fn release(&mut self) {
+    fn release(&mut self, shared: &Shared) {
         while self.segments.len() > 1
             && let Some(oldest) = self.segments.pop_front()
         {
@@ -177,11 +177,10 @@ impl Log {
                 }
             }
         }
-        while self.segments.len() + self.unused.len() > self.options.segments_min
-            && self.unused.len() > 1
-            && let Some(segment) = self.unused.pop_front()
-        {
-            segment.remove();
-        }
+        let kept = self.options.segments_min.saturating_sub(self.segments.len()).max(1);
+        let surplus = ..self.unused.len().saturating_sub(kept);
+        let paths: Vec<_> = self.unused.range(surplus).map(|it| it.path().to_owned()).collect();
+        let _space = shared.removals.before_removal(&paths);
+        self.unused.drain(surplus).for_each(Segment::remove);
     }
 }

@@ -71,6 +71,7 @@ impl FileLogStore {
             directory: directory.to_owned(),
             last_sync: LastSync::open(directory, stage != Some(Stage::Ready))?,
             mark,
+            removals: store_directory(directory).removals()?,
             _lock: lock,
         };
         Ok(Self { shared: Arc::new(shared), options, log: None })

@@ -8,6 +8,7 @@ use super::index::Index;
 use crate::data_directory::DirectoryLock;
 use crate::last_sync::LastSync;
 use crate::poison::Poison;
+use crate::removals::Removals;
 
 /// Shared by the store and its readers.
 #[derive(Debug)]
@@ -21,6 +22,7 @@ pub(super) struct Shared {
     pub(super) last_sync: LastSync,
     /// What each batch begins with.
     pub(super) mark: Mark,
+    pub(super) removals: Removals,
     pub(super) _lock: DirectoryLock,
 }
 

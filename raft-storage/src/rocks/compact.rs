@@ -1,10 +1,11 @@
 //! Compaction: removing a prefix of the log.
 
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use raft_core::ports::StoreError;
 use raft_core::{LogId, LogIndex};
-use rocksdb::{DEFAULT_COLUMN_FAMILY_NAME, FlushOptions, WriteBatch};
+use rocksdb::{DEFAULT_COLUMN_FAMILY_NAME, FlushOptions, LiveFile, WriteBatch};
 
 use super::{Log, RocksOptions, Shared, keys};
 use crate::change::BaseRecord;
@@ -53,8 +54,27 @@ impl Shared {
         // The upper bound is included.
         let Some(last) = end.get().checked_sub(1) else { return Ok(()) };
         let (from, to) = (keys::log_key(LogIndex::ZERO), keys::log_key(LogIndex(last)));
+        // A log that was kept for a follower may have many gigabytes.
+        let _space = self.removals.before_removal(&self.files_up_to(&to)?);
         let dropped = self.db.delete_file_in_range_cf(self.log_family(), from, to);
         dropped.map_err(|error| self.failed("dropping compacted files", error))
+    }
+
+    /// The table files of the log without a key above this one.
+    fn files_up_to(&self, key: &[u8]) -> Result<Vec<PathBuf>, StoreError> {
+        let mut files = self.table_files()?;
+        files.retain(|file| file.end_key.as_deref().is_some_and(|end| end <= key));
+        Ok(files
+            .iter()
+            .map(|file| self.db.path().join(file.name.trim_start_matches('/')))
+            .collect())
+    }
+
+    fn table_files(&self) -> Result<Vec<LiveFile>, StoreError> {
+        let files = self.db.live_files();
+        let mut files = files.map_err(|error| self.failed("listing the table files", error))?;
+        files.retain(|file| file.column_family_name == keys::LOG_FAMILY);
+        Ok(files)
     }
 
     /// Begins to write a table file if this many bytes are in memory. After a compaction most of them are
@@ -82,10 +102,7 @@ impl Shared {
     /// An index after the records in table files. A removal from here on does not overlap with them, so
     /// that files still cover disjoint ranges.
     fn first_in_memory(&self) -> Result<LogIndex, StoreError> {
-        let files = self.db.live_files();
-        let files = files.map_err(|error| self.failed("listing the table files", error))?;
-        let in_log = files.iter().filter(|file| file.column_family_name == keys::LOG_FAMILY);
-        match in_log.filter_map(|file| file.end_key.as_ref()).max() {
+        match self.table_files()?.iter().filter_map(|file| file.end_key.as_ref()).max() {
             Some(last) => Ok(keys::index_of(last)?.next()),
             None => Ok(LogIndex::ZERO),
         }

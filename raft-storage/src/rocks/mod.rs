@@ -94,6 +94,7 @@ use crate::last_sync::LastSync;
 use crate::outline::LogOutline;
 use crate::poison::Poison;
 use crate::recovery::{contradiction, not_recovered};
+use crate::removals::Removals;
 
 /// Memory and disk usage of a [`RocksLogStore`]. No value weakens durability.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -135,6 +136,7 @@ struct Shared {
     directory: PathBuf,
     /// Contains the sequence number of the last synced write.
     last_sync: LastSync,
+    removals: Removals,
     /// Fields drop in the order of their declaration: the lock is released after the database is
     /// closed.
     _lock: DirectoryLock,

@@ -77,6 +77,7 @@ impl RocksLogStore {
             poison: Poison::default(),
             directory: directory.to_owned(),
             last_sync,
+            removals: store_directory(directory).removals()?,
             _lock: lock,
         };
         Ok(Self { shared: Arc::new(shared), options, log: None })

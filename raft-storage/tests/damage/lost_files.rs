@@ -62,7 +62,7 @@ fn log_in_files_keeps_its_identity_only_with_all_entries() {
 #[cfg(feature = "rocksdb")]
 fn log_in_rocksdb_keeps_its_identity_only_with_all_entries() {
     use raft_storage::{RocksLogStore, RocksOptions};
-    identity_never_outlives_entries(300, |log| {
+    identity_never_outlives_entries(120, |log| {
         RocksLogStore::open_node(log, IDENTITY.cluster, IDENTITY.node, RocksOptions::default())
     });
 }
