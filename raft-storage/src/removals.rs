@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// What is not larger is removed at once.
 pub(crate) const STEP_BYTES: u64 = 64 << 20;
@@ -21,7 +21,14 @@ const PARTS: u64 = 8;
 /// The files of a log are removed at once up to so many steps: that is more than a usual compaction frees.
 const LOG_STEPS: u64 = 4;
 /// Between two parts, for the syncs of others.
-const PAUSE: Duration = Duration::from_millis(20);
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// A pause is so many times as long as the part before it: a slow or busy disk gets more time.
+const PAUSE_FACTOR: u32 = 9;
+/// The extension of a link to a file whose other name is about to be removed.
+const LINK: &str = "link";
+/// How long the thread waits for that. RocksDB keeps a file while a flush or a reader may use it.
+const LINK_TIME_MAX: Duration = Duration::from_secs(10);
 /// The beginning of the names of what is removed in the background.
 const PREFIX: &str = "removed-";
 
@@ -70,7 +77,11 @@ impl Removals {
             if number_of(&entry.file_name()).is_some() {
                 let is_directory = entry.file_type()?.is_dir();
                 let remove = if is_directory { fs::remove_dir_all } else { fs::remove_file };
-                remove(entry.path())?;
+                match remove(entry.path()) {
+                    // The thread of an earlier store of this process may have been quicker.
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                    removed => removed?,
+                }
             }
         }
         Self::open(directory)
@@ -169,7 +180,7 @@ impl Removals {
         fs::create_dir(&name).ok()?;
         for (number, path) in paths.iter().enumerate() {
             // Without the link the removal is slow, and does no other harm.
-            let _ = fs::hard_link(path, name.join(number.to_string()));
+            let _ = fs::hard_link(path, name.join(format!("{number}.{LINK}")));
         }
         Some(Removed { path: name, removals: Arc::clone(&self.0) })
     }
@@ -262,8 +273,16 @@ impl Thread {
 
     fn remove_in_parts(&mut self, path: &Path) -> Result<(), Interruption> {
         if fs::symlink_metadata(path)?.is_dir() {
+            let deadline = Instant::now() + LINK_TIME_MAX;
             for entry in fs::read_dir(path)? {
-                self.remove_in_parts(&entry?.path())?;
+                let path = entry?.path();
+                while path.extension() == Some(LINK.as_ref())
+                    && !is_only_name(&fs::symlink_metadata(&path)?)
+                    && Instant::now() < deadline
+                {
+                    self.pause(PAUSE_MIN)?;
+                }
+                self.remove_in_parts(&path)?;
             }
             return Ok(fs::remove_dir(path)?);
         }
@@ -272,22 +291,27 @@ impl Thread {
             // Others may have the file under another name.
             let length =
                 if metadata.is_file() && is_only_name(&metadata) { metadata.len() } else { 0 };
+            let began = Instant::now();
             if length <= self.part_bytes {
                 fs::remove_file(path)?;
-                return self.on_freed(length);
+                return self.on_freed(length, began.elapsed());
             }
             OpenOptions::new().write(true).open(path)?.set_len(length - self.part_bytes)?;
-            self.on_freed(self.part_bytes)?;
+            self.on_freed(self.part_bytes, began.elapsed())?;
         }
     }
 
-    fn on_freed(&mut self, bytes: u64) -> Result<(), Interruption> {
+    fn on_freed(&mut self, bytes: u64, took: Duration) -> Result<(), Interruption> {
         self.freed += bytes;
         if self.freed < self.part_bytes {
             return Ok(());
         }
         self.freed = 0;
-        match self.paths.recv_timeout(PAUSE) {
+        self.pause((took * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX))
+    }
+
+    fn pause(&mut self, time: Duration) -> Result<(), Interruption> {
+        match self.paths.recv_timeout(time) {
             Ok(path) => self.queue.push_back(path),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return Err(Interruption::Stopped),

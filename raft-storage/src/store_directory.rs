@@ -50,11 +50,12 @@ impl<'a> StoreDirectory<'a> {
         Ok((lock, self.check_owner(identity)?))
     }
 
-    /// Continues the removals of an earlier process. The directory must be locked.
+    /// Completes the removals of an earlier process: on a full disk the log needs their space to open. The
+    /// directory must be locked.
     pub(crate) fn removals(&self) -> Result<Removals, DirectoryError> {
         let path = self.path.to_owned();
-        Removals::open(self.path).map_err(|source| DirectoryError::Io {
-            action: "read",
+        Removals::open_and_wait(self.path).map_err(|source| DirectoryError::Io {
+            action: "clean up",
             path,
             source,
         })

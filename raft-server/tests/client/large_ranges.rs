@@ -1,6 +1,7 @@
 //! Ranges that are too large for one command, or for one request.
 
 use futures_util::future::join_all;
+use raft_core::NodeId;
 use raft_server::kv::client::{Client, Error, Retry};
 use raft_server::kv::protocol::{Consistency, Request, RequestBody, Response, ResponseBody};
 use raft_server::kv::state_machine::{
@@ -9,6 +10,7 @@ use raft_server::kv::state_machine::{
 };
 use raft_storage::MemLogStore;
 
+use super::cluster::Cluster;
 use super::raw_client::RawClient;
 use super::setup::{Setup, range_result, with_node, within};
 use super::single::SingleNode;
@@ -74,6 +76,22 @@ async fn deletion_that_is_too_large_is_refused_outside_the_log_and_succeeds_in_s
     let counted = within(client.range(counting, Consistency::Linearizable)).await.unwrap();
     assert_eq!(counted.value.count, Some(0));
     assert!(within(client.get("other".into())).await.unwrap().value.is_some());
+}
+
+/// By its own state the follower would take the deletion for a small one, and forward it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_that_lags_keeps_a_large_deletion_out_of_the_log() {
+    let cluster = Cluster::led().await;
+    within(cluster.client(3).put(put("other"))).await.unwrap();
+    cluster.hub.cut_one_way(NodeId(1), NodeId(3));
+    fill(&cluster.client(1)).await;
+    let (mut raw, _) =
+        RawClient::open(cluster.members[2].api.address(), &cluster.issuer.client()).await;
+    cluster.hub.heal_all();
+    let command = Command::without_session(Op::DeleteRange(data()));
+    raw.send(&Request { id: 1, body: RequestBody::Command(command) }).await;
+    let response: Response = raw.read().await;
+    assert!(matches!(response.body, ResponseBody::Refused(_)), "{response:?}");
 }
 
 /// Another client may compact the revision of the read at any time.

@@ -47,6 +47,7 @@ impl FileLogStore {
     ) -> Result<Self, OpenError> {
         let directory = directory.as_ref();
         let (lock, stage) = store_directory(directory).lock(&identity)?;
+        let removals = store_directory(directory).removals()?;
         let file = store_directory(directory).identity_file;
         let segments = directory.join(SEGMENTS_DIRECTORY);
         let damaged = |detail: &str| OpenError::Damaged {
@@ -71,7 +72,7 @@ impl FileLogStore {
             directory: directory.to_owned(),
             last_sync: LastSync::open(directory, stage != Some(Stage::Ready))?,
             mark,
-            removals: store_directory(directory).removals()?,
+            removals,
             _lock: lock,
         };
         Ok(Self { shared: Arc::new(shared), options, log: None })

@@ -60,10 +60,12 @@ impl Shared {
         dropped.map_err(|error| self.failed("dropping compacted files", error))
     }
 
-    /// The table files of the log without a key above this one.
+    /// The table files of the log without a key above this one, except those of level 0, which RocksDB
+    /// does not drop.
     fn files_up_to(&self, key: &[u8]) -> Result<Vec<PathBuf>, StoreError> {
         let mut files = self.table_files()?;
-        files.retain(|file| file.end_key.as_deref().is_some_and(|end| end <= key));
+        files
+            .retain(|file| file.level > 0 && file.end_key.as_deref().is_some_and(|end| end <= key));
         Ok(files
             .iter()
             .map(|file| self.db.path().join(file.name.trim_start_matches('/')))

@@ -42,6 +42,7 @@ impl RocksLogStore {
     ) -> Result<Self, OpenError> {
         let directory = directory.as_ref();
         let (lock, stage) = store_directory(directory).lock(&identity)?;
+        let removals = store_directory(directory).removals()?;
         let database = directory.join(DATABASE_DIRECTORY);
         let db = match stage {
             Some(Stage::Ready) => {
@@ -77,7 +78,7 @@ impl RocksLogStore {
             poison: Poison::default(),
             directory: directory.to_owned(),
             last_sync,
-            removals: store_directory(directory).removals()?,
+            removals,
             _lock: lock,
         };
         Ok(Self { shared: Arc::new(shared), options, log: None })

@@ -1,4 +1,5 @@
 //! Random operations, none of which may free a large file at once: that holds up the syncs of the log.
+#![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;

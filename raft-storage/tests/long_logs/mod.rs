@@ -34,14 +34,16 @@ fn space_is_freed_in_the_background<S: LogStore>(open: impl Fn(&Path) -> S, file
     store.compact(id(1, ENTRIES - 1)).unwrap();
     store.persist(&[append(1, ENTRIES + 1, ENTRIES + 3)]).unwrap();
     let deadline = Instant::now() + Duration::from_secs(60);
-    while mebibytes(true) > ENTRIES / 4 {
+    while mebibytes(true) > ENTRIES / 2 {
         assert!(Instant::now() < deadline, "{} MiB are left", mebibytes(true));
         std::thread::yield_now();
     }
     // An open file without a name has the length that was freed at once.
     assert!(mebibytes(false) < ENTRIES / 2, "{} MiB are freed in whole files", mebibytes(false));
     drop(store);
-    assert_eq!(found_in(&mut open(directory.path())).unwrap().1.len(), 4);
+    let mut store = open(directory.path());
+    assert!(!directory.path().join("removed-0").exists(), "a start may need the space");
+    assert_eq!(found_in(&mut store).unwrap().1.len(), 4);
 }
 
 #[test]

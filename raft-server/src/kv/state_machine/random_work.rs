@@ -9,6 +9,7 @@ use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 
 use super::database::Family;
 use super::long_range::{LongRange, RangeTurn};
+use super::reader::view;
 use super::test_store::TestStore;
 use super::work::{Waiting, Work};
 use crate::kv::data::{
@@ -186,7 +187,12 @@ fn with_one_large_part(rng: &mut Rng) -> TestStore {
 
 /// Its operations begin at neighbouring keys, so that they affect each other.
 fn random_txn(rng: &mut Rng, store: &TestStore) -> Op {
-    let near = rng.u32(..KEYS);
+    let database = store.reader().database();
+    let exists = |number: &u32| {
+        view(&database, None, Revision::ZERO).get(key(*number).as_bytes()).unwrap().is_some()
+    };
+    let any = rng.u32(..KEYS);
+    let near = if rng.bool() { (any..KEYS).find(exists).unwrap_or(any) } else { any };
     let [then, otherwise] =
         [(); 2].map(|()| (0..rng.u32(..4)).map(|_| random_op(rng, near, store)).collect());
     let (relation, expected) = (Relation::Equal, Expected::Value("true".into()));

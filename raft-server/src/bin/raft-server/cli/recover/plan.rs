@@ -78,6 +78,13 @@ pub(super) enum Objection {
          it in --members, too"
     )]
     Behind { node: u64, index: u64, term: u64, own_index: u64, own_term: u64 },
+    #[error(
+        "an earlier attempt has given this node other voters ({}), so it would form a cluster of its \
+         own: do not start it, and keep its directory; recover the other survivors without it, then \
+         add it with a new directory",
+        list(.0)
+    )]
+    OtherVoters(Vec<u64>),
 }
 
 impl Objection {
@@ -90,6 +97,7 @@ impl Objection {
             | Self::OtherCluster { .. }
             | Self::Repeated(_)
             | Self::NotASurvivor(_)
+            | Self::OtherVoters(_)
             | Self::NotInspected(_) => false,
         }
     }
@@ -132,7 +140,7 @@ impl Plan {
         }
         let all = || others.iter().chain([own]);
         // A repeated recovery gives the epoch of the first attempt, whichever survivors had it.
-        let epoch = if force == Force::No && others_have_started(own, others, &members) {
+        let epoch = if others_have_started(own, others, &members) {
             own.epoch_in_operation() + 1
         } else {
             all().map(Report::epoch_in_operation).max().unwrap_or(0) + 1
@@ -144,6 +152,10 @@ impl Plan {
             .map_or(own.node, |report| report.node);
         let part = if leader == own.node {
             Part::Leads { index: own.last_index + 1, term }
+        } else if own.pending.is_some_and(|pending| pending.has_membership)
+            && voters(own) != members
+        {
+            return Err(Objection::OtherVoters(own.voters.clone()));
         } else {
             Part::Follows { node: leader }
         };
@@ -362,7 +374,18 @@ mod tests {
         for others in [[old(1), started(2, true)], [started(1, false), started(2, false)]] {
             let plan = make(&old(3), &others, &[1, 2, 3]).unwrap();
             assert_eq!((plan.epoch, plan.part), (1, Part::Follows { node: 2 }));
+            assert_eq!(Plan::make(&old(3), &others, &[1, 2, 3], Force::Yes), Ok(plan));
         }
+    }
+
+    /// The operator has forgotten `--members`. The log of a follower stays as it is, so it would elect itself.
+    #[test]
+    fn survivor_that_was_recovered_alone_follows_no_other() {
+        let pending = Some(PendingRecovery { epoch_before: 0, has_membership: true });
+        let recovered =
+            |node, voters| Report { epoch: 1, voters, pending, ..report(node, TERMS_SKIPPED, 11) };
+        let refused = make(&recovered(1, vec![1]), &[recovered(2, vec![1, 2])], &[1, 2]);
+        assert_eq!(refused, Err(Objection::OtherVoters(vec![1])));
     }
 
     /// What the recovered cluster has acknowledged since would be lost.
