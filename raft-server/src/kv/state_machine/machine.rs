@@ -18,12 +18,12 @@ use super::identity;
 use super::layout::State;
 use super::maintenance::Maintenance;
 use super::options::KvOptions;
+use super::rank::Rank;
 use super::reader::KvReader;
 use super::session::Lookup;
 use super::shared::SharedDatabase;
 use super::snapshot::{self, CapturedState, Header, Origin, RestoreError};
 use super::store::Store;
-use super::sweep::Rank;
 use crate::kv::data::{Command, FormatError, Outcome, Output, Query, Rules, StoreRefusal};
 
 /// Written bytes after which a flush to table files is requested. The log retains the commands since

@@ -5,7 +5,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::background::Background;
 use super::database::Database;
-use super::sweep::{Rank, Sweep};
+use super::rank::Rank;
+use super::sweep::Sweep;
 
 /// The threads that work on one database. Reads below a compact revision are refused before a
 /// sweep begins, and the durable applied index rises after a flush, so nothing else depends on their

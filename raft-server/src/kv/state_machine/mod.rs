@@ -31,6 +31,7 @@ mod maintenance;
 mod options;
 #[cfg(test)]
 mod random_work;
+mod rank;
 mod reader;
 mod session;
 mod session_index;

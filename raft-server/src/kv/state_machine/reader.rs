@@ -6,9 +6,9 @@ use std::sync::Arc;
 use super::database::{Database, Family};
 use super::error::{OperationError, ReadError};
 use super::hash;
+use super::rank::Rank;
 use super::shared::SharedDatabase;
 use super::staged::EMPTY;
-use super::sweep::Rank;
 use super::view::View;
 use crate::kv::data::{
     HashResult, KeyRange, Query, QueryResult, QueryResultBody, RangeRequest, Revision,

@@ -5,12 +5,11 @@
 //! after. What is left is tried again later.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use super::database::Database;
 use super::error::ReadError;
+use super::rank::Rank;
 use super::reader;
 use super::versions::Written;
 use crate::kv::data::{Revision, Rules};
@@ -29,24 +28,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// So much of what the compact revision itself has superseded is left to the next sweep. To free it takes a
 /// later horizon, with which release 0.1.0 does not open the database.
 const KEPT_BYTES_MAX: u64 = 2 << 20;
-
-/// The place of this node among the members, which decides when it has its turn. Clones share it.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Rank(Arc<AtomicU64>);
-
-impl Rank {
-    pub(super) fn new(rank: u64) -> Self {
-        Self(Arc::new(AtomicU64::new(rank)))
-    }
-
-    pub(super) fn set(&self, rank: u64) {
-        self.0.store(rank, Ordering::Relaxed);
-    }
-
-    fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
 
 /// The keys from `start`, included, to `end`, excluded.
 #[derive(Clone, PartialEq, Eq, Debug)]
