@@ -109,8 +109,13 @@ impl Server {
         if term > self.current_term && term <= step.status.term {
             self.update_term(term);
         }
-        if term != self.current_term || step.refuses_message() {
+        if step.refuses_message() {
             return Ok(false);
+        }
+        if term != self.current_term {
+            // A voter that refuses a pre-vote may be in an earlier term. It can be reached all the same.
+            let is_response = matches!(message.body(), Body::PreVoteResponse(_));
+            return Ok(is_response && self.is_requested_to_campaign);
         }
         let sender = (message.from, message.from_incarnation);
         match message.body() {
