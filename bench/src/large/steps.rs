@@ -48,12 +48,12 @@ impl Steps<'_> {
         table.step("count", within(20, 10), self.count()).await;
         let rewritten = if table.has("compaction") { self.rewrite().await } else { Ok(0) };
         table.step("compaction", within(60, 30), self.compact(rewritten)).await;
-        table.step("backup", within(20, 30), self.back_up()).await;
+        table.step("backup", within(20, 20), self.back_up()).await;
         table.step("restore", within(30, 40), self.restore()).await;
         self.clean_up().await;
         table.step("replacement", within(60, 60), self.replace(writers)).await;
         self.clean_up().await;
-        table.step("deletion", within(30, 40), self.delete()).await;
+        table.step("deletion", within(30, 30), self.delete()).await;
     }
 
     /// After a bulk load RocksDB keeps the disk busy for a while. That is not the work of the next step.
