@@ -53,6 +53,9 @@ pub use mem_snapshots::MemSnapshotStore;
 pub use node_identity::new_identity;
 pub use removals::{Removals, Removed};
 #[cfg(feature = "rocksdb")]
+#[cfg(unix)]
+pub use rocks::DeletedFiles;
+#[cfg(feature = "rocksdb")]
 pub use rocks::{FORMAT, RocksLogStore, RocksOptions, remove_incomplete_writes};
 pub use snapshots::{DamagedSnapshot, FileSnapshotStore, SnapshotFileWriter, open_snapshot_file};
 

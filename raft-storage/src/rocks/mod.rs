@@ -67,6 +67,8 @@
 //! record up to the one that `SYNCED` names.
 
 mod compact;
+#[cfg(unix)]
+mod deleted_files;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz_target;
 mod incomplete_writes;
@@ -86,6 +88,8 @@ use raft_core::ports::{LogReader, LogStore, StoreError};
 use raft_core::{LogId, LogIndex, Membership, Persist, Recovered};
 use rocksdb::{ColumnFamily, DB, ErrorKind, WriteBatch};
 
+#[cfg(unix)]
+pub use deleted_files::DeletedFiles;
 pub use incomplete_writes::remove_incomplete_writes;
 pub use open::FORMAT;
 
@@ -129,6 +133,8 @@ pub struct RocksLogStore {
 /// Shared by the store and its readers.
 struct Shared {
     db: DB,
+    #[cfg(unix)]
+    _deleted_files: DeletedFiles,
     /// The base. Entries up to it may still be on disk, but are no longer part of the log.
     /// Increased before records are removed or files are dropped.
     base: AtomicU64,

@@ -73,6 +73,8 @@ impl RocksLogStore {
         let lost = last_sync.check(db.latest_sequence_number());
         lost.map_err(|detail| OpenError::Damaged { path: database, detail })?;
         let shared = Shared {
+            #[cfg(unix)]
+            _deleted_files: super::DeletedFiles::watch(db.path()),
             db,
             base: AtomicU64::new(0),
             poison: Poison::default(),

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_core::LogIndex;
-use raft_storage::remove_incomplete_writes;
+use raft_storage::{DeletedFiles, remove_incomplete_writes};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamily,
@@ -58,6 +58,7 @@ impl Family {
 /// always the state after one batch.
 pub(super) struct Database {
     db: DB,
+    _deleted_files: DeletedFiles,
     /// Writes to memory only.
     unlogged: WriteOptions,
     /// Options of reads of the newest versions that must not wait for the disk, and of others. Creating
@@ -104,6 +105,7 @@ impl Database {
         unlogged.disable_wal(true);
         let database = Self {
             db,
+            _deleted_files: DeletedFiles::watch(path),
             unlogged,
             in_memory,
             newest,
