@@ -73,10 +73,7 @@ struct ReadPart {
 /// A captured state between two reads.
 struct Save {
     source: Box<dyn SnapshotSource>,
-    offset: u64,
     checksum: u32,
-    /// The last part, whose response may have been lost.
-    last: Bytes,
 }
 
 impl Saves {
@@ -111,11 +108,7 @@ impl Saves {
         match node.capture().await {
             Ok(CapturedState { last, membership, source }) => {
                 let size_estimate = source.size_estimate();
-                tokio::spawn(serve(
-                    slot,
-                    Save { source, offset: 0, checksum: 0, last: Bytes::new() },
-                    requests,
-                ));
+                tokio::spawn(serve(slot, Save { source, checksum: 0 }, requests));
                 SnapshotResponse::Begun { id, last, membership, size_estimate }
             }
             Err(error) => failed(&error.to_string()),
@@ -188,39 +181,37 @@ impl Drop for Slot {
 }
 
 /// Serves the reads of one captured state, until its end or until no client reads it.
+/// The next part is read while the client receives and writes the one before.
 async fn serve(slot: Slot, save: Save, mut requests: mpsc::Receiver<ReadPart>) {
     let network = slot.saves.network.clone();
-    let mut kept = Some(save);
-    while let Some(save) = kept.take() {
-        let Ok(Some(ReadPart { offset, response })) = timeout(IDLE_TIME_MAX, requests.recv()).await
-        else {
-            kept = Some(save);
-            break;
-        };
-        let is_repeated = save.offset.checked_sub(save.last.len() as u64) == Some(offset);
-        if is_repeated && !save.last.is_empty() {
-            let _ = response.send(SnapshotResponse::Part(save.last.clone()));
-            kept = Some(save);
+    // A source that is at its end is dropped there: removing what it holds may wait for the disk.
+    let read = |save: Save| network.spawn_blocking(async { save.next() });
+    // The last part is kept, because its response may have been lost.
+    let (mut ahead, mut next_offset, mut last) = (read(save), 0_u64, Bytes::new());
+    while let Ok(Some(ReadPart { offset, response })) =
+        timeout(IDLE_TIME_MAX, requests.recv()).await
+    {
+        if !last.is_empty() && next_offset.checked_sub(last.len() as u64) == Some(offset) {
+            let _ = response.send(SnapshotResponse::Part(last.clone()));
             continue;
         }
-        if offset != save.offset {
+        if offset != next_offset {
             let _ = response.send(failed("the parts of a captured state are read in order"));
-            kept = Some(save);
             break;
         }
-        // A runtime that shuts down does not run it. A source that is at its end is dropped there:
-        // removing what it holds may wait for the disk.
-        let Ok((next, part)) = network.spawn_blocking(async { save.next() }).await else {
-            break;
-        };
-        kept = next;
+        // A runtime that shuts down does not run it.
+        let Ok((rest, part)) = ahead.await else { return };
         if let SnapshotResponse::End { checksum } = part {
             slot.saves.state().record(End { id: slot.id, offset, checksum });
+        } else if let SnapshotResponse::Part(bytes) = &part {
+            (next_offset, last) = (offset + bytes.len() as u64, bytes.clone());
         }
         let _ = response.send(part);
+        let Some(rest) = rest else { return };
+        ahead = read(rest);
     }
-    let _ = network.spawn_blocking(async { drop(kept) }).await;
-    drop(slot);
+    let rest = ahead.await;
+    let _ = network.spawn_blocking(async { drop(rest) }).await;
 }
 
 impl Save {
@@ -230,10 +221,7 @@ impl Save {
             Ok(part) if part.is_empty() => {
                 (None, SnapshotResponse::End { checksum: self.checksum })
             }
-            Ok(part) => {
-                self.last = part.clone();
-                (Some(self), SnapshotResponse::Part(part))
-            }
+            Ok(part) => (Some(self), SnapshotResponse::Part(part)),
             Err(failure) => (None, failed(&failure.reason)),
         }
     }
@@ -248,7 +236,6 @@ impl Save {
             }
         }
         part.truncate(filled);
-        self.offset += filled as u64;
         self.checksum = crc32c::crc32c_append(self.checksum, &part);
         Ok(part.into())
     }
