@@ -29,6 +29,11 @@ fn propose(c: &mut Cluster, commands: u64) {
 
 /// Node 3 acknowledges a snapshot up to entry 5. Leader 1 has appended four more during the transfer.
 fn install_snapshot_under_load(c: &mut Cluster) {
+    install_snapshot_with(c, |_| {});
+}
+
+/// The same, with a change just before the snapshot arrives. The leader receives the first response after it.
+fn install_snapshot_with(c: &mut Cluster, before: impl FnOnce(&mut Cluster)) {
     c.elect(1);
     c.cut_off(3);
     propose(c, 4);
@@ -38,6 +43,7 @@ fn install_snapshot_under_load(c: &mut Cluster) {
     c.deliver_until(sent(install_snapshot()));
     c.hold(install_snapshot());
     propose(c, 4);
+    before(c);
     c.release(install_snapshot());
     c.deliver(install_snapshot());
     c.heartbeat(1);
@@ -233,6 +239,27 @@ fn log_is_kept_until_a_follower_has_caught_up_after_its_snapshot() {
     c.expect_converged();
     c.compact(1);
     c.expect_base(1, 9);
+}
+
+/// With a slow disk the leader learns of the installation from a rejected heartbeat. If the budget of other
+/// followers applied then, a large member would need one snapshot after the other.
+#[test]
+fn log_is_kept_for_a_follower_that_rejects_a_heartbeat_before_its_snapshot_is_durable() {
+    let mut c = Cluster::new(3).keep(0).config(|settings| {
+        settings.compaction.follower_bytes_max = 0;
+        settings.compaction.snapshot_bytes_max = 100 * weight();
+    });
+    install_snapshot_with(&mut c, |c| {
+        c.disk_by_hand(3);
+    });
+    assert!(c.status(1).progress[&NodeId(3)].match_index < LogIndex(5), "it is not acknowledged");
+    c.flush(1);
+    c.compact(1);
+    c.expect_base(1, 5);
+    c.complete_all_persists(3);
+    c.deliver(append_response().from(3));
+    c.compact(1);
+    c.expect_base(1, 5);
 }
 
 /// Sizes of recovered entries are not known and count with an estimate; the policy works all the

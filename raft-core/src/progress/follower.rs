@@ -164,6 +164,11 @@ impl Progress {
 
     /// An append was lost, or the logs disagree: the follower is probed from `next_index` on.
     pub(crate) fn probe_from(&mut self, next_index: LogIndex) {
+        // The rejection of a heartbeat does not wait for the follower's disk, so it may show that a snapshot is
+        // installed before the acknowledgement does. The follower needs the entries since then all the same.
+        if matches!(self.mode, ReplicationMode::Snapshot(_)) {
+            self.behind_snapshot_until = Some(next_index);
+        }
         self.next_index = next_index.max(self.match_index.next());
         self.mode = ReplicationMode::Probe { outstanding: None };
     }
