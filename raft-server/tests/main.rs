@@ -5,6 +5,8 @@ mod bad_input;
 #[cfg(feature = "server")]
 mod client;
 #[cfg(feature = "server")]
+mod etcd;
+#[cfg(feature = "server")]
 mod kv;
 mod node;
 #[cfg(feature = "server")]

@@ -2,8 +2,9 @@
 //! it, and the client.
 //!
 //! `client_api` and [`client`] are the two sides of [`protocol`]; they do not use each other.
-//! `access` decides which of their requests a client may make. [`state_machine`] and [`settings`] use
-//! none of the four. `client_api`, `access` and the store itself need the feature `server`.
+//! `access` decides which of their requests a client may make. `services` has the methods of etcd's API,
+//! whose types are in `messages`, and `etcd_api` is the port that serves them. [`state_machine`] and [`settings`]
+//! use no port. All but the client and what it exchanges need the feature `server`.
 //!
 //! # Retries of a command
 //!
@@ -26,9 +27,15 @@ pub mod client;
 #[cfg(feature = "server")]
 pub mod client_api;
 mod data;
+#[cfg(feature = "server")]
+pub mod etcd_api;
 #[cfg(all(feature = "server", any(test, fuzzing)))]
 pub mod fuzz_targets;
+#[cfg(feature = "server")]
+pub mod messages;
 pub mod protocol;
+#[cfg(feature = "server")]
+pub mod services;
 pub mod settings;
 #[cfg(feature = "server")]
 pub mod state_machine;

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 
 use super::error::StopReason;
 use super::mailbox::Mailbox;
+use super::mailbox::service_messages::ServiceMessages;
 use super::observation::counters::Counters;
 use super::observation::event_stream::EventSource;
 use super::observation::explanation::HostInsight;
@@ -34,6 +35,7 @@ pub(super) struct Shared {
     last_snapshots: OnceLock<Vec<SnapshotMetadata>>,
     /// The streams of the events of the core.
     pub(super) events: EventSource,
+    pub(super) service_messages: Arc<ServiceMessages>,
     /// What explains more than the core knows.
     pub(super) insights: Mutex<Vec<Arc<dyn HostInsight>>>,
     /// As of the end of the driver's last cycle.
@@ -85,6 +87,7 @@ impl Shared {
             snapshots: Mutex::new(snapshots),
             last_snapshots: OnceLock::new(),
             events: EventSource::default(),
+            service_messages: Arc::default(),
             insights: Mutex::default(),
             leadership: watch::Sender::new(Leadership::of(core)),
             contradiction: watch::Sender::new(None),

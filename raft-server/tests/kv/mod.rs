@@ -20,3 +20,4 @@ mod snapshot;
 mod store;
 mod suite;
 mod txn;
+mod version3;

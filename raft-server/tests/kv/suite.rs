@@ -170,3 +170,50 @@ fn txn_put(key: &str, value: &str) -> TxnOp {
 }
 
 raft_testkit::state_machine_suite!(Stores::new(LARGE_BUFFERS));
+
+/// The same with commands of both versions. The state of the tables shows in the outputs.
+mod upgraded {
+    use raft_server::kv::messages::etcd::{AlarmRequest, LeaseRequest, NameRequest};
+    use raft_server::kv::messages::store::auth_change::Change;
+    use raft_server::kv::messages::store::command::Op;
+    use raft_server::kv::messages::store::{Command, Lease, Member};
+
+    use super::super::version3::{auth, put};
+    use super::{Bytes, CrashingStore, LARGE_BUFFERS, StateMachineFactory, Stores};
+
+    struct Upgraded(Stores);
+
+    impl StateMachineFactory for Upgraded {
+        type Machine = CrashingStore;
+
+        fn open(&mut self) -> CrashingStore {
+            self.0.open()
+        }
+
+        fn command(&self, number: u64) -> Bytes {
+            let lease = i64::try_from(number / 20 % 3 + 1).unwrap();
+            let op = match number % 20 {
+                5 => Op::Grant(Lease { id: lease, ttl: 5, ..Lease::default() }),
+                6 | 8 => put(&format!("k{}", number % 13), lease),
+                9 => put("leased", lease % 3 + 1),
+                11 => auth(Change::AddRole(NameRequest { name: format!("role{}", number % 3) })),
+                12 => Op::Revoke(LeaseRequest { id: (lease + 1) % 3 + 1 }),
+                15 => Op::Publish(Member { node: number % 3, ..Member::default() }),
+                16 | 19 => Op::Alarm(AlarmRequest {
+                    action: if number % 20 == 16 { 1 } else { 2 },
+                    member_id: 1,
+                    alarm: 1,
+                }),
+                18 => put("refused by the alarm", 0),
+                _ => return self.0.command(number),
+            };
+            Command { account: None, op: Some(op) }.to_bytes()
+        }
+
+        fn queries(&self) -> Vec<Bytes> {
+            self.0.queries()
+        }
+    }
+
+    raft_testkit::state_machine_suite!(Upgraded(Stores::new(LARGE_BUFFERS)));
+}

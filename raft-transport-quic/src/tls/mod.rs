@@ -23,6 +23,7 @@ mod negotiated;
 mod own;
 mod protocol;
 mod revocation;
+mod tcp;
 mod verify;
 
 pub use check::{Refusal, accepted_identity, dialled_identity};
@@ -34,3 +35,4 @@ pub use loader::TlsLoader;
 pub use negotiated::{negotiated_protocol, peer_identity};
 pub use own::TlsIdentity;
 pub use protocol::Protocol;
+pub use tcp::{ClientCertificates, tcp_server_config};

@@ -21,8 +21,7 @@ pub enum Right {
 /// A client lacks a right. The request has no effect, and a retry does not help at any node.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "permission denied: client `{client}` lacks the right {right}; grant it in [[roles]] of the \
-     configuration of every node"
+    "permission denied: client `{client}` lacks the right {right}; grant it {source_of_rights}"
 )]
 #[non_exhaustive]
 pub struct Denied {
@@ -30,7 +29,12 @@ pub struct Denied {
     pub client: String,
     /// What it lacks.
     pub right: Right,
+    pub(super) source_of_rights: &'static str,
 }
+
+pub(super) const CONFIGURATION: &str = "in [[roles]] of the configuration of every node";
+pub(super) const USERS: &str =
+    "to the user with that name (`etcdctl user grant-role`): authentication is enabled";
 
 impl fmt::Display for Right {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use raft_transport_quic::tls::PeerIdentity;
 
-use super::denied::{Denied, Right};
+use super::denied::{CONFIGURATION, Denied, Right, USERS};
 use super::role::{Role, name_of, permits};
+use super::user_rights::UserRights;
 use crate::kv::data::{
     KeyRange, KeyValue, Op, Outcome, Output, Projection, RangeRequest, TxnOp, TxnOpResult,
 };
@@ -28,10 +29,19 @@ impl Access {
     /// The rights of the holder of a certificate.
     #[must_use]
     pub fn grants(&self, holder: &PeerIdentity) -> Grants {
-        let client = name_of(holder);
+        self.grants_by_name(name_of(holder))
+    }
+
+    /// The rights of a client without a certificate: none if the node has roles.
+    #[must_use]
+    pub fn grants_without_certificate(&self) -> Grants {
+        Grants { client: String::new(), roles: self.0.as_ref().map(|_| Arc::default()), user: None }
+    }
+
+    fn grants_by_name(&self, client: String) -> Grants {
         let applies = |role: &&Role| role.applies_to(&client);
         let roles = self.0.as_ref().map(|roles| roles.iter().filter(applies).cloned().collect());
-        Grants { client, roles }
+        Grants { client, roles, user: None }
     }
 }
 
@@ -41,17 +51,39 @@ impl Access {
 pub struct Grants {
     client: String,
     /// The roles that name the client; `None` permits everything.
-    roles: Option<Vec<Role>>,
+    roles: Option<Arc<[Role]>>,
+    /// The rights of its user; `None` while authentication is disabled.
+    user: Option<Arc<UserRights>>,
 }
 
 impl Grants {
+    /// The rights of a user alone, for the store: the configuration of a node decides no command.
+    pub(in crate::kv) const fn of_user(user: Option<Arc<UserRights>>) -> Self {
+        Self { client: String::new(), roles: None, user }
+    }
+
+    /// These rights, as far as a user has them too.
+    pub(in crate::kv) fn with_user(&self, user: Option<Arc<UserRights>>) -> Self {
+        Self { user, ..self.clone() }
+    }
+
+    /// The name in the certificate of the client.
+    pub(in crate::kv) fn certificate(&self) -> Option<&str> {
+        Some(self.client.as_str()).filter(|name| !name.is_empty())
+    }
+
+    /// Whether no check can fail.
+    pub(in crate::kv) fn is_unrestricted(&self) -> bool {
+        self.roles.is_none() && self.user.as_ref().is_none_or(|user| user.is_root())
+    }
+
     /// Checks a request of the client protocol. Requests about the state of the nodes need no right: they
     /// contain no keys, and the HTTP port shows the same.
     ///
     /// # Errors
     /// When the client lacks a right.
     pub fn permit(&self, request: &RequestBody) -> Result<(), Denied> {
-        if self.roles.is_none() {
+        if self.is_unrestricted() {
             return Ok(());
         }
         match request {
@@ -83,7 +115,7 @@ impl Grants {
     /// # Errors
     /// When the client lacks a right.
     pub fn permit_op(&self, op: &Op) -> Result<(), Denied> {
-        if self.roles.is_none() {
+        if self.is_unrestricted() {
             return Ok(());
         }
         match op {
@@ -123,7 +155,7 @@ impl Grants {
     /// # Errors
     /// When the output has a key that the client may not read.
     pub fn permit_output(&self, output: &Output) -> Result<(), Denied> {
-        if self.roles.is_none() {
+        if self.is_unrestricted() {
             return Ok(());
         }
         let read = |kv: &KeyValue| self.require(Right::Read(KeyRange::Key(kv.key.clone())));
@@ -160,12 +192,19 @@ impl Grants {
     }
 
     /// An output with the previous version of a key reads it.
-    fn permit_write(&self, keys: &KeyRange, returns_previous: bool) -> Result<(), Denied> {
+    pub(in crate::kv) fn permit_write(
+        &self,
+        keys: &KeyRange,
+        returns_previous: bool,
+    ) -> Result<(), Denied> {
         self.require(Right::Write(keys.clone()))?;
         if returns_previous { self.require(Right::Read(keys.clone())) } else { Ok(()) }
     }
 
-    fn require(&self, right: Right) -> Result<(), Denied> {
+    pub(in crate::kv) fn require(&self, right: Right) -> Result<(), Denied> {
+        if self.user.as_ref().is_some_and(|user| !user.has(&right)) {
+            return Err(Denied { client: self.client.clone(), right, source_of_rights: USERS });
+        }
         let Some(roles) = &self.roles else { return Ok(()) };
         let has = |role: &Role| match &right {
             Right::Read(keys) => permits(&role.read, keys),
@@ -176,7 +215,7 @@ impl Grants {
         if roles.iter().any(has) {
             return Ok(());
         }
-        Err(Denied { client: self.client.clone(), right })
+        Err(Denied { client: self.client.clone(), right, source_of_rights: CONFIGURATION })
     }
 }
 

@@ -2,11 +2,19 @@
 //!
 //! Every port that serves clients resolves the certificate of a connection with [`Access::grants`], and
 //! passes each request to a method of [`Grants`] before it does anything else with it.
+//!
+//! Rights have two sources, and a request needs both: the roles in the configuration of the node, and, once
+//! authentication is enabled, the users of the store. The store checks the latter again when it applies a command.
 
+mod commands;
 mod denied;
 mod grants;
 mod role;
+mod user_rights;
+mod users;
 
 pub use denied::{Denied, Right};
 pub use grants::{Access, Grants};
 pub use role::Role;
+
+pub(in crate::kv) use users::{ROOT, Users};

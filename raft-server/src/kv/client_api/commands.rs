@@ -17,6 +17,8 @@ use raft_core::{Budget, Refusal, RoleKind};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::kv::messages::store::{self, Account};
+use crate::kv::messages::{self, Error};
 use crate::kv::state_machine::{
     Command, FormatError, Op, Outcome, Output, SessionId, SessionSerial,
 };
@@ -52,6 +54,9 @@ pub(super) enum CommandError {
     Propose(#[from] ProposeError),
     #[error("unreadable output: {0}")]
     Unreadable(#[from] FormatError),
+    /// The user has lost a right before the command was applied.
+    #[error(transparent)]
+    Denied(Error),
 }
 
 impl Commands {
@@ -64,15 +69,18 @@ impl Commands {
         }
     }
 
-    /// Proposes a command, whose binary form is `encoded`, and returns its output.
+    /// Proposes a command, whose binary form is `encoded`, and returns its output. The store checks the rights of
+    /// the account, if there is one.
     pub(super) async fn propose(
         &self,
         command: Command,
         encoded: Bytes,
+        account: Option<&Account>,
     ) -> Result<Output, CommandError> {
+        let encoded = checked(encoded, account);
         let leads = self.node.leadership().role == RoleKind::Leader;
         if !self.retries || (leads && command.session.is_none()) {
-            return Ok(Output::decode(&self.node.propose(encoded).await?)?);
+            return decode(&self.node.propose(encoded).await?);
         }
         match command {
             Command { session: Some(_), .. } => {
@@ -82,21 +90,25 @@ impl Commands {
             Command { session: None, op: Op::OpenSession } => {
                 self.until_known(encoded, OWN_SESSION_TIME_MAX).await
             }
-            Command { session: None, op } => self.in_own_session(op).await,
+            Command { session: None, op } => self.in_own_session(op, account).await,
         }
     }
 
     /// Applies an operation once.
-    async fn in_own_session(&self, op: Op) -> Result<Output, CommandError> {
+    async fn in_own_session(
+        &self,
+        op: Op,
+        account: Option<&Account>,
+    ) -> Result<Output, CommandError> {
         let _place = self.own_sessions.acquire().await;
         let idle = self.idle_sessions.lock().unwrap_or_else(PoisonError::into_inner).pop();
         if let Some(last) = idle
-            && let Some(output) = self.after(last, &op).await?
+            && let Some(output) = self.after(last, &op, account).await?
         {
             return Ok(output);
         }
         let last = SessionSerial { session: self.open_session().await?, serial: 0 };
-        let output = self.after(last, &op).await?;
+        let output = self.after(last, &op, account).await?;
         // The session was evicted at once: so many are opened that none is of use.
         let busy = Refusal::Busy { budget: Budget::Pending, retry_after: SESSION_PAUSE };
         output.ok_or(CommandError::Propose(ProposeError::Refused(busy)))
@@ -104,12 +116,18 @@ impl Commands {
 
     /// Applies an operation as the next command of a session. Returns `None`, without an effect, if
     /// the session was evicted while it was idle.
-    async fn after(&self, last: SessionSerial, op: &Op) -> Result<Option<Output>, CommandError> {
+    async fn after(
+        &self,
+        last: SessionSerial,
+        op: &Op,
+        account: Option<&Account>,
+    ) -> Result<Option<Output>, CommandError> {
         let session = SessionSerial { serial: last.serial + 1, ..last };
         // A later command of the session supersedes this one, whatever becomes of it.
         let returned = ReturnedSession { commands: self, session: Some(session) };
         let command = Command { session: Some(session), op: op.clone() };
-        let output = self.until_known(command.encode(), OWN_SESSION_TIME_MAX).await?;
+        let output =
+            self.until_known(checked(command.encode(), account), OWN_SESSION_TIME_MAX).await?;
         if ends_session(&output) {
             returned.discard();
             return Ok(None);
@@ -143,7 +161,7 @@ impl Commands {
         loop {
             let error = match self.node.propose(encoded.clone()).await {
                 Ok(output) => {
-                    let output = Output::decode(&output)?;
+                    let output = decode(&output)?;
                     if deadline.is_some() && ends_session(&output) {
                         // Whether the session applied an earlier attempt before it ended is not known.
                         return Err(self.unknown());
@@ -187,6 +205,20 @@ impl Commands {
     fn unknown(&self) -> CommandError {
         ProposeError::Unknown { leader: self.node.leadership().leader }.into()
     }
+}
+
+/// The command that the store applies if the account still has the rights.
+fn checked(encoded: Bytes, account: Option<&Account>) -> Bytes {
+    let Some(account) = account else { return encoded };
+    let op = Some(store::command::Op::Checked(encoded));
+    store::Command { account: Some(account.clone()), op }.to_bytes()
+}
+
+fn decode(output: &Bytes) -> Result<Output, CommandError> {
+    if output.first() == Some(&messages::VERSION) {
+        store::Output::from_bytes(output).map_err(CommandError::Denied)?;
+    }
+    Ok(Output::decode(output)?)
 }
 
 fn ends_session(output: &Output) -> bool {

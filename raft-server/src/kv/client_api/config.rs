@@ -10,6 +10,7 @@ use raft_transport_quic::tls::TlsIdentity;
 
 use super::disk_reads;
 use crate::kv::access::Access;
+use crate::kv::services::ServiceOptions;
 use crate::kv::state_machine::Limits;
 use crate::space::SpaceMonitor;
 
@@ -76,6 +77,8 @@ pub struct ClientApiConfig {
     /// The most reads of single keys, and the most reads of ranges, that run at a time on threads
     /// that may wait for the disk; further ones wait.
     pub disk_reads_max: usize,
+    /// How watches, leases and users are served, on this port and on that of etcd's API.
+    pub services: ServiceOptions,
 }
 
 /// The addresses of a member.
@@ -110,6 +113,7 @@ impl ClientApiConfig {
             connection_response_bytes_max: CONNECTION_RESPONSE_BYTES_MAX_DEFAULT,
             identity_response_bytes_max: IDENTITY_RESPONSE_BYTES_MAX_DEFAULT,
             disk_reads_max: disk_reads::reads_max_default(),
+            services: ServiceOptions::default(),
         }
     }
 }

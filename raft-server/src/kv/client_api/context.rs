@@ -12,9 +12,8 @@ use super::budget::Budgets;
 use super::buffers::Buffers;
 use super::config::ClientApiConfig;
 use super::service::Service;
-use crate::NodeHandle;
 use crate::kv::protocol::{SUPPORTED_VERSIONS, ServerHello};
-use crate::kv::state_machine::KvReader;
+use crate::kv::services::Services;
 
 /// What the listener and all its connections share.
 #[derive(Debug)]
@@ -38,14 +37,9 @@ pub(super) struct ConnectionSlot(Arc<Context>);
 
 impl Context {
     /// Must be called in the runtime that serves established connections.
-    pub(super) fn new(
-        config: ClientApiConfig,
-        buffers: Buffers,
-        node: NodeHandle,
-        reader: KvReader,
-    ) -> Self {
+    pub(super) fn new(config: ClientApiConfig, buffers: Buffers, services: Services) -> Self {
         Self {
-            service: Service::new(&config, node, reader),
+            service: Service::new(&config, services),
             budgets: Budgets::new(
                 config.connection_response_bytes_max,
                 config.identity_response_bytes_max,

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use raft_transport_quic::UdpNetwork;
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::interrupted::InterruptedRanges;
 use crate::kv::protocol::Refusal;
+use crate::kv::services::{ReadKind, ReadThreads};
 use crate::kv::state_machine::{
     KeyRange, KvReader, LongRange, Op, QueryResult, RangeRequest, RangeTurn, ReadError,
     SessionLimits, StoreRefusal, Waiting, Work,
@@ -19,8 +18,6 @@ use crate::kv::state_machine::{
 /// The bounds of the default number of concurrent disk reads.
 const READS_MIN: usize = 4;
 const READS_MAX: usize = 64;
-/// Of so many threads that read ranges, one may read those that take long.
-const READS_PER_LONG_RANGE: usize = 4;
 /// After this time a range at a named revision ends with `Busy`, and continues with the next request: clients
 /// learn that it makes progress before they give up.
 const LONG_RANGE_TIME_MAX: Duration = Duration::from_secs(1);
@@ -36,43 +33,17 @@ fn reads_max_with(cores: usize) -> usize {
     (2 * cores).clamp(READS_MIN, READS_MAX)
 }
 
-/// Runs a bounded number of reads at a time on the blocking threads of the runtime. Single keys, ranges and
-/// the rest of long ranges have separate bounds, so that the longer ones do not delay the others.
+/// The reads of the client protocol that may wait for the disk.
 #[derive(Debug)]
 pub(super) struct DiskReads {
-    reader: KvReader,
-    /// Simulated networks have no separate threads.
-    network: UdpNetwork,
-    keys: Arc<Semaphore>,
-    ranges: Arc<Semaphore>,
-    long_ranges: Arc<Semaphore>,
+    threads: ReadThreads,
     interrupted: InterruptedRanges,
     count: Arc<AtomicU64>,
 }
 
-/// Ends the work of a read once its caller no longer waits.
-struct EndsWhenDropped(Waiting);
-
-impl Drop for EndsWhenDropped {
-    fn drop(&mut self) {
-        self.0.end();
-    }
-}
-
 impl DiskReads {
-    /// `reads_max` reads of each kind at a time, at least one.
-    pub(super) fn new(reader: KvReader, network: UdpNetwork, reads_max: usize) -> Self {
-        let permits =
-            |reads: usize| Arc::new(Semaphore::new(reads.clamp(1, Semaphore::MAX_PERMITS)));
-        Self {
-            reader,
-            network,
-            keys: permits(reads_max),
-            ranges: permits(reads_max),
-            long_ranges: permits(reads_max / READS_PER_LONG_RANGE),
-            interrupted: InterruptedRanges::default(),
-            count: Arc::default(),
-        }
+    pub(super) fn new(threads: ReadThreads) -> Self {
+        Self { threads, interrupted: InterruptedRanges::default(), count: Arc::default() }
     }
 
     /// The number of reads so far.
@@ -84,7 +55,7 @@ impl DiskReads {
     pub(super) async fn read(&self, request: RangeRequest) -> Result<QueryResult, Refusal> {
         self.count.fetch_add(1, Ordering::Relaxed);
         if matches!(request.range, KeyRange::Key(_)) {
-            return self.run(&self.keys, move |reader, _| reader.range(&request)).await;
+            return self.run(ReadKind::Key, move |reader, _| reader.range(&request)).await;
         }
         let began = Instant::now();
         let range = match self.interrupted.take(&request) {
@@ -99,17 +70,18 @@ impl DiskReads {
 
     /// The bounds of the sessions in force.
     pub(super) async fn session_limits(&self) -> Result<SessionLimits, Refusal> {
-        self.run(&self.keys, |reader, _| reader.session_limits()).await
+        self.run(ReadKind::Key, |reader, _| reader.session_limits()).await
     }
 
     /// The refusal of an operation that is too much work for the log.
     pub(super) async fn refusal_for_cost(&self, op: Op) -> Result<Option<StoreRefusal>, Refusal> {
-        self.run(&self.ranges, move |reader, waiting| reader.refusal_for_cost(&op, waiting)).await
+        self.run(ReadKind::Range, move |reader, waiting| reader.refusal_for_cost(&op, waiting))
+            .await
     }
 
     /// The first turn of a range: most of them end with it.
     async fn begin(&self, request: RangeRequest) -> Result<RangeTurn, Refusal> {
-        self.run(&self.ranges, move |reader, waiting| {
+        self.run(ReadKind::Range, move |reader, waiting| {
             reader.range_turn(LongRange::new(request), &Work::of_short_range(waiting))
         })
         .await
@@ -123,7 +95,7 @@ impl DiskReads {
         began: Instant,
     ) -> Result<QueryResult, Refusal> {
         loop {
-            let turn = self.run(&self.long_ranges, move |reader, waiting| {
+            let turn = self.run(ReadKind::LongRange, move |reader, waiting| {
                 reader.range_turn(range, &Work::of_one_turn(waiting))
             });
             range = match turn.await? {
@@ -141,20 +113,11 @@ impl DiskReads {
     /// Runs a read once there is a permit for it.
     async fn run<T: Send + 'static>(
         &self,
-        permits: &Arc<Semaphore>,
+        kind: ReadKind,
         read: impl FnOnce(&KvReader, &Waiting) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, Refusal> {
-        let permit = Arc::clone(permits).acquire_owned().await.map_err(|_| Refusal::Stopped)?;
-        let reader = self.reader.clone();
-        let waiting = Waiting::default();
-        let _ends = EndsWhenDropped(waiting.clone());
-        let read = self.network.spawn_blocking(async move {
-            let result = read(&reader, &waiting);
-            drop(permit);
-            result
-        });
-        // A runtime that shuts down does not run it.
-        read.await.map_err(|_| Refusal::Stopped)?.map_err(|error| unreadable(&error))
+        let read = self.threads.run(kind, read).await;
+        read.ok_or(Refusal::Stopped)?.map_err(|error| unreadable(&error))
     }
 }
 
@@ -166,31 +129,10 @@ pub(super) fn unreadable(error: &ReadError) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::state_machine::test_store::TestStore;
 
     #[test]
     fn number_of_concurrent_reads_depends_on_the_cores() {
         assert_eq!([1, 2, 8, 1_000].map(reads_max_with), [READS_MIN, 4, 16, READS_MAX]);
         assert!((READS_MIN..=READS_MAX).contains(&reads_max_default()));
-    }
-
-    /// A count whose client has left would keep its permit, and delay the ranges of others.
-    #[tokio::test]
-    async fn read_in_progress_is_notified_when_its_caller_is_cancelled() {
-        let store = TestStore::new();
-        let reads = DiskReads::new(store.reader(), UdpNetwork::default(), 1);
-        let (begins, begun) = tokio::sync::oneshot::channel();
-        let (_continues, continued) = std::sync::mpsc::channel::<()>();
-        let mut read = Box::pin(reads.run(&reads.ranges, move |_, waiting| {
-            begins.send(waiting.clone()).unwrap();
-            Ok(continued.recv())
-        }));
-        let waiting = tokio::select! {
-        ended = &mut read => panic!("{ended:?}"),
-        waiting = begun => waiting.unwrap(),
-        };
-        assert!(!waiting.has_ended());
-        drop(read);
-        assert!(waiting.has_ended());
     }
 }

@@ -19,6 +19,7 @@ use super::config::{ClientApiConfig, MemberAddresses};
 use super::context::Context;
 use super::error::ClientApiError;
 use super::monitor::ClientApiMonitor;
+use crate::kv::services::{ServiceTasks, Services, ServicesConfig};
 use crate::kv::state_machine::KvReader;
 use crate::space::{SpaceLevel, SpaceMonitor};
 use crate::{MembershipInForce, NodeHandle};
@@ -48,6 +49,7 @@ pub struct ClientApi {
     stopping: watch::Sender<bool>,
     /// The task that follows the free space of the disk.
     space_watch: Option<AbortHandle>,
+    service_tasks: ServiceTasks,
 }
 
 impl ClientApi {
@@ -83,17 +85,24 @@ impl ClientApi {
             tokio::spawn(redirect_while_short_of_space(space, node.clone())).abort_handle()
         });
         let membership = node.membership();
-        let context = Arc::new(Context::new(config, buffers, node, reader));
+        let (services, service_tasks) = Services::start(services_config(&config), node, reader);
+        let context = Arc::new(Context::new(config, buffers, services));
         tokio::spawn(follow_rank(membership, Arc::downgrade(&context)));
         handshakes.spawn_handshake(accept(endpoint.clone(), Arc::clone(&context), stop));
         info!(%address, "listening for clients");
-        Ok(Self { endpoint, address, context, stopping, space_watch })
+        Ok(Self { endpoint, address, context, stopping, space_watch, service_tasks })
     }
 
     /// The address at which it listens.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// The services of this node, for further ports. They end with this port.
+    #[must_use]
+    pub fn services(&self) -> Services {
+        self.context.service.services().clone()
     }
 
     /// A monitor of the port's counters.
@@ -110,7 +119,7 @@ impl ClientApi {
 
     /// Stops reading requests, responds to those in flight, and closes the port, after `grace` at
     /// the latest.
-    pub async fn shutdown(self, grace: Duration) {
+    pub async fn shutdown(mut self, grace: Duration) {
         // The send fails if every connection has been closed already.
         let _ = self.stopping.send(true);
         let drained = tokio::time::timeout(grace, async {
@@ -123,6 +132,7 @@ impl ClientApi {
         if drained.await.is_err() {
             debug!("closing client connections with requests in flight");
         }
+        self.service_tasks.stop().await;
     }
 }
 
@@ -133,6 +143,17 @@ impl Drop for ClientApi {
         if let Some(space_watch) = &self.space_watch {
             space_watch.abort();
         }
+    }
+}
+
+fn services_config(config: &ClientApiConfig) -> ServicesConfig {
+    ServicesConfig {
+        cluster: config.cluster,
+        node: config.node,
+        network: config.network.clone(),
+        space: config.space.clone(),
+        disk_reads_max: config.disk_reads_max,
+        options: config.services.clone(),
     }
 }
 

@@ -18,10 +18,12 @@ use super::saves::{PART_BYTES, Saves};
 use super::settings;
 use super::status::status;
 use crate::kv::access::Grants;
+use crate::kv::messages::store::Account;
 use crate::kv::protocol::{
     Consistency, LeaderHint, MemberChange, Refusal, RequestBody, ResponseBody, SnapshotRequest,
     SnapshotResponse,
 };
+use crate::kv::services::Services;
 use crate::kv::settings::SettingChange;
 use crate::kv::state_machine::{
     Command, KvReader, Limits, Op, Outcome, Output, RangeRequest, Revision, StoreRefusal,
@@ -44,10 +46,12 @@ pub(super) struct Service {
     reader: KvReader,
     disk_reads: DiskReads,
     saves: Saves,
+    services: Services,
 }
 
 impl Service {
-    pub(super) fn new(config: &ClientApiConfig, node: NodeHandle, reader: KvReader) -> Self {
+    pub(super) fn new(config: &ClientApiConfig, services: Services) -> Self {
+        let (node, reader) = (services.node().clone(), services.reader().clone());
         Self {
             cluster: config.cluster,
             node_id: config.node,
@@ -56,14 +60,15 @@ impl Service {
             disk_space: DiskSpace::new(config.space.clone()),
             commands: Commands::new(node.clone(), config.retries_commands),
             node,
-            disk_reads: DiskReads::new(
-                reader.clone(),
-                config.network.clone(),
-                config.disk_reads_max,
-            ),
+            disk_reads: DiskReads::new(services.read_threads().clone()),
             reader,
             saves: Saves::new(config.network.clone()),
+            services,
         }
+    }
+
+    pub(super) const fn services(&self) -> &Services {
+        &self.services
     }
 
     pub(super) fn set_members(&self, members: BTreeMap<NodeId, MemberAddresses>) {
@@ -95,11 +100,13 @@ impl Service {
         grants: &Grants,
         budget: &'b ConnectionBudget<'_>,
     ) -> ChargedResponse<'b> {
+        let (certificate, user) = (grants, self.services.user_of_certificate(grants));
+        let (grants, account) = user.as_ref().map_or((grants, None), |(it, user)| (it, Some(user)));
         if let Err(denied) = grants.permit(&body) {
             return (invalid(&denied), None);
         }
         match body {
-            RequestBody::Command(command) => match self.command(command, budget).await {
+            RequestBody::Command(command) => match self.command(command, account, budget).await {
                 (ResponseBody::Output(output), charge) => match grants.permit_output(&output) {
                     Ok(()) => (ResponseBody::Output(output), charge),
                     Err(denied) => (invalid(&denied), None),
@@ -107,7 +114,7 @@ impl Service {
                 other => other,
             },
             RequestBody::Range { request, consistency } => {
-                self.range(request, consistency, budget).await
+                self.range(request, consistency, certificate, budget).await
             }
             RequestBody::Status => (
                 ResponseBody::Status(Box::new(
@@ -145,6 +152,7 @@ impl Service {
     async fn command<'b>(
         &self,
         command: Command,
+        account: Option<&Account>,
         budget: &'b ConnectionBudget<'_>,
     ) -> ChargedResponse<'b> {
         let encoded = command.encode();
@@ -160,7 +168,7 @@ impl Service {
         if let Err(refusal) = self.disk_space.admit(&self.node, &command, encoded.len()) {
             return (ResponseBody::Refused(refusal), None);
         }
-        let response = self.propose(command, encoded).await;
+        let response = self.propose(command, encoded, account).await;
         self.disk_space.completed(&response);
         corrected(response, charge)
     }
@@ -169,6 +177,7 @@ impl Service {
         &self,
         request: RangeRequest,
         consistency: Consistency,
+        certificate: &Grants,
         budget: &'b ConnectionBudget<'_>,
     ) -> ChargedResponse<'b> {
         if let Err(exceeded) = self.limits.check_range(&request) {
@@ -178,6 +187,12 @@ impl Service {
             Ok(staleness) => staleness.map(whole_millis),
             Err(refusal) => return (ResponseBody::Refused(refusal), None),
         };
+        // The node may have applied a revocation meanwhile.
+        if let Some((grants, _)) = self.services.user_of_certificate(certificate)
+            && let Err(denied) = grants.permit_range(&request)
+        {
+            return (invalid(&denied), None);
+        }
         // This thread also drives Raft, so it reads from memory only. That is faster than waking
         // another thread.
         match self.reader.range_in_memory(&request) {
@@ -219,10 +234,16 @@ impl Service {
         corrected(ResponseBody::Snapshot(response), charge)
     }
 
-    async fn propose(&self, command: Command, encoded: Bytes) -> ResponseBody {
-        let error = match self.commands.propose(command, encoded).await {
+    async fn propose(
+        &self,
+        command: Command,
+        encoded: Bytes,
+        account: Option<&Account>,
+    ) -> ResponseBody {
+        let error = match self.commands.propose(command, encoded, account).await {
             Ok(output) => return ResponseBody::Output(output),
             Err(CommandError::Propose(error)) => error,
+            Err(CommandError::Denied(denied)) => return invalid(&denied),
             Err(error @ CommandError::Unreadable(_)) => {
                 return ResponseBody::Failed { reason: error.to_string() };
             }
@@ -274,7 +295,7 @@ impl Service {
         let op = Op::Compact(Revision(u64::MAX));
         let nothing = Command { session: Some(session), op };
         let encoded = nothing.encode();
-        let response = self.propose(nothing, encoded).await;
+        let response = self.propose(nothing, encoded, None).await;
         if let ResponseBody::Output(Output {
             revision,
             outcome: Outcome::Refused(StoreRefusal::FutureRevision { .. }),

@@ -60,6 +60,16 @@ impl Rules {
         range: RangeBounds { keys_default: 1_000, keys_max: 10_000, bytes_max: 2 << 20 },
     };
 
+    /// Of the operations of etcd's API. Their binary form is another one, so they are not in
+    /// [`Self::SUPPORTED`]. The bounds of one range do not apply.
+    pub(in crate::kv) const V3: Self = Self {
+        version: 3,
+        output_bytes_max: 256 << 20,
+        visited_keys_max: 1_000_000,
+        staged_bytes_max: 256 << 20,
+        ..Self::V2
+    };
+
     /// What a version takes up in a response or in memory in addition to its key and value.
     const OVERHEAD_BYTES: u64 = 32;
 

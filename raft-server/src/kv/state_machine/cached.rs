@@ -8,7 +8,7 @@ use super::layout::{NEWEST, STATE_KEY, State};
 use super::lookup::Record;
 use super::reader::KvReader;
 use super::view;
-use crate::kv::data::{KeyRange, QueryResult, QueryResultBody, RangeRequest};
+use crate::kv::data::{KeyRange, QueryResult, QueryResultBody, RangeRequest, Revision};
 
 /// The result of a read in memory: the record, if the key has one; or `None` if the memory does not
 /// contain it.
@@ -28,14 +28,23 @@ impl KvReader {
         let RangeRequest { range: KeyRange::Key(key), revision: None, .. } = request else {
             return Ok(None);
         };
+        let read = self.newest_in_memory(key, |record| result_body(request, key, record))?;
+        Ok(read.map(|(revision, body)| QueryResult { revision, body }))
+    }
+
+    /// Passes the newest record of a key to `read`, if the memory contains it. Returns the revision of the store too.
+    pub(super) fn newest_in_memory<T>(
+        &self,
+        key: &[u8],
+        read: impl Fn(Option<DBPinnableSlice<'_>>) -> Result<T, ReadError>,
+    ) -> Result<Option<(Revision, T)>, ReadError> {
         let database = self.database();
         let revision = database.revision();
         let Some(record) = cached_record(&database, key, database.in_memory())? else {
             return Ok(None);
         };
-        let body = result_body(request, key, record)?;
         if database.is_still_at(revision) {
-            return Ok(Some(QueryResult { revision, body }));
+            return Ok(Some((revision, read(record)?)));
         }
         // A write began in the meantime, so record and revision may be of different states.
         let snapshot = database.db().snapshot();
@@ -45,8 +54,7 @@ impl KvReader {
         let Some(state) = cached_state(&database, &options)? else { return Ok(None) };
         options.set_timestamp(NEWEST);
         let Some(record) = cached_record(&database, key, &options)? else { return Ok(None) };
-        let body = result_body(request, key, record)?;
-        Ok(Some(QueryResult { revision: state.revision, body }))
+        Ok(Some((state.revision, read(record)?)))
     }
 }
 

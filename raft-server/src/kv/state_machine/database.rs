@@ -2,7 +2,8 @@
 //! that the writer and the readers share.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use raft_core::LogIndex;
 use raft_storage::{DeletedFiles, remove_incomplete_writes};
@@ -13,10 +14,14 @@ use rocksdb::{
     FlushOptions, LiveFile, Options, ReadOptions, ReadTier, WriteBatch, WriteOptions,
 };
 
+use super::counts::Tallies;
 use super::directory::OwnedDirectory;
 use super::error::{OpenError, ReadError};
+use super::holds::Holds;
 use super::layout::{self, NEWEST, SESSIONS, STATE_KEY, SWEPT_KEY, State, VERSIONS};
 use super::options::KvOptions;
+use super::record_keys::{self, CHANGES};
+use super::tables::Tables;
 use crate::kv::data::Revision;
 
 const MIB: usize = 1 << 20;
@@ -78,6 +83,11 @@ pub(super) struct Database {
     written_applied: AtomicU64,
     /// The applied index that survives a crash. Never falls.
     durable_applied: AtomicU64,
+    /// Whether a command of version 3 is written.
+    is_upgraded: AtomicBool,
+    tables: RwLock<Tables>,
+    holds: Holds,
+    tallies: Tallies,
     /// Fields drop in the order of their declaration: the directory is removed, if it is replaced,
     /// and its lock released after the database is closed.
     directory: OwnedDirectory,
@@ -115,6 +125,10 @@ impl Database {
             written: AtomicU64::new(0),
             written_applied: AtomicU64::new(0),
             durable_applied: AtomicU64::new(0),
+            is_upgraded: AtomicBool::new(false),
+            tables: RwLock::default(),
+            holds: Holds::default(),
+            tallies: Tallies::default(),
             directory,
         };
         let state = database
@@ -129,6 +143,7 @@ impl Database {
     fn publish(&self, state: State) -> Result<State, ReadError> {
         self.written_applied.store(state.applied.index.get(), Ordering::Release);
         self.flush()?;
+        self.holds.release_before(state.compact_revision);
         self.raise_swept(state.compact_revision)?;
         self.sweep_ended.store(self.recorded_sweep()?, Ordering::Release);
         self.writing.store(state.revision.get(), Ordering::Release);
@@ -170,6 +185,40 @@ impl Database {
         let checkpoint = Checkpoint::new(&self.db).map_err(created)?;
         checkpoint.create_checkpoint(path).map_err(created)?;
         self.flush()
+    }
+
+    /// Reads the tables into memory.
+    pub(super) fn load_tables(&self) -> Result<(), ReadError> {
+        let tables = Tables::load(&self.db)?;
+        self.is_upgraded.store(tables.indexed_after.is_some(), Ordering::Release);
+        *self.tables_mut() = tables;
+        Ok(())
+    }
+
+    pub(super) fn tables(&self) -> RwLockReadGuard<'_, Tables> {
+        self.tables.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// For the thread that applies commands.
+    pub(super) fn tables_mut(&self) -> RwLockWriteGuard<'_, Tables> {
+        self.tables.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether a command of version 3 is written.
+    pub(super) fn is_upgraded(&self) -> bool {
+        self.is_upgraded.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set_upgraded(&self) {
+        self.is_upgraded.store(true, Ordering::Release);
+    }
+
+    pub(super) const fn holds(&self) -> &Holds {
+        &self.holds
+    }
+
+    pub(super) const fn tallies(&self) -> &Tallies {
+        &self.tallies
     }
 
     /// The directory of the database.
@@ -249,9 +298,20 @@ impl Database {
         Revision(self.swept.load(Ordering::Acquire))
     }
 
-    /// Writes everything to table files, and permits RocksDB to drop what was superseded before a revision.
+    /// Writes everything to table files, and permits RocksDB to drop what was superseded or changed before a
+    /// revision, which nobody holds.
     pub(super) fn release_versions(&self, compact_revision: Revision) -> Result<(), ReadError> {
+        if self.is_upgraded() {
+            let mut batch = WriteBatch::default();
+            batch.delete_range(CHANGES[0], &record_keys::change(compact_revision, 0)[..]);
+            let removed = self.db.write_opt(batch, &self.unlogged);
+            removed.map_err(|source| ReadError::io("removing compacted changes", source))?;
+        }
         self.flush()?;
+        if self.is_upgraded() {
+            let end = record_keys::change(compact_revision, 0);
+            self.db.compact_range(Some(CHANGES[0]), Some(&end));
+        }
         self.raise_swept(compact_revision)
     }
 

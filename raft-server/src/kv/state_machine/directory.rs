@@ -53,6 +53,11 @@ impl StoreDirectory {
         Ok((this, database))
     }
 
+    /// States the format of an upgraded store.
+    pub(super) fn upgrade(&self, identity: &Identity) -> Result<(), OpenError> {
+        identity::upgrade(&self.path, identity)
+    }
+
     /// A directory for a captured state, which does not exist yet. It is removed when dropped.
     pub(super) fn new_capture(&mut self) -> OwnedDirectory {
         self.captures += 1;

@@ -6,6 +6,7 @@ use raft_core::Identity;
 
 use super::layout::DamagedRecord;
 use crate::kv::data::StoreRefusal;
+use crate::kv::messages::{Code, Error};
 
 /// Why the store could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -66,6 +67,60 @@ impl From<ReadError> for OperationError {
 impl From<DamagedRecord> for OperationError {
     fn from(damaged: DamagedRecord) -> Self {
         Self::Failed(damaged.into())
+    }
+}
+
+/// As [`OperationError`], for the operations of etcd's API.
+#[derive(Debug)]
+pub(in crate::kv) enum CallError {
+    Refused(Error),
+    Failed(ReadError),
+}
+
+impl From<Error> for CallError {
+    fn from(error: Error) -> Self {
+        Self::Refused(error)
+    }
+}
+
+impl From<ReadError> for CallError {
+    fn from(error: ReadError) -> Self {
+        Self::Failed(error)
+    }
+}
+
+impl From<StoreRefusal> for CallError {
+    fn from(refusal: StoreRefusal) -> Self {
+        Self::Refused(match refusal {
+            StoreRefusal::Compacted { .. } => Error::COMPACTED,
+            StoreRefusal::FutureRevision { .. } => Error::FUTURE_REVISION,
+            StoreRefusal::TooLarge { .. } | StoreRefusal::TooManyKeys { .. } => {
+                Error::new(Code::ResourceExhausted, refusal.to_string())
+            }
+            StoreRefusal::Malformed
+            | StoreRefusal::SessionStale { .. }
+            | StoreRefusal::SessionExpired => {
+                Error::new(Code::InvalidArgument, refusal.to_string())
+            }
+        })
+    }
+}
+
+impl From<OperationError> for CallError {
+    fn from(error: OperationError) -> Self {
+        match error {
+            OperationError::Refused(refusal) => refusal.into(),
+            OperationError::Failed(error) => error.into(),
+        }
+    }
+}
+
+impl From<CallError> for Error {
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::Refused(error) => error,
+            CallError::Failed(error) => Self::unavailable(&error),
+        }
     }
 }
 

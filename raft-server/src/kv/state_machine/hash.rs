@@ -47,6 +47,9 @@ impl Hash {
         self.number(version.version);
         self.number(superseded.get());
         self.bytes(version.value);
+        if let Some(lease) = version.lease {
+            self.number(lease.get().cast_unsigned());
+        }
     }
 
     fn bytes(&mut self, bytes: &[u8]) {

@@ -9,8 +9,10 @@ use super::error::OpenError;
 
 /// The first word of the identity file.
 const KIND: &str = "raft-kv";
-/// The layout that this release reads and writes.
-const FORMAT: u32 = 3;
+/// The layout of an upgraded store.
+const FORMAT: u32 = 4;
+/// The layout until then, which release 0.1.0 reads.
+const FIRST_FORMAT: u32 = 3;
 /// The directory of the first database.
 pub(super) const FIRST_DATABASE: &str = "db";
 /// The file that names the directory of the database after the first restore.
@@ -35,7 +37,7 @@ pub(super) fn claim(directory: &Path, expected: &Identity) -> Result<DirectoryLo
             let detail = "it is missing, but there is a database".to_owned();
             return Err(OpenError::DamagedIdentity { path, detail });
         }
-        file(directory).write(expected, Stage::Ready)?;
+        IdentityFile::new(directory, KIND, FIRST_FORMAT).write(expected, Stage::Ready)?;
     }
     Ok(lock)
 }
@@ -43,13 +45,24 @@ pub(super) fn claim(directory: &Path, expected: &Identity) -> Result<DirectoryLo
 /// Whether there is an identity file, which must contain the expected identity.
 pub(super) fn check(directory: &Path, expected: &Identity) -> Result<bool, OpenError> {
     let file = file(directory);
-    match file.read()? {
+    let found = match file.read() {
+        Err(DirectoryError::OlderFormat { found: FIRST_FORMAT, .. }) => {
+            IdentityFile::new(directory, KIND, FIRST_FORMAT).read()
+        }
+        found => found,
+    };
+    match found? {
         None => Ok(false),
         Some((found, _)) if found == *expected => Ok(true),
         Some((found, _)) => {
             Err(OpenError::OtherIdentity { path: file.path(), found, expected: *expected })
         }
     }
+}
+
+/// States the format of an upgraded store, before its first record is written: earlier releases would misread it.
+pub(super) fn upgrade(directory: &Path, identity: &Identity) -> Result<(), OpenError> {
+    Ok(file(directory).write(identity, Stage::Ready)?)
 }
 
 fn file(directory: &Path) -> IdentityFile {

@@ -6,10 +6,10 @@
 //! | `default` | `swept` | the compact revision up to which superseded versions are removed: one number; may be missing |
 //! | `default` | `sessions` | the applied index up to which the next records are complete: one number |
 //! | `default` | `session:`, then a session id | serial, index of its last command: two numbers |
-//! | `versions` | user key, at a revision | create revision, mod revision, version: three numbers; then the value |
+//! | `versions` | user key, at a revision | create revision, mod revision, version: three numbers; if the highest bit of the version is set, a lease; then the value |
 //! | `sessions` | session id | serial, index of its last command: two numbers; then the encoded output |
 //!
-//! Numbers are eight bytes, big-endian.
+//! Numbers are eight bytes, big-endian. An upgraded store has [further records](super::record_keys).
 //!
 //! `versions` holds every version of every key once. Its keys have timestamps, which RocksDB compares
 //! after the key, the newest first: the revision that wrote the version. So the newest state is read
@@ -20,6 +20,7 @@
 use raft_core::{LogId, LogIndex, Term};
 
 use crate::kv::data::{Revision, SessionLimits, StoreRefusal};
+use crate::kv::messages::LeaseId;
 
 /// Column family of the versions of keys.
 pub(super) const VERSIONS: &str = "versions";
@@ -37,6 +38,8 @@ pub(super) const INDEXED_SESSIONS: [&[u8]; 2] = [b"session:", b"session;"];
 
 const NUMBER_BYTES: usize = 8;
 const HEAD_BYTES: usize = 3 * NUMBER_BYTES;
+/// The bit of the number of a version which states that a lease follows.
+const HAS_LEASE: u64 = 1 << 63;
 /// The timestamp that every version is at or before.
 pub(super) const NEWEST: [u8; NUMBER_BYTES] = [0xff; NUMBER_BYTES];
 
@@ -129,20 +132,25 @@ impl State {
 }
 
 /// One version of one key.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub(super) struct Version<'a> {
     pub(super) created: Revision,
     pub(super) modified: Revision,
     pub(super) version: u64,
+    pub(super) lease: Option<LeaseId>,
     pub(super) value: &'a [u8],
 }
 
 impl<'a> Version<'a> {
     /// Appends the value of its record.
     pub(super) fn encode(&self, record: &mut Vec<u8>) {
-        record.reserve(HEAD_BYTES + self.value.len());
-        for number in [self.created.get(), self.modified.get(), self.version] {
+        record.reserve(HEAD_BYTES + NUMBER_BYTES + self.value.len());
+        let version = self.version | self.lease.map_or(0, |_| HAS_LEASE);
+        for number in [self.created.get(), self.modified.get(), version] {
             record.extend_from_slice(&number.to_be_bytes());
+        }
+        if let Some(lease) = self.lease {
+            record.extend_from_slice(&lease.get().to_be_bytes());
         }
         record.extend_from_slice(self.value);
     }
@@ -151,8 +159,16 @@ impl<'a> Version<'a> {
         let damaged = DamagedRecord { family: VERSIONS, bytes: bytes.len() };
         let (created, rest) = number(bytes).ok_or(damaged)?;
         let (modified, rest) = number(rest).ok_or(damaged)?;
-        let (version, value) = number(rest).ok_or(damaged)?;
-        Ok(Self { created: Revision(created), modified: Revision(modified), version, value })
+        let (version, rest) = number(rest).ok_or(damaged)?;
+        let (lease, value) =
+            if version & HAS_LEASE == 0 { (0, rest) } else { number(rest).ok_or(damaged)? };
+        Ok(Self {
+            created: Revision(created),
+            modified: Revision(modified),
+            version: version & !HAS_LEASE,
+            lease: LeaseId::new(lease.cast_signed()),
+            value,
+        })
     }
 }
 

@@ -11,6 +11,7 @@ use raft_core::ports::{
 use raft_core::{Identity, LogId, LogIndex};
 
 use super::apply;
+use super::counts::CHANGES_PER_TALLY;
 use super::database::Database;
 use super::directory::StoreDirectory;
 use super::error::{OpenError, ReadError};
@@ -24,7 +25,14 @@ use super::session::Lookup;
 use super::shared::SharedDatabase;
 use super::snapshot::{self, CapturedState, Header, Origin, RestoreError};
 use super::store::Store;
-use crate::kv::data::{Command, FormatError, Outcome, Output, Query, Rules, StoreRefusal};
+use super::version3;
+use crate::kv::access::Grants;
+use crate::kv::data::{
+    self, Command, FormatError, Outcome, Output, Query, Revision, Rules, StoreRefusal,
+};
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::store::{self, output};
+use crate::kv::messages::{self, Error};
 
 /// Written bytes after which a flush to table files is requested. The log retains the commands since
 /// the last one. More bytes mean fewer writes of keys that change often, and a longer recovery.
@@ -54,9 +62,7 @@ pub struct KvStateMachine {
     shared: SharedDatabase,
     /// What is on disk, without the staged changes.
     written: State,
-    /// Bytes of batches since the last requested flush to table files.
-    unflushed_bytes: usize,
-    /// The applied index at that flush.
+    /// The applied index at the last requested flush to table files.
     flush_requested: LogIndex,
     maintenance: Maintenance,
     rank: Rank,
@@ -95,7 +101,6 @@ impl KvStateMachine {
             shared: SharedDatabase::new(Arc::clone(&store.database)),
             store,
             written: state,
-            unflushed_bytes: 0,
             flush_requested: state.applied.index,
             maintenance,
             rank,
@@ -125,11 +130,15 @@ impl KvStateMachine {
     }
 
     fn apply_bytes(&mut self, id: LogId, bytes: &Bytes) -> Result<Bytes, ApplyError> {
+        if bytes.first() == Some(&messages::VERSION) {
+            return self.apply_version3(id, bytes).map_err(ApplyError::Storage);
+        }
         let (rules, command) = match Command::decode_shared(bytes) {
             Ok(decoded) => decoded,
             // Nodes of another release can apply this command. If this node skipped it, its state
             // would differ from theirs.
-            Err(error @ FormatError::Version { .. }) => {
+            Err(FormatError::Version { found, .. }) => {
+                let error = FormatError::Version { found, supported: messages::VERSION };
                 return Err(ApplyError::Unsupported { reason: error.to_string() });
             }
             Err(FormatError::Empty | FormatError::Damaged) => {
@@ -137,8 +146,41 @@ impl KvStateMachine {
                 return Ok(self.output(refused, Rules::of_malformed(bytes)));
             }
         };
-        self.apply_command(rules, id, &command)
-            .map_err(|error| ApplyError::Storage(self.record_failure(&error)))
+        // A node that lagged has proposed it, unaware that authentication is enabled. Sessions, and the compaction
+        // that only takes a serial of one, change no key.
+        let is_harmless =
+            matches!(command.op, data::Op::OpenSession | data::Op::Compact(Revision(u64::MAX)));
+        let is_denied = !is_harmless && self.store.database.tables().users.is_enabled;
+        self.apply_command(
+            rules,
+            id,
+            &command,
+            if is_denied { Err(Error::USER_EMPTY) } else { Ok(()) },
+        )
+        .map_err(|error| ApplyError::Storage(self.record_failure(&error)))
+    }
+
+    fn apply_version3(&mut self, id: LogId, bytes: &Bytes) -> Result<Bytes, StorageFailure> {
+        if !self.store.staged.indexes_changes() {
+            self.directory.upgrade(&self.identity).map_err(|error| self.record_failure(&error))?;
+            self.store.upgrade();
+        }
+        let command = store::Command::from_bytes(bytes).unwrap_or_default();
+        let output = if let Some(Op::Checked(checked)) = &command.op
+            && let Ok((rules, checked)) = Command::decode_shared(checked)
+        {
+            let rights = self.store.database.tables().users.rights(command.account.as_ref());
+            let permitted =
+                rights.and_then(|user| Ok(Grants::of_user(user).permit_op(&checked.op)?));
+            self.apply_command(rules, id, &checked, permitted)
+        } else {
+            version3::apply(&mut self.store, id, command).map(|outcome| self.output3(outcome))
+        };
+        output.map_err(|error| self.record_failure(&error))
+    }
+
+    fn output3(&self, outcome: Option<output::Outcome>) -> Bytes {
+        store::Output { revision: self.store.state.revision.field(), outcome }.to_bytes()
     }
 
     fn apply_command(
@@ -146,9 +188,10 @@ impl KvStateMachine {
         rules: &'static Rules,
         id: LogId,
         command: &Command,
+        permitted: Result<(), Error>,
     ) -> Result<Bytes, ReadError> {
         if command.op.reads_the_past() {
-            self.write().map_err(|source| ReadError::io("writing a batch", source))?;
+            self.store.write_for_reads()?;
         }
         self.store.expire_sessions(id.index);
         if let Some(session) = command.session {
@@ -159,6 +202,10 @@ impl KvStateMachine {
                     return Ok(self.output(Outcome::Refused(refusal), rules));
                 }
             }
+        }
+        // After the session: a retry of a command that was applied gets its output.
+        if let Err(denied) = permitted {
+            return Ok(self.output3(Some(output::Outcome::Failure(denied.into()))));
         }
         let outcome = apply::apply(&mut self.store, id.index, &command.op, rules)?;
         let output = self.output(outcome, rules);
@@ -171,11 +218,16 @@ impl KvStateMachine {
 
     /// Writes the staged changes to the database, which readers see then.
     fn write(&mut self) -> Result<(), rocksdb::Error> {
-        self.unflushed_bytes += self.store.write()?;
+        self.store.write()?;
         let State { applied, compact_revision, .. } = self.store.state;
         let commands = applied.index.get() - self.flush_requested.get();
-        if self.unflushed_bytes >= FLUSH_BYTES || commands >= FLUSH_COMMANDS {
-            self.unflushed_bytes = 0;
+        let unreported = &mut self.store.unreported;
+        if unreported.changes >= CHANGES_PER_TALLY {
+            unreported.changes = 0;
+            self.maintenance.count();
+        }
+        if unreported.bytes >= FLUSH_BYTES || commands >= FLUSH_COMMANDS {
+            unreported.bytes = 0;
             self.flush_requested = applied.index;
             self.maintenance.flush();
         }
@@ -183,11 +235,14 @@ impl KvStateMachine {
             self.maintenance.sweep();
         }
         self.written = self.store.state;
+        if self.store.staged.indexes_changes() {
+            self.shared.notify();
+        }
         Ok(())
     }
 
     fn capture_written(&mut self) -> Result<CapturedState, ReadError> {
-        let header = Header::new(&self.identity, self.written);
+        let header = Header::new(&self.identity, self.written, self.store.database.is_upgraded());
         CapturedState::new(&self.store.database, self.directory.new_capture(), header)
     }
 
@@ -256,10 +311,12 @@ impl KvStateMachine {
     /// Replaces the current store. The replaced database is closed and removed when the last read of
     /// it ends.
     fn switch_to(&mut self, store: Store, maintenance: Maintenance) -> Result<(), OpenError> {
+        if store.database.is_upgraded() {
+            self.directory.upgrade(&self.identity)?;
+        }
         self.directory.switch_to(store.database.directory())?;
         self.shared.replace(Arc::clone(&store.database));
         self.written = store.state;
-        self.unflushed_bytes = 0;
         self.flush_requested = self.written.applied.index;
         let replaced = std::mem::replace(&mut self.store, store).database;
         std::mem::replace(&mut self.maintenance, maintenance).stop(&replaced);
@@ -431,7 +488,7 @@ mod tests {
             let put = Op::Put(Put { key: "a".into(), value, prev_kv: true });
             let command = Command { session, op: if rng.bool() { Op::OpenSession } else { put } };
             let id = LogId::new(Term(1), LogIndex(index));
-            let output = machine.apply_command(&OTHER, id, &command).unwrap();
+            let output = machine.apply_command(&OTHER, id, &command, Ok(())).unwrap();
             assert_eq!(output[0], OTHER.version, "seed {seed}, command {index} of {session:?}");
         }
     }

@@ -1,9 +1,10 @@
-//! Background work on a database: freeing the space of compacted versions, and flushing.
+//! Background work on a database: freeing the space of compacted versions, flushing, and counting keys.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::background::Background;
+use super::counts::Counter;
 use super::database::Database;
 use super::rank::Rank;
 use super::sweep::Sweep;
@@ -15,6 +16,7 @@ use super::sweep::Sweep;
 pub(super) struct Maintenance {
     sweeper: Background,
     flusher: Background,
+    counter: Background,
     flush_failure: Arc<OnceLock<String>>,
 }
 
@@ -40,11 +42,21 @@ impl Maintenance {
             }
             None
         })?;
-        Ok(Self { sweeper, flusher, flush_failure })
+        let (counted, mut counter) = (Arc::clone(database), Counter::default());
+        let counter = Background::start("kv-counter", move || counter.step(&counted))?;
+        counter.request();
+        Ok(Self { sweeper, flusher, counter, flush_failure })
+    }
+
+    /// Requests that the counted index follows the written changes.
+    pub(super) fn count(&self) {
+        self.counter.request();
     }
 
     /// Requests a sweep for the last written compaction.
     pub(super) fn sweep(&self) {
+        // It holds the revision that it has reached.
+        self.counter.request();
         self.sweeper.request();
     }
 
@@ -61,10 +73,12 @@ impl Maintenance {
     /// Stops the threads. A sweep in progress is aborted.
     pub(super) fn stop(&mut self, database: &Database) {
         self.flusher.close();
+        self.counter.close();
         if self.sweeper.close() {
             database.cancel_background_work();
         }
         self.sweeper.join();
         self.flusher.join();
+        self.counter.join();
     }
 }

@@ -9,6 +9,9 @@
 //! a read and [`QueryResult`] its result. [`Limits::check`] refuses what is too large before it is
 //! proposed; [`Rules`] hold every constant that decides what a command in the log does.
 //!
+//! Commands of version 3 are in [`messages`](super::messages). They add leases, an index of changes for
+//! watches, and users.
+//!
 //! [`KvStateMachine`] applies commands; [`KvReader`] reads on other threads. The `layout` module
 //! describes the records on disk, `snapshot::format` a captured state.
 
@@ -16,14 +19,19 @@ mod apply;
 mod background;
 mod budget;
 mod cached;
+mod changes;
 mod cost;
+mod counts;
 mod cursor;
 mod database;
 mod directory;
 mod error;
 mod hash;
+mod history;
+mod holds;
 mod identity;
 mod layout;
+mod lease_table;
 mod long_range;
 mod lookup;
 mod machine;
@@ -31,8 +39,11 @@ mod maintenance;
 mod options;
 #[cfg(test)]
 mod random_work;
+mod range_read;
 mod rank;
 mod reader;
+mod record_keys;
+mod selection;
 mod session;
 mod session_index;
 mod shared;
@@ -40,9 +51,12 @@ pub(in crate::kv) mod snapshot;
 mod staged;
 mod store;
 mod sweep;
+mod tables;
 #[cfg(test)]
 pub(super) mod test_store;
+mod tokens;
 mod txn;
+mod version3;
 mod versions;
 mod view;
 mod work;
@@ -54,5 +68,9 @@ pub use options::KvOptions;
 pub use reader::KvReader;
 pub use snapshot::CapturedSummary;
 
+pub(in crate::kv) use error::CallError;
+pub(in crate::kv) use history::{EventFilter, HeldStore, History};
+pub(in crate::kv) use lease_table::LeaseTable;
 pub(in crate::kv) use long_range::{LongRange, RangeTurn};
+pub(in crate::kv) use range_read::RangeRest;
 pub(in crate::kv) use work::{Waiting, Work};

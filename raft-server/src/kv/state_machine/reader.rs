@@ -3,12 +3,15 @@
 use std::fmt;
 use std::sync::Arc;
 
+use tokio::sync::watch;
+
 use super::database::{Database, Family};
 use super::error::{OperationError, ReadError};
 use super::hash;
 use super::rank::Rank;
 use super::shared::SharedDatabase;
 use super::staged::EMPTY;
+use super::tables::Tables;
 use super::view::View;
 use crate::kv::data::{
     HashResult, KeyRange, Query, QueryResult, QueryResultBody, RangeRequest, Revision,
@@ -46,6 +49,22 @@ impl KvReader {
     /// The database of one read.
     pub(super) fn database(&self) -> Arc<Database> {
         self.shared.get()
+    }
+
+    /// Whether a command of version 3 was applied: release 0.1.0 cannot read the store any more.
+    #[must_use]
+    pub fn is_upgraded(&self) -> bool {
+        self.database().is_upgraded()
+    }
+
+    /// Reads the tables. No command is applied meanwhile, so `read` must be quick.
+    pub(in crate::kv) fn tables<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
+        read(&self.database().tables())
+    }
+
+    /// A receiver that is notified after each flush of an upgraded store, and after a restore.
+    pub(in crate::kv) fn subscribe(&self) -> watch::Receiver<()> {
+        self.shared.subscribe()
     }
 
     /// The newest revision that was flushed.
@@ -154,9 +173,12 @@ impl KvReader {
             ["rocksdb.total-sst-files-size", "rocksdb.size-all-mem-tables"];
         let database = self.database();
         let families = [Family::Versions, Family::Sessions];
-        families
+        let of_families = families
             .into_iter()
-            .flat_map(|family| PROPERTIES.map(|name| database.property(family, name)))
+            .flat_map(|family| PROPERTIES.map(|name| database.property(family, name)));
+        let of_indexes = PROPERTIES.iter().filter(|_| database.is_upgraded());
+        of_families
+            .chain(of_indexes.filter_map(|name| database.db().property_int_value(*name).ok()?))
             .sum()
     }
 }

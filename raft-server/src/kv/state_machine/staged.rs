@@ -6,12 +6,13 @@ use bytes::Bytes;
 
 use super::layout::Version;
 use crate::kv::data::Revision;
+use crate::kv::messages::LeaseId;
 
 /// Memory for records that is kept from one batch to the next.
 pub(super) const KEPT_BYTES: usize = 64 << 10;
 
 /// What a revision writes of a key.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Change {
     pub(super) at: Revision,
     /// `None` if the key was deleted.
@@ -19,18 +20,65 @@ pub(super) struct Change {
 }
 
 /// A version that is not written yet. Its value is part of the command.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct NewVersion {
     pub(super) created: Revision,
     pub(super) version: u64,
+    pub(super) lease: Option<LeaseId>,
     pub(super) value: Bytes,
+}
+
+impl NewVersion {
+    /// The version that revision `at` writes after `old`.
+    pub(super) fn after(
+        old: Option<Version<'_>>,
+        at: Revision,
+        value: Bytes,
+        lease: Option<LeaseId>,
+    ) -> Self {
+        Self {
+            created: old.map_or(at, |old| old.created),
+            version: old.map_or(1, |old| old.version.saturating_add(1)),
+            lease,
+            value,
+        }
+    }
+}
+
+/// What the indexes need of the version that a change supersedes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Before {
+    pub(super) lease: Option<LeaseId>,
+}
+
+impl Before {
+    pub(super) const fn of(version: &Version<'_>) -> Self {
+        Self { lease: version.lease }
+    }
+}
+
+/// A change for the index of changes.
+#[derive(Debug)]
+pub(super) struct Operation {
+    pub(super) key: Bytes,
+    pub(super) change: Change,
+    /// `None` if the key did not exist.
+    pub(super) before: Option<Before>,
+    /// Whether the same revision has changed the key before.
+    pub(super) is_repeated: bool,
 }
 
 impl Change {
     /// The new version; `None` if the key was deleted.
     pub(super) fn version(&self) -> Option<Version<'_>> {
-        let NewVersion { created, version, value } = self.set.as_ref()?;
-        Some(Version { created: *created, modified: self.at, version: *version, value })
+        let NewVersion { created, version, lease, value } = self.set.as_ref()?;
+        Some(Version {
+            created: *created,
+            modified: self.at,
+            version: *version,
+            lease: *lease,
+            value,
+        })
     }
 }
 
@@ -51,6 +99,12 @@ pub(super) struct Staged {
     bytes: u64,
     /// How to roll back the current transaction; `None` outside a transaction.
     undo: Option<Vec<Undo>>,
+    /// All changes in their order; `None` unless the store is upgraded.
+    operations: Option<Vec<Operation>>,
+    /// The number of operations before the current transaction.
+    committed_operations: usize,
+    /// Records of the tables, in the order of their changes. `None` removes one.
+    records: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
 
 #[derive(Debug)]
@@ -67,6 +121,7 @@ impl Staged {
     /// Begins a transaction.
     pub(super) fn begin(&mut self) {
         self.undo = Some(Vec::new());
+        self.committed_operations = self.operations().len();
     }
 
     /// Keeps the changes since [`Staged::begin`].
@@ -76,6 +131,9 @@ impl Staged {
 
     /// Removes the changes since [`Staged::begin`].
     pub(super) fn roll_back(&mut self) {
+        if let Some(operations) = &mut self.operations {
+            operations.truncate(self.committed_operations);
+        }
         for undo in self.undo.take().unwrap_or_default().into_iter().rev() {
             match undo {
                 Undo::Remove(key) => {
@@ -90,9 +148,19 @@ impl Staged {
     }
 
     /// Changes a key. Revisions do not fall from one call to the next.
-    pub(super) fn change(&mut self, key: &Bytes, change: Change) {
+    pub(super) fn change(&mut self, key: &Bytes, change: Change, before: Option<Before>) {
         let value_bytes = change.set.as_ref().map_or(0, |set| set.value.len());
         self.bytes += (size_of::<(Bytes, Change)>() + key.len() + value_bytes) as u64;
+        if let Some(operations) = &mut self.operations {
+            let is_repeated = self.newest.get(key).is_some_and(|staged| staged.at == change.at);
+            operations.push(Operation {
+                key: key.clone(),
+                change: change.clone(),
+                before,
+                is_repeated,
+            });
+            self.bytes += (size_of::<Operation>() + key.len()) as u64;
+        }
         let undo = match self.newest.get_mut(key) {
             None => {
                 self.newest.insert(key.clone(), change);
@@ -120,10 +188,39 @@ impl Staged {
         superseded.chain(&self.newest)
     }
 
+    /// Keeps the order of changes from now on.
+    pub(super) fn index_changes(&mut self) {
+        self.operations.get_or_insert_default();
+    }
+
+    pub(super) const fn indexes_changes(&self) -> bool {
+        self.operations.is_some()
+    }
+
+    pub(super) fn operations(&self) -> &[Operation] {
+        self.operations.as_deref().unwrap_or_default()
+    }
+
+    /// Writes or removes a record of the tables. A transaction does not roll that back.
+    pub(super) fn set_record<M: prost::Message>(&mut self, key: Vec<u8>, record: Option<&M>) {
+        let record = record.map(M::encode_to_vec);
+        self.bytes += (key.len() + record.as_ref().map_or(0, Vec::len)) as u64;
+        self.records.push((key, record));
+    }
+
+    pub(super) fn records(&self) -> &[(Vec<u8>, Option<Vec<u8>>)] {
+        &self.records
+    }
+
     /// Removes all changes.
     pub(super) fn clear(&mut self) {
         self.newest.clear();
         self.superseded.clear();
+        self.records.clear();
+        if let Some(operations) = &mut self.operations {
+            operations.clear();
+            operations.shrink_to(KEPT_BYTES / size_of::<Operation>());
+        }
         self.bytes = 0;
         self.undo = None;
     }

@@ -8,13 +8,14 @@ use raft_core::LogIndex;
 use rocksdb::WriteBatch;
 
 use super::budget::Budget;
+use super::changes;
 use super::database::{Database, Family};
 use super::error::{OperationError, ReadError};
 use super::layout::{self, STATE_KEY, State, Version};
 use super::lookup::Record;
 use super::session::Sessions;
 use super::session_index;
-use super::staged::{Change, KEPT_BYTES, NewVersion, Staged};
+use super::staged::{Before, Change, KEPT_BYTES, NewVersion, Staged};
 use super::view::{self, RangeVisitor, View};
 use crate::kv::data::{
     DeleteRange, Deleted, KeyValue, Put, Revision, Rules, SessionId, SessionLimitChange,
@@ -30,15 +31,30 @@ pub(super) struct Store {
     pub(super) state: State,
     /// Memory for one record.
     record: Vec<u8>,
+    /// What was written since the state machine has last taken it.
+    pub(super) unreported: Unreported,
+}
+
+/// Amounts by which background work is due.
+#[derive(Default, Debug)]
+pub(super) struct Unreported {
+    pub(super) bytes: usize,
+    pub(super) changes: usize,
 }
 
 impl Store {
     /// The store of a database whose state record is `state`.
     pub(super) fn of(database: Database, state: State) -> Result<Self, ReadError> {
         let sessions = Sessions::load(&database)?;
+        database.load_tables()?;
+        let mut staged = Staged::default();
+        if database.is_upgraded() {
+            staged.index_changes();
+        }
         Ok(Self {
             database: Arc::new(database),
-            staged: Staged::default(),
+            staged,
+            unreported: Unreported::default(),
             sessions,
             state,
             record: Vec::new(),
@@ -66,12 +82,8 @@ impl Store {
         budget.charge_staged(&put.key, &put.value)?;
         let record = self.view().get(&put.key)?;
         let old = record.as_ref().map(Record::version).transpose()?;
-        let set = NewVersion {
-            created: old.map_or(at, |old| old.created),
-            version: old.map_or(1, |old| old.version.saturating_add(1)),
-            value: put.value.clone(),
-        };
-        let is_new = old.is_none();
+        let set = NewVersion::after(old, at, put.value.clone(), None);
+        let before = old.as_ref().map(Before::of);
         let prev_kv = match old.filter(|_| put.prev_kv) {
             Some(old) => {
                 budget.charge_output(&put.key, old.value)?;
@@ -80,9 +92,26 @@ impl Store {
             None => None,
         };
         drop(record);
-        self.staged.change(&put.key, Change { at, set: Some(set) });
-        self.state.keys += u64::from(is_new);
+        self.set(&put.key, set, before, at);
         Ok(prev_kv)
+    }
+
+    /// Stages a version of a key.
+    pub(super) fn set(
+        &mut self,
+        key: &Bytes,
+        set: NewVersion,
+        before: Option<Before>,
+        at: Revision,
+    ) {
+        self.staged.change(key, Change { at, set: Some(set) }, before);
+        self.state.keys += u64::from(before.is_none());
+    }
+
+    /// Stages the deletion of a key that exists.
+    pub(super) fn remove(&mut self, key: &Bytes, before: Before, at: Revision) {
+        self.staged.change(key, Change { at, set: None }, Some(before));
+        self.state.keys = self.state.keys.saturating_sub(1);
     }
 
     /// Deletes every key of a range, or none if that exceeds the budget. `at` is the revision that
@@ -101,12 +130,10 @@ impl Store {
         };
         self.view().scan(&delete.range, None, &mut deletions)?;
         let DeletionCollector { keys, prev_kvs, .. } = deletions;
-        for key in &keys {
-            self.staged.change(key, Change { at, set: None });
+        for (key, before) in &keys {
+            self.remove(key, *before, at);
         }
-        let count = keys.len() as u64;
-        self.state.keys = self.state.keys.saturating_sub(count);
-        Ok(Deleted { count, prev_kvs })
+        Ok(Deleted { count: keys.len() as u64, prev_kvs })
     }
 
     /// Refuses reads below `revision` from now on. The space is freed later.
@@ -145,14 +172,24 @@ impl Store {
         self.staged.bytes() + self.sessions.staged_bytes()
     }
 
-    /// Writes the staged changes in one atomic batch, without a sync. Returns its length in bytes.
-    pub(super) fn write(&mut self) -> Result<usize, rocksdb::Error> {
+    /// Writes the staged changes in one atomic batch, without a sync.
+    pub(super) fn write(&mut self) -> Result<(), rocksdb::Error> {
         let batch = self.batch();
-        let bytes = batch.size_in_bytes();
+        self.unreported.bytes += batch.size_in_bytes();
+        self.unreported.changes += self.staged.operations().len();
         self.database.write(batch, &self.state)?;
+        if self.staged.indexes_changes() {
+            self.database.set_upgraded();
+        }
         self.staged.clear();
         self.sessions.written();
-        Ok(bytes)
+        Ok(())
+    }
+
+    /// Writes the changes of earlier commands, for one that reads what only the database has: past revisions,
+    /// and the keys of leases.
+    pub(super) fn write_for_reads(&mut self) -> Result<(), ReadError> {
+        self.write().map_err(|source| ReadError::io("writing a batch", source))
     }
 
     fn batch(&mut self) -> WriteBatch {
@@ -171,6 +208,13 @@ impl Store {
             }
         }
         self.record.shrink_to(KEPT_BYTES);
+        changes::write(self.staged.operations(), &mut batch);
+        for (key, record) in self.staged.records() {
+            match record {
+                Some(record) => batch.put(key, record),
+                None => batch.delete(key),
+            }
+        }
         self.sessions.write_to(&self.database, &mut batch);
         batch.put(STATE_KEY, self.state.encode());
         session_index::put_state(&mut batch, &self.state);
@@ -180,7 +224,7 @@ impl Store {
 
 /// Collects the keys that are to be deleted.
 struct DeletionCollector<'a> {
-    keys: Vec<Bytes>,
+    keys: Vec<(Bytes, Before)>,
     /// Their last versions, if the output contains them.
     prev_kvs: Vec<KeyValue>,
     are_output: bool,
@@ -202,7 +246,7 @@ impl RangeVisitor for DeletionCollector<'_> {
             self.budget.charge_output(key, version.value)?;
             self.prev_kvs.push(view::key_value(key, version));
         }
-        self.keys.push(Bytes::copy_from_slice(key));
+        self.keys.push((Bytes::copy_from_slice(key), Before::of(version)));
         Ok(ControlFlow::Continue(()))
     }
 }

@@ -24,6 +24,8 @@ const TURN_REST: Duration = Duration::from_secs(2);
 /// The pause after a step without an effect, at first and at most.
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
+/// The pause while a reader holds a compacted revision.
+const HELD_PAUSE: Duration = Duration::from_millis(20);
 
 /// So much of what the compact revision itself has superseded is left to the next sweep. To free it takes a
 /// later horizon, with which release 0.1.0 does not open the database.
@@ -83,8 +85,15 @@ impl Sweep {
     }
 
     fn try_step(&mut self, database: &Database, time: Duration) -> Result<Step, ReadError> {
-        if self.parts.is_empty() && !self.begin(database)? {
-            return Ok(Step::Done(None));
+        if self.parts.is_empty() {
+            let compact_revision = database.state(None)?.compact_revision;
+            if compact_revision <= database.sweep_ended() {
+                return Ok(Step::Done(None));
+            }
+            if !database.holds().release_before(compact_revision) {
+                return Ok(Step::Done(Some(HELD_PAUSE)));
+            }
+            self.begin(database, compact_revision)?;
         }
         if self.is_large
             && let Some(wait) = time_until_turn(self.rank.get(), time)
@@ -112,17 +121,12 @@ impl Sweep {
         Ok(Step::Done(Some(Duration::ZERO)))
     }
 
-    /// Returns false if nothing was compacted since the last sweep.
-    fn begin(&mut self, database: &Database) -> Result<bool, ReadError> {
-        let compact_revision = database.state(None)?.compact_revision;
-        if compact_revision <= database.sweep_ended() {
-            return Ok(false);
-        }
+    fn begin(&mut self, database: &Database, compact_revision: Revision) -> Result<(), ReadError> {
         database.release_versions(compact_revision)?;
         (self.revision, self.horizon, self.kept_bytes) = (compact_revision, compact_revision, 0);
         self.parts = parts(database.version_files()?).into();
         self.is_large = self.parts.len() > 1;
-        Ok(true)
+        Ok(())
     }
 }
 

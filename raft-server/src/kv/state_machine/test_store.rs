@@ -114,7 +114,8 @@ impl TestDatabase {
         let mut batch = WriteBatch::default();
         let at = Revision(revision);
         let mut record = Vec::new();
-        Version { created: at, modified: at, version: 1, value: b"v" }.encode(&mut record);
+        Version { created: at, modified: at, version: 1, lease: None, value: b"v" }
+            .encode(&mut record);
         let versions = self.database().family(Family::Versions);
         batch.put_cf_with_ts(versions, key, layout::timestamp(at), &record);
         self.write_state(batch, revision, 0);

@@ -132,6 +132,17 @@ impl<'a> View<'a> {
         }
     }
 
+    /// As [`View::scan`], with a function that receives the budget after the key is charged to it.
+    pub(super) fn for_each(
+        &self,
+        range: &KeyRange,
+        revision: Option<Revision>,
+        budget: &mut Budget,
+        visit: impl FnMut(&[u8], &Version<'_>, &mut Budget) -> Result<ControlFlow<()>, OperationError>,
+    ) -> Result<(), OperationError> {
+        self.scan(range, revision, &mut Charged(budget, visit))
+    }
+
     fn scan_newest(
         &self,
         start: &[u8],
@@ -205,6 +216,25 @@ impl<'a> View<'a> {
             options.set_iterate_upper_bound(end);
         }
         options
+    }
+}
+
+struct Charged<'a, F>(&'a mut Budget, F);
+
+impl<F> RangeVisitor for Charged<'_, F>
+where
+    F: FnMut(&[u8], &Version<'_>, &mut Budget) -> Result<ControlFlow<()>, OperationError>,
+{
+    fn examine(&mut self) -> Result<(), OperationError> {
+        Ok(self.0.charge_key()?)
+    }
+
+    fn visit(
+        &mut self,
+        key: &[u8],
+        version: &Version<'_>,
+    ) -> Result<ControlFlow<()>, OperationError> {
+        self.1(key, version, self.0)
     }
 }
 

@@ -82,6 +82,7 @@ impl Driver {
         if let Some(simulation) = clock.host().simulation() {
             simulation.core_started(&core);
         }
+        shared.service_messages.connect(&transport);
         let counters = Arc::clone(&shared.counters);
         Self {
             leadership: Leadership::of(&core),
@@ -93,7 +94,7 @@ impl Driver {
             effects: Vec::new(),
             taken_commands: Vec::new(),
             requests,
-            forwarding: Forwarding::new(shared.identity),
+            forwarding: Forwarding::new(shared.identity, Arc::clone(&shared.service_messages)),
             transport,
             peers,
             threads,

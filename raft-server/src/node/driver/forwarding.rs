@@ -4,6 +4,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::mem;
+use std::sync::Arc;
 
 use raft_core::ports::{NotSent, Transport};
 use raft_core::{
@@ -18,6 +19,7 @@ use crate::node::mailbox::arrivals::Arrivals;
 use crate::node::mailbox::host_message::{ForwardId, HostMessage, LeaderRequest, LeaderResponse};
 use crate::node::mailbox::queue_limits::busy;
 use crate::node::mailbox::request::{QueuedLeaderRequest, QueuedMembershipChange, QueuedTransfer};
+use crate::node::mailbox::service_messages::ServiceMessages;
 
 /// The requests of this node that may wait for a leader. It carries out one at a time.
 const SENT_MAX: usize = 16;
@@ -31,6 +33,7 @@ pub(super) struct Forwarding {
     served: Vec<(Origin, Served)>,
     /// Whether the node shuts down, and serves no further requests.
     is_draining: bool,
+    services: Arc<ServiceMessages>,
 }
 
 struct Sent {
@@ -52,9 +55,9 @@ enum Served {
 }
 
 impl Forwarding {
-    pub(super) fn new(own: Identity) -> Self {
+    pub(super) fn new(own: Identity, services: Arc<ServiceMessages>) -> Self {
         let next_id = RandomState::new().hash_one(own.node);
-        Self { own, next_id, sent: Vec::new(), served: Vec::new(), is_draining: false }
+        Self { own, next_id, sent: Vec::new(), served: Vec::new(), is_draining: false, services }
     }
 
     /// Takes the requests of callers and the messages of hosts. What this node is to carry out becomes a
@@ -90,6 +93,7 @@ impl Forwarding {
                         let _ = sent.outcome.send(response);
                     }
                 }
+                Ok(HostMessage::Service(payload)) => self.services.deliver(from, payload.into()),
                 Err(Some(id)) => {
                     Origin::Peer(from, id).respond(LeaderResponse::Unsupported, transport)
                 }

@@ -3,6 +3,8 @@
 mod insight;
 mod node_handle;
 mod retries;
+#[cfg(feature = "server")]
+mod services;
 mod settings;
 
 pub use node_handle::NodeHandle;

@@ -26,6 +26,8 @@ pub(in crate::node) enum HostMessage {
         id: ForwardId,
         response: LeaderResponse,
     },
+    /// For the services of the key-value server, which define its content.
+    Service(Vec<u8>),
 }
 
 /// What only a leader can do.
@@ -130,6 +132,6 @@ mod tests {
         assert_eq!(decode(0, &[2, 5, 1, 3, 4, 1, 6, 0]), Err(Some(ID)), "a further field");
         let unknown = HostMessage::Response { id: ID, response: LeaderResponse::Unknown };
         assert_eq!(decode(1, &[99]), Ok(unknown));
-        assert_eq!(decode(2, &[]), Err(None));
+        assert_eq!(decode(3, &[]), Err(None));
     }
 }

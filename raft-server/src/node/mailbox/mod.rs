@@ -6,5 +6,6 @@ pub(super) mod inbox;
 mod queue;
 pub(super) mod queue_limits;
 pub(super) mod request;
+pub(super) mod service_messages;
 
 pub(super) use queue::Mailbox;

@@ -49,6 +49,10 @@ impl RecordedStore {
     /// run does next must not depend on how far it is.
     fn finish_sweep(&self) {
         let reader = self.store.reader();
+        // Its sweeps wait for the watches, which run on this thread.
+        if reader.is_upgraded() {
+            return;
+        }
         let oldest = RangeRequest {
             revision: Some(Revision::ZERO),
             ..RangeRequest::new(KeyRange::Key("a".into()))

@@ -39,6 +39,7 @@ mod processes;
 mod requests;
 mod restart;
 mod run;
+mod services;
 mod slow_clients;
 mod virtual_time;
 
@@ -91,6 +92,25 @@ fn clients_see_one_history_whatever_fails() {
         assert!(happened.iter().all(|&count| count > 0), "{total}");
         assert_eq!(coverage::missing(&counts), [""; 0], "the runs have never generated these");
     }
+}
+
+#[test]
+fn watches_miss_nothing_and_no_lease_expires_early_whatever_fails() {
+    let processes = Processes::new();
+    let seeds = std::env::var("CLIENT_SEEDS").map_or(SEEDS_DEFAULT, |seeds| seeds.parse().unwrap());
+    let (case, total) =
+        (|seed| Case { has_services: true, ..Case::of_seed(seed) }, Mutex::new(Counts::new()));
+    let failed = lowest_failure(&(0..seeds), |seed| {
+        let outcome = processes.run(&case(seed));
+        coverage::merge(&mut total.lock().unwrap(), &outcome.coverage);
+        outcome.violation.is_none()
+    });
+    if let Some(seed) = failed {
+        panic!("{}", processes.explain(case(seed)));
+    }
+    let total = total.into_inner().unwrap();
+    println!("{total:?}");
+    assert!(seeds < SEEDS_DEFAULT || services::SITUATIONS.iter().all(|it| total.contains_key(*it)));
 }
 
 #[test]

@@ -12,6 +12,7 @@ use raft_core::{
     NodeId, Settings,
 };
 use raft_server::kv::client_api::{ClientApi, ClientApiConfig, MemberAddresses};
+use raft_server::kv::services::{ServiceOptions, Services};
 use raft_server::kv::state_machine::{
     HashResult, KvOptions, KvReader, KvStateMachine, QueryResultBody,
 };
@@ -53,6 +54,7 @@ pub(super) struct Nodes {
     shared: Arc<Shared>,
     network: LossyUdp,
     settings: Settings,
+    pub(super) services: ServiceOptions,
     places: BTreeMap<NodeId, Place>,
     log: Arc<AppliedLog>,
     /// Of all disks. They have space until the first sample.
@@ -73,7 +75,9 @@ struct Place {
 
 struct Process {
     reader: KvReader,
-    _port: ClientApi,
+    port: ClientApi,
+    /// Closed when the process ends.
+    runs: tokio::sync::watch::Sender<()>,
     node: NodeHandle,
 }
 
@@ -127,6 +131,7 @@ impl Nodes {
             shared: Arc::clone(shared),
             network: network.clone(),
             settings,
+            services: ServiceOptions::default(),
             places: (1..).zip(&certificates.nodes).map(place).collect(),
             log: Arc::default(),
             space: Arc::new(SpaceMonitor::new(1 << 30, || Ok(0))),
@@ -209,13 +214,14 @@ impl Nodes {
         tokio::spawn(watch(Arc::clone(&self.shared), node, handle.clone()));
         tokio::spawn(count_snapshots(Arc::clone(&self.shared), handle.events()));
         let port = ClientApi::start(self.port_config(node, place), handle.clone(), reader.clone());
-        Ok(Process { reader, _port: port?, node: handle })
+        Ok(Process { reader, port: port?, runs: tokio::sync::watch::Sender::new(()), node: handle })
     }
 
     fn port_config(&self, node: NodeId, place: &Place) -> ClientApiConfig {
         let mut config =
             ClientApiConfig::new(client_address(node), CLUSTER, node, place.tls.clone());
         config.network = self.network.at(node_ip(node));
+        config.services = self.services.clone();
         config.space = Some(Arc::clone(&self.space));
         let addresses = |&id: &NodeId| {
             let (peer, client) = (peer_address(id).to_string(), client_address(id).to_string());
@@ -239,6 +245,21 @@ impl Nodes {
     pub(super) async fn compact(&self, node: NodeId) {
         let handle = self.places[&node].process().as_ref().unwrap().node.clone();
         handle.compact().await.unwrap();
+    }
+
+    /// Calls the services of a node. `None` if its process does not run, or ends meanwhile.
+    pub(super) async fn call<T>(
+        &self,
+        node: NodeId,
+        call: impl AsyncFnOnce(Services) -> T,
+    ) -> Option<T> {
+        let process = |process: &Process| (process.port.services(), process.runs.subscribe());
+        let (services, mut runs) = self.places[&node].process().as_ref().map(process)?;
+        tokio::select! {
+            biased;
+            _ = runs.changed() => None,
+            outcome = call(services) => Some(outcome),
+        }
     }
 
     /// Reads the store of a node whose process runs.

@@ -19,17 +19,22 @@ const FAULTS: &str = "CLIENT_FAULTS";
 /// Where the process of a run writes its outcome.
 const OUTCOME: &str = "CLIENT_OUTCOME";
 
+/// Set for a run of watches and leases.
+const SERVICES: &str = "CLIENT_SERVICES";
+
 /// What to run.
 #[derive(Clone, Debug)]
 pub(super) struct Case {
     pub(super) seed: u64,
+    /// Whether its clients use watches and leases instead of the client protocol.
+    pub(super) has_services: bool,
     /// The places in the plan of the seed of those faults that happen; `None` for all.
     pub(super) faults: Option<Vec<usize>>,
 }
 
 impl Case {
     pub(super) const fn of_seed(seed: u64) -> Self {
-        Self { seed, faults: None }
+        Self { seed, has_services: false, faults: None }
     }
 
     /// The case that the environment selects, if any.
@@ -39,7 +44,7 @@ impl Case {
             let numbers = faults.split(',').filter(|number| !number.is_empty());
             numbers.map(|number| number.parse().expect("a fault has a number")).collect()
         });
-        Some(Self { seed, faults })
+        Some(Self { seed, has_services: std::env::var_os(SERVICES).is_some(), faults })
     }
 
     /// Removes the faults that do not happen.
@@ -58,6 +63,9 @@ impl Case {
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{SEED}={}", self.seed)?;
+        if self.has_services {
+            write!(f, " {SERVICES}=1")?;
+        }
         self.faults_text().map_or(Ok(()), |faults| write!(f, " {FAULTS}={faults}"))
     }
 }
@@ -91,6 +99,7 @@ impl Processes {
         // With one thread the test would run on that of the whole process, which has drawn random numbers.
         command.args([TEST, "--exact", "--nocapture", "--test-threads=2"]);
         command.env(OUTCOME, file.path()).env(SEED, case.seed.to_string()).env_remove(FAULTS);
+        command.env_remove(SERVICES).envs(case.has_services.then_some((SERVICES, "1")));
         command.envs(case.faults_text().map(|faults| (FAULTS, faults)));
         if let Some(randomness) = &self.randomness {
             randomness.apply_to(&mut command, case.seed);

@@ -19,6 +19,7 @@ use super::effects::{Effects, Observations};
 use super::faults::{Fault, Faults, join};
 use super::nodes::{Certificates, Nodes, client_address, client_ip};
 use super::processes::Case;
+use super::services;
 use super::virtual_time::in_virtual_time;
 
 /// In this time after the faults every client writes, and then all nodes have the same state.
@@ -66,7 +67,13 @@ pub(super) fn run(case: &Case) -> Outcome {
         let faults = plan.len();
         case.select(&mut plan);
         let mut coverage = Counts::new();
-        let run = run_in(&shared, &mut prng, plan, &stores, &mut coverage);
+        let run = async {
+            if case.has_services {
+                coverage = services::run_in(&shared, &mut prng, plan, &stores).await;
+            } else {
+                run_in(&shared, &mut prng, plan, &stores, &mut coverage).await;
+            }
+        };
         if timeout(RUN_MAX, run).await.is_err() {
             shared.violate("runs end", "this one does not");
         }

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use raft_core::{ClusterId, NodeId, Settings as RaftSettings};
 use raft_server::kv::access::Access;
+use raft_server::kv::services::ServiceOptions;
 use raft_transport_quic::tls::TlsFiles;
 
+use super::etcd::EtcdPort;
 use super::log::LogSettings;
 use super::member::Member;
 use crate::node_log::LogStoreKind;
@@ -30,6 +32,10 @@ pub(crate) struct Config {
     pub(crate) members: Vec<Member>,
     /// The addresses of the sockets.
     pub(crate) listen: Listen,
+    /// The port for clients of etcd.
+    pub(crate) etcd: Option<EtcdPort>,
+    /// How watches, leases and users are served.
+    pub(crate) services: ServiceOptions,
     /// The files of the node's certificate.
     pub(crate) tls: TlsFiles,
     /// The file of the certificate revocation lists.

@@ -3,6 +3,7 @@
 
 mod checked;
 mod defaults;
+mod etcd;
 mod file;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz_target;
@@ -18,6 +19,7 @@ mod setting;
 mod settings;
 
 pub(crate) use checked::Config;
+pub(crate) use etcd::EtcdPort;
 pub(crate) use file::read as read_file;
 pub(crate) use load::load;
 pub(crate) use log::{LogFormat, LogSettings};

@@ -13,6 +13,9 @@ pub(super) enum Kind {
     Address,
     Members,
     Roles,
+    Name,
+    Url,
+    Security,
     LogStore,
     LogFormat,
     LogFilter,
@@ -32,6 +35,9 @@ impl Kind {
             Self::Address => "IP:PORT",
             Self::Members => "ID=PEER/CLIENT,...",
             Self::Roles => "TABLES",
+            Self::Name => "NAME",
+            Self::Url => "URL",
+            Self::Security => "MODE",
             Self::LogStore => "STORE",
             Self::LogFormat => "FORMAT",
             Self::LogFilter => "FILTER",
@@ -43,6 +49,9 @@ impl Kind {
         match self {
             Self::ClusterId
             | Self::Address
+            | Self::Name
+            | Self::Url
+            | Self::Security
             | Self::LogStore
             | Self::LogFormat
             | Self::LogFilter => "string",
@@ -68,6 +77,9 @@ impl Kind {
             | Self::Address
             | Self::Members
             | Self::Roles
+            | Self::Name
+            | Self::Url
+            | Self::Security
             | Self::LogStore
             | Self::LogFormat
             | Self::LogFilter => "-",

@@ -9,6 +9,7 @@ use raft_server::kv::client_api::{
     CONNECTION_RESPONSE_BYTES_MAX_DEFAULT, CONNECTIONS_MAX_DEFAULT,
     IDENTITY_REQUEST_BYTES_MAX_DEFAULT, IDENTITY_RESPONSE_BYTES_MAX_DEFAULT,
 };
+use raft_server::kv::services::{ServiceLimits, ServiceOptions};
 use raft_server::space::RESERVE_BYTES_DEFAULT;
 use serde::Deserialize;
 
@@ -16,6 +17,7 @@ use super::defaults::{
     FORWARD_WRITES, RUNTIME_THREADS_DEFAULT_MAX, RUNTIME_THREADS_MAX, SHUTDOWN_GRACE,
     SNAPSHOT_BYTES_PER_SECOND,
 };
+use super::etcd::EtcdSecurity;
 use super::log::{LogFilter, LogFormat};
 use super::member::Members;
 use super::quantity::{Size, Span};
@@ -122,6 +124,20 @@ settings! {
         /// The address to bind for probes, metrics and status over HTTP (TCP), or `off`. The port
         /// has no authentication: use a loopback address or a firewall.
         listen_http: String, "RAFT_SERVER_LISTEN_HTTP", Address, value("off"), "an address or `off`";
+        /// The address to bind for clients of etcd (TCP), or `off`. Once all members support it, the store is
+        /// upgraded, and release 0.1.0 cannot read it any more.
+        listen_etcd: String, "RAFT_SERVER_LISTEN_ETCD", Address, value("off"), "an address or `off`";
+        /// How that port is secured. `mutual-tls`: every client has a certificate of the cluster. `tls`: clients
+        /// without one may connect, and log in with a password. `plain`: no encryption.
+        etcd_security: EtcdSecurity, "RAFT_SERVER_ETCD_SECURITY", Security, value("mutual-tls"),
+            "`mutual-tls`, `tls` or `plain`";
+        /// Where clients reach that port, for the list of members. With TLS, the certificate of the node must name
+        /// its host.
+        etcd_url: String, "RAFT_SERVER_ETCD_URL", Url,
+            text("`listen_etcd`; if that is a wildcard, the host of this member's client address"),
+            "`http://HOST:PORT` or `https://HOST:PORT`";
+        /// The name of this node in that list.
+        etcd_name: String, "RAFT_SERVER_ETCD_NAME", Name, text("`node-` and its id"), "-";
     }
     "Certificates" {
         /// The certificates of the authorities that issue certificates for nodes and clients (PEM).
@@ -277,6 +293,27 @@ settings! {
         /// Concurrent reads of single keys that wait for the disk, and as many of ranges.
         limit_disk_reads: usize, "RAFT_SERVER_LIMIT_DISK_READS", Number,
             text("two for each core, at least 4 and at most 64"), "1 or more";
+    }
+    "Watches, leases and tokens" {
+        /// The time between two notifications of progress for a quiet watch that requests them.
+        etcd_progress_interval: Span, "RAFT_SERVER_ETCD_PROGRESS_INTERVAL", Duration,
+            value(Span(ServiceOptions::default().progress_interval)), "above 0";
+        /// How long a token lasts after its last use at this node, in whole seconds.
+        etcd_token_idle_time: Span, "RAFT_SERVER_ETCD_TOKEN_IDLE_TIME", Duration,
+            value(Span(ServiceOptions::default().token_idle_time_max)), "above 0";
+        /// Watches of one identity at this node: of a user, or else a name in certificates, or else an IP address.
+        limit_watches: usize, "RAFT_SERVER_LIMIT_WATCHES", Number,
+            value(ServiceLimits::default().watches_max), "1 or more";
+        /// Bytes of events that wait for the streams of one identity. Beyond, its watches read the history, and
+        /// lose nothing.
+        limit_event_bytes: Size, "RAFT_SERVER_LIMIT_EVENT_BYTES", Bytes,
+            value(Size(ServiceLimits::default().event_bytes_max as u64)), "1 or more";
+        /// Leases that one identity has granted, in the whole cluster.
+        limit_leases: usize, "RAFT_SERVER_LIMIT_LEASES", Number,
+            value(ServiceLimits::default().leases_max), "1 or more";
+        /// Keep-alives of one identity that are in progress at this node.
+        limit_keep_alives: usize, "RAFT_SERVER_LIMIT_KEEP_ALIVES", Number,
+            value(ServiceLimits::default().keep_alives_max), "1 or more";
     }
     "Log on stderr" {
         /// The format of log lines.

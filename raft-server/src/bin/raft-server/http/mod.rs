@@ -14,5 +14,6 @@ mod serve;
 mod status;
 mod watched;
 
+pub(crate) use metrics::{CONTENT_TYPE as METRICS_CONTENT_TYPE, page as metrics_page};
 pub(crate) use serve::HttpPort;
 pub(crate) use watched::{About, Watched};

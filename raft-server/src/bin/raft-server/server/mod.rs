@@ -2,6 +2,7 @@
 
 mod certificates;
 mod cluster_mark;
+mod etcd_port;
 mod failure;
 mod insights;
 mod member_list;

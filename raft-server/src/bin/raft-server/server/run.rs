@@ -7,6 +7,7 @@ use std::time::Duration;
 use raft_core::{Identity, RoleKind};
 use raft_server::NodeHandle;
 use raft_server::kv::client_api::ClientApi;
+use raft_server::kv::etcd_api::EtcdApi;
 use raft_transport_quic::QuicTransport;
 
 use super::failure::stop_failure;
@@ -20,6 +21,7 @@ pub(crate) struct Server {
     pub(super) node: NodeHandle,
     pub(super) transport: Arc<QuicTransport>,
     pub(super) clients: ClientApi,
+    pub(super) etcd: Option<EtcdApi>,
     pub(super) http: Option<Http>,
     pub(super) space_watch: tokio::task::JoinHandle<()>,
     /// The node and its incarnation.
@@ -52,7 +54,7 @@ impl Server {
 
     /// Transfers the leadership, completes the requests of clients, flushes and stops.
     async fn shut_down(self) -> Result<(), Failure> {
-        let Self { node, transport, clients, http, space_watch, grace, .. } = self;
+        let Self { node, transport, clients, etcd, http, space_watch, grace, .. } = self;
         space_watch.abort();
         let orderly = async {
             // Clients are redirected to the new leader while this port still responds.
@@ -60,6 +62,9 @@ impl Server {
                 && let Err(error) = node.transfer_leadership(None).await
             {
                 tracing::warn!(%error, "shutting down a leader; the others elect another one");
+            }
+            if let Some(etcd) = etcd {
+                etcd.shutdown(grace / 4).await;
             }
             clients.shutdown(grace / 2).await;
             node.step_down().await;

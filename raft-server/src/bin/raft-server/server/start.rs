@@ -9,6 +9,8 @@ use std::time::Instant;
 use raft_core::ports::{PeerAddress, Transport};
 use raft_core::{FollowerProposals, Incarnation, NodeId};
 use raft_server::kv::client_api::{ClientApi, ClientApiConfig, MemberAddresses};
+use raft_server::kv::etcd_api::EtcdApi;
+use raft_server::kv::state_machine::KvReader;
 use raft_server::space::SpaceMonitor;
 use raft_server::{Node, NodeHandle};
 use raft_transport_quic::tls::TlsIdentity;
@@ -18,7 +20,7 @@ use super::failure::{client_api_failure, start_failure};
 use super::moved_members::MovedMembers;
 use super::open::Opened;
 use super::run::{Http, Server};
-use super::{certificates, cluster_mark, insights, snapshots};
+use super::{certificates, cluster_mark, etcd_port, insights, snapshots};
 use crate::config::{Config, Member};
 use crate::exit::{Exit, Failure};
 use crate::http::{About, HttpPort, Watched};
@@ -89,11 +91,11 @@ async fn bring_up(
         tokio::spawn(cluster_mark::keep(node.clone(), Arc::clone(&transport), data_dir));
     }
     let api = client_api(config, tls.clone(), Arc::clone(&space));
-    let clients = match ClientApi::start(api, node.clone(), reader) {
-        Ok(clients) => clients,
-        Err(error) => {
+    let (clients, etcd) = match open_ports(config, api, (&node, reader), &watched) {
+        Ok(ports) => ports,
+        Err(failure) => {
             node.shutdown().await;
-            return Err(client_api_failure(&error));
+            return Err(failure);
         }
     };
     tracing::info!(
@@ -128,11 +130,25 @@ async fn bring_up(
         node,
         transport,
         clients,
+        etcd,
         http,
         space_watch,
         identity,
         grace: config.shutdown_grace,
     })
+}
+
+/// Opens the ports for clients.
+fn open_ports(
+    config: &Config,
+    api: ClientApiConfig,
+    (node, reader): (&NodeHandle, KvReader),
+    watched: &Arc<OnceLock<Watched>>,
+) -> Result<(ClientApi, Option<EtcdApi>), Failure> {
+    let clients = ClientApi::start(api.clone(), node.clone(), reader);
+    let clients = clients.map_err(|error| client_api_failure(&error))?;
+    let etcd = etcd_port::open(config, (api, clients.services()), Arc::clone(watched))?;
+    Ok((clients, etcd))
 }
 
 /// Updates the addresses of members that were changed since these were recorded.
@@ -228,6 +244,7 @@ fn space_monitor(config: &Config) -> Arc<SpaceMonitor> {
 fn client_api(config: &Config, tls: TlsIdentity, space: Arc<SpaceMonitor>) -> ClientApiConfig {
     let mut api = ClientApiConfig::new(config.listen.client, config.cluster, config.node, tls);
     api.space = Some(space);
+    api.services = config.services.clone();
     api.access = config.access.clone();
     api.retries_commands = config.raft.follower_proposals == FollowerProposals::Forward;
     let command_bytes_max = usize::try_from(config.raft.limits.command_bytes_max);

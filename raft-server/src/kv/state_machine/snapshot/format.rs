@@ -5,13 +5,14 @@
 //! header = title, format: u32, cluster: u128, group: u64, state record, crc: u32
 //! frame  = kind: u8, length: u32, record *, crc: u32
 //! record = key length: u32, value length: u32, key, value
-//! end    = 0: u8, 16: u32, records of `versions` and `sessions`: u64 each, crc: u32
+//! end    = 0: u8, length: u32, records of each section: u64 each, crc: u32
 //! ```
 //!
 //! Numbers are big-endian. The state record, the keys and the values are those of
 //! [`layout`](super::super::layout), but the key of a version contains its revision
 //! ([`version_key`](super::version_key)), and the value of a deletion is empty. A frame holds records of
-//! one column family: kind 1 is `versions`, 2 is `sessions`. The column families follow in this order,
+//! one section: kind 1 is `versions`, 2 is `sessions`. Format 4 adds 3, the [changes](super::super::record_keys)
+//! from the compact revision on, and 4, the tables. The sections follow in this order,
 //! each in the order of its keys. `crc` is the CRC-32C of every byte before it from the title on, without the
 //! earlier checksums: a frame that is missing, repeated or at another place is detected as well.
 //!
@@ -21,13 +22,14 @@
 
 use raft_core::{ClusterId, GroupId, Identity};
 
-use super::super::database::Family;
 use super::super::layout::State;
 
 /// The first bytes of every format.
 pub(super) const TITLE: &[u8] = b"raft-kv snapshot\n";
-/// The format that this release reads and writes.
-pub(super) const FORMAT: u32 = 3;
+/// The format of an upgraded store.
+pub(super) const FORMAT: u32 = 4;
+/// The format of every other store, which release 0.1.0 reads.
+pub(super) const FIRST_FORMAT: u32 = 3;
 /// The kind of the end.
 pub(super) const END: u8 = 0;
 /// Bytes of records after which a frame ends. Only one larger record makes a larger frame.
@@ -36,8 +38,9 @@ pub(super) const FRAME_BYTES: usize = 512 << 10;
 pub(super) const FRAME_BYTES_MAX: usize = 128 << 20;
 /// Bytes of the two lengths before a record.
 pub(super) const RECORD_HEAD_BYTES: usize = 8;
-/// The families in the order of their frames.
-pub(super) const FAMILIES: [Family; 2] = [Family::Versions, Family::Sessions];
+/// The sections in the order of their frames.
+pub(super) const SECTIONS: [Section; 4] =
+    [Section::Versions, Section::Sessions, Section::Changes, Section::Tables];
 
 /// What identifies a captured state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,27 +48,43 @@ pub(in super::super) struct Header {
     pub(super) cluster: ClusterId,
     pub(super) group: GroupId,
     pub(super) state: State,
+    pub(super) is_upgraded: bool,
 }
 
 impl Header {
     /// The header of a state of this node. The node itself is not part of it.
-    pub(in super::super) const fn new(identity: &Identity, state: State) -> Self {
-        Self { cluster: identity.cluster, group: identity.group, state }
+    pub(in super::super) const fn new(
+        identity: &Identity,
+        state: State,
+        is_upgraded: bool,
+    ) -> Self {
+        Self { cluster: identity.cluster, group: identity.group, state, is_upgraded }
+    }
+
+    /// The number of sections in its format.
+    pub(super) const fn sections(&self) -> usize {
+        if self.is_upgraded { SECTIONS.len() } else { 2 }
     }
 }
 
-/// The number of records in each family, in the order of [`FAMILIES`].
-pub(super) type Counts = [u64; FAMILIES.len()];
-
-/// The kind of the frames of a family.
-pub(super) const fn kind_of(family: Family) -> u8 {
-    match family {
-        Family::Versions => 1,
-        Family::Sessions => 2,
-    }
+/// The records of one kind, in the order of their frames.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Section {
+    Versions,
+    Sessions,
+    Changes,
+    Tables,
 }
 
-/// The family of a kind, and its place in [`FAMILIES`].
-pub(super) fn family_of(kind: u8) -> Option<(usize, Family)> {
-    FAMILIES.into_iter().enumerate().find(|(_, family)| kind_of(*family) == kind)
+/// The number of records in each section, in the order of [`SECTIONS`].
+pub(super) type Counts = [u64; SECTIONS.len()];
+
+/// The kind of the frames of a section.
+pub(super) const fn kind_of(section: Section) -> u8 {
+    section as u8 + 1
+}
+
+/// The section of a kind, and its place in [`SECTIONS`].
+pub(super) fn section_of(kind: u8) -> Option<(usize, Section)> {
+    SECTIONS.into_iter().enumerate().find(|(_, section)| kind_of(*section) == kind)
 }

@@ -3,10 +3,9 @@
 use bytes::Bytes;
 use raft_core::{ClusterId, GroupId, LogId, LogIndex, Term};
 
-use super::super::database::Family;
 use super::super::layout::{SessionRecord, State, Version, session_key};
 use super::CapturedSummary;
-use super::format::{Header, TITLE, kind_of};
+use super::format::{Header, Section, TITLE, kind_of};
 use super::version_key;
 use super::writer::Writer;
 use crate::kv::data::Revision;
@@ -44,11 +43,11 @@ fn sealed(bytes: &[u8]) -> Vec<u8> {
 pub(in crate::kv) fn samples() -> Vec<Vec<u8>> {
     let applied = LogId::new(Term(2), LogIndex(9));
     let state = State { applied, revision: Revision(5), keys: 1, ..State::default() };
-    let header = Header { cluster: ClusterId(5), group: GroupId(0), state };
+    let header = Header { cluster: ClusterId(5), group: GroupId(0), state, is_upgraded: false };
     let mut versions = Vec::new();
     for at in [3, 5] {
         let (modified, mut record) = (Revision(at), Vec::new());
-        Version { created: Revision(3), modified, version: at, value: b"value" }
+        Version { created: Revision(3), modified, version: at, lease: None, value: b"value" }
             .encode(&mut record);
         Writer::record(&version_key::encode(b"key", modified), &record, &mut versions);
     }
@@ -61,8 +60,8 @@ pub(in crate::kv) fn samples() -> Vec<Vec<u8>> {
     writer.end(&[0, 0], &mut empty);
     let (mut filled, mut writer) = (Vec::new(), Writer::default());
     writer.header(&header, &mut filled);
-    writer.frame(kind_of(Family::Versions), &versions, &mut filled);
-    writer.frame(kind_of(Family::Sessions), &sessions, &mut filled);
+    writer.frame(kind_of(Section::Versions), &versions, &mut filled);
+    writer.frame(kind_of(Section::Sessions), &sessions, &mut filled);
     writer.end(&[2, 1], &mut filled);
     vec![empty, filled]
 }

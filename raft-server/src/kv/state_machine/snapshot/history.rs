@@ -231,8 +231,13 @@ mod tests {
     /// Otherwise nodes that sweep at different times capture different bytes at the same entry.
     #[test]
     fn what_is_compacted_is_no_part_of_a_state() {
-        let version =
-            Version { created: Revision(1), modified: Revision(1), version: 1, value: b"v" };
+        let version = Version {
+            created: Revision(1),
+            modified: Revision(1),
+            version: 1,
+            lease: None,
+            value: b"v",
+        };
         let is_kept = |at, superseded: Option<u64>, version| {
             let superseded = superseded.map(Revision);
             is_part(&Written { key: b"k", at: Revision(at), superseded, version }, Revision(5))

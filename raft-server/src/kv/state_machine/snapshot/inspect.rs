@@ -3,8 +3,8 @@
 use raft_core::ports::{SnapshotSource, StorageFailure};
 use raft_core::{ClusterId, GroupId, LogId};
 
-use super::super::database::Family;
 use super::error::RestoreError;
+use super::format::Section;
 use super::reader::Reader;
 use super::restore::check_record;
 use crate::kv::data::Revision;
@@ -42,12 +42,13 @@ impl CapturedSummary {
         let mut reader = Reader::new(source);
         let header = reader.header()?;
         let (mut versions, mut sessions) = (0_u64, 0);
-        let mut visit = |family, key: &[u8], value: &[u8]| {
-            check_record(family, key, value).map_err(|damaged| damaged.to_string())?;
-            match family {
+        let mut visit = |section, key: &[u8], value: &[u8]| {
+            check_record(section, key, value).map_err(|damaged| damaged.to_string())?;
+            match section {
                 // The value of a deletion is empty.
-                Family::Versions => versions += u64::from(!value.is_empty()),
-                Family::Sessions => sessions += 1,
+                Section::Versions => versions += u64::from(!value.is_empty()),
+                Section::Sessions => sessions += 1,
+                Section::Changes | Section::Tables => {}
             }
             Ok(())
         };

@@ -3,19 +3,19 @@
 use raft_core::ports::SnapshotSource;
 use raft_core::{ClusterId, GroupId};
 
-use super::super::database::Family;
 use super::super::layout::State;
 use super::error::RestoreError;
 use super::format::{
-    Counts, END, FAMILIES, FORMAT, FRAME_BYTES_MAX, Header, RECORD_HEAD_BYTES, TITLE, family_of,
+    Counts, END, FIRST_FORMAT, FORMAT, FRAME_BYTES_MAX, Header, RECORD_HEAD_BYTES, SECTIONS,
+    Section, TITLE, section_of,
 };
 
 /// Bytes by which the buffer of a frame grows: a damaged length does not reserve memory for bytes
 /// that do not follow.
 const GROWTH_BYTES: usize = 1 << 20;
 
-/// Receives the family, the key and the value of each record. An error states what is wrong with it.
-pub(super) type Visit<'a> = dyn FnMut(Family, &[u8], &[u8]) -> Result<(), String> + 'a;
+/// Receives the section, the key and the value of each record. An error states what is wrong with it.
+pub(super) type Visit<'a> = dyn FnMut(Section, &[u8], &[u8]) -> Result<(), String> + 'a;
 
 /// Reads one piece after the other.
 pub(super) struct Reader<'a> {
@@ -23,9 +23,11 @@ pub(super) struct Reader<'a> {
     crc: u32,
     /// Bytes read so far.
     at: u64,
-    /// The place in [`FAMILIES`] of the last frame.
-    family: usize,
+    /// The place in [`SECTIONS`] of the last frame.
+    section: usize,
     counts: Counts,
+    /// The number of sections in the format.
+    sections: usize,
     /// The records of the last frame.
     records: Vec<u8>,
     last_key: Vec<u8>,
@@ -33,8 +35,17 @@ pub(super) struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     pub(super) const fn new(source: &'a mut dyn SnapshotSource) -> Self {
-        let counts = [0; FAMILIES.len()];
-        Self { source, crc: 0, at: 0, family: 0, counts, records: Vec::new(), last_key: Vec::new() }
+        let counts = [0; SECTIONS.len()];
+        Self {
+            source,
+            crc: 0,
+            at: 0,
+            section: 0,
+            counts,
+            sections: 0,
+            records: Vec::new(),
+            last_key: Vec::new(),
+        }
     }
 
     /// Reads the header.
@@ -45,7 +56,7 @@ impl<'a> Reader<'a> {
             return Err(RestoreError::OtherKind);
         }
         let found = u32::from_be_bytes(self.array()?);
-        if found != FORMAT {
+        if found != FORMAT && found != FIRST_FORMAT {
             return Err(RestoreError::OtherFormat { found, supported: FORMAT });
         }
         let cluster = ClusterId(u128::from_be_bytes(self.array()?));
@@ -54,7 +65,9 @@ impl<'a> Reader<'a> {
         self.read(&mut state)?;
         self.checksum()?;
         let state = State::decode(&state).map_err(|damaged| self.damaged(damaged.to_string()))?;
-        Ok(Header { cluster, group, state })
+        let header = Header { cluster, group, state, is_upgraded: found == FORMAT };
+        self.sections = header.sections();
+        Ok(header)
     }
 
     /// Reads the next frame, and passes each of its records to `visit`. Returns whether there was
@@ -71,23 +84,24 @@ impl<'a> Reader<'a> {
         if kind == END {
             return self.end().map(|()| false);
         }
-        let Some((place, family)) = family_of(kind).filter(|(place, _)| *place >= self.family)
+        let Some((place, section)) =
+            section_of(kind).filter(|(place, _)| (self.section..self.sections).contains(place))
         else {
             return Err(self.damaged(format!("a frame of kind {kind} is at a wrong place")));
         };
-        if place > self.family {
-            self.family = place;
+        if place > self.section {
+            self.section = place;
             self.last_key.clear();
         }
         let records = std::mem::take(&mut self.records);
-        let visited = self.visit_records(family, &records, visit);
+        let visited = self.visit_records(section, &records, visit);
         self.records = records;
         visited.map(|()| true)
     }
 
     fn visit_records(
         &mut self,
-        family: Family,
+        section: Section,
         records: &[u8],
         visit: &mut Visit<'_>,
     ) -> Result<(), RestoreError> {
@@ -97,21 +111,22 @@ impl<'a> Reader<'a> {
                 return Err(self.damaged("a record exceeds its frame".to_owned()));
             };
             rest = tail;
-            let count = &mut self.counts[self.family];
+            let count = &mut self.counts[self.section];
             if *count > 0 && key <= &self.last_key[..] {
                 return Err(self.damaged("the keys are not in order".to_owned()));
             }
             *count += 1;
             self.last_key.clear();
             self.last_key.extend_from_slice(key);
-            visit(family, key, value).map_err(|detail| self.damaged(detail))?;
+            visit(section, key, value).map_err(|detail| self.damaged(detail))?;
         }
         Ok(())
     }
 
     /// Checks the records of the end, and that no byte follows.
     fn end(&mut self) -> Result<(), RestoreError> {
-        let expected: Vec<u8> = self.counts.iter().flat_map(|count| count.to_be_bytes()).collect();
+        let counts = &self.counts[..self.sections];
+        let expected: Vec<u8> = counts.iter().flat_map(|count| count.to_be_bytes()).collect();
         if self.records != expected {
             return Err(self.damaged("its end counts other records".to_owned()));
         }
@@ -194,14 +209,19 @@ mod tests {
     /// A captured state with a frame for each session.
     fn captured(sessions: [u64; 2]) -> Bytes {
         let (mut bytes, mut writer) = (Vec::new(), Writer::default());
-        let header = Header { cluster: ClusterId(1), group: GroupId(0), state: State::default() };
+        let header = Header {
+            cluster: ClusterId(1),
+            group: GroupId(0),
+            state: State::default(),
+            is_upgraded: false,
+        };
         writer.header(&header, &mut bytes);
         for session in sessions {
             let (mut records, mut record) = (Vec::new(), Vec::new());
             SessionRecord { serial: 1, used_at: raft_core::LogIndex(1), output: b"" }
                 .encode(&mut record);
             Writer::record(&session_key(session), &record, &mut records).unwrap();
-            writer.frame(kind_of(Family::Sessions), &records, &mut bytes);
+            writer.frame(kind_of(Section::Sessions), &records, &mut bytes);
         }
         writer.end(&[0, 2], &mut bytes);
         Bytes::from(bytes)

@@ -1,21 +1,20 @@
 //! The records of one frame.
 
-use super::super::database::Family;
 use super::super::error::ReadError;
-use super::format::{FRAME_BYTES, FRAME_BYTES_MAX};
+use super::format::{FRAME_BYTES, FRAME_BYTES_MAX, Section};
 use super::writer::Writer;
 
 /// The records of one frame while they are collected.
 pub(super) struct Records {
-    pub(super) family: Family,
+    pub(super) section: Section,
     pub(super) count: u64,
     /// Encoded.
     pub(super) bytes: Vec<u8>,
 }
 
 impl Records {
-    pub(super) const fn new(family: Family) -> Self {
-        Self { family, count: 0, bytes: Vec::new() }
+    pub(super) const fn new(section: Section) -> Self {
+        Self { section, count: 0, bytes: Vec::new() }
     }
 
     /// Whether the next record belongs to the next frame.
@@ -26,7 +25,7 @@ impl Records {
     pub(super) fn append(&mut self, key: &[u8], value: &[u8]) -> Result<(), ReadError> {
         let encoded = Writer::record(key, value, &mut self.bytes);
         if encoded.is_none() || self.bytes.len() > FRAME_BYTES_MAX {
-            let detail = format!("a record of `{}` is too long", self.family.name());
+            let detail = format!("a record of {:?} is too long", self.section);
             return Err(ReadError::Corrupt { detail });
         }
         self.count += 1;

@@ -9,7 +9,8 @@ use super::super::database::{self, Database, Family};
 use super::super::directory::OwnedDirectory;
 use super::super::error::ReadError;
 use super::super::layout::{STATE_KEY, State};
-use super::format::{Counts, Header, kind_of};
+use super::super::record_keys::{self, CHANGES, TABLES};
+use super::format::{Counts, Header, Section, kind_of};
 use super::history::{self, History, Place};
 use super::records::Records;
 use super::writer::Writer;
@@ -43,8 +44,8 @@ enum Position {
     Header,
     /// Versions from this place on.
     Versions(Place),
-    /// Sessions whose keys are at or above this one.
-    Sessions(Vec<u8>),
+    /// Records of a later section whose keys are at or above this one.
+    Records(Section, Vec<u8>),
     End,
     Nothing,
 }
@@ -96,13 +97,13 @@ impl CapturedState {
                 self.encode_frame(&records);
                 self.position = position;
             }
-            Position::Sessions(from) => {
-                let (records, position) = self.sessions(from)?;
+            Position::Records(section, from) => {
+                let (records, position) = self.records(*section, from)?;
                 self.encode_frame(&records);
                 self.position = position;
             }
             Position::End => {
-                self.writer.end(&self.counts, &mut self.encoded);
+                self.writer.end(&self.counts[..self.header.sections()], &mut self.encoded);
                 self.position = Position::Nothing;
             }
             Position::Nothing => {}
@@ -114,24 +115,40 @@ impl CapturedState {
     fn versions(&self, next: &Place) -> Result<(Records, Position), ReadError> {
         let (checkpoint, family) = self.family(Family::Versions);
         let history = History::new(checkpoint, family, self.header.state.compact_revision);
-        let mut records = Records::new(Family::Versions);
+        let mut records = Records::new(Section::Versions);
         let position = match history.append(next, &mut records)? {
             Some(next) => Position::Versions(next),
-            None => Position::Sessions(Vec::new()),
+            None => Position::Records(Section::Sessions, Vec::new()),
         };
         Ok((records, position))
     }
 
-    /// The sessions of the next frame, and the position after them.
-    fn sessions(&self, from: &[u8]) -> Result<(Records, Position), ReadError> {
-        let (checkpoint, family) = self.family(Family::Sessions);
-        let mut records = Records::new(Family::Sessions);
-        let mut disk = checkpoint.raw_iterator_cf_opt(family, history::uncached());
+    /// The records of the next frame of a section other than the versions, and the position after them.
+    fn records(&self, section: Section, from: &[u8]) -> Result<(Records, Position), ReadError> {
+        let (checkpoint, sessions) = self.family(Family::Sessions);
+        let mut options = history::uncached();
+        let (mut disk, next) = match section {
+            Section::Versions | Section::Sessions => {
+                let first = record_keys::change(self.header.state.compact_revision, 0);
+                let next =
+                    self.header.is_upgraded.then_some(Position::Records(Section::Changes, first));
+                (checkpoint.raw_iterator_cf_opt(sessions, options), next)
+            }
+            Section::Changes => {
+                options.set_iterate_upper_bound(CHANGES[1]);
+                let next = Position::Records(Section::Tables, TABLES[0].to_vec());
+                (checkpoint.raw_iterator_opt(options), Some(next))
+            }
+            Section::Tables => {
+                options.set_iterate_upper_bound(TABLES[1]);
+                (checkpoint.raw_iterator_opt(options), None)
+            }
+        };
         disk.seek(from);
-        let mut position = Position::End;
+        let (mut records, mut position) = (Records::new(section), next.unwrap_or(Position::End));
         while let Some((key, value)) = disk.item() {
             if records.is_full() {
-                position = Position::Sessions(key.to_vec());
+                position = Position::Records(section, key.to_vec());
                 break;
             }
             records.append(key, value)?;
@@ -143,7 +160,7 @@ impl CapturedState {
 
     fn encode_frame(&mut self, records: &Records) {
         if records.count > 0 {
-            let kind = kind_of(records.family);
+            let kind = kind_of(records.section);
             self.counts[usize::from(kind) - 1] += records.count;
             self.writer.frame(kind, &records.bytes, &mut self.encoded);
         }

@@ -1,6 +1,6 @@
 //! Writes the pieces of a captured state.
 
-use super::format::{Counts, END, FORMAT, Header, TITLE};
+use super::format::{END, FIRST_FORMAT, FORMAT, Header, TITLE};
 
 /// Encodes one piece after the other; each ends with the checksum of everything up to there.
 #[derive(Debug, Default)]
@@ -13,7 +13,8 @@ impl Writer {
     pub(super) fn header(&mut self, header: &Header, out: &mut Vec<u8>) {
         let start = out.len();
         out.extend_from_slice(TITLE);
-        out.extend_from_slice(&FORMAT.to_be_bytes());
+        let format = if header.is_upgraded { FORMAT } else { FIRST_FORMAT };
+        out.extend_from_slice(&format.to_be_bytes());
         out.extend_from_slice(&header.cluster.0.to_be_bytes());
         out.extend_from_slice(&header.group.get().to_be_bytes());
         out.extend_from_slice(&header.state.encode());
@@ -45,7 +46,7 @@ impl Writer {
     }
 
     /// Appends the end.
-    pub(super) fn end(&mut self, counts: &Counts, out: &mut Vec<u8>) {
+    pub(super) fn end(&mut self, counts: &[u64], out: &mut Vec<u8>) {
         let body: Vec<u8> = counts.iter().flat_map(|count| count.to_be_bytes()).collect();
         self.frame(END, &body, out);
     }

@@ -48,6 +48,15 @@ pub(super) struct DevNode {
     pub(super) client: SocketAddr,
     /// The address for probes and metrics (TCP).
     pub(super) http: SocketAddr,
+    /// The address for clients of etcd (TCP). Directories of release 0.1.0 have none.
+    pub(super) etcd: Option<SocketAddr>,
+}
+
+impl DevNode {
+    /// The address for clients of etcd.
+    pub(super) fn etcd(&self) -> SocketAddr {
+        self.etcd.unwrap_or(self.client)
+    }
 }
 
 /// Options of a new cluster.
@@ -153,7 +162,7 @@ impl DevDirectory {
     /// Checks that the ports of all nodes are free. Otherwise the processes that use them would respond to
     /// the client, in the place of these nodes.
     pub(super) fn check_ports(&self) -> Result<(), DirectoryError> {
-        for DevNode { id: node, peer, client, http } in self.nodes() {
+        for listed @ DevNode { id: node, peer, client, http, etcd: _ } in self.nodes() {
             let in_use = |protocol: &str, address: &SocketAddr, source: std::io::Error| {
                 let address = format!("{protocol} {address}");
                 DirectoryError::PortInUse { address, node: *node, source }
@@ -161,7 +170,9 @@ impl DevDirectory {
             for address in [peer, client] {
                 UdpSocket::bind(address).map_err(|error| in_use("UDP", address, error))?;
             }
-            TcpListener::bind(http).map_err(|error| in_use("TCP", http, error))?;
+            for address in [http, &listed.etcd()] {
+                TcpListener::bind(address).map_err(|error| in_use("TCP", address, error))?;
+            }
         }
         Ok(())
     }
@@ -257,9 +268,11 @@ fn node_config(cluster: &Cluster, node: &DevNode) -> String {
         "# Node {id} of a cluster that `raft-server dev` created. `raft-server config reference`\n\
          # describes every key. Paths are relative to this file.\n\
          cluster_id = \"{}\"\nnode_id = {id}\ndata_dir = \"node-{id}\"\n\
-         listen_http = \"{}\"\n\
+         listen_http = \"{}\"\nlisten_etcd = \"{}\"\netcd_security = \"plain\"\n\
          tls_ca = \"{CA_FILE}\"\ntls_certificate = \"node-{id}.pem\"\ntls_key = \"node-{id}.key\"\n",
-        cluster.cluster_id, node.http
+        cluster.cluster_id,
+        node.http,
+        node.etcd()
     );
     for member in &cluster.nodes {
         text += &format!(
@@ -272,11 +285,18 @@ fn node_config(cluster: &Cluster, node: &DevNode) -> String {
 
 /// Ports that are free now. The system gives none of them to an outgoing connection later.
 fn free_ports(count: usize) -> Result<Vec<DevNode>, std::io::Error> {
-    let reserved = LoopbackPorts::reserve(2 * count, count)?;
+    let reserved = LoopbackPorts::reserve(2 * count, 2 * count)?;
     let udp: Vec<_> = reserved.udp().collect();
-    let nodes = (1..).zip(udp.chunks(2)).zip(reserved.tcp());
+    let tcp: Vec<_> = reserved.tcp().collect();
+    let nodes = (1..).zip(udp.chunks(2)).zip(tcp.chunks(2));
     Ok(nodes
-        .map(|((id, ports), http)| DevNode { id, peer: ports[0], client: ports[1], http })
+        .map(|((id, udp), tcp)| DevNode {
+            id,
+            peer: udp[0],
+            client: udp[1],
+            http: tcp[0],
+            etcd: Some(tcp[1]),
+        })
         .collect())
 }
 
@@ -291,6 +311,7 @@ fn consecutive_ports(base: u16, count: usize) -> Result<Vec<DevNode>, DirectoryE
         peer: at(first),
         client: at(first + 1),
         http: at(first + 2),
+        etcd: Some(at(first + 1)),
     };
     Ok((1..).zip((base..=u16::MAX).step_by(3)).take(count).map(node).collect())
 }

@@ -42,6 +42,9 @@ pub(super) fn next_commands(cluster: &DevCluster, leader: u64) -> String {
     let client = quote(&directory.client_file());
     let http = directory.node(leader).map_or_else(String::new, |node| node.http.to_string());
     let pid = cluster.pid(leader).unwrap_or_default();
+    let endpoints: Vec<_> =
+        directory.nodes().iter().map(|node| format!("http://{}", node.etcd())).collect();
+    let endpoints = endpoints.join(",");
     format!(
         "In another terminal:\n\n  \
            export RAFT_CLIENT={client}\n  \
@@ -52,6 +55,8 @@ pub(super) fn next_commands(cluster: &DevCluster, leader: u64) -> String {
            curl http://{http}/readyz\n  \
            kill -9 {pid}\n  \
            {program} get greeting\n\n\
+         For etcdctl and other programs that are written for etcd:\n\n  \
+           export ETCDCTL_ENDPOINTS={endpoints}\n\n\
          (The `kill` crashes the leader, node {leader}; it is restarted after a few seconds.)\n\
          Ctrl-C stops all nodes; the same command starts them again with their data."
     )

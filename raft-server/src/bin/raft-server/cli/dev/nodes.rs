@@ -70,6 +70,9 @@ impl Nodes {
         if directory.may_bootstrap() {
             command.arg("--bootstrap");
         }
+        if node.etcd.is_none() {
+            command.args(["--listen-etcd", &node.etcd().to_string(), "--etcd-security", "plain"]);
+        }
         // They are meant for another node, and would override the files of all of these.
         for variable in variables_of_one_node() {
             command.env_remove(variable);

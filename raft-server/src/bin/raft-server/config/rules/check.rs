@@ -6,6 +6,7 @@ use raft_core::ClusterId;
 use raft_server::space::RESERVE_BYTES_DEFAULT;
 use raft_transport_quic::tls::TlsFiles;
 
+use super::etcd;
 use super::findings::{Findings, Problem, Warning};
 use super::listen::{families, listen};
 use super::members::{members, node};
@@ -29,6 +30,9 @@ pub(in crate::config) fn check(
     families(listen.peer, &members, &mut findings);
     let raft = raft(&settings, &mut findings);
     let clients = clients(&settings, &mut findings);
+    let etcd = etcd::port(&settings, &mut findings);
+    let services =
+        etcd::services(&settings, (etcd, own.as_ref()), raft.election_timeout_min, &mut findings);
     let cluster = cluster(&settings, &mut findings);
     let access = access(settings.roles.take(), &mut findings);
     let mut file = |key, value, remedy| path(key, value, remedy, &mut findings);
@@ -51,6 +55,8 @@ pub(in crate::config) fn check(
         bootstrap: settings.bootstrap.unwrap_or_default(),
         members,
         listen,
+        etcd,
+        services,
         tls,
         revocation_lists: settings.tls_crl,
         access,

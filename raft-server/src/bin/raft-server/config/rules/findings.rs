@@ -60,6 +60,10 @@ pub(crate) enum Problem {
         "listen_peer and listen_client are both {0} (UDP): peers and clients need different ports"
     )]
     SamePort(SocketAddr),
+    #[error("listen_http and listen_etcd are both {0} (TCP): they need different ports")]
+    SameTcpPort(SocketAddr),
+    #[error("etcd_url `{0}` is not a URL with a port: write it as https://host:2379")]
+    EtcdUrl(String),
     #[error("members names {0} nodes, but at most {MEMBERS_MAX} are supported")]
     TooMany(usize),
     #[error("{0} must be at least 1")]
@@ -118,6 +122,11 @@ pub(crate) enum Warning {
          loopback address or a firewall"
     )]
     HttpNotLoopback(SocketAddr),
+    #[error(
+        "listen_etcd {0} is reachable from other machines and requires no certificate: until authentication is \
+         enabled, whoever reaches it has every right; prefer etcd_security = \"mutual-tls\""
+    )]
+    EtcdWithoutCertificates(SocketAddr),
     #[error(
         "member {member} has the address {address} for peers, which a node that listens at {listen} cannot reach: \
          set listen_peer to [::]:{port}", port = listen.port()

@@ -50,7 +50,7 @@ pub(super) fn families(listen: SocketAddr, members: &[Member], findings: &mut Fi
 }
 
 /// The address that is set, or the member's own address if that is numeric.
-fn listen_address(
+pub(super) fn listen_address(
     findings: &mut Findings,
     key: &'static str,
     set: Option<&str>,

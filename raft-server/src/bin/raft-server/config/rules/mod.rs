@@ -2,6 +2,7 @@
 
 mod check;
 mod compaction;
+mod etcd;
 mod findings;
 mod listen;
 mod members;

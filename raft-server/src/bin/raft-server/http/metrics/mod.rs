@@ -8,4 +8,4 @@ mod process;
 mod scrape;
 mod snapshots;
 
-pub(super) use scrape::{CONTENT_TYPE, page};
+pub(crate) use scrape::{CONTENT_TYPE, page};

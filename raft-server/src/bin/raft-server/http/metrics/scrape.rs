@@ -19,11 +19,10 @@ use super::snapshots;
 use crate::http::watched::{Watched, unix_seconds};
 
 /// The media type of the page.
-pub(in crate::http) const CONTENT_TYPE: &str =
-    "application/openmetrics-text; version=1.0.0; charset=utf-8";
+pub(crate) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The page with the present values.
-pub(in crate::http) async fn page(watched: &Watched) -> Result<String, fmt::Error> {
+pub(crate) async fn page(watched: &Watched) -> Result<String, fmt::Error> {
     let scrape = Scrape {
         status: watched.node.status().await,
         peers: watched.transport.status(),

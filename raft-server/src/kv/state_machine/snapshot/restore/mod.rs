@@ -12,12 +12,14 @@ use super::super::database::{Database, Family};
 use super::super::directory::OwnedDirectory;
 use super::super::layout::{self, DamagedRecord, SessionRecord, State, VERSIONS, Version};
 use super::super::options::KvOptions;
-use super::super::session_index;
+use super::super::tables::{self, Tables};
+use super::super::{record_keys, session_index};
 use super::error::RestoreError;
-use super::format::Header;
+use super::format::{Header, Section};
 use super::reader::Reader;
 use super::version_key;
 use crate::kv::data::Revision;
+use crate::kv::messages::store::Changes;
 
 /// Where a captured state may come from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -122,7 +124,7 @@ fn restore_frame(
 ) -> Result<bool, RestoreError> {
     let mut batch = WriteBatch::default();
     let mut failure = None;
-    let exists = reader.frame(&mut |family, key, value| match check_record(family, key, value)
+    let exists = reader.frame(&mut |section, key, value| match check_record(section, key, value)
         .map_err(|damaged| damaged.to_string())?
     {
         Some((key, at)) => files.add(key, at, value).map_err(|error| {
@@ -130,9 +132,13 @@ fn restore_frame(
             failure = Some(error);
             reason
         }),
+        None if section != Section::Sessions => {
+            batch.put(key, value);
+            Ok(())
+        }
         None => {
             let id = layout::decode_session_key(key).map_err(|damaged| damaged.to_string())?;
-            batch.put_cf(database.family(family), key, value);
+            batch.put_cf(database.family(Family::Sessions), key, value);
             session_index::put(&mut batch, id, value);
             Ok(())
         }
@@ -149,19 +155,24 @@ fn restore_frame(
 /// Checks that a record decodes: a read of it may not fail later. Returns the user's key and the
 /// revision of a version.
 pub(super) fn check_record(
-    family: Family,
+    section: Section,
     key: &[u8],
     value: &[u8],
 ) -> Result<Option<(Vec<u8>, Revision)>, DamagedRecord> {
-    match family {
-        Family::Versions => {
+    match section {
+        Section::Versions => {
             let (key, at) = version_key::decode(key)?;
             if !value.is_empty() && Version::decode(value)?.modified != at {
                 return Err(DamagedRecord { family: VERSIONS, bytes: value.len() });
             }
             Ok(Some((key, at)))
         }
-        Family::Sessions => {
+        Section::Changes => {
+            record_keys::revision_of_change(key)?;
+            tables::decode::<Changes>(value).map(|_| None)
+        }
+        Section::Tables => Tables::default().add_record(key, value).map(|()| None),
+        Section::Sessions => {
             layout::decode_session_key(key)?;
             SessionRecord::decode(value)?;
             Ok(None)

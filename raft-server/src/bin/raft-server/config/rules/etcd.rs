@@ -1,0 +1,87 @@
+//! The rules for etcd's API, watches and leases.
+
+use std::time::Duration;
+
+use hyper::Uri;
+use raft_server::kv::services::ServiceOptions;
+
+use super::findings::{Findings, Problem, Warning};
+use super::listen::listen_address;
+use crate::config::etcd::{EtcdPort, EtcdSecurity};
+use crate::config::member::Member;
+use crate::config::settings::Settings;
+
+/// The port, if it is enabled.
+pub(super) fn port(settings: &Settings, findings: &mut Findings) -> Option<EtcdPort> {
+    let text = settings.listen_etcd.as_deref().filter(|text| *text != "off")?;
+    let listen = listen_address(findings, "listen_etcd", Some(text), None);
+    let security = settings.etcd_security.unwrap_or_default();
+    if listen.port() != 0
+        && settings.listen_http.as_deref().and_then(|it| it.parse().ok()) == Some(listen)
+    {
+        findings.problems.push(Problem::SameTcpPort(listen));
+    }
+    if security != EtcdSecurity::MutualTls && !listen.ip().is_loopback() {
+        findings.warnings.push(Warning::EtcdWithoutCertificates(listen));
+    }
+    Some(EtcdPort { listen, security })
+}
+
+/// The options of the services.
+pub(super) fn services(
+    settings: &Settings,
+    (port, own): (Option<EtcdPort>, Option<&Member>),
+    election_timeout: Duration,
+    findings: &mut Findings,
+) -> ServiceOptions {
+    let mut options = ServiceOptions::default();
+    options.name = settings.etcd_name.clone().unwrap_or_default();
+    options.client_urls.extend(port.map(|port| url(settings, port, own, findings)));
+    options.election_timeout = election_timeout;
+    for (key, set, time) in [
+        ("etcd_progress_interval", settings.etcd_progress_interval, &mut options.progress_interval),
+        ("etcd_token_idle_time", settings.etcd_token_idle_time, &mut options.token_idle_time_max),
+    ] {
+        *time = set.map_or(*time, |span| span.0.min(Duration::from_secs(u32::MAX.into())));
+        findings.problems.extend(time.is_zero().then_some(Problem::Zero(key)));
+    }
+    let event_bytes =
+        settings.limit_event_bytes.map(|it| usize::try_from(it.0).unwrap_or(usize::MAX));
+    let limits = &mut options.limits;
+    for (key, set, limit) in [
+        ("limit_watches", settings.limit_watches, &mut limits.watches_max),
+        ("limit_event_bytes", event_bytes, &mut limits.event_bytes_max),
+        ("limit_leases", settings.limit_leases, &mut limits.leases_max),
+        ("limit_keep_alives", settings.limit_keep_alives, &mut limits.keep_alives_max),
+    ] {
+        *limit = set.unwrap_or(*limit);
+        findings.problems.extend((*limit == 0).then_some(Problem::Zero(key)));
+    }
+    options
+}
+
+/// Where clients reach the port.
+fn url(
+    settings: &Settings,
+    port: EtcdPort,
+    own: Option<&Member>,
+    findings: &mut Findings,
+) -> String {
+    let scheme = if port.security == EtcdSecurity::Plain { "http" } else { "https" };
+    if let Some(url) = &settings.etcd_url {
+        let is_valid = |url: Uri| {
+            matches!(url.scheme_str(), Some("http" | "https"))
+                && url.port().is_some()
+                && url.path() == "/"
+        };
+        if !url.parse().is_ok_and(is_valid) {
+            findings.problems.push(Problem::EtcdUrl(url.clone()));
+        }
+        return url.trim_end_matches('/').to_owned();
+    }
+    let host = own.and_then(|own| Some(own.client.rsplit_once(':')?.0));
+    match host.filter(|_| port.listen.ip().is_unspecified()) {
+        Some(host) => format!("{scheme}://{host}:{}", port.listen.port()),
+        None => format!("{scheme}://{}", port.listen),
+    }
+}

@@ -1,0 +1,136 @@
+//! One call of a method, in either encoding.
+
+use std::sync::Arc;
+use std::task::Poll;
+
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt, Stream, StreamExt};
+use tokio::time::timeout;
+
+use super::encoding::{Encoding, Message};
+use super::input::Input;
+use super::output::{self, Response};
+use super::peer::Peer;
+use crate::kv::messages::Error;
+use crate::kv::services::{Caller, Services, Share};
+
+/// Responses of a stream that are ready together are written together, up to this length.
+const CHUNK_BYTES_MAX: usize = 64 << 10;
+/// A stream that requires a leader ends after so many election timeouts without one.
+const TIMEOUTS_WITHOUT_LEADER: u32 = 3;
+
+/// A call whose method is known.
+pub(super) struct Call {
+    pub(super) peer: Arc<Peer>,
+    pub(super) caller: Caller,
+    pub(super) encoding: Encoding,
+    pub(super) requires_leader: bool,
+    /// For the budget of calls.
+    pub(super) _share: Share,
+}
+
+impl Call {
+    pub(super) fn services(&self) -> &Services {
+        &self.peer.port.services
+    }
+
+    /// Reads the only request.
+    pub(super) async fn request<M: Message>(&self, input: &mut Input) -> Result<M, Error> {
+        self.encoding.decode(input.only().await?)
+    }
+
+    pub(super) fn requests<M: Message>(
+        &self,
+        input: Input,
+    ) -> BoxStream<'static, Result<M, Error>> {
+        let encoding = self.encoding;
+        let next = move |mut input: Input| async move {
+            let Some(bytes) = input.next().await? else { return Ok(None) };
+            Ok(Some((encoding.decode(bytes)?, input)))
+        };
+        stream::try_unfold(input, next).boxed()
+    }
+
+    pub(super) fn respond<M: Message>(&self, response: &M) -> Result<Response, Error> {
+        let mut bytes = Vec::new();
+        self.encoding.encode(response, &mut bytes)?;
+        Ok(output::success(self.encoding, Some(self.charged(bytes)), None))
+    }
+
+    /// Responds with a stream, which ends with its first error. It is read only as fast as the client receives.
+    pub(super) fn respond_all<M: Message>(
+        self,
+        responses: impl Stream<Item = Result<M, Error>> + Send + 'static,
+    ) -> Response {
+        let (encoding, mut responses) = (self.encoding, Box::pin(responses.fuse()));
+        let (mut interruption, mut failure) = (Box::pin(self.interruption()), None);
+        let chunks = stream::poll_fn(move |cx| {
+            let (mut chunk, mut has_ended) = (Vec::new(), false);
+            if failure.is_none()
+                && let Poll::Ready(error) = interruption.poll_unpin(cx)
+            {
+                failure = Some(error);
+            }
+            while failure.is_none() && !has_ended && chunk.len() < CHUNK_BYTES_MAX {
+                let Poll::Ready(next) = responses.poll_next_unpin(cx) else { break };
+                has_ended = next.is_none();
+                failure = next.and_then(|next| {
+                    next.and_then(|it| encoding.encode_item(&it, &mut chunk)).err()
+                });
+            }
+            if !chunk.is_empty() {
+                return Poll::Ready(Some(Ok(self.charged(chunk))));
+            }
+            if failure.is_some() || has_ended {
+                Poll::Ready(failure.clone().map(Err))
+            } else {
+                Poll::Pending
+            }
+        });
+        output::success(encoding, None, Some(chunks.boxed()))
+    }
+
+    /// A chunk of the response.
+    pub(super) fn charged(&self, bytes: Vec<u8>) -> Bytes {
+        output::charged(&self.peer, bytes)
+    }
+
+    /// Waits until a call that may last long must end: its client turns to another member then.
+    pub(super) fn interruption(&self) -> impl Future<Output = Error> + Send + use<> {
+        let (services, requires_leader) = (self.services().clone(), self.requires_leader);
+        let mut stopping = self.peer.port.stopping.subscribe();
+        async move {
+            let mut leadership = services.node().subscribe();
+            let time_max = TIMEOUTS_WITHOUT_LEADER * services.election_timeout();
+            let without_leader = async {
+                while leadership.wait_for(|known| known.leader.is_none()).await.is_ok() {
+                    if timeout(time_max, leadership.wait_for(|known| known.leader.is_some()))
+                        .await
+                        .is_err()
+                    {
+                        return;
+                    }
+                }
+            };
+            tokio::select! {
+                biased;
+                () = stopping.wait_for(|stops| *stops).map(drop) => Error::STOPPED,
+                _ = services.node().stopped() => Error::STOPPED,
+                () = without_leader, if requires_leader => Error::NO_LEADER,
+            }
+        }
+    }
+
+    /// Waits for a response that may take long.
+    pub(super) async fn unless_interrupted<T>(
+        &self,
+        response: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        tokio::select! {
+            biased;
+            response = response => response,
+            error = self.interruption() => Err(error),
+        }
+    }
+}

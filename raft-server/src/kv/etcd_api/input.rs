@@ -1,0 +1,195 @@
+//! Splits the body of a request into messages, and bounds each before it is decoded.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes, BytesMut};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use tokio::time::{Instant, timeout_at};
+
+use super::encoding::{Encoding, PREFIX_BYTES, RECEIVED_BYTES_MAX};
+use super::peer::SMALL_BYTES;
+use crate::kv::messages::{Code, Error};
+use crate::kv::services::{Budget, Share};
+
+/// The longest message in JSON: base64 makes bytes a third longer.
+const JSON_BYTES_MAX: usize = 3 << 20;
+/// The depth of a message in JSON, and the number of its values.
+const JSON_DEPTH_MAX: usize = 100;
+const JSON_VALUES_MAX: usize = 100_000;
+/// The time from the first byte of a message to its last.
+const MESSAGE_TIME_MAX: Duration = Duration::from_secs(60);
+
+/// The messages of a request.
+pub(super) struct Input {
+    body: Incoming,
+    encoding: Encoding,
+    budget: Arc<Budget>,
+    /// Received, and not yet in `message`.
+    chunk: Bytes,
+    /// The bytes of the next message so far.
+    message: BytesMut,
+    /// For those bytes, and then for the last message while it is served.
+    shares: Vec<Share>,
+    deadline: Option<Instant>,
+    json: JsonScan,
+}
+
+impl Input {
+    pub(super) fn new(body: Incoming, encoding: Encoding, budget: Arc<Budget>) -> Self {
+        let (chunk, message, json) = Default::default();
+        Self { body, encoding, budget, chunk, message, shares: Vec::new(), deadline: None, json }
+    }
+
+    /// The only message of a call. An empty body in JSON is an empty message.
+    pub(super) async fn only(&mut self) -> Result<Bytes, Error> {
+        self.deadline = Some(Instant::now() + MESSAGE_TIME_MAX);
+        let message = self.next().await?;
+        match self.encoding {
+            Encoding::Json => Ok(message.unwrap_or_else(|| Bytes::from_static(b"{}"))),
+            Encoding::Grpc => message.ok_or_else(|| invalid("the request has no message")),
+        }
+    }
+
+    /// The next message; `None` at the end of the body. The future may be dropped at any time.
+    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Error> {
+        if self.message.is_empty() {
+            self.shares.clear();
+        }
+        loop {
+            if let Some(message) = self.split()? {
+                self.deadline = None;
+                return Ok(Some(message));
+            }
+            if !self.message.is_empty() {
+                self.deadline.get_or_insert_with(|| Instant::now() + MESSAGE_TIME_MAX);
+            }
+            let frame = match self.deadline {
+                Some(deadline) => {
+                    timeout_at(deadline, self.body.frame()).await.map_err(|_| Error::TIMED_OUT)?
+                }
+                None => self.body.frame().await,
+            };
+            match frame {
+                Some(Ok(frame)) => self.chunk = frame.into_data().unwrap_or_default(),
+                Some(Err(error)) => return Err(Error::new(Code::Cancelled, error.to_string())),
+                None if self.message.is_empty() => return Ok(None),
+                None => return Err(invalid("the request ends within a message")),
+            }
+        }
+    }
+
+    /// Moves the bytes of the next message out of the chunk. Returns it if it is complete.
+    fn split(&mut self) -> Result<Option<Bytes>, Error> {
+        if self.encoding == Encoding::Json {
+            if self.message.is_empty() {
+                self.chunk.advance(self.chunk.len() - self.chunk.trim_ascii_start().len());
+            }
+            let end = self.json.end_in(&self.chunk)?;
+            self.append(end.unwrap_or(self.chunk.len()))?;
+            if self.message.len() > JSON_BYTES_MAX {
+                return Err(Error::TOO_LARGE);
+            }
+            return Ok(end.map(|_| std::mem::take(&mut self.message).freeze()));
+        }
+        self.append(PREFIX_BYTES.saturating_sub(self.message.len()))?;
+        let Some(&[is_compressed, a, b, c, d]) = self.message.first_chunk() else {
+            return Ok(None);
+        };
+        if is_compressed != 0 {
+            return Err(Error::new(Code::Unimplemented, "compressed messages are not supported"));
+        }
+        let length = u32::from_be_bytes([a, b, c, d]) as usize;
+        if length > RECEIVED_BYTES_MAX {
+            let text = format!(
+                "grpc: received message larger than max ({length} vs. {RECEIVED_BYTES_MAX})"
+            );
+            return Err(Error::new(Code::ResourceExhausted, text));
+        }
+        self.append(PREFIX_BYTES + length - self.message.len())?;
+        let is_complete = self.message.len() == PREFIX_BYTES + length;
+        Ok(is_complete.then(|| std::mem::take(&mut self.message).freeze().split_off(PREFIX_BYTES)))
+    }
+
+    /// A request that waited for the budget would hold the window of its connection, which those with a share need.
+    fn append(&mut self, bytes_max: usize) -> Result<(), Error> {
+        let bytes = self.chunk.split_to(bytes_max.min(self.chunk.len()));
+        let length = self.message.len() + bytes.len();
+        while length > SMALL_BYTES * (1 + self.shares.len()) {
+            self.shares.push(self.budget.take(SMALL_BYTES).ok_or(Error::TOO_MANY_REQUESTS)?);
+        }
+        self.message.extend_from_slice(&bytes);
+        Ok(())
+    }
+}
+
+/// Finds the end of an object in JSON.
+#[derive(Default, Debug)]
+struct JsonScan {
+    depth: usize,
+    values: usize,
+    is_in_string: bool,
+    is_escaped: bool,
+}
+
+impl JsonScan {
+    /// Continues with the next bytes. Returns how many of them belong to the object, if it ends in them.
+    fn end_in(&mut self, bytes: &[u8]) -> Result<Option<usize>, Error> {
+        for (place, byte) in bytes.iter().enumerate() {
+            match byte {
+                _ if self.is_escaped => self.is_escaped = false,
+                b'\\' if self.is_in_string => self.is_escaped = true,
+                b'"' if self.depth > 0 => self.is_in_string = !self.is_in_string,
+                _ if self.is_in_string => {}
+                b'{' => self.depth += 1,
+                _ if self.depth == 0 => {
+                    return Err(invalid("the request is not an object in JSON"));
+                }
+                b'[' => self.depth += 1,
+                b'}' | b']' => self.depth -= 1,
+                b',' => self.values += 1,
+                _ => {}
+            }
+            self.values += usize::from(!self.is_in_string && matches!(byte, b'{' | b'['));
+            if self.depth > JSON_DEPTH_MAX || self.values > JSON_VALUES_MAX {
+                return Err(invalid("the request is nested too deeply, or has too many values"));
+            }
+            if self.depth == 0 {
+                *self = Self::default();
+                return Ok(Some(place + 1));
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn invalid(text: &'static str) -> Error {
+    Error::new(Code::InvalidArgument, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn object_ends_at_its_last_brace_wherever_the_chunks_end() {
+        let object = br#"{"a":"}\"{\\","b":[{},[]]}"#;
+        let text = [&object[..], b"{}"].concat();
+        for cut in 0..object.len() {
+            let mut scan = JsonScan::default();
+            assert_eq!(scan.end_in(&text[..cut]), Ok(None));
+            assert_eq!(scan.end_in(&text[cut..]), Ok(Some(object.len() - cut)));
+        }
+    }
+
+    #[test]
+    fn deep_and_wide_objects_are_refused_before_they_are_decoded() {
+        let (deep, wide) = ("[".repeat(JSON_DEPTH_MAX), "0,".repeat(JSON_VALUES_MAX));
+        for text in
+            [format!(r#"{{"a":{deep}"#), format!(r#"{{"a":[{wide}"#), "]".into(), "\"".into()]
+        {
+            assert!(JsonScan::default().end_in(text.as_bytes()).is_err());
+        }
+    }
+}

@@ -1,0 +1,22 @@
+//! The port for clients of etcd: gRPC, its JSON form, and the pages `/version`, `/health` and `/metrics`.
+//!
+//! [`EtcdApi`] accepts TCP connections. A request becomes a `call`, whose `input` and `output` are in one of the two
+//! encodings, and `routes` passes it to a method of the [services](super::services).
+
+mod authority;
+mod beginning;
+mod call;
+mod config;
+mod connection;
+mod encoding;
+mod input;
+mod listener;
+mod output;
+mod pages;
+mod peer;
+mod ranges;
+mod request;
+mod routes;
+
+pub use config::{EtcdApiConfig, MetricsPage, Security};
+pub use listener::EtcdApi;

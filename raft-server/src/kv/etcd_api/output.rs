@@ -1,0 +1,126 @@
+//! Makes the responses of HTTP.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::BoxStream;
+use hyper::body::{Frame, SizeHint};
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::{HeaderMap, StatusCode};
+use tonic::Status;
+
+use super::encoding::{Encoding, http_status, json_error, json_stream_error};
+use super::peer::{Peer, SMALL_BYTES};
+use crate::kv::messages::Error;
+use crate::kv::services::Share;
+
+pub(super) type Response = hyper::Response<Body>;
+pub(super) type Chunks = BoxStream<'static, Result<Bytes, Error>>;
+
+pub(super) const JSON: &str = "application/json";
+pub(super) const TEXT: &str = "text/plain; charset=utf-8";
+
+/// The body of a response: one chunk, further ones, and for gRPC the status.
+#[derive(Default)]
+pub(super) struct Body {
+    first: Option<Bytes>,
+    rest: Option<Chunks>,
+    lacks_status: bool,
+}
+
+/// The response of a call that has not failed yet.
+pub(super) fn success(encoding: Encoding, first: Option<Bytes>, rest: Option<Chunks>) -> Response {
+    let is_grpc = encoding == Encoding::Grpc;
+    let mut response = Response::new(Body { first, rest, lacks_status: is_grpc });
+    let content_type = if is_grpc { "application/grpc" } else { JSON };
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+pub(super) fn failure(encoding: Encoding, error: &Error) -> Response {
+    match encoding {
+        Encoding::Grpc => Status::new(error.code(), error.text()).into_http(),
+        Encoding::Json => page(http_status(error), JSON, json_error(error)),
+    }
+}
+
+pub(super) fn page(
+    status: StatusCode,
+    content_type: &'static str,
+    text: impl Into<Bytes>,
+) -> Response {
+    let mut response = Response::new(Body { first: Some(text.into()), ..Body::default() });
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    response
+}
+
+/// A chunk that counts for the budgets of its client until it is written to the connection.
+pub(super) fn charged(peer: &Peer, bytes: Vec<u8>) -> Bytes {
+    if bytes.len() <= SMALL_BYTES {
+        return bytes.into();
+    }
+    Bytes::from_owner(Charged { _shares: peer.charge_response(bytes.len()), bytes })
+}
+
+struct Charged {
+    bytes: Vec<u8>,
+    _shares: [Share; 2],
+}
+
+impl AsRef<[u8]> for Charged {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl hyper::body::Body for Body {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        let next = match (self.first.take(), &mut self.rest) {
+            (Some(first), _) => Some(Ok(first)),
+            (None, Some(rest)) => ready!(rest.poll_next_unpin(cx)),
+            (None, None) => None,
+        };
+        let error = match next {
+            Some(Ok(chunk)) => return Poll::Ready(Some(Ok(Frame::data(chunk)))),
+            Some(Err(error)) => Some(error),
+            None => None,
+        };
+        self.rest = None;
+        let last = if std::mem::take(&mut self.lacks_status) {
+            Some(Frame::trailers(trailers(error.as_ref())))
+        } else {
+            error.map(|error| Frame::data(json_stream_error(&error).into()))
+        };
+        Poll::Ready(last.map(Ok))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.first.is_none() && self.rest.is_none() && !self.lacks_status
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        if self.rest.is_some() || self.lacks_status {
+            return SizeHint::default();
+        }
+        SizeHint::with_exact(self.first.as_ref().map_or(0, |first| first.len() as u64))
+    }
+}
+
+fn trailers(error: Option<&Error>) -> HeaderMap {
+    let mut trailers = HeaderMap::with_capacity(2);
+    let status =
+        error.map_or_else(|| Status::ok(""), |error| Status::new(error.code(), error.text()));
+    // The text is percent-encoded, so every one fits into a header.
+    let _ = status.add_header(&mut trailers);
+    trailers
+}

@@ -1,0 +1,105 @@
+//! Tells gRPC, JSON and pages apart, and refuses web pages.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use hyper::body::Incoming;
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, ORIGIN};
+use hyper::http::request::Parts;
+use hyper::http::uri::Authority;
+use hyper::{Request, StatusCode};
+
+use super::call::Call;
+use super::encoding::Encoding;
+use super::input::Input;
+use super::output::{self, Response, TEXT};
+use super::peer::Peer;
+use super::{pages, routes};
+use crate::kv::messages::{Code, Error};
+
+pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Response {
+    let (head, body) = request.into_parts();
+    let path = head.uri.path();
+    // A web page cannot send this type without the consent of the server.
+    let is_grpc = header(&head, CONTENT_TYPE.as_str()).starts_with(b"application/grpc");
+    if !is_grpc && let Some(reason) = sign_of_a_web_page(&peer, &head) {
+        return output::page(
+            StatusCode::FORBIDDEN,
+            TEXT,
+            format!("requests of web pages are refused: {reason}\n"),
+        );
+    }
+    let (encoding, method) =
+        match path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/")) {
+            _ if is_grpc => (Encoding::Grpc, routes::method(Encoding::Grpc, path)),
+            Some(path) => (Encoding::Json, routes::method(Encoding::Json, path)),
+            None if !matches!(head.method, hyper::Method::GET | hyper::Method::HEAD) => {
+                return plain(StatusCode::METHOD_NOT_ALLOWED);
+            }
+            None => {
+                return pages::get(&peer.port, &head.uri)
+                    .await
+                    .unwrap_or_else(|| plain(StatusCode::NOT_FOUND));
+            }
+        };
+    match method {
+        Some(method) if head.method == hyper::Method::POST => {
+            let input = Input::new(body, encoding, Arc::clone(&peer.request_bytes));
+            let served = async { method(call(peer, &head, encoding)?, input).await };
+            served.await.unwrap_or_else(|error| output::failure(encoding, &error))
+        }
+        Some(_) => plain(StatusCode::METHOD_NOT_ALLOWED),
+        None if is_grpc => output::failure(
+            encoding,
+            &Error::new(Code::Unimplemented, format!("unknown method {path}")),
+        ),
+        None => plain(StatusCode::NOT_FOUND),
+    }
+}
+
+fn call(peer: Arc<Peer>, head: &Parts, encoding: Encoding) -> Result<Call, Error> {
+    let share = peer.calls.take(1).ok_or(Error::TOO_MANY_REQUESTS)?;
+    let requires_leader =
+        ["hasleader", "grpc-metadata-hasleader"].iter().any(|name| header(head, name) == b"true");
+    if requires_leader && peer.port.services.node().leadership().leader.is_none() {
+        return Err(Error::NO_LEADER);
+    }
+    let token = ["token", AUTHORIZATION.as_str()].map(|name| header(head, name));
+    let caller = match token.into_iter().find(|token| !token.is_empty()) {
+        Some(token) => peer.caller.with_token(token.strip_prefix(b"Bearer ").unwrap_or(token)),
+        None => peer.caller.clone(),
+    };
+    Ok(Call { peer, caller, encoding, requires_leader, _share: share })
+}
+
+/// Any page that a developer visits can send requests to a port on that machine, and read the responses once its
+/// name resolves to a loopback address.
+fn sign_of_a_web_page(peer: &Peer, head: &Parts) -> Option<&'static str> {
+    if head.headers.contains_key(ORIGIN) {
+        return Some("the request has the header Origin");
+    }
+    if !peer.is_local_plain_text {
+        return None;
+    }
+    // The third type of forms is that of `curl -d`. Browsers send it with an origin.
+    let content_type = header(head, CONTENT_TYPE.as_str()).to_ascii_lowercase();
+    if content_type.starts_with(b"text/plain") || content_type.starts_with(b"multipart/") {
+        return Some("send the content type application/json");
+    }
+    let named = Authority::try_from(header(head, HOST.as_str())).ok();
+    let host = head.uri.host().or_else(|| named.as_ref().map(Authority::host))?;
+    let is_advertised =
+        |url: &String| url.parse::<hyper::Uri>().is_ok_and(|url| url.host() == Some(host));
+    let is_own = host.eq_ignore_ascii_case("localhost")
+        || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        || peer.port.config.clients.services.client_urls.iter().any(is_advertised);
+    (!is_own).then_some("the host must be localhost, an IP address, or the one in etcd_url")
+}
+
+fn header<'a>(head: &'a Parts, name: &str) -> &'a [u8] {
+    head.headers.get(name).map_or(&[], HeaderValue::as_bytes)
+}
+
+fn plain(status: StatusCode) -> Response {
+    output::page(status, TEXT, format!("{}\n", status.canonical_reason().unwrap_or_default()))
+}

@@ -1,0 +1,162 @@
+//! The methods, with their paths in gRPC and in JSON.
+
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
+use prost::Message;
+
+use super::call::Call;
+use super::encoding::Encoding;
+use super::input::Input;
+use super::output::Response;
+use crate::kv::messages::etcd::health_check_response::ServingStatus;
+use crate::kv::messages::etcd::request_op::Request;
+use crate::kv::messages::etcd::{
+    Empty, HealthCheckRequest, HealthCheckResponse, TxnRequest, TxnResponse,
+};
+use crate::kv::messages::store::auth_change::Change;
+use crate::kv::messages::{Code, Error, check_nesting};
+
+/// Serves a call of one method.
+pub(super) type Method = fn(Call, Input) -> BoxFuture<'static, Result<Response, Error>>;
+
+/// A method with one request and one response.
+macro_rules! unary {
+    ($method:ident $(, $convert:expr)?) => {
+        |call, mut input| {
+            Box::pin(async move {
+                let request = call.request(&mut input).await?;
+                $(let request = $convert(request);)?
+                call.respond(&call.services().$method(&call.caller, request).await?)
+            })
+        }
+    };
+}
+
+/// The same for one that waits for other clients.
+macro_rules! waiting {
+    ($method:ident) => {
+        |call, mut input| {
+            Box::pin(async move {
+                let request = call.request(&mut input).await?;
+                let response = call.services().$method(&call.caller, request);
+                call.respond(&call.unless_interrupted(response).await?)
+            })
+        }
+    };
+}
+
+/// Each row has the path in gRPC, the paths in JSON after `/v3/`, and the method.
+macro_rules! routes {
+    ($($grpc:literal, $($json:literal)|* => $method:expr;)+) => {
+        /// The method of a path. In JSON it lacks the version.
+        pub(super) fn method(encoding: Encoding, path: &str) -> Option<Method> {
+            match (encoding, path) {
+                $((Encoding::Grpc, $grpc) $(| (Encoding::Json, $json))* => Some($method),)+
+                _ => None,
+            }
+        }
+    };
+}
+
+routes! {
+    "/etcdserverpb.KV/Range", "kv/range" => |call, input| range(call, input).boxed();
+    "/etcdserverpb.KV/Put", "kv/put" => unary!(put);
+    "/etcdserverpb.KV/DeleteRange", "kv/deleterange" => unary!(delete_range);
+    "/etcdserverpb.KV/Txn", "kv/txn" => |call, input| txn(call, input).boxed();
+    "/etcdserverpb.KV/Compact", "kv/compaction" => waiting!(compact);
+    "/etcdserverpb.Watch/Watch", "watch" => |call, input| watch(call, input).boxed();
+
+    "/etcdserverpb.Lease/LeaseGrant", "lease/grant" => unary!(lease_grant);
+    "/etcdserverpb.Lease/LeaseRevoke", "lease/revoke" | "kv/lease/revoke" => unary!(lease_revoke);
+    "/etcdserverpb.Lease/LeaseKeepAlive", "lease/keepalive" => |call, input| keep_alive(call, input).boxed();
+    "/etcdserverpb.Lease/LeaseTimeToLive", "lease/timetolive" | "kv/lease/timetolive" => unary!(lease_time_to_live);
+    "/etcdserverpb.Lease/LeaseLeases", "lease/leases" | "kv/lease/leases" => unary!(lease_leases);
+
+    "/etcdserverpb.Cluster/MemberAdd", "cluster/member/add" => unary!(member_add);
+    "/etcdserverpb.Cluster/MemberRemove", "cluster/member/remove" => unary!(member_remove);
+    "/etcdserverpb.Cluster/MemberUpdate", "cluster/member/update" => unary!(member_update);
+    "/etcdserverpb.Cluster/MemberPromote", "cluster/member/promote" => unary!(member_promote);
+    "/etcdserverpb.Cluster/MemberList", "cluster/member/list" => unary!(member_list);
+
+    "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm" => unary!(alarm);
+    "/etcdserverpb.Maintenance/Status", "maintenance/status" => unary!(status);
+    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment" => unary!(defragment);
+    "/etcdserverpb.Maintenance/Hash", "maintenance/hash" => unary!(hash_store);
+    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv" => unary!(hash_kv);
+    "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership" => unary!(move_leader);
+
+    "/etcdserverpb.Auth/AuthEnable", "auth/enable" => unary!(change_auth, |_: Empty| Change::SetEnabled(true));
+    "/etcdserverpb.Auth/AuthDisable", "auth/disable" => unary!(change_auth, |_: Empty| Change::SetEnabled(false));
+    "/etcdserverpb.Auth/AuthStatus", "auth/status" => unary!(auth_status);
+    "/etcdserverpb.Auth/Authenticate", "auth/authenticate" => unary!(authenticate);
+    "/etcdserverpb.Auth/UserAdd", "auth/user/add" => unary!(change_auth, Change::AddUser);
+    "/etcdserverpb.Auth/UserGet", "auth/user/get" => unary!(user_get);
+    "/etcdserverpb.Auth/UserList", "auth/user/list" => unary!(user_list);
+    "/etcdserverpb.Auth/UserDelete", "auth/user/delete" => unary!(change_auth, Change::DeleteUser);
+    "/etcdserverpb.Auth/UserChangePassword", "auth/user/changepw" => unary!(change_auth, Change::ChangePassword);
+    "/etcdserverpb.Auth/UserGrantRole", "auth/user/grant" => unary!(change_auth, Change::GrantRole);
+    "/etcdserverpb.Auth/UserRevokeRole", "auth/user/revoke" => unary!(change_auth, Change::RevokeRole);
+    "/etcdserverpb.Auth/RoleAdd", "auth/role/add" => unary!(change_auth, Change::AddRole);
+    "/etcdserverpb.Auth/RoleGet", "auth/role/get" => unary!(role_get);
+    "/etcdserverpb.Auth/RoleList", "auth/role/list" => unary!(role_list);
+    "/etcdserverpb.Auth/RoleDelete", "auth/role/delete" => unary!(change_auth, Change::DeleteRole);
+    "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant" => unary!(change_auth, Change::GrantPermission);
+    "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke" => unary!(change_auth, Change::RevokePermission);
+
+    "/v3lockpb.Lock/Lock", "lock/lock" => waiting!(lock);
+    "/v3lockpb.Lock/Unlock", "lock/unlock" => unary!(unlock);
+    "/v3electionpb.Election/Campaign", "election/campaign" => waiting!(campaign);
+    "/v3electionpb.Election/Proclaim", "election/proclaim" => unary!(proclaim);
+    "/v3electionpb.Election/Leader", "election/leader" => unary!(leader);
+    "/v3electionpb.Election/Observe", "election/observe" => |call, input| observe(call, input).boxed();
+    "/v3electionpb.Election/Resign", "election/resign" => unary!(resign);
+
+    "/grpc.health.v1.Health/Check", => |call, input| check_health(call, input).boxed();
+}
+
+async fn range(call: Call, mut input: Input) -> Result<Response, Error> {
+    let request = call.request(&mut input).await?;
+    call.range(request).await
+}
+
+async fn txn(call: Call, mut input: Input) -> Result<Response, Error> {
+    let bytes = input.only().await?;
+    if call.encoding == Encoding::Grpc {
+        check_nesting(&bytes)?;
+    }
+    let request: TxnRequest = call.encoding.decode(bytes)?;
+    if !request.ops().all(|op| matches!(op, Request::RequestRange(_))) {
+        return call.respond(&call.services().txn(&call.caller, request).await?);
+    }
+    let read = || call.services().txn(&call.caller, request.clone());
+    call.respond(&call.read_within_budget(read, TxnResponse::encoded_len).await?)
+}
+
+async fn watch(call: Call, input: Input) -> Result<Response, Error> {
+    let responses = call.services().watch(call.caller.clone(), call.requests(input));
+    Ok(call.respond_all(responses))
+}
+
+async fn keep_alive(call: Call, input: Input) -> Result<Response, Error> {
+    let mut responses =
+        call.services().lease_keep_alive(call.caller.clone(), call.requests(input)).boxed();
+    // With the status 200, Patroni takes an error for the end of its lease.
+    let first = match call.encoding {
+        Encoding::Json => call.unless_interrupted(responses.try_next()).await?,
+        Encoding::Grpc => None,
+    };
+    Ok(call.respond_all(stream::iter(first.map(Ok)).chain(responses)))
+}
+
+async fn observe(call: Call, mut input: Input) -> Result<Response, Error> {
+    let responses = call.services().observe(call.caller.clone(), call.request(&mut input).await?);
+    Ok(call.respond_all(responses))
+}
+
+async fn check_health(call: Call, mut input: Input) -> Result<Response, Error> {
+    let request: HealthCheckRequest = call.request(&mut input).await?;
+    if !request.service.is_empty() {
+        return Err(Error::new(Code::NotFound, "unknown service"));
+    }
+    call.respond(&HealthCheckResponse { status: ServingStatus::Serving.into() })
+}

@@ -1,0 +1,22 @@
+//! What the build script makes of the interface definitions.
+#![allow(
+    missing_docs,
+    unused_qualifications,
+    elided_lifetimes_in_paths,
+    clippy::all,
+    clippy::pedantic,
+    clippy::nursery,
+    clippy::restriction,
+    reason = "generated code"
+)]
+
+/// Requests and responses of etcd's API.
+pub mod etcd {
+    include!(concat!(env!("OUT_DIR"), "/etcd.rs"));
+    include!(concat!(env!("OUT_DIR"), "/etcd.serde.rs"));
+}
+
+/// Commands of version 3, their outputs and their records.
+pub mod store {
+    include!(concat!(env!("OUT_DIR"), "/store.rs"));
+}

@@ -1,0 +1,164 @@
+//! The service Auth.
+
+use std::fmt::Write;
+
+use bytes::Bytes;
+use ring::rand::{SystemRandom, generate};
+
+use super::caller::{Caller, digest_of, unix_seconds};
+use super::passwords::provided_hash;
+use super::state::Services;
+use crate::kv::access::{ROOT, Users};
+use crate::kv::messages::Error;
+use crate::kv::messages::etcd::permission::Type;
+use crate::kv::messages::etcd::{
+    AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty, HeaderResponse,
+    NameRequest, Permission, RoleGetResponse, RoleRequest, RolesResponse, UserListResponse,
+};
+use crate::kv::messages::store::auth_change::Change;
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::store::{AuthChange, Login, User};
+
+const PURPOSE: &str = "read or change users and roles";
+
+impl Services {
+    /// Checks a password, and returns a token that every member accepts.
+    pub async fn authenticate(
+        &self,
+        caller: &Caller,
+        AuthenticateRequest { name, password }: AuthenticateRequest,
+    ) -> Result<AuthenticateResponse, Error> {
+        self.prepare_read(false).await?;
+        let (account, hash) = self.0.reader.tables(|tables| {
+            let users = Some(&tables.users)
+                .filter(|users| users.is_enabled)
+                .ok_or(Error::AUTH_NOT_ENABLED)?;
+            let hash = users.users.get(&name).map(|user| user.password_hash.clone());
+            Ok::<_, Error>((users.account(&name), hash.unwrap_or_default()))
+        })?;
+        caller.check_confidential()?;
+        if !self.0.passwords.verify(&caller.identity(None), password, hash).await? {
+            return Err(Error::AUTH_FAILED);
+        }
+        let random =
+            generate(&SystemRandom::new()).map_err(|_| Error::unavailable(&"no random numbers"))?;
+        let random: [u8; 24] = random.expose();
+        let token = random.iter().fold(String::new(), |mut token, byte| {
+            let _ = write!(token, "{byte:02x}");
+            token
+        });
+        let login =
+            Login { account, digest: digest_of(token.as_bytes()), issued_at: unix_seconds() };
+        let output = self.propose(None, Op::Login(login)).await?;
+        Ok(AuthenticateResponse { header: self.header_at(output.revision), token })
+    }
+
+    /// Enables or disables authentication, or changes a user or a role.
+    pub async fn change_auth(
+        &self,
+        caller: &Caller,
+        mut change: Change,
+    ) -> Result<HeaderResponse, Error> {
+        self.prepare_store().await?;
+        self.permit_administration(caller, PURPOSE).await?;
+        if let Change::AddUser(add) = &mut change {
+            let password = std::mem::take(&mut add.password);
+            add.hashed_password = match add.options.is_some_and(|options| options.no_password) {
+                true => String::new(),
+                false => self.hash(caller, password, &add.hashed_password).await?,
+            };
+        } else if let Change::ChangePassword(set) = &mut change {
+            let password = std::mem::take(&mut set.password);
+            set.hashed_password = self.hash(caller, password, &set.hashed_password).await?;
+        }
+        let output = self.execute(caller, Op::Auth(AuthChange { change: Some(change) })).await?;
+        Ok(HeaderResponse { header: self.header_at(output.revision) })
+    }
+
+    /// Whether authentication is enabled.
+    pub async fn auth_status(
+        &self,
+        caller: &Caller,
+        _: Empty,
+    ) -> Result<AuthStatusResponse, Error> {
+        let read = |users: &Users| Ok((users.is_enabled, users.revision + 1));
+        let (enabled, auth_revision) = self.read_users(caller, |_| true, read).await?;
+        Ok(AuthStatusResponse { header: self.header(), enabled, auth_revision })
+    }
+
+    /// The roles of a user. Every user may read its own.
+    pub async fn user_get(
+        &self,
+        caller: &Caller,
+        request: NameRequest,
+    ) -> Result<RolesResponse, Error> {
+        let read = |users: &Users| {
+            Ok(users.users.get(&request.name).ok_or(Error::USER_NOT_FOUND)?.roles.clone())
+        };
+        let roles = self.read_users(caller, |user| user.name == request.name, read).await?;
+        Ok(RolesResponse { header: self.header(), roles })
+    }
+
+    /// The names of all users.
+    pub async fn user_list(&self, caller: &Caller, _: Empty) -> Result<UserListResponse, Error> {
+        let users =
+            self.read_users(caller, |_| false, |it| Ok(it.users.keys().cloned().collect())).await?;
+        Ok(UserListResponse { header: self.header(), users })
+    }
+
+    /// The permissions of a role. Every user may read those of its own roles.
+    pub async fn role_get(
+        &self,
+        caller: &Caller,
+        request: RoleRequest,
+    ) -> Result<RoleGetResponse, Error> {
+        let read = |users: &Users| {
+            let role = users.roles.get(&request.role).ok_or(Error::ROLE_NOT_FOUND)?;
+            if role.name != ROOT {
+                return Ok(role.permissions.clone());
+            }
+            let (key, range_end) = (Bytes::new(), Bytes::from_static(&[0]));
+            Ok(vec![Permission { perm_type: Type::Readwrite.into(), key, range_end }])
+        };
+        let perm = self.read_users(caller, |user| user.roles.contains(&request.role), read).await?;
+        Ok(RoleGetResponse { header: self.header(), perm })
+    }
+
+    /// The names of all roles.
+    pub async fn role_list(&self, caller: &Caller, _: Empty) -> Result<RolesResponse, Error> {
+        let roles =
+            self.read_users(caller, |_| false, |it| Ok(it.roles.keys().cloned().collect())).await?;
+        Ok(RolesResponse { header: self.header(), roles })
+    }
+
+    /// Reads for an administrator, or for a user that `concerns` accepts.
+    async fn read_users<T>(
+        &self,
+        caller: &Caller,
+        concerns: impl Fn(&User) -> bool,
+        read: impl Fn(&Users) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        self.prepare_read(false).await?;
+        let authorized = self.authorize(caller)?;
+        self.0.reader.tables(|tables| {
+            let user = authorized.account.and_then(|account| tables.users.users.get(&account.user));
+            if !user.is_some_and(concerns) {
+                authorized.grants.permit_administration(PURPOSE)?;
+            }
+            read(&tables.users)
+        })
+    }
+
+    async fn hash(
+        &self,
+        caller: &Caller,
+        password: String,
+        provided: &str,
+    ) -> Result<String, Error> {
+        caller.check_confidential()?;
+        if password.is_empty() && !provided.is_empty() {
+            return provided_hash(provided);
+        }
+        self.0.passwords.hash(&caller.identity(None), password).await
+    }
+}

@@ -1,0 +1,181 @@
+//! Who makes a call, and what it may do.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use ring::digest::{SHA256, digest};
+
+use super::read_threads::ReadKind;
+use super::state::Services;
+use crate::kv::access::{Denied, Grants};
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::store::{Account, Output};
+use crate::kv::messages::{Code, Error};
+
+/// The client of a call, as its port knows it.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    grants: Grants,
+    address: IpAddr,
+    /// Whether nobody else can read the connection.
+    is_confidential: bool,
+    /// SHA-256 of its token.
+    token: Option<Bytes>,
+}
+
+/// A caller with the user that it has proved to be.
+#[derive(Clone, Debug)]
+pub(super) struct Authorized {
+    pub(super) grants: Grants,
+    /// `None` while authentication is disabled.
+    pub(super) account: Option<Account>,
+}
+
+impl Caller {
+    /// A client at an address, with the rights of its certificate. `has_tls`: the connection is encrypted.
+    #[must_use]
+    pub const fn new(grants: Grants, address: IpAddr, has_tls: bool) -> Self {
+        let is_confidential = has_tls || address.to_canonical().is_loopback();
+        Self { grants, address, is_confidential, token: None }
+    }
+
+    /// The same client with a token of [`Services::authenticate`].
+    #[must_use]
+    pub fn with_token(&self, token: &[u8]) -> Self {
+        Self { token: Some(digest_of(token)), ..self.clone() }
+    }
+
+    /// The name by which budgets are kept.
+    pub(in crate::kv) fn identity(&self, account: Option<&Account>) -> String {
+        match (account, self.grants.certificate()) {
+            (Some(account), _) => format!("user {}", account.user),
+            (None, Some(name)) => format!("certificate {name}"),
+            (None, None) => format!("address {}", self.address.to_canonical()),
+        }
+    }
+
+    /// Checks that the connection may carry passwords and tokens.
+    pub(super) fn check_confidential(&self) -> Result<(), Error> {
+        const TEXT: &str = "passwords and tokens are accepted over TLS or from loopback addresses only: set \
+                            etcd_security to \"tls\" or \"mutual-tls\"";
+        if self.is_confidential { Ok(()) } else { Err(Error::new(Code::PermissionDenied, TEXT)) }
+    }
+}
+
+impl Services {
+    /// Finds the user of a caller, and checks its rights. This node may not have applied the login or the grant
+    /// yet, so it catches up before it refuses.
+    pub(super) async fn permit(
+        &self,
+        caller: &Caller,
+        check: impl Fn(&Grants) -> Result<(), Denied>,
+    ) -> Result<Authorized, Error> {
+        let attempt = || {
+            let authorized = self.authorize(caller)?;
+            check(&authorized.grants)?;
+            Ok(authorized)
+        };
+        match attempt() {
+            Ok(authorized) if authorized.account.is_some() || caller.token.is_none() => {
+                Ok(authorized)
+            }
+            Ok(_) | Err(_) if self.0.node.leadership().leader.is_none() => attempt(),
+            Ok(_) | Err(_) => self.read_barrier().await.and_then(|()| attempt()),
+        }
+    }
+
+    /// Checks that a caller may administer the cluster. `purpose` completes "needed to ...".
+    pub(super) async fn permit_administration(
+        &self,
+        caller: &Caller,
+        purpose: &'static str,
+    ) -> Result<Authorized, Error> {
+        self.permit(caller, |grants| grants.permit_administration(purpose)).await
+    }
+
+    /// Checks that a caller may write all keys of a lease.
+    pub(super) async fn permit_lease(&self, grants: &Grants, lease: i64) -> Result<(), Error> {
+        if grants.is_unrestricted() {
+            return Ok(());
+        }
+        let grants = grants.clone();
+        self.read(ReadKind::Range, move |reader, _| reader.permit_lease(lease, &grants)).await
+    }
+
+    /// Proposes an operation of a caller that has the rights for it.
+    pub(super) async fn execute(&self, caller: &Caller, op: Op) -> Result<Output, Error> {
+        self.prepare_store().await?;
+        let Authorized { grants, account } =
+            self.permit(caller, |grants| grants.permit_command(&op)).await?;
+        if !grants.is_unrestricted() {
+            for lease in op.leases() {
+                self.permit_lease(&grants, lease).await?;
+            }
+        }
+        self.propose(account, op).await
+    }
+
+    /// The user of a token, or else the one with the name in the certificate.
+    pub(super) fn authorize(&self, caller: &Caller) -> Result<Authorized, Error> {
+        self.0.reader.tables(|tables| {
+            let account = match (&caller.token, caller.grants.certificate()) {
+                _ if !tables.users.is_enabled => None,
+                (Some(token), _) => {
+                    caller.check_confidential()?;
+                    let idle_max = self.0.config.options.token_idle_time_max.as_secs();
+                    Some(
+                        tables
+                            .tokens
+                            .use_at(token, unix_seconds(), idle_max)
+                            .ok_or(Error::INVALID_TOKEN)?,
+                    )
+                }
+                (None, Some(name)) => {
+                    Some(tables.users.account(name).ok_or(Error::PERMISSION_DENIED)?)
+                }
+                (None, None) => None,
+            };
+            let grants = caller.grants.with_user(tables.users.rights(account.as_ref())?);
+            Ok(Authorized { grants, account })
+        })
+    }
+
+    /// The present rights of a caller that was authorized before. A stream outlasts the idle time of its token, but
+    /// not the password of its user.
+    pub(super) fn authorize_again(
+        &self,
+        caller: &Caller,
+        before: &Authorized,
+    ) -> Result<Authorized, Error> {
+        if before.account.is_none() || caller.token.is_none() {
+            return self.authorize(caller);
+        }
+        let rights = self.0.reader.tables(|tables| tables.users.rights(before.account.as_ref()))?;
+        let account = before.account.clone().filter(|_| rights.is_some());
+        Ok(Authorized { grants: caller.grants.with_user(rights), account })
+    }
+
+    /// The rights and the account of a client that has only a certificate; `None` while authentication is disabled.
+    /// Without a user of that name it has no rights.
+    pub(in crate::kv) fn user_of_certificate(&self, grants: &Grants) -> Option<(Grants, Account)> {
+        self.0.reader.tables(|tables| {
+            if !tables.users.is_enabled {
+                return None;
+            }
+            let account = grants.certificate().and_then(|name| tables.users.account(name));
+            let rights =
+                tables.users.rights(account.as_ref()).unwrap_or_else(|_| Some(Arc::default()));
+            Some((grants.with_user(rights), account.unwrap_or_default()))
+        })
+    }
+}
+
+pub(super) fn digest_of(token: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(digest(&SHA256, token).as_ref())
+}
+
+pub(super) fn unix_seconds() -> u64 {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs())
+}

@@ -1,0 +1,174 @@
+//! The service KV.
+
+use std::fmt;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use super::caller::Caller;
+use super::read_threads::ReadKind;
+use super::state::Services;
+use crate::kv::messages::etcd::request_op::Request;
+use crate::kv::messages::etcd::{
+    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, KeyValue,
+    PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
+};
+use crate::kv::messages::store::Output;
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::store::output::Outcome;
+use crate::kv::messages::{Code, Error, check_key, check_put, check_range, check_txn};
+use crate::kv::state_machine::{CallError, RangeRest, Work};
+
+/// How long a physical compaction waits for the sweep of this node, and how often it looks.
+const SWEEP_TIME_MAX: Duration = Duration::from_secs(600);
+const SWEEP_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The keys of a range that its response does not contain yet. Their revision is not removed while this exists.
+pub struct RangeParts {
+    services: Services,
+    rest: Option<RangeRest>,
+    bytes: usize,
+}
+
+impl Services {
+    /// Reads a range. The keys of a large one follow in parts.
+    pub async fn range(
+        &self,
+        caller: &Caller,
+        request: RangeRequest,
+    ) -> Result<(RangeResponse, Option<RangeParts>), Error> {
+        check_range(&request)?;
+        self.prepare_read(request.serializable).await?;
+        self.permit(caller, |grants| grants.permit_read(&request.key, &request.range_end)).await?;
+        let in_memory = self.0.reader.etcd_range_in_memory(&request).map_err(CallError::from)?;
+        let (mut response, rest) = match in_memory {
+            Some(response) => (response, None),
+            None => self.range_on_disk(request).await?,
+        };
+        response.header = self.header_at(response.header.unwrap_or_default().revision);
+        let parts = |rest: RangeRest| RangeParts {
+            services: self.clone(),
+            bytes: rest.bytes(),
+            rest: Some(rest),
+        };
+        Ok((response, rest.map(parts)))
+    }
+
+    /// Sets a key.
+    pub async fn put(&self, caller: &Caller, request: PutRequest) -> Result<PutResponse, Error> {
+        check_put(&request)?;
+        let Output { revision, outcome } = self.execute(caller, Op::Put(request)).await?;
+        let Some(Outcome::Put(put)) = outcome else { return Err(other_outcome()) };
+        Ok(PutResponse { header: self.header_at(revision), ..put })
+    }
+
+    /// Deletes the keys of a range.
+    pub async fn delete_range(
+        &self,
+        caller: &Caller,
+        request: DeleteRangeRequest,
+    ) -> Result<DeleteRangeResponse, Error> {
+        check_key(&request.key)?;
+        let Output { revision, outcome } = self.execute(caller, Op::DeleteRange(request)).await?;
+        let Some(Outcome::DeleteRange(delete)) = outcome else { return Err(other_outcome()) };
+        Ok(DeleteRangeResponse { header: self.header_at(revision), ..delete })
+    }
+
+    /// Executes a transaction. One that has only ranges does not enter the log.
+    pub async fn txn(&self, caller: &Caller, request: TxnRequest) -> Result<TxnResponse, Error> {
+        check_txn(&request)?;
+        if !request.ops().all(|op| matches!(op, Request::RequestRange(_))) {
+            let Output { revision, outcome } = self.execute(caller, Op::Txn(request)).await?;
+            let Some(Outcome::Txn(txn)) = outcome else { return Err(other_outcome()) };
+            return Ok(TxnResponse { header: self.header_at(revision), ..txn });
+        }
+        let is_serializable = request.ops().next().is_some()
+            && request.ops().all(|op| matches!(op, Request::RequestRange(it) if it.serializable));
+        self.prepare_read(is_serializable).await?;
+        self.permit(caller, |grants| grants.permit_txn(&request)).await?;
+        let txn =
+            self.read(ReadKind::Range, move |reader, _| reader.read_only_txn(&request)).await?;
+        Ok(TxnResponse { header: self.header_at(txn.header.unwrap_or_default().revision), ..txn })
+    }
+
+    /// Compacts the history.
+    pub async fn compact(
+        &self,
+        caller: &Caller,
+        request: CompactionRequest,
+    ) -> Result<HeaderResponse, Error> {
+        let output = self.execute(caller, Op::Compact(request)).await?;
+        let swept = async {
+            while request.physical && self.0.reader.swept_revision().field() < request.revision {
+                sleep(SWEEP_INTERVAL).await;
+            }
+        };
+        timeout(SWEEP_TIME_MAX, swept).await.map_err(|_| Error::TIMED_OUT)?;
+        Ok(HeaderResponse { header: self.header_at(output.revision) })
+    }
+
+    /// Waits until the store of this node is as fresh as a read requires.
+    pub(super) async fn prepare_read(&self, is_serializable: bool) -> Result<(), Error> {
+        self.prepare_store().await?;
+        if !is_serializable {
+            return self.read_barrier().await;
+        }
+        self.0.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
+    }
+
+    async fn range_on_disk(
+        &self,
+        request: RangeRequest,
+    ) -> Result<(RangeResponse, Option<RangeRest>), Error> {
+        let kind = if request.range_end.is_empty() { ReadKind::Key } else { ReadKind::Range };
+        let mut turn = self
+            .read(kind, move |reader, waiting| {
+                let read = reader.begin_range(request)?;
+                read.turn(&Work::of_short_range(waiting))
+            })
+            .await?;
+        loop {
+            turn = match turn {
+                ControlFlow::Break(ended) => return Ok(ended),
+                ControlFlow::Continue(read) => {
+                    let next = move |_: &_, waiting: &_| read.turn(&Work::of_one_turn(waiting));
+                    self.read(ReadKind::LongRange, next).await?
+                }
+            };
+        }
+    }
+}
+
+impl RangeParts {
+    /// The length of all parts as fields of the response.
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The next keys; `None` after the last ones.
+    pub async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
+        while let Some(mut rest) = self.rest.take() {
+            let read = self.services.read(ReadKind::Range, move |_, waiting| {
+                rest.next_part(&Work::of_short_range(waiting)).map(|kvs| (kvs, rest))
+            });
+            let (kvs, rest) = read.await?;
+            self.rest = Some(rest).filter(|rest| !rest.has_ended());
+            if !kvs.is_empty() {
+                return Ok(Some(kvs));
+            }
+        }
+        Ok(None)
+    }
+}
+
+impl fmt::Debug for RangeParts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RangeParts").field("bytes", &self.bytes).finish_non_exhaustive()
+    }
+}
+
+pub(super) fn other_outcome() -> Error {
+    Error::new(Code::Internal, "the output is that of another kind of command")
+}

@@ -1,0 +1,203 @@
+//! The methods of the service Lease.
+
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt};
+use ring::rand::{SystemRandom, generate};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use super::super::caller::Caller;
+use super::super::keys::other_outcome;
+use super::super::read_threads::ReadKind;
+use super::super::state::Services;
+use super::clock::TTL_MAX;
+use super::renewals::Renewal;
+use crate::kv::access::Right;
+use crate::kv::messages::etcd::{
+    Empty, HeaderResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse,
+    LeaseLeasesResponse, LeaseRequest, LeaseStatus, LeaseTimeToLiveRequest,
+    LeaseTimeToLiveResponse,
+};
+use crate::kv::messages::store::call::Call;
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::store::output::Outcome;
+use crate::kv::messages::store::reply::Reply;
+use crate::kv::messages::store::{Lease, Leases, Time};
+use crate::kv::messages::{Code, Error};
+
+/// The shortest time of a lease, in seconds.
+const TTL_MIN: u64 = 2;
+/// The keep-alives of one stream that are in progress at a time, and those in one call to the leader.
+const STREAM_RENEWALS_MAX: usize = 1024;
+const CALL_RENEWALS_MAX: usize = 8192;
+/// How long a call waits for the end of a lease with many keys.
+const ENDING_TIME_MAX: Duration = Duration::from_secs(120);
+
+impl Services {
+    /// Grants a lease.
+    pub async fn lease_grant(
+        &self,
+        caller: &Caller,
+        request: LeaseGrantRequest,
+    ) -> Result<LeaseGrantResponse, Error> {
+        if request.ttl > TTL_MAX {
+            return Err(Error::TTL_TOO_LARGE);
+        }
+        let owner = caller.identity(self.permit(caller, |_| Ok(())).await?.account.as_ref());
+        let leases_max = self.0.config.options.limits.leases_max;
+        if self.0.reader.tables(|tables| tables.leases.count_of(&owner)) >= leases_max {
+            let text =
+                format!("{owner} has {leases_max} leases: revoke some, or raise limit_leases");
+            return Err(Error::new(Code::ResourceExhausted, text));
+        }
+        // A shorter lease could not be renewed during an election.
+        let election = (3 * self.election_timeout() / 2).as_millis().div_ceil(1000);
+        let ttl_min = i64::try_from(election.max(TTL_MIN.into())).unwrap_or(TTL_MAX);
+        let id = if request.id == 0 { random_id()? } else { request.id };
+        let ttl = request.ttl.max(ttl_min);
+        let output =
+            self.execute(caller, Op::Grant(Lease { id, ttl, owner, ..Lease::default() })).await?;
+        Ok(LeaseGrantResponse {
+            header: self.header_at(output.revision),
+            id,
+            ttl,
+            error: String::new(),
+        })
+    }
+
+    /// Ends a lease and deletes its keys.
+    pub async fn lease_revoke(
+        &self,
+        caller: &Caller,
+        request: LeaseRequest,
+    ) -> Result<HeaderResponse, Error> {
+        let output = self.execute(caller, Op::Revoke(request)).await?;
+        let Some(Outcome::Ending(granted_at)) = output.outcome else {
+            return Ok(HeaderResponse { header: self.header_at(output.revision) });
+        };
+        self.read_barrier().await?;
+        self.until_ended(granted_at).await?;
+        Ok(HeaderResponse { header: self.header() })
+    }
+
+    /// Renews the leases that a client names, and responds in the same order. An unknown lease has the time 0.
+    pub fn lease_keep_alive<R>(
+        &self,
+        caller: Caller,
+        requests: R,
+    ) -> impl Stream<Item = Result<LeaseKeepAliveResponse, Error>> + Send + use<R>
+    where
+        R: Stream<Item = Result<LeaseRequest, Error>> + Send,
+    {
+        let services = self.clone();
+        let renew = move |request: Result<LeaseRequest, Error>| {
+            let (services, caller) = (services.clone(), caller.clone());
+            async move { services.renew(&caller, request?.id).await }
+        };
+        requests.map(renew).buffered(STREAM_RENEWALS_MAX)
+    }
+
+    /// The time that a lease has left; -1 if it does not exist.
+    pub async fn lease_time_to_live(
+        &self,
+        caller: &Caller,
+        LeaseTimeToLiveRequest { id, keys }: LeaseTimeToLiveRequest,
+    ) -> Result<LeaseTimeToLiveResponse, Error> {
+        self.prepare_read(false).await?;
+        self.permit(caller, |_| Ok(())).await?;
+        let mut response =
+            LeaseTimeToLiveResponse { header: self.header(), id, ttl: -1, ..Default::default() };
+        let granted = self.0.reader.tables(|tables| tables.leases.get(id).map(|lease| lease.ttl));
+        let Some(granted_ttl) = granted else { return Ok(response) };
+        if keys {
+            response.keys =
+                self.read(ReadKind::Range, move |reader, _| reader.attached_keys(id)).await?;
+            let all = &response.keys;
+            self.permit(caller, |it| {
+                all.iter().try_for_each(|key| it.permit_read(key, &Default::default()))
+            })
+            .await?;
+        }
+        let times = self.times_of(Call::TimeLeft(Leases { ids: vec![id] })).await?;
+        match times.first().and_then(|time| time.seconds) {
+            Some(ttl) => (response.ttl, response.granted_ttl) = (ttl, granted_ttl),
+            None => response.keys.clear(),
+        }
+        Ok(response)
+    }
+
+    /// Lists all leases, in the order of their grants.
+    pub async fn lease_leases(
+        &self,
+        caller: &Caller,
+        _: Empty,
+    ) -> Result<LeaseLeasesResponse, Error> {
+        self.prepare_read(false).await?;
+        self.permit(caller, |_| Ok(())).await?;
+        let leases = self.0.reader.tables(|tables| {
+            tables.leases.granted_from(0).map(|lease| LeaseStatus { id: lease.id }).collect()
+        });
+        Ok(LeaseLeasesResponse { header: self.header(), leases })
+    }
+
+    /// Passes the keep-alives of this node to the leader, one call at a time.
+    pub(in super::super) async fn forward_renewals(
+        self,
+        mut requested: mpsc::UnboundedReceiver<Renewal>,
+    ) {
+        let mut renewals = Vec::new();
+        while requested.recv_many(&mut renewals, CALL_RENEWALS_MAX).await > 0 {
+            renewals.retain(|(_, waiting)| !waiting.is_closed());
+            let ids = renewals.iter().map(|(id, _)| *id).collect();
+            let times = self.times_of(Call::Renew(Leases { ids })).await;
+            for (place, (_, waiting)) in renewals.drain(..).enumerate() {
+                let time = times.as_ref().map_err(Clone::clone);
+                let _ = waiting
+                    .send(time.and_then(|it| it.get(place).copied().ok_or_else(other_outcome)));
+            }
+        }
+    }
+
+    async fn renew(&self, caller: &Caller, id: i64) -> Result<LeaseKeepAliveResponse, Error> {
+        self.prepare_store().await?;
+        let authorized = self.permit(caller, |grants| grants.require(Right::WriteSome)).await?;
+        let budget = self.0.budgets.keep_alives.of(&caller.identity(authorized.account.as_ref()));
+        // With another code, clients would give the lease up.
+        let _share = budget.take(1).ok_or_else(|| Error::unavailable(&Error::TOO_MANY_REQUESTS))?;
+        self.permit_lease(&authorized.grants, id).await?;
+        // The lease exists at this revision, if it is renewed.
+        let header = self.header();
+        let time = self.0.renewals.renew(id).await?;
+        if time.is_expired {
+            // The holder learns of the end only once the keys are gone.
+            self.read_barrier().await?;
+            let lease =
+                self.0.reader.tables(|tables| tables.leases.get(id).map(|it| it.granted_at));
+            if let Some(granted_at) = lease {
+                self.until_ended(granted_at).await?;
+            }
+        }
+        Ok(LeaseKeepAliveResponse { header, id, ttl: time.seconds.unwrap_or(0) })
+    }
+
+    async fn times_of(&self, call: Call) -> Result<Vec<Time>, Error> {
+        let reply = self.call_leader(&call).await.map_err(|error| Error::unavailable(&error))?;
+        if let Reply::Times(times) = reply { Ok(times.times) } else { Err(other_outcome()) }
+    }
+
+    async fn until_ended(&self, granted_at: u64) -> Result<(), Error> {
+        let ended =
+            self.until(|reader| reader.tables(|it| it.leases.granted_at(granted_at).is_none()));
+        timeout(ENDING_TIME_MAX, ended).await.map_err(|_| Error::TIMED_OUT)?;
+        // Its last keys are readable until the flush.
+        self.read_barrier().await
+    }
+}
+
+/// A positive id.
+fn random_id() -> Result<i64, Error> {
+    let random =
+        generate(&SystemRandom::new()).map_err(|_| Error::unavailable(&"no random numbers"))?;
+    Ok((i64::from_be_bytes(random.expose()) & i64::MAX).max(1))
+}

@@ -1,0 +1,168 @@
+//! When each lease expires, as the leader counts it.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use raft_core::Term;
+use tokio::time::Instant;
+
+use crate::kv::messages::store::{Lease, Time};
+use crate::kv::state_machine::LeaseTable;
+
+/// The longest time of a lease, in seconds.
+pub(super) const TTL_MAX: i64 = 9_000_000_000;
+/// Revoked leases that are remembered until their time is over, beyond as many as exist.
+const REVOKED_MAX: usize = 1024;
+
+/// The deadlines of the term in which this node leads or last led.
+#[derive(Default, Debug)]
+pub(in super::super) struct LeaseClock(Mutex<Deadlines>);
+
+/// Leases are named by the index of their grant.
+#[derive(Default, Debug)]
+pub(super) struct Deadlines {
+    term: Option<Term>,
+    /// Leases from this index on have no deadline yet.
+    unseen_from: u64,
+    by_grant: HashMap<u64, Instant>,
+    by_time: BTreeSet<(Instant, u64)>,
+    /// Their time is over. They are never renewed in this term.
+    expired: BTreeSet<u64>,
+}
+
+impl LeaseClock {
+    pub(super) fn counts_in(&self, term: Term) -> bool {
+        self.deadlines().term == Some(term)
+    }
+
+    /// The deadlines of a term, in which this node has applied every command of earlier ones. `None` if it has
+    /// counted in a later term.
+    pub(super) fn at(
+        &self,
+        (term, now): (Term, Instant),
+        leases: &LeaseTable,
+        grace: Duration,
+    ) -> Option<MutexGuard<'_, Deadlines>> {
+        let mut deadlines = self.deadlines();
+        if deadlines.term > Some(term) {
+            return None;
+        }
+        if deadlines.term < Some(term) {
+            *deadlines = Deadlines { term: Some(term), ..Deadlines::default() };
+            deadlines.add_new(leases, now + grace);
+        }
+        deadlines.add_new(leases, now);
+        deadlines.advance(leases, now);
+        Some(deadlines)
+    }
+
+    /// Frees the memory of a node that does not lead.
+    pub(super) fn stop_before(&self, term: Term) {
+        let mut deadlines = self.deadlines();
+        if deadlines.term.is_some_and(|counted| counted < term) {
+            *deadlines = Deadlines::default();
+        }
+    }
+
+    fn deadlines(&self) -> MutexGuard<'_, Deadlines> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Deadlines {
+    /// Gives a lease its whole time again, unless that is over.
+    pub(super) fn renew(&mut self, lease: &Lease, now: Instant) -> Time {
+        let Some(before) = self.by_grant.get(&lease.granted_at).copied() else { return EXPIRED };
+        if lease.ending_from.is_some() {
+            return EXPIRED;
+        }
+        self.by_time.remove(&(before, lease.granted_at));
+        self.set(lease, now);
+        Time { seconds: Some(lease.ttl), is_expired: false }
+    }
+
+    pub(super) fn time_left(&self, lease: &Lease, now: Instant) -> Time {
+        let deadline = self.by_grant.get(&lease.granted_at).filter(|_| lease.ending_from.is_none());
+        deadline.map_or(EXPIRED, |deadline| {
+            let seconds = deadline.saturating_duration_since(now).as_secs();
+            Time { seconds: i64::try_from(seconds).ok(), is_expired: false }
+        })
+    }
+
+    /// The first leases whose time is over, and that have not begun to end.
+    pub(super) fn expired(&mut self, leases: &LeaseTable, leases_max: usize) -> Vec<u64> {
+        let mut first = Vec::new();
+        while first.len() < leases_max
+            && let Some(granted_at) = self.expired.pop_first()
+        {
+            first.extend(
+                leases
+                    .granted_at(granted_at)
+                    .filter(|it| it.ending_from.is_none())
+                    .map(|_| granted_at),
+            );
+        }
+        self.expired.extend(&first);
+        first
+    }
+
+    fn add_new(&mut self, leases: &LeaseTable, begin: Instant) {
+        for lease in leases.granted_from(self.unseen_from) {
+            self.set(lease, begin);
+            self.unseen_from = lease.granted_at + 1;
+        }
+    }
+
+    fn set(&mut self, lease: &Lease, begin: Instant) {
+        let deadline = begin + Duration::from_secs(lease.ttl.clamp(0, TTL_MAX).unsigned_abs());
+        self.by_grant.insert(lease.granted_at, deadline);
+        self.by_time.insert((deadline, lease.granted_at));
+    }
+
+    fn advance(&mut self, leases: &LeaseTable, now: Instant) {
+        while let Some(&(deadline, granted_at)) = self.by_time.first()
+            && deadline <= now
+        {
+            self.by_time.pop_first();
+            self.by_grant.remove(&granted_at);
+            self.expired.extend(leases.granted_at(granted_at).map(|_| granted_at));
+        }
+        if self.by_grant.len() > 2 * leases.len() + REVOKED_MAX {
+            self.by_grant.retain(|granted_at, _| leases.granted_at(*granted_at).is_some());
+            self.by_time.retain(|(_, granted_at)| leases.granted_at(*granted_at).is_some());
+        }
+    }
+}
+
+const EXPIRED: Time = Time { seconds: Some(0), is_expired: true };
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const GRACE: Duration = Duration::from_secs(1);
+
+    fn lease(id: u8) -> Lease {
+        Lease { id: id.into(), ttl: 2, granted_at: id.into(), ..Lease::default() }
+    }
+
+    /// The leader would propose their end for ever, and never that of others.
+    #[test]
+    fn leases_that_have_ended_behind_one_that_ends_in_steps_are_forgotten() {
+        let (clock, mut leases, begin) =
+            (LeaseClock::default(), LeaseTable::default(), Instant::now());
+        (1..=3).for_each(|id| leases.insert(lease(id)));
+        let expired = |leases: &LeaseTable, millis| {
+            let now = (Term(1), begin + Duration::from_millis(millis));
+            clock.at(now, leases, GRACE).unwrap().expired(leases, 2)
+        };
+        assert_eq!(
+            [0, 2_999, 3_000].map(|millis| expired(&leases, millis)),
+            [vec![], vec![], vec![1, 2]]
+        );
+        leases.insert(Lease { ending_from: Some("k".into()), ..lease(1) });
+        leases.remove(2);
+        assert_eq!(expired(&leases, 3_000), [3]);
+    }
+}

@@ -1,0 +1,100 @@
+//! What the leader does for leases.
+
+use std::time::Duration;
+
+use raft_core::{RoleKind, Term};
+use tokio::time::{Instant, sleep};
+
+use super::super::state::Services;
+use super::clock::Deadlines;
+use crate::kv::messages::Error;
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::store::{Expire, Lease, Time, Times};
+use crate::kv::state_machine::{KvReader, LeaseTable};
+
+/// The time between two looks for expired leases.
+const INTERVAL: Duration = Duration::from_millis(50);
+/// The leases that one command ends.
+const EXPIRED_MAX: usize = 256;
+
+impl Services {
+    pub(in super::super) async fn renew_as_leader(&self, ids: &[i64]) -> Result<Times, Error> {
+        self.times(ids, Deadlines::renew).await
+    }
+
+    pub(in super::super) async fn time_left_as_leader(&self, ids: &[i64]) -> Result<Times, Error> {
+        self.times(ids, |deadlines, lease, now| deadlines.time_left(lease, now)).await
+    }
+
+    /// Ends the leases whose time is over, while this node leads.
+    pub(in super::super) async fn expire_leases(self) {
+        self.until(KvReader::is_upgraded).await;
+        let mut leadership = self.0.node.subscribe();
+        loop {
+            let known = *leadership.borrow_and_update();
+            if known.role != RoleKind::Leader {
+                self.0.clock.stop_before(known.term);
+                if leadership.changed().await.is_err() {
+                    return;
+                }
+            } else if !self.expire_some(known.term).await.unwrap_or(false) {
+                sleep(INTERVAL).await;
+            }
+        }
+    }
+
+    /// Returns whether there were any.
+    async fn expire_some(&self, term: Term) -> Result<bool, Error> {
+        if !self.0.clock.counts_in(term) && self.confirmed_term().await? != term {
+            return Ok(false);
+        }
+        let granted_at = self.with_deadlines(term, |deadlines, leases, _| {
+            // Leases with many keys come last: they take many commands.
+            let mut expired = deadlines.expired(leases, EXPIRED_MAX);
+            if expired.is_empty() {
+                expired.extend(leases.ending().first());
+            }
+            expired
+        })?;
+        if granted_at.is_empty() {
+            return Ok(false);
+        }
+        self.propose(None, Op::Expire(Expire { term: term.get(), granted_at })).await?;
+        Ok(true)
+    }
+
+    async fn times(
+        &self,
+        ids: &[i64],
+        time: impl Fn(&mut Deadlines, &Lease, Instant) -> Time,
+    ) -> Result<Times, Error> {
+        let term = self.confirmed_term().await?;
+        self.with_deadlines(term, |deadlines, leases, now| {
+            let of_id = |id: &i64| leases.get(*id).map(|lease| time(deadlines, lease, now));
+            Times { times: ids.iter().map(of_id).map(Option::unwrap_or_default).collect() }
+        })
+    }
+
+    /// The term of this node, if it still leads after this call began. It has applied what was committed before.
+    async fn confirmed_term(&self) -> Result<Term, Error> {
+        let before = self.0.node.leadership();
+        if before.role != RoleKind::Leader {
+            return Err(Error::NO_LEADER);
+        }
+        self.read_barrier().await?;
+        // A follower passes the barrier too.
+        if self.0.node.leadership() == before { Ok(before.term) } else { Err(Error::NO_LEADER) }
+    }
+
+    fn with_deadlines<T>(
+        &self,
+        term: Term,
+        work: impl FnOnce(&mut Deadlines, &LeaseTable, Instant) -> T,
+    ) -> Result<T, Error> {
+        self.0.reader.tables(|tables| {
+            let now = Instant::now();
+            let deadlines = self.0.clock.at((term, now), &tables.leases, self.election_timeout());
+            Ok(work(&mut *deadlines.ok_or(Error::NO_LEADER)?, &tables.leases, now))
+        })
+    }
+}

@@ -1,0 +1,163 @@
+//! The service Maintenance, and the health of a member.
+
+use raft_core::{NodeId, Refusal};
+use tokio::time::{Instant, timeout};
+
+use super::caller::Caller;
+use super::keys::other_outcome;
+use super::read_threads::ReadKind;
+use super::state::Services;
+use crate::TransferError;
+use crate::kv::data::{QueryResultBody, Revision};
+use crate::kv::messages::etcd::alarm_request::AlarmAction;
+use crate::kv::messages::etcd::{
+    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, Empty, HashKvRequest, HashResponse,
+    HeaderResponse, MoveLeaderRequest, StatusResponse,
+};
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::store::output::Outcome;
+use crate::kv::messages::{Error, revision_of};
+use crate::kv::state_machine::CallError;
+
+/// The release of etcd whose behaviour the services have. Clients choose features by it.
+pub(in crate::kv) const ETCD_VERSION: &str = "3.5.33";
+
+impl Services {
+    /// The state of this member.
+    pub async fn status(&self, caller: &Caller, _: Empty) -> Result<StatusResponse, Error> {
+        self.permit(caller, |_| Ok(())).await?;
+        let raft = self.0.node.status().await.raft;
+        let size =
+            self.read(ReadKind::Key, |reader, _| Ok::<_, Error>(reader.size_bytes())).await?;
+        let size = i64::try_from(size).unwrap_or(i64::MAX).max(1);
+        let alarm = |it: AlarmMember| {
+            format!("memberID:{} alarm:{} ", it.member_id, it.alarm().as_str_name())
+        };
+        let no_leader = raft.leader.is_none().then(|| Error::NO_LEADER.to_string());
+        Ok(StatusResponse {
+            header: self.header(),
+            version: ETCD_VERSION.to_owned(),
+            db_size: size,
+            leader: raft.leader.map_or(0, NodeId::get),
+            raft_index: raft.commit_index.get(),
+            raft_term: raft.term.get(),
+            raft_applied_index: raft.applied_index.get(),
+            errors: no_leader.into_iter().chain(self.alarms().into_iter().map(alarm)).collect(),
+            db_size_in_use: size,
+            is_learner: raft.membership.learners.contains(&raft.node),
+        })
+    }
+
+    /// Lists, raises or clears alarms.
+    pub async fn alarm(
+        &self,
+        caller: &Caller,
+        request: AlarmRequest,
+    ) -> Result<AlarmResponse, Error> {
+        if request.action() == AlarmAction::Get {
+            self.prepare_read(false).await?;
+            self.permit(caller, |_| Ok(())).await?;
+            let mut alarms = self.alarms();
+            alarms.retain(|it| request.alarm() == AlarmType::None || it.alarm == request.alarm);
+            return Ok(AlarmResponse { header: self.header(), alarms });
+        }
+        let output = self.execute(caller, Op::Alarm(request)).await?;
+        let Some(Outcome::Alarm(response)) = output.outcome else { return Err(other_outcome()) };
+        Ok(AlarmResponse { header: self.header_at(output.revision), ..response })
+    }
+
+    /// Has no effect: a compaction frees the space by itself.
+    pub async fn defragment(&self, caller: &Caller, _: Empty) -> Result<HeaderResponse, Error> {
+        self.permit_administration(caller, "defragment the store").await?;
+        Ok(HeaderResponse::default())
+    }
+
+    /// A hash of the keys and their history, which is equal on all members.
+    pub async fn hash_store(&self, caller: &Caller, _: Empty) -> Result<HashResponse, Error> {
+        let response = self.hash_kv(caller, HashKvRequest::default()).await?;
+        Ok(HashResponse { compact_revision: 0, ..response })
+    }
+
+    /// The same up to a revision.
+    pub async fn hash_kv(
+        &self,
+        caller: &Caller,
+        request: HashKvRequest,
+    ) -> Result<HashResponse, Error> {
+        self.prepare_read(true).await?;
+        self.permit_administration(caller, "hash the store").await?;
+        let revision = revision_of(request.revision);
+        let result = self.read(ReadKind::LongRange, move |reader, _| reader.hash(revision)).await?;
+        match result.body {
+            QueryResultBody::Hash(hash) => Ok(HashResponse {
+                header: self.header_at(result.revision.field()),
+                hash: hash.hash,
+                compact_revision: Some(hash.compact_revision)
+                    .filter(|it| *it > Revision::ZERO)
+                    .map_or(-1, Revision::field),
+            }),
+            QueryResultBody::Refused(refusal) => Err(CallError::from(refusal).into()),
+            QueryResultBody::Range(_) => Err(other_outcome()),
+        }
+    }
+
+    /// Transfers the leadership of this member.
+    pub async fn move_leader(
+        &self,
+        caller: &Caller,
+        request: MoveLeaderRequest,
+    ) -> Result<HeaderResponse, Error> {
+        self.permit_administration(caller, "transfer the leadership").await?;
+        if !self.leads() {
+            return Err(Error::NOT_LEADER);
+        }
+        let time_max = self.deadline() - Instant::now();
+        match self
+            .0
+            .node
+            .transfer_leadership_within(Some(NodeId(request.target_id)), time_max)
+            .await
+        {
+            Ok(_) => Ok(HeaderResponse::default()),
+            Err(TransferError::Refused(Refusal::InvalidTarget { .. })) => {
+                Err(Error::BAD_TRANSFEREE)
+            }
+            Err(error) => Err(Error::unavailable(&error)),
+        }
+    }
+
+    /// Why this member is not healthy, in the words of etcd. `excluded` names alarms that do not count.
+    pub(in crate::kv) async fn health(
+        &self,
+        is_serializable: bool,
+        excluded: &[&str],
+    ) -> Result<(), String> {
+        let mut alarms = self.alarms().into_iter().map(|alarm| alarm.alarm().as_str_name());
+        if let Some(alarm) = alarms.find(|alarm| !excluded.contains(alarm)) {
+            return Err(format!("ALARM {alarm}"));
+        }
+        if !is_serializable && self.0.node.leadership().leader.is_none() {
+            return Err("RAFT NO LEADER".to_owned());
+        }
+        if is_serializable {
+            return self
+                .0
+                .node
+                .contradiction()
+                .map_or(Ok(()), |found| Err(format!("RANGE ERROR:{found}")));
+        }
+        let barrier = timeout(4 * self.election_timeout(), self.read_barrier()).await;
+        barrier.unwrap_or(Err(Error::TIMED_OUT)).map_err(|error| format!("RANGE ERROR:{error}"))
+    }
+
+    /// The alarms of the store. While the disk of this member is short of space, it reports that as one.
+    fn alarms(&self) -> Vec<AlarmMember> {
+        let mut alarms: Vec<_> = self.0.reader.tables(|tables| tables.alarms().collect());
+        let own =
+            AlarmMember { member_id: self.0.config.node.get(), alarm: AlarmType::Nospace.into() };
+        if self.is_short_of_space() && !alarms.contains(&own) {
+            alarms.push(own);
+        }
+        alarms
+    }
+}

@@ -1,0 +1,192 @@
+//! The methods of the service Cluster that change the members.
+
+use std::time::Duration;
+
+use raft_core::{
+    LogIndex, MemberInfo, Membership, MembershipChange, MembershipRefusal, NodeId, PromoteWhen,
+    Refusal,
+};
+use tokio::time::{Instant, sleep};
+
+use super::caller::Caller;
+use super::state::Services;
+use crate::ChangeMembershipError;
+use crate::kv::messages::etcd::{
+    MemberAddRequest, MemberAddResponse, MemberRequest, MemberUpdateRequest, MembersResponse,
+};
+use crate::kv::messages::store::Member;
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::{Code, Error};
+use crate::kv::state_machine::KvReader;
+
+/// How often the leader tries to promote a member that was added as a voter.
+const PROMOTION_INTERVAL: Duration = Duration::from_millis(500);
+
+impl Services {
+    /// Adds a member with the next unused id. One that is to vote is a learner until it has caught up, so a member
+    /// that never starts costs no quorum.
+    pub async fn member_add(
+        &self,
+        caller: &Caller,
+        request: MemberAddRequest,
+    ) -> Result<MemberAddResponse, Error> {
+        let peer_address = peer_address(&request.peer_ur_ls)?;
+        self.prepare_store().await?;
+        let (version, membership) = self.membership_to_change(caller).await?;
+        check_unused(&membership, None, &peer_address)?;
+        let announced = self.0.reader.tables(|tables| tables.members.keys().next_back().copied());
+        let highest = membership.members().last().map(|node| node.get()).max(announced);
+        let node = NodeId(highest.unwrap_or(0).saturating_add(1));
+        let info = MemberInfo { peer_address, ..MemberInfo::default() };
+        self.change_members(MembershipChange::AddLearner { node, info }, version).await?;
+        let record =
+            Member { node: node.get(), awaits_promotion: !request.is_learner, ..Member::default() };
+        self.propose(None, Op::Publish(record)).await?;
+        let members = self.members();
+        let member = members.iter().find(|member| member.id == node.get()).cloned();
+        Ok(MemberAddResponse { header: self.header_at(0), member, members })
+    }
+
+    /// Removes a member.
+    pub async fn member_remove(
+        &self,
+        caller: &Caller,
+        request: MemberRequest,
+    ) -> Result<MembersResponse, Error> {
+        let (version, _) = self.membership_to_change(caller).await?;
+        let mut response = self
+            .change_members(MembershipChange::Remove { node: NodeId(request.id) }, version)
+            .await?;
+        // A removed member learns of no later change.
+        response.members.retain(|member| member.id != request.id);
+        Ok(response)
+    }
+
+    /// Changes the address at which the other members reach a member.
+    pub async fn member_update(
+        &self,
+        caller: &Caller,
+        request: MemberUpdateRequest,
+    ) -> Result<MembersResponse, Error> {
+        let (node, peer_address) = (NodeId(request.id), peer_address(&request.peer_ur_ls)?);
+        let (version, membership) = self.membership_to_change(caller).await?;
+        check_unused(&membership, Some(node), &peer_address)?;
+        let client_address = membership.nodes.get(&node).map(|info| info.client_address.clone());
+        let client_address = client_address.unwrap_or_default();
+        self.change_members(
+            MembershipChange::UpdateAddresses { node, peer_address, client_address },
+            version,
+        )
+        .await
+    }
+
+    /// Makes a learner a voter.
+    pub async fn member_promote(
+        &self,
+        caller: &Caller,
+        request: MemberRequest,
+    ) -> Result<MembersResponse, Error> {
+        let (version, membership) = self.membership_to_change(caller).await?;
+        let node = NodeId(request.id);
+        if membership.voters.contains(&node) {
+            return Err(Error::NOT_A_LEARNER);
+        }
+        self.change_members(MembershipChange::Promote { node, when: PromoteWhen::Now }, version)
+            .await
+    }
+
+    /// Promotes the members that were added as voters, while this node leads.
+    pub(super) async fn promote_members(self) {
+        loop {
+            let first = |reader: &KvReader| {
+                reader
+                    .tables(|tables| tables.members.values().any(|member| member.awaits_promotion))
+            };
+            self.until(first).await;
+            sleep(PROMOTION_INTERVAL).await;
+            let members: Vec<_> =
+                self.0.reader.tables(|tables| tables.members.values().cloned().collect());
+            for member in
+                members.into_iter().filter(|member| member.awaits_promotion && self.leads())
+            {
+                self.promote(NodeId(member.node)).await;
+            }
+        }
+    }
+
+    async fn promote(&self, node: NodeId) {
+        if self.0.node.membership().borrow().membership.learners.contains(&node) {
+            let change = MembershipChange::Promote { node, when: PromoteWhen::Now };
+            if self.0.node.change_membership(change, None).await.is_err() {
+                return;
+            }
+        }
+        // So that a member stays a learner if an operator demotes it later.
+        let member = self.0.reader.tables(|tables| tables.members.get(&node.get()).cloned());
+        let member = Member { awaits_promotion: false, ..member.unwrap_or_default() };
+        // After a failure the next round repeats it.
+        let _ = self.propose(None, Op::Publish(member)).await;
+    }
+
+    /// The current membership with its version, for a caller that may change it.
+    async fn membership_to_change(&self, caller: &Caller) -> Result<(LogIndex, Membership), Error> {
+        self.read_barrier().await?;
+        self.permit_administration(caller, "change the members").await?;
+        let raft = self.0.node.status().await.raft;
+        Ok((raft.if_version(), Membership::clone(&raft.membership)))
+    }
+
+    async fn change_members(
+        &self,
+        change: MembershipChange,
+        version: LogIndex,
+    ) -> Result<MembersResponse, Error> {
+        let is_removed = change == MembershipChange::Remove { node: self.0.config.node };
+        let time_max = self.deadline() - Instant::now();
+        match self.0.node.change_membership_within(change, Some(version), time_max).await {
+            Ok(_) if is_removed => {}
+            Ok(_) => self.read_barrier().await?,
+            Err(ChangeMembershipError::Refused(Refusal::Membership(refusal))) => refused(refusal)?,
+            Err(error) => return Err(Error::unavailable(&error)),
+        }
+        Ok(MembersResponse { header: self.header_at(0), members: self.members() })
+    }
+}
+
+fn refused(refusal: MembershipRefusal) -> Result<(), Error> {
+    if matches!(refusal, MembershipRefusal::AlreadyInForce { .. }) {
+        Ok(())
+    } else if matches!(
+        refusal,
+        MembershipRefusal::NotAMember(_) | MembershipRefusal::NotALearner(_)
+    ) {
+        Err(Error::MEMBER_NOT_FOUND)
+    } else if matches!(refusal, MembershipRefusal::Lagging { .. }) {
+        Err(Error::LEARNER_LAGS)
+    } else {
+        Err(Error::new(Code::FailedPrecondition, refusal.to_string()))
+    }
+}
+
+/// `HOST:PORT` of the only URL. Its scheme is ignored: members use QUIC.
+fn peer_address(urls: &[String]) -> Result<String, Error> {
+    let [url] = urls else { return Err(Error::INVALID_MEMBER_URLS) };
+    let address = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
+    let is_valid = |address: &&str| {
+        let is_name = |host: &str| {
+            !host.is_empty()
+                && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:[]".contains(c))
+        };
+        address.rsplit_once(':').is_some_and(|(host, port)| {
+            is_name(host) && port.parse::<u16>().is_ok_and(|port| port > 0)
+        })
+    };
+    address.filter(is_valid).map(str::to_owned).ok_or(Error::INVALID_MEMBER_URLS)
+}
+
+fn check_unused(membership: &Membership, own: Option<NodeId>, address: &str) -> Result<(), Error> {
+    let mut others = membership.nodes.iter().filter(|(node, _)| Some(**node) != own);
+    let is_used =
+        others.any(|(_, info)| info.peer_address == address || info.client_address == address);
+    if is_used { Err(Error::PEER_URLS_EXIST) } else { Ok(()) }
+}

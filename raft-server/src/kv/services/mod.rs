@@ -1,0 +1,37 @@
+//! The methods of etcd's API, whatever port a call arrives at.
+//!
+//! [`Services`] has one method for each: it checks the request and the rights of its [`Caller`], and reads the
+//! store or proposes a command of version 3. Every member serves every call. What only the leader knows, the time of
+//! leases, is requested from it in a host message.
+//!
+//! Every node runs the tasks of the services, with or without a port for etcd's API: any of them may lead.
+
+mod auth;
+mod budgets;
+mod caller;
+mod cluster;
+mod election;
+mod keys;
+mod lease;
+mod maintenance;
+mod member_changes;
+mod options;
+mod passwords;
+mod peer_calls;
+mod proposals;
+mod read_threads;
+mod state;
+mod tasks;
+mod upgrade;
+mod watch;
+
+pub use caller::Caller;
+pub use keys::RangeParts;
+pub use options::{ServiceLimits, ServiceOptions};
+pub use state::Services;
+
+pub(in crate::kv) use budgets::{Budget, ByIdentity, Share};
+pub(in crate::kv) use maintenance::ETCD_VERSION;
+pub(in crate::kv) use options::ServicesConfig;
+pub(in crate::kv) use read_threads::{ReadKind, ReadThreads};
+pub(in crate::kv) use tasks::ServiceTasks;

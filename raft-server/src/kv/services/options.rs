@@ -1,0 +1,78 @@
+//! The configuration of the services.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::{ClusterId, NodeId, Settings};
+use raft_transport_quic::UdpNetwork;
+
+use crate::space::SpaceMonitor;
+
+/// How a node serves watches, leases and users.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ServiceOptions {
+    /// The name of this member in lists of members; `node-ID` if it is empty.
+    pub name: String,
+    /// Where clients reach etcd's API at this member. A node that has any upgrades the store as soon as all members
+    /// support that; otherwise the first call does.
+    pub client_urls: Vec<String>,
+    /// The shortest election timeout, unless the cluster has set its own.
+    pub election_timeout: Duration,
+    /// The time between two notifications of progress for a watch that requests them.
+    pub progress_interval: Duration,
+    /// How long a token lasts after its last use.
+    pub token_idle_time_max: Duration,
+    /// What one identity may hold.
+    pub limits: ServiceLimits,
+}
+
+/// What one identity may hold. The identity of a caller is its user, or else the name in its certificate, or else
+/// its IP address.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ServiceLimits {
+    /// Watches at this node. Each stream of watches and each call that waits for a lock counts as one more.
+    pub watches_max: usize,
+    /// Bytes of events that wait for their streams at this node. Beyond, watches read the history instead.
+    pub event_bytes_max: usize,
+    /// Leases in the cluster.
+    pub leases_max: usize,
+    /// Keep-alives in progress at this node.
+    pub keep_alives_max: usize,
+}
+
+impl Default for ServiceOptions {
+    fn default() -> Self {
+        Self {
+            name: String::new(),
+            client_urls: Vec::new(),
+            election_timeout: Settings::default().election_timeout_min,
+            progress_interval: Duration::from_secs(600),
+            token_idle_time_max: Duration::from_secs(300),
+            limits: ServiceLimits::default(),
+        }
+    }
+}
+
+impl Default for ServiceLimits {
+    fn default() -> Self {
+        Self {
+            watches_max: 250_000,
+            event_bytes_max: 128 << 20,
+            leases_max: 500_000,
+            keep_alives_max: 50_000,
+        }
+    }
+}
+
+/// The options, and what the services share with the client port.
+#[derive(Debug)]
+pub(in crate::kv) struct ServicesConfig {
+    pub(in crate::kv) cluster: ClusterId,
+    pub(in crate::kv) node: NodeId,
+    pub(in crate::kv) network: UdpNetwork,
+    pub(in crate::kv) space: Option<Arc<SpaceMonitor>>,
+    pub(in crate::kv) disk_reads_max: usize,
+    pub(in crate::kv) options: ServiceOptions,
+}

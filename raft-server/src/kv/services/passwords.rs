@@ -1,0 +1,76 @@
+//! Hashes and verifies passwords, on another thread and one at a time.
+
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bcrypt::{HashParts, Version};
+use tokio::sync::Semaphore;
+
+use super::budgets::ByIdentity;
+use super::read_threads::ReadThreads;
+use crate::kv::messages::{Code, Error};
+
+/// The cost of new hashes: about 70 ms.
+const COST: u32 = 10;
+/// The highest cost of a hash that a client provides. Each step doubles the time of a login.
+const COST_MAX: u32 = 14;
+/// Passwords of one identity that may wait.
+const WAITING_MAX: usize = 64;
+/// Verified for an unknown user, so that the time of a refusal does not show which users exist.
+const NO_HASH: &str = "$2a$10$......................F0XAZ5RHt5UsX7NC5KmrtQK2bX4yXpK";
+
+pub(super) struct Passwords {
+    threads: ReadThreads,
+    turn: Arc<Semaphore>,
+    waiting: ByIdentity,
+}
+
+impl Passwords {
+    pub(super) fn new(threads: ReadThreads) -> Self {
+        Self { threads, turn: Arc::new(Semaphore::new(1)), waiting: ByIdentity::new(WAITING_MAX) }
+    }
+
+    pub(super) async fn hash(&self, identity: &str, password: String) -> Result<String, Error> {
+        let hashed = self.run(identity, || bcrypt::hash_with_result(password, COST)).await?;
+        Ok(hashed.map_err(|error| Error::unavailable(&error))?.format_for_version(Version::TwoA))
+    }
+
+    /// No password matches an empty hash.
+    pub(super) async fn verify(
+        &self,
+        identity: &str,
+        password: String,
+        hash: String,
+    ) -> Result<bool, Error> {
+        self.run(identity, move || {
+            let verified = bcrypt::verify(password, if hash.is_empty() { NO_HASH } else { &hash });
+            verified.unwrap_or(false) && !hash.is_empty()
+        })
+        .await
+    }
+
+    async fn run<T: Send + 'static>(
+        &self,
+        identity: &str,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Error> {
+        let _place = self.waiting.of(identity).take(1).ok_or(Error::TOO_MANY_REQUESTS)?;
+        let turn = Arc::clone(&self.turn).acquire_owned().await.map_err(|_| Error::STOPPED)?;
+        // The turn lasts as long as the work, even if the caller leaves.
+        self.threads.block_on(move || (work(), turn).0).await.ok_or(Error::STOPPED)
+    }
+}
+
+/// The hash that a client has computed and encoded in base64.
+pub(super) fn provided_hash(encoded: &str) -> Result<String, Error> {
+    let decoded = BASE64_STANDARD.decode(encoded);
+    let hash = decoded.ok().and_then(|decoded| String::from_utf8(decoded).ok());
+    let is_usable =
+        |hash: &String| hash.parse().is_ok_and(|it: HashParts| it.get_cost() <= COST_MAX);
+    hash.filter(is_usable).ok_or_else(|| {
+        let text = format!(
+            "hashedPassword must be a bcrypt hash in base64, with a cost of at most {COST_MAX}"
+        );
+        Error::new(Code::InvalidArgument, text)
+    })
+}

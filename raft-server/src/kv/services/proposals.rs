@@ -1,0 +1,182 @@
+//! Commands, read barriers and calls to the leader, repeated through elections while that is safe.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_core::ports::NotSent;
+use raft_core::{NodeId, ReadConsistency, Refusal};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::state::Services;
+use crate::kv::messages::store::call::Call;
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::store::reply::Reply;
+use crate::kv::messages::store::{Account, Command, Output};
+use crate::kv::messages::{Error, REQUEST_BYTES_MAX};
+use crate::space::{SpaceLevel, SpaceUse};
+use crate::{ProposeError, ReadError};
+
+/// The pause before the next attempt.
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// Why an attempt has no result.
+enum Failed {
+    /// It had no effect, and may succeed soon.
+    ForNow(Error),
+    Finally(Error),
+    /// This leader takes no command from the core of a follower.
+    Redirected(NodeId),
+}
+
+impl Services {
+    /// Applies an operation at most once.
+    pub(super) async fn propose(&self, account: Option<Account>, op: Op) -> Result<Output, Error> {
+        let space_use = op.space_use();
+        let command = Command { account, op: Some(op) }.to_bytes();
+        if command.len() > REQUEST_BYTES_MAX {
+            return Err(Error::TOO_LARGE);
+        }
+        Output::from_bytes(&self.attempts(|| self.propose_once(&command, space_use)).await?)
+    }
+
+    /// Waits until this node has applied every write that was acknowledged before.
+    pub(in crate::kv) async fn read_barrier(&self) -> Result<(), Error> {
+        self.attempts(|| async {
+            match self.0.node.read_barrier(ReadConsistency::Linearizable).await {
+                Ok(_) => Ok(()),
+                Err(ReadError::Refused(refusal)) => Err(refused(refusal)),
+                Err(ReadError::Stopped) => Err(Failed::Finally(Error::STOPPED)),
+                Err(ReadError::TimedOut) => Err(Failed::Finally(Error::TIMED_OUT)),
+                Err(
+                    error @ (ReadError::Query(_)
+                    | ReadError::Contradiction(_)
+                    | ReadError::Restoring { .. }),
+                ) => Err(Failed::Finally(Error::unavailable(&error))),
+            }
+        })
+        .await
+    }
+
+    /// Has the leader serve a call that may be repeated.
+    pub(super) async fn call_leader(&self, call: &Call) -> Result<Reply, Error> {
+        self.attempts(|| async {
+            let mut leadership = self.0.node.subscribe();
+            let known = leadership.borrow_and_update().leader;
+            let leader = known.ok_or(Failed::ForNow(Error::NO_LEADER))?;
+            let reply = async {
+                if leader == self.0.config.node {
+                    return self.serve_as_leader(call.clone()).await;
+                }
+                let sent =
+                    timeout(2 * self.election_timeout(), self.0.peers.call(leader, call.clone()));
+                sent.await.map_err(|_| Error::TIMED_OUT)?.map_err(|_| Error::NO_LEADER)?
+            };
+            let reply = tokio::select! {
+                biased;
+                reply = reply => reply,
+                _ = leadership.changed() => Err(Error::NO_LEADER),
+            };
+            reply.map_err(Failed::ForNow)
+        })
+        .await
+    }
+
+    /// Proposes the command of a follower, if the disk has space for it.
+    pub(super) async fn propose_as_leader(&self, command: Bytes) -> Result<Bytes, Error> {
+        let op = Command::from_bytes(&command).and_then(|command| command.op);
+        let space_use = op.map_or(SpaceUse::Writes, |op| op.space_use());
+        if !self.leads() {
+            return Err(Error::NO_LEADER);
+        }
+        self.propose_here(&command, space_use).await.map_err(|failed| match failed {
+            Failed::ForNow(_) | Failed::Redirected(_) => Error::NO_LEADER,
+            Failed::Finally(error) => error,
+        })
+    }
+
+    async fn propose_once(&self, command: &Bytes, space_use: SpaceUse) -> Result<Bytes, Failed> {
+        let leader = match self.propose_here(command, space_use).await {
+            Err(Failed::Redirected(leader)) => leader,
+            ended => return ended,
+        };
+        // The leader is short of space and decides about each command, or the nodes forward none.
+        match self.0.peers.call(leader, Call::Propose(command.clone())).await {
+            Ok(Ok(Reply::Output(output))) => Ok(output),
+            Ok(Ok(Reply::Failure(_) | Reply::Version(_) | Reply::Times(_))) => {
+                Err(Failed::Finally(Error::TIMED_OUT))
+            }
+            Ok(Err(error)) if error == Error::NO_LEADER => Err(Failed::ForNow(error)),
+            Ok(Err(error)) => Err(Failed::Finally(error)),
+            Err(NotSent::Unreachable) => Err(Failed::ForNow(Error::NO_LEADER)),
+            Err(NotSent::Unsupported) => Err(Failed::ForNow(Error::unavailable(&format_args!(
+                "node {leader} leads and takes no commands of this size from other members: it is short of \
+                 disk space, or forward_writes is off"
+            )))),
+        }
+    }
+
+    async fn propose_here(&self, command: &Bytes, space_use: SpaceUse) -> Result<Bytes, Failed> {
+        let space = self.0.config.space.as_ref().filter(|_| self.leads());
+        if let Some(space) = space {
+            space.admit(space_use).map_err(|_| match space_use {
+                SpaceUse::Writes => Failed::Finally(Error::NO_SPACE),
+                SpaceUse::Deletes | SpaceUse::Compacts => Failed::ForNow(Error::TOO_MANY_REQUESTS),
+            })?;
+            space.charge(command.len() as u64, 0);
+        }
+        let output = self.0.node.propose(command.clone()).await.map_err(|error| match error {
+            ProposeError::Refused(Refusal::NotLeader { leader }) => Failed::Redirected(leader),
+            ProposeError::Refused(refusal) => refused(refusal),
+            ProposeError::Unknown { .. } => Failed::Finally(Error::LEADER_FAILED),
+            ProposeError::Stopped => Failed::Finally(Error::STOPPED),
+            ProposeError::ApplyFailed { .. } | ProposeError::Restoring { .. } => {
+                Failed::Finally(Error::unavailable(&error))
+            }
+        })?;
+        if let Some(space) =
+            space.filter(|_| space_use == SpaceUse::Deletes && self.is_short_of_space())
+        {
+            space.charge(0, Output::from_bytes(&output).map_or(0, |output| output.deleted_keys()));
+        }
+        Ok(output)
+    }
+
+    pub(super) fn is_short_of_space(&self) -> bool {
+        let space = self.0.config.space.as_ref();
+        space.is_some_and(|space| *space.levels().borrow() != SpaceLevel::Ample)
+    }
+
+    async fn attempts<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Failed>>,
+    {
+        let deadline = self.deadline();
+        loop {
+            match timeout_at(deadline, attempt()).await.map_err(|_| Error::TIMED_OUT)? {
+                Ok(done) => return Ok(done),
+                Err(Failed::ForNow(_)) if Instant::now() + 2 * PAUSE < deadline => {
+                    sleep(PAUSE).await
+                }
+                Err(Failed::ForNow(error) | Failed::Finally(error)) => return Err(error),
+                Err(Failed::Redirected(_)) => return Err(Error::NO_LEADER),
+            }
+        }
+    }
+}
+
+fn refused(refusal: Refusal) -> Failed {
+    match refusal {
+        Refusal::Stopped => Failed::Finally(Error::STOPPED),
+        Refusal::TooLarge { .. } => Failed::Finally(Error::TOO_LARGE),
+        Refusal::Busy { .. } => Failed::ForNow(Error::TOO_MANY_REQUESTS),
+        Refusal::NotLeader { .. }
+        | Refusal::NoLeader
+        | Refusal::NotReady
+        | Refusal::NoReadIndex
+        | Refusal::TransferInProgress { .. }
+        | Refusal::TooStale { .. }
+        | Refusal::Membership(_)
+        | Refusal::InvalidTarget { .. }
+        | Refusal::NoTarget => Failed::ForNow(Error::NO_LEADER),
+    }
+}

@@ -1,0 +1,108 @@
+//! Runs reads that may wait for the disk on separate threads.
+
+use std::sync::Arc;
+
+use raft_transport_quic::UdpNetwork;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::JoinSet;
+
+use crate::kv::state_machine::{KvReader, Waiting};
+
+/// Of so many threads that read ranges, one may read those that take long.
+const READS_PER_LONG_RANGE: usize = 4;
+
+/// Each kind has its own bound, so that longer reads do not delay shorter ones.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv) enum ReadKind {
+    Key,
+    Range,
+    /// The rest of a range that did not end with its first turn.
+    LongRange,
+    /// Past events for watches that are behind.
+    History,
+    /// New events for all other watches.
+    Events,
+}
+
+/// Runs a bounded number of reads at a time on the blocking threads of the runtime. Clones share the bounds.
+#[derive(Clone, Debug)]
+pub(in crate::kv) struct ReadThreads {
+    reader: KvReader,
+    /// Simulated networks have no separate threads.
+    network: UdpNetwork,
+    permits: [Arc<Semaphore>; 5],
+}
+
+/// Ends the work of a read once its caller no longer waits.
+struct EndsWhenDropped(Waiting);
+
+impl Drop for EndsWhenDropped {
+    fn drop(&mut self) {
+        self.0.end();
+    }
+}
+
+impl ReadThreads {
+    /// `reads_max` reads of keys at a time, at least one, and as many of ranges.
+    pub(super) fn new(reader: KvReader, network: UdpNetwork, reads_max: usize) -> Self {
+        let permits = [reads_max, reads_max, reads_max / READS_PER_LONG_RANGE, reads_max / 2, 1]
+            .map(|reads| Arc::new(Semaphore::new(reads.clamp(1, Semaphore::MAX_PERMITS))));
+        Self { reader, network, permits }
+    }
+
+    /// Runs a read once there is a permit for it. `None` if the runtime shuts down.
+    pub(in crate::kv) async fn run<T: Send + 'static>(
+        &self,
+        kind: ReadKind,
+        read: impl FnOnce(&KvReader, &Waiting) -> T + Send + 'static,
+    ) -> Option<T> {
+        let permits = Arc::clone(&self.permits[kind as usize]);
+        let (reader, network, waiting) =
+            (self.reader.clone(), self.network.clone(), Waiting::default());
+        let _ends = EndsWhenDropped(waiting.clone());
+        let begin = move |permit: OwnedSemaphorePermit| {
+            network.spawn_blocking(async move { (read(&reader, &waiting), permit).0 })
+        };
+        if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
+            return begin(permit).await.ok();
+        }
+        // The caller may be a stream whose client reads nothing. It would never use the permit that it is given.
+        let mut queued = JoinSet::new();
+        queued.spawn(async move { begin(permits.acquire_owned().await.ok()?).await.ok() });
+        queued.join_next().await?.ok()?
+    }
+
+    /// Runs other work that blocks. The caller bounds it.
+    pub(super) async fn block_on<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        self.network.spawn_blocking(async move { work() }).await.ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kv::state_machine::test_store::TestStore;
+
+    /// A count whose client has left would keep its permit, and delay the ranges of others.
+    #[tokio::test]
+    async fn read_in_progress_is_notified_when_its_caller_is_cancelled() {
+        let store = TestStore::new();
+        let reads = ReadThreads::new(store.reader(), UdpNetwork::default(), 1);
+        let (begins, begun) = tokio::sync::oneshot::channel();
+        let (_continues, continued) = std::sync::mpsc::channel::<()>();
+        let mut read = Box::pin(reads.run(ReadKind::Range, move |_, waiting| {
+            begins.send(waiting.clone()).unwrap();
+            continued.recv()
+        }));
+        let waiting = tokio::select! {
+        ended = &mut read => panic!("{ended:?}"),
+        waiting = begun => waiting.unwrap(),
+        };
+        assert!(!waiting.has_ended());
+        drop(read);
+        assert!(waiting.has_ended());
+    }
+}

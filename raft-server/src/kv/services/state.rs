@@ -1,0 +1,138 @@
+//! What all services of a node share.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::RoleKind;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::budgets::Budgets;
+use super::lease::{LeaseClock, Renewals};
+use super::options::ServicesConfig;
+use super::passwords::Passwords;
+use super::peer_calls::PeerCalls;
+use super::read_threads::{ReadKind, ReadThreads};
+use super::watch::Hub;
+use crate::kv::data::Revision;
+use crate::kv::messages::Error;
+use crate::kv::messages::etcd::ResponseHeader;
+use crate::kv::state_machine::{CallError, KvReader, Waiting};
+use crate::{MembershipInForce, NodeHandle};
+
+/// How long a call may take, in addition to two election timeouts.
+const CALL_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The services of a node. Clones share them.
+///
+/// Every method fails with the [`Error`] that etcd has for the case. After one with the code `Unavailable`, a write
+/// may or may not take effect.
+#[derive(Clone)]
+pub struct Services(pub(super) Arc<State>);
+
+pub(super) struct State {
+    pub(super) config: ServicesConfig,
+    pub(super) node: NodeHandle,
+    pub(super) reader: KvReader,
+    pub(super) threads: ReadThreads,
+    pub(super) budgets: Budgets,
+    pub(super) peers: PeerCalls,
+    pub(super) hub: Hub,
+    pub(super) clock: LeaseClock,
+    pub(super) renewals: Renewals,
+    pub(super) passwords: Passwords,
+    pub(super) membership: watch::Receiver<MembershipInForce>,
+}
+
+impl Services {
+    pub(super) fn new(
+        config: ServicesConfig,
+        node: NodeHandle,
+        reader: KvReader,
+        renewals: Renewals,
+    ) -> Self {
+        let threads =
+            ReadThreads::new(reader.clone(), config.network.clone(), config.disk_reads_max);
+        Self(Arc::new(State {
+            budgets: Budgets::new(&config.options.limits),
+            peers: PeerCalls::new(node.clone()),
+            hub: Hub::default(),
+            clock: LeaseClock::default(),
+            passwords: Passwords::new(threads.clone()),
+            membership: node.membership(),
+            config,
+            node,
+            reader,
+            threads,
+            renewals,
+        }))
+    }
+
+    pub(in crate::kv) fn node(&self) -> &NodeHandle {
+        &self.0.node
+    }
+
+    pub(in crate::kv) fn reader(&self) -> &KvReader {
+        &self.0.reader
+    }
+
+    pub(in crate::kv) fn read_threads(&self) -> &ReadThreads {
+        &self.0.threads
+    }
+
+    pub(in crate::kv) fn election_timeout(&self) -> Duration {
+        let of_cluster = self.0.membership.borrow().membership.settings.election_timeout_min;
+        of_cluster.unwrap_or(self.0.config.options.election_timeout)
+    }
+
+    /// When a call that begins now gives up.
+    pub(in crate::kv) fn deadline(&self) -> Instant {
+        Instant::now() + CALL_TIME_MAX + 2 * self.election_timeout()
+    }
+
+    pub(super) fn leads(&self) -> bool {
+        self.0.node.leadership().role == RoleKind::Leader
+    }
+
+    /// The header of a response at this revision.
+    pub(super) fn header_at(&self, revision: i64) -> Option<ResponseHeader> {
+        let [high, low] = [64, 0].map(|shift| {
+            u64::try_from((self.0.config.cluster.0 >> shift) & u128::from(u64::MAX)).unwrap_or(0)
+        });
+        Some(ResponseHeader {
+            cluster_id: high ^ low,
+            member_id: self.0.config.node.get(),
+            revision,
+            raft_term: self.0.node.leadership().term.get(),
+        })
+    }
+
+    /// The header of a response at the newest revision.
+    pub(super) fn header(&self) -> Option<ResponseHeader> {
+        self.header_at(self.0.reader.revision().max(Revision(1)).field())
+    }
+
+    /// Runs a read that may wait for the disk.
+    pub(super) async fn read<T: Send + 'static, E: Into<CallError> + Send + 'static>(
+        &self,
+        kind: ReadKind,
+        read: impl FnOnce(&KvReader, &Waiting) -> Result<T, E> + Send + 'static,
+    ) -> Result<T, Error> {
+        let read = self.0.threads.run(kind, read).await.ok_or(Error::STOPPED)?;
+        read.map_err(|error| Error::from(error.into()))
+    }
+
+    /// Waits until the store has a property. It is checked after each flush of an upgraded store.
+    pub(super) async fn until(&self, holds: impl Fn(&KvReader) -> bool) {
+        let mut flushes = self.0.reader.subscribe();
+        // The reader has the sender.
+        while !holds(&self.0.reader) && flushes.changed().await.is_ok() {}
+    }
+}
+
+impl fmt::Debug for Services {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Services").field("config", &self.0.config).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,91 @@
+//! The tasks of the services.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raft_core::NodeId;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::budgets::Budget;
+use super::lease::Renewals;
+use super::options::ServicesConfig;
+use super::state::Services;
+use crate::NodeHandle;
+use crate::kv::messages::store::call::Call;
+use crate::kv::messages::store::reply::Reply;
+use crate::kv::messages::{Error, VERSION};
+use crate::kv::state_machine::KvReader;
+
+/// Calls of peers that are served at a time. Further ones are refused.
+const PEER_CALLS_MAX: usize = 512;
+
+/// The running tasks. They keep the node and its store open, and end when this is dropped or the node stops.
+#[derive(Debug)]
+pub(in crate::kv) struct ServiceTasks(JoinSet<()>);
+
+impl ServiceTasks {
+    /// Ends the tasks and waits for that.
+    pub(in crate::kv) async fn stop(&mut self) {
+        self.0.shutdown().await;
+    }
+
+    fn spawn(&mut self, node: &NodeHandle, task: impl Future<Output = ()> + Send + 'static) {
+        let node = node.clone();
+        self.0.spawn(async move {
+            tokio::select! {
+                biased;
+                _ = node.stopped() => {}
+                () = task => {}
+            }
+        });
+    }
+}
+
+impl Services {
+    pub(in crate::kv) fn start(
+        config: ServicesConfig,
+        node: NodeHandle,
+        reader: KvReader,
+    ) -> (Self, ServiceTasks) {
+        let (renewals, requested) = Renewals::new();
+        let services = Self::new(config, node.clone(), reader, renewals);
+        let mut tasks = ServiceTasks(JoinSet::new());
+        tasks.spawn(&node, services.clone().serve_peers(node.service_messages()));
+        tasks.spawn(&node, services.clone().dispatch_events());
+        tasks.spawn(&node, services.clone().expire_leases());
+        tasks.spawn(&node, services.clone().forward_renewals(requested));
+        tasks.spawn(&node, services.clone().publish_member());
+        tasks.spawn(&node, services.clone().promote_members());
+        (services, tasks)
+    }
+
+    async fn serve_peers(self, mut messages: mpsc::Receiver<(NodeId, Bytes)>) {
+        let (places, mut served): (Arc<Budget>, _) = (Budget::new(PEER_CALLS_MAX), JoinSet::new());
+        while let Some((from, payload)) = messages.recv().await {
+            while served.try_join_next().is_some() {}
+            let Some((id, call)) = self.0.peers.on_message(from, payload) else { continue };
+            let is_member = self.0.node.membership().borrow().membership.contains(from);
+            let (services, place) = (self.clone(), places.take(1));
+            served.spawn(async move {
+                let reply = match (call, &place) {
+                    (Call::Version(_), _) => Ok(Reply::Version(VERSION.into())),
+                    (_, None) => Err(Error::TOO_MANY_REQUESTS),
+                    (call, Some(_)) if is_member => services.serve_as_leader(call).await,
+                    (_, Some(_)) => Err(Error::NO_LEADER),
+                };
+                services.0.peers.reply(from, id, reply);
+            });
+        }
+    }
+
+    /// Serves a call of a member, which may be this one.
+    pub(super) async fn serve_as_leader(&self, call: Call) -> Result<Reply, Error> {
+        match call {
+            Call::Version(_) => Ok(Reply::Version(VERSION.into())),
+            Call::Renew(leases) => self.renew_as_leader(&leases.ids).await.map(Reply::Times),
+            Call::TimeLeft(leases) => self.time_left_as_leader(&leases.ids).await.map(Reply::Times),
+            Call::Propose(command) => self.propose_as_leader(command).await.map(Reply::Output),
+        }
+    }
+}

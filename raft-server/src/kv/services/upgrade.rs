@@ -1,0 +1,124 @@
+//! Proposes the first command of version 3, once every member supports it.
+
+use std::time::Duration;
+
+use raft_core::NodeId;
+use raft_core::ports::NotSent;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::state::Services;
+use crate::kv::data::Revision;
+use crate::kv::messages::etcd::Empty;
+use crate::kv::messages::store::Member;
+use crate::kv::messages::store::call::Call;
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::store::reply::Reply;
+use crate::kv::messages::{Error, VERSION};
+
+/// The pauses between the attempts of a member to announce itself double from the first to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+impl Services {
+    /// Waits until the store of this node is upgraded, and at revision 1 or later.
+    pub(super) async fn prepare_store(&self) -> Result<(), Error> {
+        let is_prepared =
+            || self.0.reader.is_upgraded() && self.0.reader.revision() > Revision::ZERO;
+        if is_prepared() {
+            return Ok(());
+        }
+        let prepare = async {
+            // After a start, members connect to each other a moment later than to their leader.
+            let patience = Instant::now() + PAUSE_MAX;
+            while let Err(error) = self.check_members().await {
+                if Instant::now() >= patience {
+                    return Err(error);
+                }
+                sleep(PAUSE_MIN).await;
+            }
+            if !is_prepared() {
+                // It has no effect the second time.
+                self.propose(None, Op::Begin(Empty {})).await?;
+                self.until(|_| is_prepared()).await;
+            }
+            Ok(())
+        };
+        timeout_at(self.deadline(), prepare).await.map_err(|_| Error::TIMED_OUT)?
+    }
+
+    /// Writes the name and the URLs of this member to the store, if they are not there.
+    pub(super) async fn publish_member(self) {
+        let (mut pause, mut reported) = (PAUSE_MIN, None);
+        while let Err(error) = self.try_publish().await {
+            if pause == PAUSE_MAX && reported.replace(error.clone()).as_ref() != Some(&error) {
+                tracing::info!(
+                    "this member is not announced to clients of etcd's API yet: {error}"
+                );
+            }
+            sleep(pause).await;
+            pause = (2 * pause).min(PAUSE_MAX);
+        }
+    }
+
+    async fn try_publish(&self) -> Result<(), Error> {
+        let (node, options) = (self.0.config.node.get(), &self.0.config.options);
+        let published = || self.0.reader.tables(|tables| tables.members.get(&node).cloned());
+        if options.client_urls.is_empty() && published().is_none_or(|it| it.client_urls.is_empty())
+        {
+            return Ok(());
+        }
+        self.check_members().await?;
+        self.read_barrier().await?;
+        let before = published().unwrap_or_default();
+        let (name, client_urls) = (self.name(), options.client_urls.clone());
+        let member = Member { node, name, client_urls, ..before.clone() };
+        if member != before {
+            self.propose(None, Op::Publish(member)).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn name(&self) -> String {
+        match self.0.config.options.name.as_str() {
+            "" => format!("node-{}", self.0.config.node),
+            name => name.to_owned(),
+        }
+    }
+
+    /// Checks that the store is upgraded, or that every member would apply a command of version 3. One of an
+    /// earlier release stops at it.
+    async fn check_members(&self) -> Result<(), Error> {
+        let membership = self.0.node.membership();
+        while !self.0.reader.is_upgraded() {
+            self.read_barrier().await?;
+            if self.0.reader.is_upgraded() {
+                break;
+            }
+            let checked = membership.borrow().clone();
+            for member in checked.membership.members() {
+                self.check_member(member).await?;
+            }
+            self.read_barrier().await?;
+            if *membership.borrow() == checked {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn check_member(&self, member: NodeId) -> Result<(), Error> {
+        if member == self.0.config.node {
+            return Ok(());
+        }
+        let call = self.0.peers.call(member, Call::Version(Empty {}));
+        let obstacle = match timeout(2 * self.election_timeout(), call).await {
+            Ok(Ok(Ok(Reply::Version(version)))) if version >= VERSION.into() => return Ok(()),
+            Ok(Ok(_) | Err(NotSent::Unsupported)) => "runs an earlier release: upgrade it",
+            Ok(Err(NotSent::Unreachable)) | Err(_) => "does not respond: start it or remove it",
+        };
+        Err(Error::unavailable(&format_args!(
+            "etcd's API, watches and leases are available once every member supports them, and node {member} \
+             {obstacle}"
+        )))
+    }
+}

@@ -1,0 +1,115 @@
+//! The watches of one stream, and the responses that are ready for it.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use prost::Message;
+
+use super::super::budgets::{Budget, Share};
+use super::super::caller::{Authorized, Caller};
+use super::super::state::Services;
+use super::hub::Watcher;
+use super::queue::{Queue, Serial};
+use crate::kv::data::Revision;
+use crate::kv::messages::etcd::{Event, WatchResponse};
+use crate::kv::state_machine::EventFilter;
+
+/// The id in a response that concerns no watch.
+pub(super) const NO_WATCH: i64 = -1;
+/// The length of a fragment, unless it has a single event.
+const FRAGMENT_BYTES_MAX: usize = 2 << 20;
+
+#[derive(Debug)]
+pub(super) struct Watch {
+    pub(super) id: i64,
+    pub(super) filter: EventFilter,
+    pub(super) has_fragments: bool,
+    pub(super) has_progress: bool,
+    /// Whether it had no event since the last notification of progress was due.
+    pub(super) is_quiet: bool,
+    /// The first revision whose events are not among the responses yet. It may lag while the watch is current.
+    pub(super) next: Revision,
+    /// `None` while it is behind.
+    pub(super) watcher: Option<Arc<Watcher>>,
+    pub(super) _share: Share,
+}
+
+pub(super) struct Watches {
+    pub(super) services: Services,
+    pub(super) caller: Caller,
+    pub(super) authorized: Authorized,
+    /// The revision of the users at which the rights of all watches were checked.
+    pub(super) auth_revision: Option<u64>,
+    pub(super) budget: Arc<Budget>,
+    pub(super) queue: Arc<Queue>,
+    pub(super) by_serial: BTreeMap<Serial, Watch>,
+    pub(super) serials: BTreeMap<i64, Serial>,
+    pub(super) last_serial: Serial,
+    pub(super) next_id: i64,
+    /// The watches that are behind, in the order of their turns.
+    pub(super) behind: VecDeque<Serial>,
+    /// The watches that have joined the hub at a later revision than their next one. No item of the queue is
+    /// taken until they have read the revisions between.
+    pub(super) joining: BTreeSet<Serial>,
+    pub(super) responses: VecDeque<WatchResponse>,
+}
+
+impl Watches {
+    /// Has a watch join the hub.
+    pub(super) fn join(&mut self, serial: Serial) {
+        let Some(watch) = self.by_serial.get_mut(&serial) else { return };
+        let watcher = self.services.0.hub.join((&self.queue, serial), &watch.filter, watch.next);
+        if watcher.from > watch.next {
+            self.joining.insert(serial);
+        }
+        watch.watcher = Some(watcher);
+    }
+
+    /// Ends a watch, and responds with `last`.
+    pub(super) fn cancel(&mut self, serial: Serial, last: WatchResponse) {
+        let Some(watch) = self.by_serial.remove(&serial) else { return };
+        self.serials.remove(&watch.id);
+        self.joining.remove(&serial);
+        if let Some(watcher) = &watch.watcher {
+            self.services.0.hub.leave(watcher);
+        }
+        self.responses.push_back(WatchResponse { watch_id: watch.id, canceled: true, ..last });
+    }
+
+    /// Responds with the events of a watch, which are all up to a revision.
+    pub(super) fn send(
+        &mut self,
+        serial: Serial,
+        up_to: Revision,
+        events: impl Iterator<Item = Event>,
+    ) {
+        let Some(watch) = self.by_serial.get_mut(&serial) else { return };
+        watch.next = up_to.next();
+        let header = self.services.header_at(up_to.field());
+        let empty = || WatchResponse { header, watch_id: watch.id, ..WatchResponse::default() };
+        let (mut response, mut bytes) = (empty(), 0);
+        for mut event in events {
+            event.prev_kv.take_if(|_| !watch.filter.has_previous);
+            let length = if watch.has_fragments { event.encoded_len() } else { 0 };
+            if bytes > 0 && bytes + length > FRAGMENT_BYTES_MAX {
+                let full = std::mem::replace(&mut response, empty());
+                self.responses.push_back(WatchResponse { fragment: true, ..full });
+                bytes = 0;
+            }
+            bytes += length;
+            response.events.push(event);
+        }
+        if !response.events.is_empty() {
+            watch.is_quiet = false;
+            self.responses.push_back(response);
+        }
+    }
+}
+
+impl Drop for Watches {
+    fn drop(&mut self) {
+        for watcher in self.by_serial.values().filter_map(|watch| watch.watcher.as_ref()) {
+            self.services.0.hub.leave(watcher);
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! The index of changes: which keys each revision has changed, in the order of its operations. And the index of
+//! the keys that are attached to each lease, which follows from the same changes.
+
+use std::collections::HashSet;
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use prost::Message;
+use rocksdb::{ReadOptions, WriteBatch};
+
+use super::database::Database;
+use super::error::ReadError;
+use super::record_keys;
+use super::staged::Operation;
+use super::tables;
+use crate::kv::data::Revision;
+use crate::kv::messages::store::change::Kind;
+use crate::kv::messages::store::{Change, Changes};
+
+/// Bytes after which the changes of a revision continue in another record.
+const PART_BYTES: usize = 64 << 10;
+
+/// Adds the records of these operations to a batch.
+pub(super) fn write(operations: &[Operation], batch: &mut WriteBatch) {
+    for of_revision in operations.chunk_by(|a, b| a.change.at == b.change.at) {
+        write_revision(of_revision, batch);
+    }
+    for operation in operations {
+        let before = operation.before.and_then(|before| before.lease);
+        let after = operation.change.set.as_ref().and_then(|set| set.lease);
+        if before != after {
+            if let Some(lease) = before {
+                batch.delete(record_keys::attached(lease.get(), &operation.key));
+            }
+            if let Some(lease) = after {
+                batch.put(record_keys::attached(lease.get(), &operation.key), []);
+            }
+        }
+    }
+}
+
+fn write_revision(operations: &[Operation], batch: &mut WriteBatch) {
+    let replaced = replaced(operations);
+    let (mut part, mut number, mut bytes) = (Changes::default(), 0, 0);
+    for (place, Operation { key, change, before, .. }) in operations.iter().enumerate() {
+        let kind = match (&change.set, before) {
+            (None, _) => Kind::Deleted,
+            (Some(_), None) => Kind::Created,
+            (Some(_), Some(_)) => Kind::Updated,
+        };
+        // Only the last version of a revision is in the family of versions.
+        let mut record = Vec::new();
+        if let Some(version) = change.version().filter(|_| replaced.contains(&place)) {
+            version.encode(&mut record);
+        }
+        bytes += key.len() + record.len();
+        part.changes.push(Change { key: key.clone(), kind: kind.into(), version: record.into() });
+        if bytes >= PART_BYTES || place + 1 == operations.len() {
+            batch.put(record_keys::change(change.at, number), part.encode_to_vec());
+            part.changes.clear();
+            (number, bytes) = (number + 1, 0);
+        }
+    }
+}
+
+/// The places of the operations whose key a later one changes again.
+fn replaced(operations: &[Operation]) -> HashSet<usize> {
+    if !operations.iter().any(|operation| operation.is_repeated) {
+        return HashSet::new();
+    }
+    let mut later = HashSet::new();
+    (0..operations.len()).rev().filter(|place| !later.insert(&operations[*place].key)).collect()
+}
+
+impl Database {
+    /// Passes the changes after a revision, up to another one, to `visit`. The caller holds `after`. If `visit`
+    /// returns `Break`, the rest of that revision follows. Returns the last revision that is complete.
+    pub(super) fn visit_changes(
+        &self,
+        after: Revision,
+        up_to: Revision,
+        mut visit: impl FnMut(Revision, Change) -> Result<ControlFlow<()>, ReadError>,
+    ) -> Result<Revision, ReadError> {
+        if after >= up_to {
+            return Ok(after);
+        }
+        let mut options = ReadOptions::default();
+        options.set_iterate_upper_bound(record_keys::change(up_to.next(), 0));
+        let mut records = self.db().raw_iterator_opt(options);
+        records.seek(record_keys::change(after.next(), 0));
+        let mut last = up_to;
+        while let Some((key, value)) = records.item() {
+            let at = record_keys::revision_of_change(key)?;
+            if at > last {
+                break;
+            }
+            for change in tables::decode::<Changes>(value)?.changes {
+                if visit(at, change)?.is_break() {
+                    last = at;
+                }
+            }
+            records.next();
+        }
+        records.status().map_err(|source| ReadError::io("reading changes", source))?;
+        Ok(last)
+    }
+
+    /// The first keys from `from` on that are attached to a lease, ascending. Only the last one begins beyond
+    /// `bytes_max`.
+    pub(super) fn attached_keys(
+        &self,
+        lease: i64,
+        from: &[u8],
+        keys_max: usize,
+        bytes_max: u64,
+    ) -> Result<Vec<Bytes>, ReadError> {
+        let prefix = record_keys::attached(lease, &[]);
+        let mut options = ReadOptions::default();
+        options.set_iterate_range(rocksdb::PrefixRange(&prefix[..]));
+        let mut records = self.db().raw_iterator_opt(options);
+        records.seek(record_keys::attached(lease, from));
+        let (mut keys, mut bytes) = (Vec::new(), 0);
+        while keys.len() < keys_max
+            && let Some(key) = records.key().and_then(|key| key.strip_prefix(&prefix[..]))
+        {
+            keys.push(Bytes::copy_from_slice(key));
+            if bytes >= bytes_max {
+                break;
+            }
+            bytes += key.len() as u64;
+            records.next();
+        }
+        records.status().map_err(|source| ReadError::io("reading the keys of a lease", source))?;
+        Ok(keys)
+    }
+}

@@ -1,0 +1,66 @@
+//! Counts the whole spans within a range.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+
+use super::super::database::Database;
+use super::super::error::ReadError;
+use crate::kv::data::Revision;
+use crate::kv::messages::Interval;
+use crate::kv::messages::store::change::Kind;
+
+/// So many changes are read for a count in any case.
+const CHANGES_MIN: u64 = 20_000;
+
+/// The number of keys from `from`, included, to `to`, excluded.
+#[derive(Debug)]
+pub(in super::super) struct Counted {
+    pub(in super::super) from: Bytes,
+    pub(in super::super) to: Option<Bytes>,
+    pub(in super::super) keys: u64,
+}
+
+impl Database {
+    /// Counts most of a range at a revision that the caller holds. `None` if the index does not help.
+    pub(in super::super) fn count_within(
+        &self,
+        range: &Interval,
+        revision: Revision,
+    ) -> Result<Option<Counted>, ReadError> {
+        let is_indexed = self.tables().indexed_after.is_some_and(|after| after <= revision);
+        let Some(tally) = self.tallies().nearest(revision).filter(|_| is_indexed) else {
+            return Ok(None);
+        };
+        let (after, up_to) = (tally.revision.min(revision), tally.revision.max(revision));
+        let Some(_hold) = self.holds().hold(after) else { return Ok(None) };
+        let end = range.end.as_ref().map(|end| tally.place_of(end));
+        let first = tally.next(tally.place_of(&range.start));
+        let Some(first) = first.filter(|first| end.is_none_or(|end| *first < end)) else {
+            return Ok(None);
+        };
+        let spans = Interval {
+            start: tally.start(first).clone(),
+            end: end.map(|end| tally.start(end).clone()),
+        };
+        // Until the index has caught up after a start, the keys may be less work than the changes.
+        let keys = tally.keys_before(end) - tally.keys_before(Some(first));
+        let (mut added, mut changes_left) = (0, keys.max(CHANGES_MIN));
+        let reached = self.visit_changes(after, up_to, |_, change| {
+            if spans.contains(&change.key) {
+                added += match change.kind() {
+                    Kind::Created => 1,
+                    Kind::Updated => 0,
+                    Kind::Deleted => -1,
+                };
+            }
+            changes_left = changes_left.saturating_sub(1);
+            Ok(if changes_left > 0 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+        })?;
+        if reached < up_to {
+            return Ok(None);
+        }
+        let keys = keys.checked_add_signed(if tally.revision < revision { added } else { -added });
+        Ok(keys.map(|keys| Counted { from: spans.start, to: spans.end, keys }))
+    }
+}

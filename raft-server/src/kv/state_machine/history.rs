@@ -1,0 +1,227 @@
+//! Reads the events of watches.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use prost::Message;
+
+use super::database::Database;
+use super::error::ReadError;
+use super::holds::Hold;
+use super::layout::Version;
+use super::reader::{self, KvReader};
+use super::work::Waiting;
+use crate::kv::data::Revision;
+use crate::kv::messages::Interval;
+use crate::kv::messages::etcd::event::EventType;
+use crate::kv::messages::etcd::{Event, KeyValue};
+use crate::kv::messages::store::Change;
+use crate::kv::messages::store::change::Kind;
+
+/// What one read of the history looks at, unless a single revision has more.
+const CHANGES_MAX: usize = 20_000;
+/// The most bytes of events that one revision may have for one watch.
+const REVISION_BYTES_MAX: usize = 512 << 20;
+
+/// The events that a watch receives.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(in crate::kv) struct EventFilter {
+    pub(in crate::kv) keys: Interval,
+    pub(in crate::kv) has_puts: bool,
+    pub(in crate::kv) has_deletions: bool,
+    pub(in crate::kv) has_previous: bool,
+}
+
+impl EventFilter {
+    pub(in crate::kv) fn selects(&self, change: &Change) -> bool {
+        let has_kind =
+            if change.kind() == Kind::Deleted { self.has_deletions } else { self.has_puts };
+        has_kind && self.keys.contains(&change.key)
+    }
+}
+
+/// A part of the history.
+#[derive(Debug)]
+pub(in crate::kv) enum History {
+    /// All events up to this revision, in order.
+    Events { events: Vec<Event>, up_to: Revision },
+    /// The history begins later, with this revision.
+    Compacted(Revision),
+    /// The events of this revision do not fit into memory. A watch can only continue after it.
+    TooLarge(Revision),
+}
+
+/// A store of which one revision and all later ones stay readable.
+pub(in crate::kv) struct HeldStore {
+    database: Arc<Database>,
+    /// The oldest revision that can be read.
+    oldest: Revision,
+    _hold: Hold,
+}
+
+impl KvReader {
+    /// Holds a revision, which may be compacted. `None` if it is removed.
+    pub(in crate::kv) fn hold(&self, oldest: Revision) -> Option<HeldStore> {
+        HeldStore::new(self.database(), oldest)
+    }
+
+    /// Reads events from the revision `from` on, at most up to `up_to`, which is written. Ends with the revision
+    /// in which they reach `bytes_max`. May wait for the disk.
+    pub(in crate::kv) fn history(
+        &self,
+        filter: &EventFilter,
+        (from, up_to): (Revision, Revision),
+        bytes_max: usize,
+        waiting: &Waiting,
+    ) -> Result<History, ReadError> {
+        let held = loop {
+            let database = self.database();
+            let compact_revision = database.state(None)?.compact_revision;
+            // Without the index, what the compact revision has deleted may be gone.
+            let is_indexed =
+                database.tables().indexed_after.is_some_and(|after| after < compact_revision);
+            let oldest = if is_indexed { compact_revision } else { compact_revision.next() };
+            if from < oldest {
+                return Ok(History::Compacted(oldest));
+            }
+            if let Some(held) = HeldStore::new(database, from.previous().max(compact_revision)) {
+                break held;
+            }
+        };
+        let indexed_after = held.database.tables().indexed_after.unwrap_or(up_to);
+        let (changes, up_to) = if from <= indexed_after {
+            held.changes_before_index(filter, (from, up_to.min(indexed_after)), waiting)?
+        } else {
+            held.changes(from.previous(), up_to, CHANGES_MAX, |change| filter.selects(change))?
+        };
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        for of_revision in changes.chunk_by(|a, b| a.0 == b.0) {
+            let (at, before) = (of_revision[0].0, events.len());
+            let bytes_limit = if bytes < bytes_max { REVISION_BYTES_MAX } else { 0 };
+            for (_, change) in of_revision {
+                if bytes > bytes_limit {
+                    events.truncate(before);
+                    let earlier = History::Events { events, up_to: at.previous() };
+                    return Ok(if before == 0 { History::TooLarge(at) } else { earlier });
+                }
+                let event = held.event(at, change, filter.has_previous)?;
+                bytes += event.encoded_len();
+                events.push(event);
+            }
+        }
+        Ok(History::Events { events, up_to })
+    }
+}
+
+/// Changes with their revisions, and the last revision that they cover.
+type Selected = (Vec<(Revision, Change)>, Revision);
+
+impl HeldStore {
+    fn new(database: Arc<Database>, oldest: Revision) -> Option<Self> {
+        let hold = database.holds().hold(oldest)?;
+        Some(Self { database, oldest, _hold: hold })
+    }
+
+    /// The newest revision that is written.
+    pub(in crate::kv) fn revision(&self) -> Revision {
+        self.database.revision()
+    }
+
+    /// Selects among the changes after a revision. Ends with the revision in which `examined_max` is reached.
+    pub(in crate::kv) fn changes(
+        &self,
+        after: Revision,
+        up_to: Revision,
+        examined_max: usize,
+        selects: impl Fn(&Change) -> bool,
+    ) -> Result<Selected, ReadError> {
+        let (mut changes, mut examined) = (Vec::new(), 0);
+        let last = self.database.visit_changes(after, up_to, |at, change| {
+            changes.extend(selects(&change).then_some((at, change)));
+            examined += 1;
+            Ok(if examined < examined_max {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            })
+        })?;
+        Ok((changes, last))
+    }
+
+    /// The event of a change. It has no previous version if that is compacted.
+    pub(in crate::kv) fn event(
+        &self,
+        at: Revision,
+        change: &Change,
+        has_previous: bool,
+    ) -> Result<Event, ReadError> {
+        let key = &change.key;
+        let (kind, kv) = match change.kind() {
+            Kind::Deleted => {
+                let kv =
+                    KeyValue { key: key.clone(), mod_revision: at.field(), ..Default::default() };
+                (EventType::Delete, kv)
+            }
+            Kind::Created | Kind::Updated if change.version.is_empty() => {
+                let missing =
+                    || ReadError::Corrupt { detail: format!("revision {at} lacks a version") };
+                (EventType::Put, self.version(key, at)?.ok_or_else(missing)?)
+            }
+            Kind::Created | Kind::Updated => {
+                (EventType::Put, Version::decode(&change.version)?.message(key.clone()))
+            }
+        };
+        let has_previous = has_previous && change.kind() != Kind::Created && at > self.oldest;
+        let prev_kv = if has_previous { self.version(key, at.previous())? } else { None };
+        Ok(Event { r#type: kind.into(), kv: Some(kv), prev_kv })
+    }
+
+    fn version(&self, key: &Bytes, at: Revision) -> Result<Option<KeyValue>, ReadError> {
+        let record = reader::view(&self.database, None, self.oldest).get_on_disk(key, Some(at))?;
+        record.map(|record| Ok(record.version()?.message(key.clone()))).transpose()
+    }
+
+    /// The first changes of revisions that were written before the store was upgraded. It reads all versions of
+    /// the keys. Those of one revision are in the order of their keys.
+    fn changes_before_index(
+        &self,
+        filter: &EventFilter,
+        (from, mut up_to): (Revision, Revision),
+        waiting: &Waiting,
+    ) -> Result<Selected, ReadError> {
+        let view = reader::view(&self.database, None, self.oldest);
+        let mut versions = view.versions_once(filter.keys.end.as_deref());
+        versions.seek(&filter.keys.start);
+        let (mut first, mut count) = (BTreeMap::<Revision, Vec<Change>>::new(), 0);
+        while let Some(written) = versions.get()? {
+            if waiting.has_ended() {
+                return Ok((Vec::new(), from.previous()));
+            }
+            if (from..=up_to).contains(&written.at) {
+                let kind = match written.version {
+                    None => Kind::Deleted,
+                    Some(Version { version: 1, .. }) => Kind::Created,
+                    Some(_) => Kind::Updated,
+                };
+                let key = Bytes::copy_from_slice(written.key);
+                let change = Change { key, kind: kind.into(), version: Bytes::new() };
+                if filter.selects(&change) {
+                    first.entry(written.at).or_default().push(change);
+                    count += 1;
+                }
+            }
+            while count > CHANGES_MAX
+                && first.len() > 1
+                && let Some((last, dropped)) = first.pop_last()
+            {
+                (count, up_to) = (count - dropped.len(), last.previous());
+            }
+            versions.next()?;
+        }
+        let with_revision =
+            |(at, changes): (_, Vec<_>)| changes.into_iter().map(move |it| (at, it));
+        Ok((first.into_iter().flat_map(with_revision).collect(), up_to))
+    }
+}

@@ -1,0 +1,188 @@
+//! Selects the keys that a range of etcd's API returns: filters, order and limit.
+
+use std::cmp::Ordering;
+
+use bytes::Bytes;
+
+use super::layout::Version;
+use crate::kv::messages::etcd::range_request::{SortOrder, SortTarget};
+use crate::kv::messages::etcd::{KeyValue, RangeRequest};
+
+/// What a selected key takes in memory besides its bytes.
+const KEY_OVERHEAD_BYTES: usize = 128;
+
+/// A selected key. Its value may be left on disk.
+#[derive(Debug)]
+pub(super) struct Selected {
+    pub(super) kv: KeyValue,
+    pub(super) lacks_value: bool,
+    /// What it takes in the response, with its value.
+    pub(super) bytes: usize,
+}
+
+/// The keys of a result.
+#[derive(Default, Debug)]
+pub(super) struct Selections {
+    pub(super) keys: Vec<Selected>,
+    /// Further keys, which are not kept: they are read again.
+    pub(super) tail: Option<Tail>,
+    pub(super) more: bool,
+    pub(super) count: u64,
+}
+
+/// The last keys of a result in the order of keys.
+#[derive(Debug)]
+pub(super) struct Tail {
+    pub(super) first: Bytes,
+    pub(super) keys: usize,
+    pub(super) bytes: usize,
+}
+
+/// Receives all keys of a range in ascending order.
+#[derive(Debug)]
+pub(super) struct Selection {
+    request: RangeRequest,
+    limit: usize,
+    is_sorted: bool,
+    /// Beyond this, keys or their values are not kept.
+    kept_bytes_max: usize,
+    kept_bytes: usize,
+    result: Selections,
+}
+
+impl Selection {
+    pub(super) fn new(request: &RangeRequest, kept_bytes_max: usize) -> Self {
+        Self {
+            request: request.clone(),
+            limit: usize::try_from(request.limit).ok().filter(|it| *it > 0).unwrap_or(usize::MAX),
+            is_sorted: request.sort_target() != SortTarget::Key
+                || request.sort_order() == SortOrder::Descend,
+            kept_bytes_max,
+            kept_bytes: 0,
+            result: Selections::default(),
+        }
+    }
+
+    /// Whether further keys are only counted.
+    pub(super) const fn only_counts(&self) -> bool {
+        self.request.count_only || (self.result.more && !self.is_sorted)
+    }
+
+    /// Counts keys that were not offered.
+    pub(super) const fn count_skipped(&mut self, keys: u64) {
+        self.result.count += keys;
+    }
+
+    /// The memory of the kept keys.
+    pub(super) const fn kept_bytes(&self) -> usize {
+        self.kept_bytes
+    }
+
+    pub(super) fn offer(&mut self, key: &[u8], version: &Version<'_>) {
+        self.result.count += 1;
+        if self.only_counts() || !self.request.passes(version) {
+            return;
+        }
+        let tail = &mut self.result.tail;
+        let selected = self.result.keys.len() + tail.as_ref().map_or(0, |tail| tail.keys);
+        if selected >= self.limit {
+            self.result.more = true;
+            if !self.is_sorted {
+                return;
+            }
+        }
+        let returned = self.request.returned(version);
+        let bytes = returned.response_bytes(key);
+        let fits = self.kept_bytes < self.kept_bytes_max;
+        if !fits && !self.is_sorted {
+            let first = || Tail { first: Bytes::copy_from_slice(key), keys: 0, bytes: 0 };
+            let tail = tail.get_or_insert_with(first);
+            (tail.keys, tail.bytes) = (tail.keys + 1, tail.bytes + bytes);
+            return;
+        }
+        let kept = match self.request.sort_target() {
+            SortTarget::Value => *version,
+            SortTarget::Key | SortTarget::Version | SortTarget::Create | SortTarget::Mod => {
+                if fits { returned } else { Version { value: &[], ..returned } }
+            }
+        };
+        let lacks_value = kept.value.len() < returned.value.len();
+        let selected =
+            Selected { kv: kept.message(Bytes::copy_from_slice(key)), lacks_value, bytes };
+        self.kept_bytes += selected.memory();
+        self.result.keys.push(selected);
+        if self.is_sorted && self.result.keys.len() >= self.limit.saturating_mul(2) {
+            self.sort();
+        }
+    }
+
+    pub(super) fn finish(mut self) -> Selections {
+        if self.is_sorted {
+            self.sort();
+            for selected in self.result.keys.iter_mut().filter(|_| self.request.keys_only) {
+                selected.kv.value.clear();
+            }
+        }
+        self.result
+    }
+
+    /// Keeps the first keys in the order of the request. Equal ones stay in the order of their keys.
+    fn sort(&mut self) {
+        let (target, order) = (self.request.sort_target(), self.request.sort_order());
+        self.result.keys.sort_by(|Selected { kv: a, .. }, Selected { kv: b, .. }| {
+            let ascending = match target {
+                SortTarget::Key => a.key.cmp(&b.key),
+                SortTarget::Version => a.version.cmp(&b.version),
+                SortTarget::Create => a.create_revision.cmp(&b.create_revision),
+                SortTarget::Mod => a.mod_revision.cmp(&b.mod_revision),
+                SortTarget::Value => a.value.cmp(&b.value),
+            };
+            if order == SortOrder::Descend { Ordering::reverse(ascending) } else { ascending }
+        });
+        self.result.keys.truncate(self.limit);
+        self.kept_bytes = self.result.keys.iter().map(Selected::memory).sum();
+    }
+}
+
+impl Selected {
+    /// Not by the size of the type: it decides commands, so it is the same on every machine.
+    fn memory(&self) -> usize {
+        KEY_OVERHEAD_BYTES + self.kv.key.len() + self.kv.value.len()
+    }
+}
+
+impl RangeRequest {
+    /// Whether a version passes the filters.
+    pub(super) fn passes(&self, version: &Version<'_>) -> bool {
+        let within = |found: i64, min, max| found >= min && (max == 0 || found <= max);
+        within(version.modified.field(), self.min_mod_revision, self.max_mod_revision)
+            && within(version.created.field(), self.min_create_revision, self.max_create_revision)
+    }
+
+    /// What is returned of a version.
+    pub(super) const fn returned<'a>(&self, version: &Version<'a>) -> Version<'a> {
+        if self.keys_only { Version { value: &[], ..*version } } else { *version }
+    }
+}
+
+impl Version<'_> {
+    /// As a message of etcd's API.
+    pub(super) fn message(&self, key: Bytes) -> KeyValue {
+        KeyValue {
+            key,
+            create_revision: self.created.field(),
+            mod_revision: self.modified.field(),
+            version: i64::try_from(self.version).unwrap_or(i64::MAX),
+            value: Bytes::copy_from_slice(self.value),
+            lease: self.lease.map_or(0, Into::into),
+        }
+    }
+
+    /// The length of [`Self::message`] as a field of a response, without a copy of key and value.
+    fn response_bytes(&self, key: &[u8]) -> usize {
+        let field = |length: usize| 1 + prost::length_delimiter_len(length) + length;
+        let numbers = Self { value: &[], ..*self }.message(Bytes::new());
+        let lengths = [key.len(), self.value.len()].into_iter().filter(|length| *length > 0);
+        field(prost::Message::encoded_len(&numbers) + lengths.map(field).sum::<usize>())
+    }
+}

@@ -1,0 +1,108 @@
+//! What an upgraded store contains besides keys: leases, members, alarms, users and roles.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use prost::Message;
+use rocksdb::{DB, ReadOptions};
+
+use super::error::ReadError;
+use super::layout::DamagedRecord;
+use super::lease_table::LeaseTable;
+use super::record_keys::{self, ALARM, ATTACHED, LEASE, MEMBER, ROLE, STATUS, TABLES, USER};
+use super::tokens::Tokens;
+use crate::kv::access::Users;
+use crate::kv::data::Revision;
+use crate::kv::messages::etcd::{AlarmMember, AlarmType};
+use crate::kv::messages::store::{Lease, Member, Role, Status, User};
+
+/// The tables in memory. They change when a command is applied, a moment before its keys can be read.
+#[derive(Default, Debug)]
+pub(in crate::kv) struct Tables {
+    /// Changes after this revision are in the index of changes. `None` until the store is upgraded.
+    pub(super) indexed_after: Option<Revision>,
+    pub(in crate::kv) leases: LeaseTable,
+    /// Those of removed nodes stay.
+    pub(in crate::kv) members: BTreeMap<u64, Member>,
+    /// The kind and the member of each.
+    pub(super) alarms: BTreeSet<(i32, u64)>,
+    pub(in crate::kv) users: Users,
+    pub(in crate::kv) tokens: Tokens,
+}
+
+impl Tables {
+    /// Reads the records, except those of attached keys.
+    pub(super) fn load(db: &DB) -> Result<Self, ReadError> {
+        let mut tables = Self::default();
+        let mut options = ReadOptions::default();
+        options.set_iterate_upper_bound(TABLES[1]);
+        let mut records = db.raw_iterator_opt(options);
+        records.seek(TABLES[0]);
+        let attached = record_keys::table(ATTACHED, &[]);
+        while let Some((key, value)) = records.item() {
+            if key.starts_with(&attached) {
+                records.seek(record_keys::table(ATTACHED + 1, &[]));
+            } else {
+                tables.add_record(key, value)?;
+                records.next();
+            }
+        }
+        records.status().map_err(|source| ReadError::io("reading the tables", source))?;
+        tables.users.compute_rights();
+        Ok(tables)
+    }
+
+    /// Decodes a record and adds it.
+    pub(super) fn add_record(&mut self, key: &[u8], value: &[u8]) -> Result<(), DamagedRecord> {
+        let damaged = DamagedRecord { family: "default", bytes: value.len() };
+        match key.strip_prefix(TABLES[0]).and_then(<[u8]>::first).copied() {
+            Some(ATTACHED) => {}
+            Some(ALARM) => {
+                let alarm: AlarmMember = decode(value)?;
+                self.alarms.insert((alarm.alarm, alarm.member_id));
+            }
+            Some(LEASE) => self.leases.insert(decode::<Lease>(value)?),
+            Some(MEMBER) => {
+                let member: Member = decode(value)?;
+                self.members.insert(member.node, member);
+            }
+            Some(ROLE) => {
+                let role: Role = decode(value)?;
+                self.users.roles.insert(role.name.clone(), role);
+            }
+            Some(STATUS) => {
+                let status: Status = decode(value)?;
+                self.indexed_after = Some(Revision(status.indexed_after));
+                self.users.is_enabled = status.is_auth_enabled;
+                self.users.revision = status.auth_revision;
+            }
+            Some(USER) => {
+                let user: User = decode(value)?;
+                self.users.users.insert(user.name.clone(), user);
+            }
+            Some(_) | None => return Err(damaged),
+        }
+        Ok(())
+    }
+
+    pub(super) fn status(&self) -> Status {
+        Status {
+            indexed_after: self.indexed_after.unwrap_or_default().get(),
+            is_auth_enabled: self.users.is_enabled,
+            auth_revision: self.users.revision,
+        }
+    }
+
+    /// The active alarms.
+    pub(in crate::kv) fn alarms(&self) -> impl Iterator<Item = AlarmMember> {
+        self.alarms.iter().map(|&(alarm, member_id)| AlarmMember { member_id, alarm })
+    }
+
+    pub(in crate::kv) fn has_alarm(&self, kind: AlarmType) -> bool {
+        self.alarms().any(|alarm| alarm.alarm() == kind)
+    }
+}
+
+/// Decodes the value of a record of the default column family.
+pub(super) fn decode<M: Message + Default>(value: &[u8]) -> Result<M, DamagedRecord> {
+    M::decode(value).map_err(|_| DamagedRecord { family: "default", bytes: value.len() })
+}

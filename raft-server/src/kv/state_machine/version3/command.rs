@@ -1,0 +1,101 @@
+//! Checks a command and passes it to its operation.
+
+use raft_core::LogId;
+
+use super::super::budget::Budget;
+use super::super::error::{CallError, ReadError};
+use super::super::store::Store;
+use super::keys::KeyWriter;
+use super::leases;
+use crate::kv::access::Grants;
+use crate::kv::data::{Revision, Rules};
+use crate::kv::messages::etcd::AlarmType;
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::store::output::Outcome;
+use crate::kv::messages::store::{Account, Command};
+use crate::kv::messages::{Code, Error};
+use crate::space::SpaceUse;
+
+/// Applies a command to an upgraded store. If it is refused, no key and no table has changed.
+pub(in super::super) fn apply(
+    store: &mut Store,
+    id: LogId,
+    Command { account, op }: Command,
+) -> Result<Option<Outcome>, ReadError> {
+    let malformed = || Error::new(Code::InvalidArgument, "the command does not decode").into();
+    let applied = op.ok_or_else(malformed).and_then(|op| {
+        let grants = admit(store, account.as_ref(), &op)?;
+        apply_op(store, id, op, &grants)
+    });
+    match applied {
+        Ok(outcome) => Ok(outcome),
+        Err(CallError::Refused(error)) => Ok(Some(Outcome::Failure(error.into()))),
+        Err(CallError::Failed(error)) => Err(error),
+    }
+}
+
+/// Checks rights and alarms. Both may have changed since the command was proposed.
+fn admit(store: &Store, account: Option<&Account>, op: &Op) -> Result<Grants, CallError> {
+    let tables = store.database.tables();
+    if matches!(op, Op::Begin(_) | Op::Expire(_) | Op::Publish(_) | Op::Login(_)) {
+        return Ok(Grants::of_user(None));
+    }
+    let grants = Grants::of_user(tables.users.rights(account)?);
+    grants.permit_command(op).map_err(Error::from)?;
+    if tables.has_alarm(AlarmType::Corrupt) && !matches!(op, Op::Alarm(_) | Op::Auth(_)) {
+        return Err(Error::CORRUPT.into());
+    }
+    if tables.has_alarm(AlarmType::Nospace) && op.space_use() == SpaceUse::Writes {
+        return Err(Error::NO_SPACE.into());
+    }
+    Ok(grants)
+}
+
+fn apply_op(
+    store: &mut Store,
+    id: LogId,
+    op: Op,
+    grants: &Grants,
+) -> Result<Option<Outcome>, CallError> {
+    // Clients of etcd take revision 0 for none. A member that only announces itself changes no revision.
+    if !matches!(op, Op::Publish(_)) {
+        store.state.revision = store.state.revision.max(Revision(1));
+    }
+    leases::permit_keys(store, &op, grants)?;
+    let mut budget = Budget::new(&Rules::V3);
+    match op {
+        Op::Begin(_) | Op::Checked(_) => {}
+        Op::Put(put) => {
+            let response = KeyWriter::atomically(store, &mut budget, |keys| keys.put(&put))?;
+            return Ok(Some(Outcome::Put(response)));
+        }
+        Op::DeleteRange(delete) => {
+            let response = KeyWriter::atomically(store, &mut budget, |keys| keys.delete(&delete))?;
+            return Ok(Some(Outcome::DeleteRange(response)));
+        }
+        Op::Txn(txn) => {
+            let response = KeyWriter::atomically(store, &mut budget, |keys| keys.txn(&txn))?;
+            return Ok(Some(Outcome::Txn(response)));
+        }
+        Op::Compact(compact) => {
+            let revision = u64::try_from(compact.revision).map_err(|_| Error::COMPACTED)?;
+            if revision > 0 && Revision(revision) == store.state.compact_revision {
+                return Err(Error::COMPACTED.into());
+            }
+            store.compact(Revision(revision))?;
+        }
+        Op::Grant(lease) => leases::grant(store, lease, id.index)?,
+        Op::Revoke(revoke) => return Ok(leases::revoke(store, revoke.id)?.map(Outcome::Ending)),
+        Op::Expire(expire) if expire.term == id.term.get() => {
+            leases::expire(store, &expire.granted_at)?;
+        }
+        Op::Expire(_) => return Err(Error::NOT_LEADER.into()),
+        Op::Publish(member) => store.publish(member),
+        Op::Alarm(request) => return Ok(Some(Outcome::Alarm(store.change_alarm(&request)))),
+        Op::Login(login) => store.log_in(&login)?,
+        Op::Auth(auth) => {
+            store.change_users(auth.change.ok_or(Error::INVALID_AUTH_MANAGEMENT)?, id.index)?;
+        }
+    }
+    Ok(None)
+}

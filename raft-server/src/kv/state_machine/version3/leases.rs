@@ -1,0 +1,136 @@
+//! Grants and ends leases. No time is involved: the leader decides when a lease has expired.
+
+use bytes::Bytes;
+use raft_core::LogIndex;
+
+use super::super::error::{CallError, ReadError};
+use super::super::record_keys::{self, LEASE};
+use super::super::staged::Before;
+use super::super::store::Store;
+use crate::kv::access::Grants;
+use crate::kv::messages::etcd::TxnRequest;
+use crate::kv::messages::etcd::request_op::Request;
+use crate::kv::messages::store::Lease;
+use crate::kv::messages::store::command::Op;
+use crate::kv::messages::{Error, LeaseId};
+
+/// The most keys that one command deletes for leases. A lease with more ends in several revisions, so that other
+/// commands are applied in between. A part of the rules of version 3.
+const STEP_KEYS: usize = 10_000;
+const STEP_BYTES: u64 = 16 << 20;
+
+pub(super) fn grant(store: &mut Store, lease: Lease, at: LogIndex) -> Result<(), Error> {
+    if lease.id == 0 {
+        return Err(Error::LEASE_NOT_FOUND);
+    }
+    if store.database.tables().leases.get(lease.id).is_some() {
+        return Err(Error::LEASE_EXISTS);
+    }
+    put(store, Lease { granted_at: at.get(), ending_from: None, ..lease });
+    Ok(())
+}
+
+/// Returns the index of its grant if it has keys left.
+pub(super) fn revoke(store: &mut Store, id: i64) -> Result<Option<u64>, CallError> {
+    let lease = store.database.tables().leases.get(id).cloned().ok_or(Error::LEASE_NOT_FOUND)?;
+    store.write_for_reads()?;
+    let (keys, granted_at) = (next_keys(store, &lease)?, lease.granted_at);
+    Ok((!end(store, lease, keys)).then_some(granted_at))
+}
+
+/// Ends the first of these leases, as far as one step reaches.
+pub(super) fn expire(store: &mut Store, grants: &[u64]) -> Result<(), ReadError> {
+    store.write_for_reads()?;
+    let (mut deleted, mut bytes) = (0, 0);
+    for granted_at in grants {
+        let Some(lease) = store.database.tables().leases.granted_at(*granted_at).cloned() else {
+            continue;
+        };
+        let keys = next_keys(store, &lease)?;
+        bytes += keys.iter().map(|key| key.len() as u64).sum::<u64>();
+        if deleted > 0 && (deleted + keys.len() > STEP_KEYS || bytes > STEP_BYTES) {
+            break;
+        }
+        deleted += keys.len();
+        if !end(store, lease, keys) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Whoever attaches a key to a lease, or revokes it, must be permitted to write all its keys.
+pub(super) fn permit_keys(store: &mut Store, op: &Op, grants: &Grants) -> Result<(), CallError> {
+    if grants.is_unrestricted() {
+        return Ok(());
+    }
+    let leases = op.leases();
+    if !leases.is_empty() {
+        store.write_for_reads()?;
+    }
+    leases.into_iter().try_for_each(|lease| store.database.permit_lease(lease, grants))
+}
+
+impl Op {
+    /// The leases that it attaches keys to or revokes.
+    pub(in crate::kv) fn leases(&self) -> Vec<i64> {
+        let mut leases = Vec::new();
+        if let Self::Put(put) = self {
+            leases.push(put.lease);
+        } else if let Self::Revoke(revoke) = self {
+            leases.push(revoke.id);
+        } else if let Self::Txn(txn) = self {
+            add_leases(txn, &mut leases);
+        }
+        leases.retain(|lease| *lease != 0);
+        leases.sort_unstable();
+        leases.dedup();
+        leases
+    }
+}
+
+fn add_leases(txn: &TxnRequest, leases: &mut Vec<i64>) {
+    for op in txn.ops() {
+        match op {
+            Request::RequestPut(put) => leases.push(put.lease),
+            Request::RequestTxn(nested) => add_leases(nested, leases),
+            Request::RequestRange(_) | Request::RequestDeleteRange(_) => {}
+        }
+    }
+}
+
+/// The keys of the next step, and one more if there is one.
+fn next_keys(store: &Store, lease: &Lease) -> Result<Vec<Bytes>, ReadError> {
+    let from = lease.ending_from.as_deref().unwrap_or_default();
+    store.database.attached_keys(lease.id, from, STEP_KEYS + 1, STEP_BYTES)
+}
+
+/// Deletes the keys of one step at one revision. Returns whether the lease has ended.
+fn end(store: &mut Store, lease: Lease, mut keys: Vec<Bytes>) -> bool {
+    // The size of the keys bounds a step too.
+    let mut bytes = 0;
+    let fits = |key: &&Bytes| {
+        let fitted = bytes < STEP_BYTES;
+        bytes += key.len() as u64;
+        fitted
+    };
+    let step = keys.iter().take(STEP_KEYS).take_while(fits).count();
+    let ending_from = keys.drain(step..).next();
+    let at = store.state.revision.next();
+    for key in &keys {
+        store.remove(key, Before { lease: LeaseId::new(lease.id) }, at);
+        store.state.revision = at;
+    }
+    if ending_from.is_some() {
+        put(store, Lease { ending_from, ..lease });
+        return false;
+    }
+    store.staged.set_record::<Lease>(record_keys::table(LEASE, &lease.id.to_be_bytes()), None);
+    store.database.tables_mut().leases.remove(lease.id);
+    true
+}
+
+fn put(store: &mut Store, lease: Lease) {
+    store.staged.set_record(record_keys::table(LEASE, &lease.id.to_be_bytes()), Some(&lease));
+    store.database.tables_mut().leases.insert(lease);
+}

@@ -1,0 +1,71 @@
+//! Users and tokens.
+
+use raft_server::kv::state_machine::Put;
+use serde_json::json;
+
+use super::nodes::{Nodes, bytes};
+use crate::runtime::runtime;
+
+/// `root`, and `test`, which has the name of the client certificate and may use the keys `app/`.
+fn enable(nodes: &Nodes) -> [String; 2] {
+    let perm = json!({ "permType": "READWRITE", "key": bytes("app/"), "range_end": bytes("app0") });
+    nodes.ok(1, "auth/role/add", &json!({ "name": "app" }));
+    nodes.ok(1, "auth/role/grant", &json!({ "name": "app", "perm": perm }));
+    for (user, role) in [("root", "root"), ("test", "app")] {
+        nodes.ok(1, "auth/user/add", &json!({ "name": user, "password": user }));
+        nodes.ok(1, "auth/user/grant", &json!({ "user": user, "role": role }));
+    }
+    nodes.ok(1, "auth/enable", &json!({}));
+    ["root", "test"].map(|user| {
+        let response = nodes.ok(1, "auth/authenticate", &json!({ "name": user, "password": user }));
+        response["token"].as_str().unwrap().to_owned()
+    })
+}
+
+#[test]
+fn token_works_at_every_member_until_its_user_loses_the_right_or_the_password() {
+    let nodes = Nodes::started(3);
+    let [root, test] = enable(&nodes);
+    let read =
+        |token, key| nodes.call(2, token, "kv/range", &json!({ "key": bytes(key) })).whole().0;
+    assert_eq!(
+        [read(&test, "app/a"), read(&test, "b"), read(&root, "b"), read("", "b"), read("x", "b")],
+        [200, 403, 200, 400, 401]
+    );
+    assert_eq!(
+        nodes.post(2, "auth/authenticate", &json!({ "name": "test", "password": "root" })).0,
+        400
+    );
+    let mut watch =
+        nodes.call(3, &test, "watch", &json!({ "create_request": { "key": bytes("app/a") } }));
+    assert_eq!((watch.status(), watch.next()["result"]["canceled"].is_null()), (200, true));
+    let as_root = |path, body| assert_eq!(nodes.call(1, &root, path, &body).whole().0, 200);
+    as_root("auth/user/revoke", json!({ "name": "test", "role": "app" }));
+    as_root("kv/put", json!({ "key": bytes("app/a") }));
+    let reason = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
+    assert_eq!(watch.next()["result"]["cancel_reason"], reason);
+    assert_eq!(read(&test, "app/a"), 403);
+    as_root("auth/user/changepw", json!({ "name": "test", "password": "new" }));
+    assert_eq!(read(&test, "app/a"), 401);
+}
+
+/// Otherwise the other port would be a way around them.
+#[test]
+fn certificate_on_the_client_port_has_the_rights_of_its_user() {
+    let nodes = Nodes::started(1);
+    let [root, _] = enable(&nodes);
+    runtime().block_on(async {
+        let client = nodes.cluster.client();
+        let put = |key: &'static str| {
+            client.put(Put { key: key.into(), value: "v".into(), prev_kv: false })
+        };
+        put("app/a").await.unwrap();
+        assert!(put("b").await.unwrap_err().to_string().contains("permission denied"));
+        assert!(client.get("b".into()).await.is_err());
+        assert_eq!(
+            nodes.call(1, &root, "auth/user/delete", &json!({ "name": "test" })).whole().0,
+            200
+        );
+        assert!(client.get("app/a".into()).await.is_err());
+    });
+}

@@ -1,0 +1,168 @@
+//! Commands of version 3: leases that end, rights at the time of applying, and the upgrade of the format.
+
+use std::fs;
+
+use bytes::Bytes;
+use raft_core::ports::StateMachine;
+use raft_core::{LogId, LogIndex, Term};
+use raft_server::kv::messages::Error;
+use raft_server::kv::messages::etcd::{
+    LeaseRequest, NameRequest, Permission, PutRequest, RoleGrantPermissionRequest, UserAddRequest,
+    UserChangePasswordRequest, UserGrantRoleRequest, UserRevokeRoleRequest,
+};
+use raft_server::kv::messages::store::auth_change::Change;
+use raft_server::kv::messages::store::command::Op;
+use raft_server::kv::messages::store::output::Outcome;
+use raft_server::kv::messages::store::{Account, AuthChange, Command, Expire, Lease, Output};
+use raft_server::kv::state_machine;
+
+use super::store::{self, Store};
+
+/// A store with the index of its last command.
+struct Log(Store, u64);
+
+impl Log {
+    fn new() -> Self {
+        Self(Store::new(), 0)
+    }
+
+    fn apply_as(&mut self, account: Option<&Account>, op: Op) -> Bytes {
+        self.1 += 1;
+        let command = Command { account: account.cloned(), op: Some(op) }.to_bytes();
+        self.0.machine().apply(LogId::new(Term(1), LogIndex(self.1)), &command).unwrap()
+    }
+
+    fn run_as(&mut self, account: Option<&Account>, op: Op) -> Result<Output, Error> {
+        Output::from_bytes(&self.apply_as(account, op))
+    }
+
+    fn run(&mut self, op: Op) -> Result<Output, Error> {
+        self.run_as(None, op)
+    }
+
+    /// Returns the index of the grant.
+    fn grant(&mut self, id: i64) -> u64 {
+        self.run(Op::Grant(Lease { id, ttl: 5, ..Default::default() })).unwrap();
+        self.1
+    }
+
+    fn keys(&mut self) -> u64 {
+        self.0.machine().flush(LogId::new(Term(1), LogIndex(self.1))).unwrap();
+        self.0.machine().reader().keys().unwrap()
+    }
+
+    fn reopen(&mut self) {
+        self.keys();
+        self.0.close();
+        self.0.open();
+    }
+
+    fn add_user(&mut self, name: &str, role: &str) -> Account {
+        self.run(auth(Change::AddUser(UserAddRequest { name: name.into(), ..Default::default() })))
+            .unwrap();
+        let account = Account { user: name.into(), generation: self.1 };
+        self.run(auth(Change::AddRole(NameRequest { name: role.into() }))).unwrap();
+        self.run(auth(Change::GrantRole(UserGrantRoleRequest {
+            user: name.into(),
+            role: role.into(),
+        })))
+        .unwrap();
+        account
+    }
+}
+
+pub(super) fn put(key: &str, lease: i64) -> Op {
+    Op::Put(PutRequest { key: store::bytes(key), lease, ..Default::default() })
+}
+
+pub(super) const fn auth(change: Change) -> Op {
+    Op::Auth(AuthChange { change: Some(change) })
+}
+
+/// The command of a deposed leader may be forwarded to the next one, which has renewed the lease.
+#[test]
+fn lease_expires_only_in_the_term_that_counted_it_and_not_after_a_second_grant() {
+    let mut log = Log::new();
+    let first = log.grant(7);
+    log.run(Op::Revoke(LeaseRequest { id: 7 })).unwrap();
+    let second = log.grant(7);
+    log.run(put("a", 7)).unwrap();
+    let expire = |term, granted_at| Op::Expire(Expire { term, granted_at: vec![granted_at] });
+    assert_eq!(log.run(expire(0, second)), Err(Error::NOT_LEADER));
+    log.run(expire(1, first)).unwrap();
+    assert_eq!(log.keys(), 1);
+    log.run(expire(1, second)).unwrap();
+    assert_eq!(log.keys(), 0);
+}
+
+/// Every other command would wait for all its keys.
+#[test]
+fn lease_with_many_keys_ends_in_steps_also_over_a_restart() {
+    let mut log = Log::new();
+    let granted_at = log.grant(7);
+    for number in 0..20_001 {
+        log.run(put(&format!("k{number}"), 7)).unwrap();
+    }
+    let revoked = log.run(Op::Revoke(LeaseRequest { id: 7 })).unwrap();
+    assert_eq!((revoked.outcome, log.keys()), (Some(Outcome::Ending(granted_at)), 10_001));
+    log.reopen();
+    assert_eq!(log.run(put("a", 7)), Err(Error::LEASE_NOT_FOUND));
+    for left in [1, 0] {
+        log.run(Op::Expire(Expire { term: 1, granted_at: vec![granted_at] })).unwrap();
+        assert_eq!(log.keys(), left);
+    }
+    log.grant(7);
+}
+
+/// A command may be in the log behind the one that takes its right away.
+#[test]
+fn rights_are_checked_when_a_command_is_applied() {
+    let mut log = Log::new();
+    let (root, web) = (log.add_user("root", "root"), log.add_user("web", "app"));
+    let perm = Some(Permission { perm_type: 2, key: "a".into(), range_end: "b".into() });
+    log.run(auth(Change::GrantPermission(RoleGrantPermissionRequest { name: "app".into(), perm })))
+        .unwrap();
+    log.grant(7);
+    log.run(put("secret", 7)).unwrap();
+    log.run(auth(Change::SetEnabled(true))).unwrap();
+    log.reopen();
+    assert_eq!(log.run(put("a", 0)), Err(Error::USER_EMPTY));
+    log.1 += 1;
+    let unchecked = state_machine::Command::without_session(store::put("a", "")).encode();
+    let output = log.0.machine().apply(LogId::new(Term(1), LogIndex(log.1)), &unchecked).unwrap();
+    assert_eq!(Output::from_bytes(&output), Err(Error::USER_EMPTY));
+    log.run_as(Some(&web), put("a", 0)).unwrap();
+    let old =
+        |key| Op::Checked(state_machine::Command::without_session(store::put(key, "")).encode());
+    state_machine::Output::decode(&log.apply_as(Some(&web), old("a"))).unwrap();
+    let revoke = Op::Revoke(LeaseRequest { id: 7 });
+    for op in [put("b", 0), old("b"), put("a", 7), revoke, auth(Change::SetEnabled(false))] {
+        assert_eq!(log.run_as(Some(&web), op.clone()), Err(Error::PERMISSION_DENIED), "{op:?}");
+    }
+    let revoke = UserRevokeRoleRequest { name: "web".into(), role: "app".into() };
+    log.run_as(Some(&root), auth(Change::RevokeRole(revoke))).unwrap();
+    assert_eq!(log.run_as(Some(&web), put("a", 0)), Err(Error::PERMISSION_DENIED));
+    let change = UserChangePasswordRequest { name: "root".into(), ..Default::default() };
+    log.run_as(Some(&root), auth(Change::ChangePassword(change))).unwrap();
+    assert_eq!(log.run_as(Some(&root), put("a", 0)), Err(Error::INVALID_TOKEN));
+}
+
+/// Release 0.1.0 must read the store until then, and must refuse it afterwards: it would misread leases.
+#[test]
+fn formats_change_with_the_first_command_of_version_3() {
+    let formats = |store: &mut Store| {
+        let identity = fs::read_to_string(store.dir.path().join("IDENTITY")).unwrap();
+        let captured = store.machine().capture().unwrap().read_to_end(1 << 20).unwrap();
+        (identity.lines().next().unwrap().to_owned(), captured[b"raft-kv snapshot\n".len() + 3])
+    };
+    let (mut log, mut follower) = (Log::new(), Store::new());
+    log.0.run(store::put("a", "1"));
+    log.1 = 1;
+    assert_eq!(formats(&mut log.0), ("raft-kv 3".to_owned(), 3));
+    log.grant(7);
+    log.reopen();
+    assert_eq!(formats(&mut log.0), ("raft-kv 4".to_owned(), 4));
+    let mut captured = log.0.machine().capture().unwrap();
+    follower.machine().restore(LogId::new(Term(1), LogIndex(2)), &mut *captured).unwrap();
+    assert_eq!(formats(&mut follower), ("raft-kv 4".to_owned(), 4));
+}
