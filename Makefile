@@ -22,6 +22,7 @@ SERVER := $(TARGET_DIR)/release/raft-server
 .DEFAULT_GOAL := help
 .PHONY: help prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-peers bench-core-peers allocations endurance oversubscribed flame-graphs limits bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
+.PHONY: etcd-compare etcd-clients kubernetes patroni
 
 help: ## What can be made
 	@echo "usage: make TARGET"
@@ -127,6 +128,22 @@ crashloop: prerequisites ## Kill leaders, wipe and change members ROUNDS times u
 chaos: prerequisites ## Run processes under faults of all kinds for MINUTES; verify what the clients saw
 	$(CARGO) build --release --workspace --bin raft-server --bin chaos
 	"$(TARGET_DIR)/release/chaos" --minutes $(MINUTES)
+
+etcd-compare: prerequisites ## Send the same requests to raft-server and to etcd; compare the responses
+	$(CARGO) build --release --workspace --bin raft-server
+	@scripts/etcd/compare.sh "$(SERVER)"
+
+etcd-clients: prerequisites ## Run client libraries of etcd against raft-server
+	$(CARGO) build --release --workspace --bin raft-server
+	@scripts/etcd/clients.sh "$(SERVER)"
+
+kubernetes: prerequisites ## Run the control plane of Kubernetes on three nodes; kill the leader under load
+	$(CARGO) build --release --workspace --bin raft-server
+	@scripts/etcd/kubernetes.py "$(SERVER)"
+
+patroni: prerequisites ## Run Patroni and PostgreSQL on three nodes; kill the leader, then the primary
+	$(CARGO) build --release --workspace --bin raft-server
+	@scripts/etcd/patroni.py "$(SERVER)"
 
 swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS seeds
 	$(CARGO) build --release --workspace --bin raft-testkit

@@ -1,0 +1,205 @@
+"""The differences between etcd 3.4.23 and raft-server that are known.
+
+Each function removes one kind of difference and nothing else. The caller compares what remains.
+"""
+
+import base64
+import collections
+import copy
+import re
+from typing import NamedTuple
+
+from generator import ABOVE_ALL_KEYS, FILTERS, SORT_FIELDS, open_deletions, operations
+
+
+class Difference(NamedTuple):
+    """The patterns are for commands.txt: what each side must print in the place of the other."""
+
+    reason: str
+    etcd: str = ""
+    ours: str = ""
+
+
+ERROR_TEXTS = r'(?<="code":3,)"error":.*'
+
+PERMITTED = {
+    "sort-ties": Difference("etcd's sort is not stable"),
+    "sort-after-limit": Difference(
+        "with order NONE, a target other than KEY and a limit, etcd sorts only the first limit + 1 keys"
+    ),
+    "lease-order": Difference("etcd lists the keys of a lease in random order, and leases by their time of expiry"),
+    "lease-clock": Difference("each side reads its own clock for the remaining TTL; 2 seconds are tolerated"),
+    "compacted-deletion": Difference("etcd before 3.4.36 loses the deletions at the compact revision"),
+    "health-reason": Difference("/health has a reason from etcd 3.5 on", "", r',"reason":"[^"]*"'),
+    "auth-status": Difference(
+        "etcd 3.4 has no AuthStatus", r"Not Found\n+404", r'\{"authRevision":"\d+",[^\n]*\}\n+200'
+    ),
+    "hashkv-path": Difference(
+        "etcd 3.4 has no JSON path for HashKV", r"Not Found\n+404", r'\{"compact_revision":"\d+","hash":[^\n]*\}\n+200'
+    ),
+    "negative-watch": Difference(
+        "etcd 3.4.23 does not refuse a watch from a negative revision",
+        "",
+        r'"cancel_reason":"[^"]*has been compacted","canceled":true,|,"watch_id":"-1"',
+    ),
+}
+
+# These fail the comparison. They have names so that a run counts them and continues. Each is either a bug of
+# raft-server or belongs in the table above.
+UNRESOLVED = {
+    "precondition-status": Difference(
+        "FailedPrecondition has the HTTP status 412 in etcd 3.4.23, and 400 here", r"(?m)^412$", r"(?m)^400$"
+    ),
+    "open-end-duplicate": Difference("etcd accepts a put inside a deletion with an open end in one transaction"),
+    "negative-revision": Difference("in a transaction etcd refuses a range at a negative revision as compacted"),
+    "long-ttl": Difference("the remaining TTL is at most 2^32 - 1 here"),
+    "decoder-text": Difference("each JSON decoder has its own error texts", ERROR_TEXTS, ERROR_TEXTS),
+    "alarm-header": Difference("etcd 3.4 sends no header with alarms", "", r',?"header":\{[^}]*\}'),
+    "peer-scheme": Difference("peers always use TLS here", r"(?<=started, )http", r"(?<=started, )https"),
+    "absent-page": Difference("the text for an absent page differs", "404 page not found", "Not Found"),
+    "page-method": Difference("a POST to a page has the status 404 here", "Method Not Allowed\n405", "Not Found\n404"),
+    "health-type": Difference("etcd labels /health as plain text", "text/plain; charset=utf-8", "application/json"),
+    "lock-code": Difference(
+        "etcd reports errors of Lock with the code Unknown", r'"code":2|(?m:^500$)', r'"code":5|(?m:^404$)'
+    ),
+    "no-password-text": Difference(
+        "etcd tells a caller that a user has no password",
+        "rpc error: code = Unknown desc = auth: authentication failed, password was given for no password user",
+        "etcdserver: authentication failed, invalid user ID or password",
+    ),
+    "defragment-text": Difference(
+        "etcd 3.4 refuses Defragment with the code Unknown", "rpc error: code = Unknown desc = auth:", "etcdserver:"
+    ),
+    "compaction-right": Difference(
+        "etcd 3.4.23 lets any user compact", "compacted revision 7", "Error: etcdserver: permission denied"
+    ),
+}
+DIFFERENCES = PERMITTED | UNRESOLVED
+
+uses = collections.Counter()
+
+
+def print_uses():
+    """Returns how often an unresolved difference has occurred."""
+    for label, table in [("permitted", PERMITTED), ("UNRESOLVED", UNRESOLVED)]:
+        for name in filter(uses.get, table):
+            print(f"  {label}, {uses[name]} times: {name}: {table[name].reason}")
+    return sum(uses[name] for name in UNRESOLVED)
+
+
+def align_text(name, expected, found):
+    """Returns both outputs of a command without a difference of the table."""
+    difference = DIFFERENCES[name]
+    if expected == found or not re.search(difference.etcd, expected) or not re.search(difference.ours, found):
+        return expected, found
+    uses[name] += 1
+    return re.sub(difference.etcd, "", expected), re.sub(difference.ours, "", found)
+
+
+def align_txn(request, expected, found):
+    """Aligns the ranges of a transaction. The generator follows each sorted one with one for all its keys."""
+    branch = request.get("success" if expected.get("succeeded") else "failure", [])
+    responses = expected.get("responses", [])
+    for index, (operation, theirs, ours) in enumerate(zip(branch, responses, found.get("responses", []))):
+        if theirs == ours or theirs.keys() != ours.keys():
+            continue
+        if "request_txn" in operation:
+            align_txn(operation["request_txn"], theirs["response_txn"], ours["response_txn"])
+        elif operation.get("request_range", {}).get("sort_target", "KEY") != "KEY":
+            whole = responses[index + 1]["response_range"]
+            align_range(operation["request_range"], theirs["response_range"], ours["response_range"], whole)
+
+
+def align_range(request, expected, found, whole):
+    """Gives `found` the keys of `expected` if both are a correct selection from the response `whole`."""
+    if request.get("sort_target", "KEY") == "KEY" or "kvs" not in expected or "kvs" not in found:
+        return
+    bounds = {name: int(request[name]) for name in FILTERS if int(request.get(name, 0))}
+    candidates = [kv for kv in whole.get("kvs", []) if is_within(kv, bounds)]
+    if not is_sorted_selection(request, found["kvs"], candidates):
+        return
+    limit = int(request.get("limit", 0))
+    is_cut_first = request.get("sort_order", "NONE") == "NONE" and limit > 0 and not bounds
+    if is_sorted_selection(request, expected["kvs"], candidates):
+        uses["sort-ties"] += 1
+    elif is_cut_first and is_sorted_selection(request, expected["kvs"], candidates[:limit + 1]):
+        uses["sort-after-limit"] += 1
+    else:
+        return
+    found["kvs"] = expected["kvs"]
+
+
+def align_leases(expected, found):
+    for name in ["keys", "leases"]:
+        theirs, ours = expected.get(name, []), found.get(name, [])
+        if theirs != ours and sorted(theirs, key=str) == sorted(ours, key=str):
+            uses["lease-order"] += 1
+            found[name] = theirs
+    if "grantedTTL" in expected and 0 < abs(int(expected["TTL"]) - int(found.get("TTL", 0))) <= 2:
+        uses["lease-clock"] += 1
+        found["TTL"] = expected["TTL"]
+    if "grantedTTL" in expected and int(expected["TTL"]) > 2**32 > int(found.get("TTL", 0)) > 2**32 - 100_000:
+        uses["long-ttl"] += 1
+        found["TTL"] = expected["TTL"]
+
+
+def align_status(expected, found):
+    if (expected["status"], found["status"], found["body"].get("code")) == (412, 400, 9):
+        uses["precondition-status"] += 1
+        found["status"] = 412
+
+
+def align_negative_revisions(etcd, member, request):
+    """Sets to 0 each negative revision in a transaction that etcd alone refuses. The stores must not diverge."""
+    for read in operations(request, "request_range"):
+        if int(read.get("revision", 0)) < 0:
+            alone = {"success": [{"request_range": read}]}
+            expected, found = etcd.call("kv/txn", alone), member.call("kv/txn", alone)
+            if "compacted" in expected["body"].get("message", "") and found["status"] == 200:
+                uses["negative-revision"] += 1
+                read["revision"] = 0
+
+
+def align_open_ends(etcd, request, found):
+    """Returns the transaction for etcd, given the response of raft-server. The stores must not diverge."""
+    if "duplicate key" not in found["body"].get("message", ""):
+        return request
+    # etcd checks a branch for duplicates even if it does not take it.
+    if etcd.call("kv/txn", {"failure": [{"request_txn": request}]})["status"] != 200:
+        return request
+    uses["open-end-duplicate"] += 1
+    closed = copy.deepcopy(request)
+    for deletion in open_deletions(closed):
+        deletion["range_end"] = ABOVE_ALL_KEYS
+    return closed
+
+
+def align_events(compacted, expected, found):
+    """Returns `found` without the events that etcd has lost: those of keys deleted at the compact revision."""
+    oldest = [item for item in found if "kv" in item and int(item["kv"]["mod_revision"]) == compacted]
+    deleted = {event["kv"]["key"] for event in oldest if event.get("type") == "DELETE"}
+    lost = [event for event in oldest if event["kv"]["key"] in deleted and event not in expected]
+    if lost:
+        uses["compacted-deletion"] += 1
+    return [item for item in found if item not in lost]
+
+
+def is_within(kv, bounds):
+    return all(
+        int(kv[name[4:]]) >= bound if name.startswith("min_") else int(kv[name[4:]]) <= bound
+        for name, bound in bounds.items()
+    )
+
+
+def is_sorted_selection(request, kvs, candidates):
+    """Whether some order of the ties among the candidates gives `kvs`."""
+    field = SORT_FIELDS[request["sort_target"]]
+    parse = base64.b64decode if field == "value" else int
+    ranks = {kv["key"]: parse(kv.get(field, "")) for kv in candidates}
+    if request.get("keys_only"):
+        candidates = [{name: kv[name] for name in kv if name != "value"} for kv in candidates]
+    if any(kv not in candidates for kv in kvs) or len({kv["key"] for kv in kvs}) != len(kvs):
+        return False
+    wanted = sorted(ranks.values(), reverse=request.get("sort_order") == "DESCEND")
+    limit = int(request.get("limit", 0))
+    return [ranks[kv["key"]] for kv in kvs] == (wanted[:limit] if limit > 0 else wanted)
