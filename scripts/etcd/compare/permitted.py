@@ -52,12 +52,10 @@ UNRESOLVED = {
     ),
     "open-end-duplicate": Difference("etcd accepts a put inside a deletion with an open end in one transaction"),
     "negative-revision": Difference("in a transaction etcd refuses a range at a negative revision as compacted"),
-    "long-ttl": Difference("the remaining TTL is at most 2^32 - 1 here"),
     "decoder-text": Difference("each JSON decoder has its own error texts", ERROR_TEXTS, ERROR_TEXTS),
     "alarm-header": Difference("etcd 3.4 sends no header with alarms", "", r',?"header":\{[^}]*\}'),
     "peer-scheme": Difference("peers always use TLS here", r"(?<=started, )http", r"(?<=started, )https"),
     "absent-page": Difference("the text for an absent page differs", "404 page not found", "Not Found"),
-    "page-method": Difference("a POST to a page has the status 404 here", "Method Not Allowed\n405", "Not Found\n404"),
     "health-type": Difference("etcd labels /health as plain text", "text/plain; charset=utf-8", "application/json"),
     "lock-code": Difference(
         "etcd reports errors of Lock with the code Unknown", r'"code":2|(?m:^500$)', r'"code":5|(?m:^404$)'
@@ -137,9 +135,6 @@ def align_leases(expected, found):
             found[name] = theirs
     if "grantedTTL" in expected and 0 < abs(int(expected["TTL"]) - int(found.get("TTL", 0))) <= 2:
         uses["lease-clock"] += 1
-        found["TTL"] = expected["TTL"]
-    if "grantedTTL" in expected and int(expected["TTL"]) > 2**32 > int(found.get("TTL", 0)) > 2**32 - 100_000:
-        uses["long-ttl"] += 1
         found["TTL"] = expected["TTL"]
 
 
