@@ -81,8 +81,11 @@ fn pages_distinguish_a_ready_node_from_one_without_a_leader() {
     cluster.kill(3);
     runtime.block_on(cluster.until(&client, 1, |report| report.leader.is_none()));
     assert!(get(&cluster, "/livez").starts_with("HTTP/1.1 200"));
-    let not_ready = get(&cluster, "/readyz");
-    assert!(not_ready.starts_with("HTTP/1.1 503"), "{not_ready}");
+    // A message that was on its way may name a leader once more, for an election timeout.
+    let not_ready = poll::until_blocking(
+        || Some(get(&cluster, "/readyz")).filter(|page| page.starts_with("HTTP/1.1 503")),
+        || format!("the node stays ready: {}", get(&cluster, "/readyz")),
+    );
     assert!(not_ready.contains("no leader is known"), "{not_ready}");
     // The last messages of the others are recent for some hundred milliseconds.
     for part in
