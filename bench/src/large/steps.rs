@@ -56,7 +56,8 @@ impl Steps<'_> {
         table.step("deletion", within(30, 30), self.delete()).await;
     }
 
-    /// After a bulk load RocksDB keeps the disk busy for a while. That is not the work of the next step.
+    /// After a bulk load or a compaction RocksDB keeps the disk busy for a while. That is not the work of the
+    /// next step.
     async fn wait_for_compactions(&self) {
         let written = || self.cluster.usage().map_or(0, |usage| usage.written_bytes);
         for _ in 0..COMPACTION_SECONDS_MAX {
@@ -108,6 +109,7 @@ impl Steps<'_> {
         while DiskUse::largest(&self.dir, NODES)?.store > used + freed {
             sleep(INTERVAL).await;
         }
+        self.wait_for_compactions().await;
         Ok(format!("{} MiB superseded", (self.data.bytes() / REWRITTEN) >> 20))
     }
 
