@@ -20,6 +20,10 @@ struct ReadmeDoctests;
 struct ClientDoctests;
 
 #[cfg(all(doctest, feature = "client"))]
+#[doc = include_str!("../../docs/coordination.md")]
+struct CoordinationDoctests;
+
+#[cfg(all(doctest, feature = "client"))]
 #[doc = include_str!("../../docs/embedding.md")]
 struct EmbeddingDoctests;
 

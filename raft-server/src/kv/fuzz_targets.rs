@@ -11,25 +11,42 @@ use raft_core::{ClusterId, NodeId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::etcd_api::fuzz_target as etcd;
+use super::messages::fuzz_target as messages;
 use super::protocol::samples::{requests, responses};
 use super::protocol::{
-    ClientHello, FrameReader, Request, RequestBody, Response, ResponseBody, SUPPORTED_VERSIONS,
-    ServerHello, negotiate, read_extensible, read_shared_message, write_frame,
+    Call, ClientHello, FrameReader, LeaseId, Reply, Request, RequestBody, Response, ResponseBody,
+    SUPPORTED_VERSIONS, ServerHello, WatchRequest, negotiate, read_extensible, read_shared_message,
+    write_frame,
 };
+use super::state_machine::fuzz_target as store;
 use super::state_machine::snapshot::fuzz_target as captured_state;
-use super::state_machine::{Command, Limits, Output, Query, QueryResult};
+use super::state_machine::{Command, KeyRange, Limits, Output, Query, QueryResult};
 
 /// The name of a function, the function, and valid inputs.
 pub type Target = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
-/// All functions of this module.
+/// The functions that need no store.
 pub const ALL: &[Target] = &[
     ("client_hello", hello, hellos),
     ("client_request", request, || contents(&requests())),
     ("client_response", response, || contents(&responses())),
+    ("client_call", call, calls),
     ("client_stream", stream, streams),
     ("command", command, commands),
     ("captured_state", captured_state::captured_state, captured_state::samples),
+    ("upgraded_state", captured_state::captured_state, store::upgraded_states),
+    ("etcd_beginning", etcd::beginning, etcd::beginnings),
+    ("etcd_grpc_body", etcd::grpc_body, etcd::grpc_bodies),
+    ("etcd_json_body", etcd::json_body, etcd::json_bodies),
+    ("etcd_nesting", messages::nesting, messages::nestings),
+    ("etcd_peer_message", messages::peer_message, messages::peer_messages),
+];
+
+/// The functions that open a store for an input, which takes milliseconds.
+pub const WITH_STORE: &[Target] = &[
+    ("applied_log", store::log, store::logs),
+    ("restored_state", store::restored_state, store::upgraded_states),
 ];
 
 /// The contents of the frames of messages.
@@ -46,6 +63,19 @@ fn content<M: Serialize>(message: &M) -> Vec<u8> {
 fn survives<M: Serialize + DeserializeOwned + PartialEq + Debug>(message: M) {
     let again = read_shared_message(&Bytes::from(content(&message)));
     assert_eq!(again, Ok(message));
+}
+
+/// The messages on the stream of a call, in both directions.
+fn call(bytes: &[u8]) {
+    let content = Bytes::copy_from_slice(bytes);
+    let _ = read_shared_message::<Call>(&content).map(survives);
+    let _ = read_shared_message::<Reply>(&content).map(survives);
+}
+
+fn calls() -> Vec<Vec<u8>> {
+    let watch = Call::Watch(WatchRequest::new(KeyRange::Prefix("a".into())));
+    let replies = [Reply::Leases(vec![LeaseId(-1)]), Reply::Events { events: vec![], up_to: None }];
+    [contents(&[watch, Call::Renew(LeaseId(7))]), contents(&replies)].concat()
 }
 
 /// A node checks the limits of each command and read.
@@ -168,6 +198,11 @@ mod tests {
     #[test]
     fn altered_messages_are_refused_or_survive_another_round() {
         altered::check(ALL, 10_000, |run| allocation_counter::measure(run).bytes_max);
+    }
+
+    #[test]
+    fn altered_commands_and_states_do_not_panic_in_a_store() {
+        altered::check(WITH_STORE, 20, |run| allocation_counter::measure(run).bytes_max);
     }
 
     /// An operation without a key takes four bytes in a request, and many more in memory.

@@ -4,7 +4,7 @@ use raft_core::NodeId;
 use raft_server::kv::access::{Access, Role};
 use raft_server::kv::client::Error;
 use raft_server::kv::protocol::{
-    Consistency, MemberChange, Refusal, Request, RequestBody, Response, ResponseBody,
+    Consistency, MemberChange, Refusal, Request, RequestBody, Response, ResponseBody, WatchRequest,
 };
 use raft_server::kv::state_machine::{
     Command, Compare, DeleteRange, Expected, KeyRange, Op, Outcome, Output, Put, RangeRequest,
@@ -122,4 +122,23 @@ async fn client_does_not_receive_the_output_of_another_one() {
         reason.contains("client `node/2` lacks the right `read` for the key `a/1`"),
         "{reason}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn watches_and_leases_need_the_rights_for_their_keys() {
+    let node = node_with(vec![role("tester", "a/")]).await;
+    let client = node.client();
+    let is_denied = |error| matches!(error, Error::Invalid { reason } if reason.contains("denied"));
+    within(async {
+        client.watch(WatchRequest::new(KeyRange::Prefix("a/".into()))).await.unwrap();
+        assert!(is_denied(client.watch(WatchRequest::new(KeyRange::all())).await.unwrap_err()));
+        let time = std::time::Duration::from_secs(60);
+        let lease = client.grant(time).await.unwrap();
+        client.put_with_lease(put("a/1"), lease.id).await.unwrap();
+        assert!(is_denied(client.put_with_lease(put("b/1"), lease.id).await.unwrap_err()));
+        client.lock(b"a/job", time).await.unwrap().release().await.unwrap();
+        assert!(is_denied(client.lock(b"job", time).await.unwrap_err()));
+        assert_eq!(client.leases().await.unwrap(), [lease.id]);
+    })
+    .await;
 }

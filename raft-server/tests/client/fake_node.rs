@@ -6,8 +6,8 @@ use futures_util::FutureExt;
 use quinn::{Connection, ConnectionError, Endpoint, RecvStream, SendStream};
 use raft_core::NodeId;
 use raft_server::kv::protocol::{
-    ClientHello, FrameReader, MemberReport, Refusal, Request, RequestBody, Response, ResponseBody,
-    SUPPORTED_VERSIONS, ServerHello, write_frame,
+    ClientHello, Extensions, FrameReader, MemberReport, Refusal, Request, RequestBody, Response,
+    ResponseBody, SUPPORTED_VERSIONS, ServerHello, write_frame,
 };
 use raft_server::kv::state_machine::{Outcome, Output, Revision, SessionId};
 use raft_transport_quic::UdpNetwork;
@@ -96,7 +96,7 @@ impl FakeNode {
         let members = server_hello.members.clone();
         let mut accepted =
             FakeConnection { connection, send, receive, reader, pings: None, members };
-        let hello: ClientHello =
+        let (hello, _): (ClientHello, Extensions) =
             read_message_from(&mut accepted.receive, &mut accepted.reader).await.unwrap();
         assert_eq!(hello, ClientHello { versions: SUPPORTED_VERSIONS, cluster: Some(CLUSTER) });
         accepted.write(&server_hello).await;

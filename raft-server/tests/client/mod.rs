@@ -9,6 +9,7 @@
 
 mod access;
 mod backups;
+mod call_streams;
 mod calls;
 mod close;
 mod cluster;

@@ -36,13 +36,17 @@ fn token_works_at_every_member_until_its_user_loses_the_right_or_the_password() 
         nodes.post(2, "auth/authenticate", &json!({ "name": "test", "password": "root" })).0,
         400
     );
+    let range = json!({ "success": [{ "request_range": { "key": bytes("b") } }] });
+    assert_eq!(nodes.call(2, &test, "kv/txn", &range).whole().0, 403);
+    let reason = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
+    let other = json!({ "create_request": { "key": bytes("b") } });
+    assert_eq!(nodes.call(3, &test, "watch", &other).whole().1["result"]["cancel_reason"], reason);
     let mut watch =
         nodes.call(3, &test, "watch", &json!({ "create_request": { "key": bytes("app/a") } }));
     assert_eq!((watch.status(), watch.next()["result"]["canceled"].is_null()), (200, true));
     let as_root = |path, body| assert_eq!(nodes.call(1, &root, path, &body).whole().0, 200);
     as_root("auth/user/revoke", json!({ "name": "test", "role": "app" }));
     as_root("kv/put", json!({ "key": bytes("app/a") }));
-    let reason = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
     assert_eq!(watch.next()["result"]["cancel_reason"], reason);
     assert_eq!(read(&test, "app/a"), 403);
     as_root("auth/user/changepw", json!({ "name": "test", "password": "new" }));

@@ -47,6 +47,8 @@ fn transactions_compare_the_state_before_and_change_nothing_if_they_fail() {
     let responses = &response["responses"];
     assert_eq!(responses[0]["response_range"], json!({ "header": { "revision": "1" } }));
     assert_eq!(responses[2]["response_txn"]["succeeded"], Value::Null);
+    let count = |key| nodes.ok(1, "kv/range", &json!({ "key": bytes(key) }))["count"].take();
+    assert_eq!([count("yes"), count("no")], [Value::Null, json!("1")]);
     assert_eq!(
         responses[3]["response_range"],
         json!({ "header": { "revision": "2" }, "count": "2" })
@@ -70,6 +72,10 @@ fn transactions_compare_the_state_before_and_change_nothing_if_they_fail() {
         assert_eq!((found, &response["error"]), (status, &json!(format!("etcdserver: {text}"))));
     }
     assert_eq!(nodes.ok(1, "kv/range", &json!({ "key": bytes("b") }))["header"]["revision"], "2");
+    nodes.ok(1, "kv/put", &json!({ "key": bytes("no") }));
+    let first_only =
+        json!([{ "key": bytes("a"), "range_end": bytes("z"), "target": "VERSION", "version": 1 }]);
+    assert_eq!(nodes.ok(1, "kv/txn", &json!({ "compare": first_only }))["succeeded"], Value::Null);
 }
 
 #[test]
@@ -105,9 +111,12 @@ fn web_pages_are_refused() {
     let status = |header: &str| {
         nodes.send(1, &format!("POST /v3/maintenance/status HTTP/1.0\r\n{header}"), "").status()
     };
-    for header in
-        ["Origin: https://example.org", "Host: example.org:2379", "Content-Type: text/plain"]
-    {
+    for header in [
+        "Origin: https://example.org",
+        "Host: example.org:2379",
+        "Content-Type: text/plain",
+        "Content-Type: multipart/form-data",
+    ] {
         assert_eq!(status(header), 403, "{header}");
     }
     for header in [

@@ -4,5 +4,9 @@
 mod auth;
 mod grpc;
 mod json;
+mod limits;
 mod members;
-mod nodes;
+mod metrics;
+pub(crate) mod migration;
+pub(crate) mod nodes;
+mod peculiarities;

@@ -1,6 +1,6 @@
 //! Nodes with the port, and a client for its JSON form.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -10,21 +10,22 @@ use serde_json::{Value, json};
 use crate::process::cluster::Cluster;
 use crate::process::poll::{PATIENCE, until_blocking};
 
-pub(super) struct Nodes {
-    pub(super) cluster: Cluster,
+pub(crate) struct Nodes {
+    pub(crate) cluster: Cluster,
     addresses: Vec<SocketAddr>,
     _reserved: LoopbackPorts,
 }
 
 impl Nodes {
     /// Configures nodes, each with the port and these settings.
-    pub(super) fn new(count: usize, settings: &str) -> Self {
-        let reserved = LoopbackPorts::reserve(0, count).unwrap();
-        let nodes = Self {
-            cluster: Cluster::new(count),
-            addresses: reserved.tcp().collect(),
-            _reserved: reserved,
-        };
+    pub(crate) fn new(count: usize, settings: &str) -> Self {
+        Self::of(Cluster::new(count), settings)
+    }
+
+    /// The same for the nodes of a cluster that does not run yet.
+    pub(crate) fn of(cluster: Cluster, settings: &str) -> Self {
+        let reserved = LoopbackPorts::reserve(0, cluster.ids().count()).unwrap();
+        let nodes = Self { cluster, addresses: reserved.tcp().collect(), _reserved: reserved };
         for node in nodes.cluster.ids() {
             nodes.configure(node, settings);
         }
@@ -32,7 +33,7 @@ impl Nodes {
     }
 
     /// Starts nodes that serve plain text, and waits until they do.
-    pub(super) fn started(count: usize) -> Self {
+    pub(crate) fn started(count: usize) -> Self {
         let mut nodes = Self::new(count, PLAIN);
         nodes.cluster.ids().for_each(|node| nodes.cluster.start(node));
         nodes.cluster.ids().for_each(|node| nodes.wait_until_ready(node));
@@ -40,13 +41,13 @@ impl Nodes {
     }
 
     /// Puts the port and settings before the configuration of a node.
-    pub(super) fn configure(&self, node: u64, settings: &str) {
+    pub(crate) fn configure(&self, node: u64, settings: &str) {
         let (path, address) = (self.cluster.config(node), self.address(node));
         let text = std::fs::read_to_string(&path).unwrap();
         std::fs::write(path, format!("listen_etcd = \"{address}\"\n{settings}{text}")).unwrap();
     }
 
-    pub(super) fn wait_until_ready(&self, node: u64) {
+    pub(crate) fn wait_until_ready(&self, node: u64) {
         let read = || {
             TcpStream::connect(self.address(node)).ok()?;
             (self.post(node, "kv/range", &json!({ "key": bytes("a") })).0 == 200).then_some(())
@@ -54,12 +55,12 @@ impl Nodes {
         until_blocking(read, || self.cluster.log(node));
     }
 
-    pub(super) fn address(&self, node: u64) -> SocketAddr {
+    pub(crate) fn address(&self, node: u64) -> SocketAddr {
         self.addresses[usize::try_from(node).unwrap() - 1]
     }
 
     /// Sends a request with these lines of its head.
-    pub(super) fn send(&self, node: u64, head: &str, body: &str) -> Reply {
+    pub(crate) fn send(&self, node: u64, head: &str, body: &str) -> Reply {
         let mut stream = TcpStream::connect(self.address(node)).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
@@ -67,7 +68,7 @@ impl Nodes {
     }
 
     /// With HTTP/1.0 a stream has no chunks.
-    pub(super) fn call(&self, node: u64, token: &str, path: &str, body: &Value) -> Reply {
+    pub(crate) fn call(&self, node: u64, token: &str, path: &str, body: &Value) -> Reply {
         self.send(
             node,
             &format!("POST /v3/{path} HTTP/1.0\r\nAuthorization: {token}"),
@@ -75,36 +76,43 @@ impl Nodes {
         )
     }
 
-    pub(super) fn post(&self, node: u64, path: &str, body: &Value) -> (u16, Value) {
+    pub(crate) fn post(&self, node: u64, path: &str, body: &Value) -> (u16, Value) {
         self.call(node, "", path, body).whole()
     }
 
     /// The response of a call that succeeds.
-    pub(super) fn ok(&self, node: u64, path: &str, body: &Value) -> Value {
+    pub(crate) fn ok(&self, node: u64, path: &str, body: &Value) -> Value {
         let (status, response) = self.post(node, path, body);
         assert_eq!(status, 200, "{path} {body}: {response}");
         response
     }
 }
 
-pub(super) const PLAIN: &str = "etcd_security = \"plain\"\n";
+pub(crate) const PLAIN: &str = "etcd_security = \"plain\"\n";
 
-pub(super) struct Reply(BufReader<TcpStream>);
+pub(crate) struct Reply(BufReader<TcpStream>);
 
 impl Reply {
     /// Reads the head.
-    pub(super) fn status(&mut self) -> u16 {
+    pub(crate) fn status(&mut self) -> u16 {
         let status = self.line().split(' ').nth(1).unwrap().parse().unwrap();
         while self.line() != "\r\n" {}
         status
     }
 
-    pub(super) fn whole(mut self) -> (u16, Value) {
+    pub(crate) fn whole(mut self) -> (u16, Value) {
         (self.status(), self.next())
     }
 
+    /// The head and the body, up to the end of the connection.
+    pub(crate) fn text(mut self) -> String {
+        let mut text = String::new();
+        self.0.read_to_string(&mut text).unwrap();
+        text
+    }
+
     /// The next line of the body.
-    pub(super) fn next(&mut self) -> Value {
+    pub(crate) fn next(&mut self) -> Value {
         let line = self.line();
         serde_json::from_str(&line).unwrap_or(Value::String(line))
     }
@@ -117,6 +125,6 @@ impl Reply {
 }
 
 /// Bytes in JSON.
-pub(super) fn bytes(text: &str) -> String {
+pub(crate) fn bytes(text: &str) -> String {
     BASE64_STANDARD.encode(text)
 }

@@ -87,7 +87,9 @@ fn lease_expires_only_in_the_term_that_counted_it_and_not_after_a_second_grant()
     log.run(Op::Revoke(LeaseRequest { id: 7 })).unwrap();
     let second = log.grant(7);
     log.run(put("a", 7)).unwrap();
-    let expire = |term, granted_at| Op::Expire(Expire { term, granted_at: vec![granted_at] });
+    let expire = |term, granted_at| {
+        Op::Expire(Expire { term, granted_at: vec![granted_at], keys_max: None })
+    };
     assert_eq!(log.run(expire(0, second)), Err(Error::NOT_LEADER));
     log.run(expire(1, first)).unwrap();
     assert_eq!(log.keys(), 1);
@@ -107,8 +109,8 @@ fn lease_with_many_keys_ends_in_steps_also_over_a_restart() {
     assert_eq!((revoked.outcome, log.keys()), (Some(Outcome::Ending(granted_at)), 10_001));
     log.reopen();
     assert_eq!(log.run(put("a", 7)), Err(Error::LEASE_NOT_FOUND));
-    for left in [1, 0] {
-        log.run(Op::Expire(Expire { term: 1, granted_at: vec![granted_at] })).unwrap();
+    for (keys_max, left) in [(Some(0), 10_001), (Some(u32::MAX), 1), (Some(1), 0)] {
+        log.run(Op::Expire(Expire { term: 1, granted_at: vec![granted_at], keys_max })).unwrap();
         assert_eq!(log.keys(), left);
     }
     log.grant(7);

@@ -29,7 +29,7 @@ fn send_to(cluster: &Cluster, node: u64, request: &str) -> String {
     String::from_utf8_lossy(&response).into_owned()
 }
 
-pub(super) fn get(cluster: &Cluster, path: &str) -> String {
+pub(crate) fn get(cluster: &Cluster, path: &str) -> String {
     get_from(cluster, 1, path)
 }
 

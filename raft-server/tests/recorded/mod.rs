@@ -8,8 +8,12 @@
 //! ```sh
 //! RECORD=1 cargo test --release --workspace --test main recorded::
 //! ```
+//!
+//! [`upgraded`] has the formats that no release has recorded yet.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
+
+mod upgraded;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -77,7 +81,7 @@ fn releases() -> Vec<PathBuf> {
     record();
     let mut found: Vec<PathBuf> =
         fs::read_dir(root()).unwrap().map(|entry| entry.unwrap().path()).collect();
-    found.retain(|path| path.is_dir());
+    found.retain(|path| path.is_dir() && *path != upgraded::directory());
     found.sort();
     assert!(!found.is_empty(), "at least this release is recorded: {RECORD_AGAIN}");
     found

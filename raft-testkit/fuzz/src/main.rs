@@ -24,6 +24,7 @@ const TARGETS: &[&[Target]] = &[
     raft_storage::fuzz_targets::ALL,
     raft_transport_quic::fuzz_targets::ALL,
     raft_server::kv::fuzz_targets::ALL,
+    raft_server::kv::fuzz_targets::WITH_STORE,
     raft_testkit::fuzz_targets::ALL,
     &[("config_file", config::fuzz_target::config, config::fuzz_target::samples)],
 ];

@@ -153,7 +153,7 @@ impl Machine {
     }
 
     /// The process gets no processor time until [`Machine::resume`].
-    pub(super) fn pause(&self) {
+    pub fn pause(&self) {
         let mut state = self.state();
         state.pauses += 1;
         state.waiting.get_or_insert_default();
@@ -183,7 +183,8 @@ impl Machine {
         }
     }
 
-    pub(super) fn resume(&self) {
+    /// Ends a pause.
+    pub fn resume(&self) {
         let mut state = self.state();
         state.pauses += 1;
         let waiting = state.waiting.take();

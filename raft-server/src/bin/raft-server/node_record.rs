@@ -163,6 +163,12 @@ pub(crate) fn restored_fingerprint(members: &[Member], skipped_revisions: u64) -
     }
 }
 
+/// The fingerprint of a cluster that was imported from a snapshot of etcd with this hash. The databases of two
+/// members of etcd may be at different revisions, so nodes that import different files must refuse each other.
+pub(crate) fn imported_fingerprint(members: &[Member], skipped_revisions: u64, hash: &[u8]) -> u64 {
+    fnv(restored_fingerprint(members, skipped_revisions), hash)
+}
+
 /// Whether a restore into a data directory has begun and is not complete. The record comes last.
 pub(crate) fn is_restoring(data_dir: &Path) -> bool {
     data_dir.join(DRAFT_DIRECTORY).exists() && !data_dir.join(IDENTITY_FILE).exists()

@@ -14,6 +14,7 @@ use super::config::{ClientConfig, Retry};
 use super::connection::{NodeConnection, RequestError};
 use super::dial::{Dialler, no_response};
 use super::error::Error;
+use super::exchange::Exchange;
 use super::nodes::{NodeIndex, Nodes, Target};
 use super::progress::{Attempts, Progress, RetrySafety};
 use crate::kv::data::SessionId;
@@ -38,8 +39,8 @@ pub(super) struct IdleSession {
 }
 
 /// How one attempt ended.
-enum Attempt {
-    Response(Response),
+enum Attempt<R> {
+    Response(R),
     /// The request did not reach the node.
     NotSent(String),
     /// The request may have reached the node.
@@ -70,6 +71,10 @@ impl Caller {
     /// Closes every connection, and returns once the nodes were sent the closes.
     pub(super) async fn close(&self) {
         self.nodes.close_and_send().await;
+    }
+
+    pub(super) const fn nodes(&self) -> &Nodes {
+        &self.nodes
     }
 
     pub(super) const fn retry(&self) -> Retry {
@@ -170,20 +175,20 @@ impl Caller {
     }
 
     /// Calls one node after another until one responds or the time is over.
-    pub(super) async fn call(
+    pub(super) async fn call<E: Exchange>(
         &self,
         target: Target,
-        body: RequestBody,
+        body: E,
         retry_safety: RetrySafety,
         deadline: Instant,
-    ) -> Result<(ResponseBody, Attempts), Error> {
+    ) -> Result<(E::Result, Attempts), Error> {
         let mut progress = Progress::new(retry_safety);
         loop {
             let node = self.nodes.pick(target);
-            match self.attempt((target, node), body.clone(), &mut progress, deadline).await {
+            match self.attempt((target, node), &body, &mut progress, deadline).await {
                 Attempt::Response(response) => {
                     if let Some(response) =
-                        self.on_response(target, node, response, &mut progress)?
+                        E::conclude(&self.nodes, (target, node), response, &mut progress)?
                     {
                         return Ok((response, progress.attempts()));
                     }
@@ -216,13 +221,13 @@ impl Caller {
         }
     }
 
-    async fn attempt(
+    async fn attempt<E: Exchange>(
         &self,
         (target, node): (Target, NodeIndex),
-        body: RequestBody,
+        body: &E,
         progress: &mut Progress,
         deadline: Instant,
-    ) -> Attempt {
+    ) -> Attempt<E::Received> {
         let connection = match self.nodes.established(node) {
             Some(connection) => connection,
             None => {
@@ -246,7 +251,7 @@ impl Caller {
         if !is_responsive {
             return Attempt::NotSent(no_response(&self.nodes.address(node)));
         }
-        let mut response = pin!(connection.request(body));
+        let mut response = pin!(body.send(&connection));
         let soon = deadline.min(Instant::now() + self.silence_timeout);
         let received = timeout_at(soon, &mut response).await;
         let received = match received {
@@ -317,90 +322,6 @@ impl Caller {
                 () = sleep(patience) => return,
             }
         }
-    }
-
-    /// Returns the response if it ends the call, `None` if another attempt is due.
-    fn on_response(
-        &self,
-        target: Target,
-        node: NodeIndex,
-        response: Response,
-        progress: &mut Progress,
-    ) -> Result<Option<ResponseBody>, Error> {
-        let Response { body, leader: other_leader, .. } = response;
-        match body {
-            ResponseBody::Refused(refusal) => self.on_refusal(node, refusal, progress)?,
-            ResponseBody::Unknown { leader } => {
-                self.nodes.redirected(node, leader.as_ref());
-                progress.lost("leadership was lost while the request was in flight".to_owned())?;
-            }
-            ResponseBody::Failed { reason } => return Err(Error::Failed { reason }),
-            ResponseBody::Output(_)
-            | ResponseBody::Range { .. }
-            | ResponseBody::Status(_)
-            | ResponseBody::Members(_)
-            | ResponseBody::Transferred { .. }
-            | ResponseBody::Explanation(_)
-            | ResponseBody::Snapshot(_)
-            | ResponseBody::Membership(_)
-            | ResponseBody::MembershipChanged { .. }
-            | ResponseBody::Settings(_)
-            | ResponseBody::Pong => {
-                match target {
-                    Target::Leader => self.nodes.completed(node, other_leader.as_ref()),
-                    Target::AnyNode => self.nodes.responded(node),
-                }
-                return Ok(Some(body));
-            }
-        }
-        Ok(None)
-    }
-
-    fn on_refusal(
-        &self,
-        node: NodeIndex,
-        refusal: Refusal,
-        progress: &mut Progress,
-    ) -> Result<(), Error> {
-        debug!(address = self.nodes.address(node), %refusal, "request refused");
-        let reason = refusal.to_string();
-        match refusal {
-            Refusal::NotLeader { leader } => {
-                if self.nodes.redirected(node, Some(&leader)) {
-                    progress.redirected(reason);
-                } else {
-                    progress.failed(reason);
-                }
-            }
-            Refusal::NoLeader => {
-                self.nodes.redirected(node, None);
-                progress.failed(reason);
-            }
-            Refusal::NotReady | Refusal::ChangeInProgress { .. } => progress.failed(reason),
-            Refusal::TooStale { .. } => {
-                self.nodes.redirected(node, None);
-                progress.failed(reason);
-            }
-            Refusal::Busy { retry_after_ms, reason } => {
-                progress.failed_busy(reason, Duration::from_millis(u64::from(retry_after_ms)))?;
-            }
-            Refusal::Stopped | Refusal::Unreadable { .. } => {
-                self.nodes.avoid(node);
-                progress.failed(reason);
-            }
-            Refusal::Invalid { reason } => return Err(progress.error(Error::Invalid { reason })),
-            Refusal::NotTransferred { reason } => {
-                return Err(progress.error(Error::NotTransferred { reason }));
-            }
-            Refusal::Lagging { reason, match_index, last_index } => {
-                return Err(progress.error(Error::Lagging { reason, match_index, last_index }));
-            }
-            Refusal::MembershipNotChanged { reason } => {
-                return Err(progress.error(Error::MembershipNotChanged { reason }));
-            }
-            Refusal::NoSpace(no_space) => return Err(progress.error(Error::NoSpace(no_space))),
-        }
-        Ok(())
     }
 }
 

@@ -11,8 +11,8 @@ use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
 use super::reported_members::ReportedMembers;
 use crate::kv::protocol::{
-    FrameError, FrameReader, REQUEST_BYTES_MAX, Request, RequestBody, Response, ServerHello,
-    read_message, write_frame_within,
+    Extensions, FrameError, FrameReader, REQUEST_BYTES_MAX, Request, RequestBody, Response,
+    ServerHello, read_message, write_frame_within,
 };
 
 /// How many chunks one read takes from the stream.
@@ -36,6 +36,7 @@ pub(super) enum RequestError {
 pub(super) struct NodeConnection {
     connection: quinn::Connection,
     server_hello: ServerHello,
+    extensions: Extensions,
     state: Mutex<State>,
     outgoing_ready: Notify,
     /// Notified when a request is sent while no other waits for a response.
@@ -47,12 +48,16 @@ pub(super) struct NodeConnection {
     /// The members that the node has reported since its hello.
     members: ReportedMembers,
     in_flight: Semaphore,
+    /// Locked while a call is written.
+    writing_call: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     next_id: u64,
     waiting: HashMap<u64, oneshot::Sender<Response>>,
+    /// The calls whose next reply is due.
+    replies_due: usize,
     outgoing: Vec<u8>,
     lost: Option<String>,
 }
@@ -62,7 +67,7 @@ impl NodeConnection {
     /// followed the hello of the node.
     pub(super) fn start(
         connection: quinn::Connection,
-        server_hello: ServerHello,
+        (server_hello, extensions): (ServerHello, Extensions),
         (send, receive): (SendStream, RecvStream),
         reader: FrameReader,
     ) -> Arc<Self> {
@@ -75,7 +80,9 @@ impl NodeConnection {
             silent: watch::Sender::new(false),
             members: ReportedMembers::default(),
             in_flight: Semaphore::new(server_hello.in_flight_max.max(1) as usize),
+            writing_call: tokio::sync::Mutex::default(),
             server_hello,
+            extensions,
         });
         tokio::spawn(write(Arc::clone(&connection), send));
         tokio::spawn(read(Arc::clone(&connection), receive, reader));
@@ -139,7 +146,26 @@ impl NodeConnection {
 
     /// Whether a response is due.
     pub(super) fn is_waiting(&self) -> bool {
-        !self.state().waiting.is_empty()
+        let state = self.state();
+        !state.waiting.is_empty() || state.replies_due > 0
+    }
+
+    /// Counts as a response that is due, until the result is dropped.
+    pub(super) fn expect_reply(&self) -> DueReply<'_> {
+        self.state().replies_due += 1;
+        self.busy.notify_one();
+        DueReply(self)
+    }
+
+    /// Waits until no other call is being written. A node reads a call only once it has space for it, so one that
+    /// waits for space must not use up the window of one that has it.
+    pub(super) async fn begin_call(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.writing_call.lock().await
+    }
+
+    /// What the node supports in addition to its version.
+    pub(super) const fn extensions(&self) -> Extensions {
+        self.extensions
     }
 
     /// Returns when a request is sent, or the connection is lost.
@@ -244,6 +270,15 @@ struct PendingResponse<'a> {
 impl Drop for PendingResponse<'_> {
     fn drop(&mut self) {
         self.connection.state().waiting.remove(&self.id);
+    }
+}
+
+/// A reply on the stream of a call that is due.
+pub(super) struct DueReply<'a>(&'a NodeConnection);
+
+impl Drop for DueReply<'_> {
+    fn drop(&mut self) {
+        self.0.state().replies_due -= 1;
     }
 }
 

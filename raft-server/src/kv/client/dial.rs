@@ -17,8 +17,8 @@ use super::error::Error;
 use super::local_ports::{CLOSED, LocalPorts};
 use super::{liveness, members_watch};
 use crate::kv::protocol::{
-    ClientHello, FrameReader, SUPPORTED_VERSIONS, ServerHello, negotiate, read_extensible,
-    write_frame,
+    ClientHello, Extensions, FrameReader, SUPPORTED_VERSIONS, ServerHello, negotiate,
+    read_extensible, write_frame,
 };
 
 /// How long a connection may receive nothing before QUIC closes it.
@@ -141,29 +141,36 @@ impl Dialler {
         let transient = |text: String| DialFault::Transient(text);
         let (mut send, mut receive) = connection.open_bi().await.map_err(fault)?;
         let mut out = Vec::new();
-        write_frame(&mut out, &self.hello).map_err(|error| transient(error.to_string()))?;
+        write_frame(&mut out, &(self.hello, Extensions::SUPPORTED))
+            .map_err(|error| transient(error.to_string()))?;
         send.write_all(&out).await.map_err(|error| transient(error.to_string()))?;
         let mut reader = FrameReader::default();
         let mut chunk = vec![0; 1024];
-        let server_hello: ServerHello = loop {
+        let frame = loop {
             let frame =
                 reader.next_frame().map_err(|error| DialFault::Permanent(error.to_string()))?;
             if let Some(frame) = frame {
-                break read_extensible(&frame)
-                    .map_err(|error| DialFault::Permanent(error.to_string()))?;
+                break frame;
             }
             match receive.read(&mut chunk).await.map_err(|error| transient(error.to_string()))? {
                 Some(bytes) => reader.extend(&chunk[..bytes]),
                 None => return Err(transient("the node closed the stream".to_owned())),
             }
         };
+        let server_hello: ServerHello =
+            read_extensible(&frame).map_err(|error| DialFault::Permanent(error.to_string()))?;
+        let extensions = Extensions::after::<ServerHello>(&frame).unwrap_or_default();
         if let Err(mismatch) = negotiate(&self.hello, &server_hello) {
             connection.close(CloseCode::Protocol.into(), mismatch.to_string().as_bytes());
             return Err(DialFault::Permanent(mismatch.to_string()));
         }
         let port = PortWatch::new(&self.network, connection.remote_address());
-        let connection =
-            NodeConnection::start(connection.clone(), server_hello, (send, receive), reader);
+        let connection = NodeConnection::start(
+            connection.clone(),
+            (server_hello, extensions),
+            (send, receive),
+            reader,
+        );
         tokio::spawn(liveness::watch(Arc::clone(&connection), port, self.silence_timeout));
         tokio::spawn(members_watch::watch(Arc::clone(&connection)));
         tokio::spawn(close_when_refused(Arc::clone(&connection), self.tls.clone()));

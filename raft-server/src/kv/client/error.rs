@@ -6,6 +6,7 @@ use raft_core::LogIndex;
 use raft_transport_quic::tls::TlsError;
 
 use crate::kv::data::StoreRefusal;
+use crate::kv::protocol::LeaseId;
 use crate::space::NoSpace;
 
 /// Why a call failed, and whether the write was applied: after [`Error::Unknown`] it may have been
@@ -90,4 +91,34 @@ pub enum Error {
     /// A node violates the client protocol.
     #[error("the node violates the client protocol: {0}")]
     Protocol(String),
+    /// The lease has expired, is revoked, or never existed. The request was not applied.
+    #[error("there is no lease {0}: it has expired, is revoked, or was never granted")]
+    NoSuchLease(LeaseId),
+    /// A contender has lost its place while it waited for a lock or the leadership.
+    #[error("the place among the contenders is lost: {0}")]
+    Lost(Loss),
+}
+
+/// Why a lease or a lock is no longer held.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Loss {
+    /// The lease was revoked, or has expired.
+    #[error("the lease was revoked or has expired")]
+    Ended,
+    /// No renewal succeeded in time, so the lease may expire at any moment.
+    #[error("the lease was not renewed in time: {reason}")]
+    NotRenewed {
+        /// The failure of the last attempt.
+        reason: String,
+    },
+    /// The key of the lock was deleted, or its lease has ended.
+    #[error("its key was deleted, or its lease has ended")]
+    Deleted,
+    /// The key of the lock can no longer be watched, so that its deletion would not be noticed.
+    #[error("its key cannot be watched: {reason}")]
+    NotWatched {
+        /// Why not.
+        reason: String,
+    },
 }

@@ -113,6 +113,8 @@ async fn open(caller: &Caller, deadline: Instant) -> Result<IdleSession, Error> 
         | Error::NotTransferred { .. }
         | Error::Lagging { .. }
         | Error::MembershipNotChanged { .. }
+        | Error::NoSuchLease(_)
+        | Error::Lost(_)
         | Error::Protocol(_) => error,
     })
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use quinn::{Connection, ReadError, RecvStream, SendStream, WriteError};
+use quinn::{Connection, RecvStream, SendStream};
 use raft_transport_quic::CloseCode;
 use raft_transport_quic::tls::PeerIdentity;
 use tokio::sync::watch;
@@ -21,16 +21,18 @@ use tokio::time::timeout;
 
 use super::budget::{Charge, ConnectionBudget};
 use super::buffers::BufferSizes;
+use super::calls::Calls;
 use super::context::Context;
 use super::error::{ConnectionError, HELLO_TIMEOUT};
 use super::incoming::Incoming;
-use super::pings;
 use super::service::ChargedResponse;
+use super::streams;
 use crate::kv::access::Grants;
 use crate::kv::protocol::{
-    ClientHello, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, Refusal, Request,
-    Response, ResponseBody, negotiate, read_extensible, read_shared_message, write_frame,
+    ClientHello, Extensions, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, Refusal,
+    Request, Response, ResponseBody, negotiate, read_extensible, read_shared_message, write_frame,
 };
+use crate::kv::services::Caller;
 
 /// The most time that a write of responses may take.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -51,12 +53,20 @@ pub(super) async fn serve(
         exchanged = timeout(HELLO_TIMEOUT, exchange_hellos(connection, context, buffers)) => exchanged,
         () = stop_requested(&mut stop) => return Ok(()),
     };
-    let Some((send, receive, reader)) = exchanged.map_err(|_| ConnectionError::HelloTimeout)??
-    else {
-        return Ok(());
+    let (send, receive, reader, extensions) = match exchanged {
+        Ok(Ok(Some(exchanged))) => exchanged,
+        // A client connects to several nodes, and ends once one of them has responded.
+        Ok(Err(error)) if error.is_lost() => return Ok(()),
+        Ok(Ok(None)) => return Ok(()),
+        Ok(Err(error)) => return Err(error),
+        Err(_) => return Err(ConnectionError::HelloTimeout),
     };
     let grants = context.config.access.grants(&identity);
+    let name = identity.to_string();
     let budget = context.budgets.connection(identity);
+    let caller = Caller::new(grants.clone(), connection.remote_address().ip(), true);
+    let calls = Calls::new(context, caller, &budget, context.reply_bytes.of(&name));
+    let stream_budget = context.streams.of(&name);
     let mut requests = RequestStream {
         context,
         grants: &grants,
@@ -69,15 +79,11 @@ pub(super) async fn serve(
     };
     let served = tokio::select! {
         served = requests.run(Incoming::new(receive, reader, budget.requests()), &mut stop) => served,
-        error = pings::respond(connection) => Err(error),
+        error = streams::serve(connection, extensions.calls.then_some(&calls), &stream_budget) => Err(error),
     };
     match served {
         Ok(()) => requests.finish(connection).await,
-        // The client closed the connection or became unreachable; that is not an error.
-        Err(
-            ConnectionError::Read(ReadError::ConnectionLost(_))
-            | ConnectionError::Write(WriteError::ConnectionLost(_)),
-        ) => {}
+        Err(error) if error.is_lost() => {}
         Err(error) => return Err(error),
     }
     Ok(())
@@ -93,29 +99,34 @@ async fn exchange_hellos(
     connection: &Connection,
     context: &Context,
     buffers: BufferSizes,
-) -> Result<Option<(SendStream, RecvStream, FrameReader)>, ConnectionError> {
+) -> Result<Option<(SendStream, RecvStream, FrameReader, Extensions)>, ConnectionError> {
     let Ok((mut send, mut receive)) = connection.accept_bi().await else { return Ok(None) };
     let mut reader = FrameReader::default();
     reader.limit(HELLO_BYTES_MAX);
     let mut chunk = [0; 256];
-    let client_hello: ClientHello = loop {
+    let frame = loop {
         if let Some(frame) = reader.next_frame()? {
-            break read_extensible(&frame)?;
+            break frame;
         }
         match receive.read(&mut chunk).await? {
             Some(bytes) => reader.extend(&chunk[..bytes]),
             None => return Ok(None),
         }
     };
+    let client_hello: ClientHello = read_extensible(&frame)?;
+    let extensions = Extensions::after::<ClientHello>(&frame);
     let server_hello = context.server_hello(buffers.requests_max);
     let mut out = Vec::new();
-    write_frame(&mut out, &server_hello)?;
+    match extensions {
+        Some(_) => write_frame(&mut out, &(&server_hello, Extensions::SUPPORTED))?,
+        None => write_frame(&mut out, &server_hello)?,
+    }
     send.write_all(&out).await?;
     // The client finds the same mismatch in the hello of the node, if it reads that before the
     // close.
     negotiate(&client_hello, &server_hello)?;
     reader.limit(REQUEST_BYTES_MAX);
-    Ok(Some((send, receive, reader)))
+    Ok(Some((send, receive, reader, extensions.unwrap_or_default())))
 }
 
 /// The stream of requests after the hello exchange.

@@ -13,7 +13,12 @@ use super::buffers::Buffers;
 use super::config::ClientApiConfig;
 use super::service::Service;
 use crate::kv::protocol::{SUPPORTED_VERSIONS, ServerHello};
-use crate::kv::services::Services;
+use crate::kv::services::{ByIdentity, Services};
+
+/// The sum of what the limits of streams of all connections of an identity have grown by.
+const IDENTITY_STREAMS_MAX: usize = 256 << 10;
+/// The bytes of large replies that are being written to the connections of an identity.
+const IDENTITY_REPLY_BYTES_MAX: usize = 256 << 20;
 
 /// What the listener and all its connections share.
 #[derive(Debug)]
@@ -21,6 +26,9 @@ pub(super) struct Context {
     pub(super) config: ClientApiConfig,
     pub(super) service: Service,
     pub(super) budgets: Budgets,
+    /// What the calls of each identity may hold.
+    pub(super) streams: ByIdentity,
+    pub(super) reply_bytes: ByIdentity,
     pub(super) buffers: Buffers,
     /// Runs the tasks of established connections.
     pub(super) runtime: Handle,
@@ -45,6 +53,8 @@ impl Context {
                 config.identity_response_bytes_max,
                 config.identity_request_bytes_max,
             ),
+            streams: ByIdentity::new(IDENTITY_STREAMS_MAX),
+            reply_bytes: ByIdentity::new(IDENTITY_REPLY_BYTES_MAX),
             buffers,
             config,
             runtime: Handle::current(),

@@ -59,6 +59,14 @@ pub(super) enum ConnectionError {
 }
 
 impl ConnectionError {
+    /// Whether the client has closed the connection or become unreachable, which is not its fault.
+    pub(super) const fn is_lost(&self) -> bool {
+        matches!(
+            self,
+            Self::Read(ReadError::ConnectionLost(_)) | Self::Write(WriteError::ConnectionLost(_))
+        )
+    }
+
     /// The code that the connection is closed with.
     pub(super) const fn code(&self) -> CloseCode {
         match self {

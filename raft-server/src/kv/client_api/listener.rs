@@ -33,7 +33,7 @@ const INCOMING_MAX: usize = 16_384;
 const INCOMING_BYTES_MAX: u64 = 16 << 10;
 const INCOMING_BYTES_TOTAL_MAX: u64 = 4 << 20;
 
-/// The stream of requests and the stream of pings.
+/// The stream of requests and the stream of pings. A client that announces calls gets more.
 const BIDI_STREAMS_MAX: u32 = 2;
 /// The round-trip time that is assumed before one is measured: a lost packet of a handshake is
 /// sent again after three times this.

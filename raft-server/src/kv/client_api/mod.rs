@@ -6,6 +6,7 @@
 mod accept;
 mod budget;
 mod buffers;
+mod calls;
 mod commands;
 mod config;
 mod connection;
@@ -25,6 +26,7 @@ mod saves;
 mod service;
 mod settings;
 mod status;
+mod streams;
 
 pub use config::{
     CONNECTION_RESPONSE_BYTES_MAX_DEFAULT, CONNECTIONS_MAX_DEFAULT, ClientApiConfig,

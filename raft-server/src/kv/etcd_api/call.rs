@@ -6,7 +6,6 @@ use std::task::Poll;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt};
-use tokio::time::timeout;
 
 use super::encoding::{Encoding, Message};
 use super::input::Input;
@@ -101,23 +100,12 @@ impl Call {
         let (services, requires_leader) = (self.services().clone(), self.requires_leader);
         let mut stopping = self.peer.port.stopping.subscribe();
         async move {
-            let mut leadership = services.node().subscribe();
             let time_max = TIMEOUTS_WITHOUT_LEADER * services.election_timeout();
-            let without_leader = async {
-                while leadership.wait_for(|known| known.leader.is_none()).await.is_ok() {
-                    if timeout(time_max, leadership.wait_for(|known| known.leader.is_some()))
-                        .await
-                        .is_err()
-                    {
-                        return;
-                    }
-                }
-            };
             tokio::select! {
                 biased;
                 () = stopping.wait_for(|stops| *stops).map(drop) => Error::STOPPED,
                 _ = services.node().stopped() => Error::STOPPED,
-                () = without_leader, if requires_leader => Error::NO_LEADER,
+                () = services.without_leader(time_max), if requires_leader => Error::NO_LEADER,
             }
         }
     }

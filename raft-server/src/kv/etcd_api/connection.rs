@@ -19,6 +19,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::beginning::Begun;
+use super::gathering::Gathering;
 use super::peer::{Peer, Port};
 use super::request;
 use crate::kv::services::Caller;
@@ -122,7 +123,8 @@ async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static
     let peer = Arc::new(peer);
     let service =
         service_fn(|request| request::respond(Arc::clone(&peer), request).map(Ok::<_, Infallible>));
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    let stream = TokioIo::new(Gathering::new(stream));
+    let mut connection = pin!(builder.serve_connection(stream, service));
     tokio::select! {
         biased;
         _ = connection.as_mut() => return,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
+use hyper::body::{Body, Incoming};
 use tokio::time::{Instant, timeout_at};
 
 use super::encoding::{Encoding, PREFIX_BYTES, RECEIVED_BYTES_MAX};
@@ -21,9 +21,9 @@ const JSON_VALUES_MAX: usize = 100_000;
 /// The time from the first byte of a message to its last.
 const MESSAGE_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The messages of a request.
-pub(super) struct Input {
-    body: Incoming,
+/// The messages of a request. The fuzz targets have another body.
+pub(super) struct Input<B = Incoming> {
+    body: B,
     encoding: Encoding,
     budget: Arc<Budget>,
     /// Received, and not yet in `message`.
@@ -36,8 +36,8 @@ pub(super) struct Input {
     json: JsonScan,
 }
 
-impl Input {
-    pub(super) fn new(body: Incoming, encoding: Encoding, budget: Arc<Budget>) -> Self {
+impl<B: Body<Data = Bytes, Error: ToString> + Unpin> Input<B> {
+    pub(super) fn new(body: B, encoding: Encoding, budget: Arc<Budget>) -> Self {
         let (chunk, message, json) = Default::default();
         Self { body, encoding, budget, chunk, message, shares: Vec::new(), deadline: None, json }
     }

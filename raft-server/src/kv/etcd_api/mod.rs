@@ -9,6 +9,9 @@ mod call;
 mod config;
 mod connection;
 mod encoding;
+#[cfg(any(test, fuzzing))]
+pub(in crate::kv) mod fuzz_target;
+mod gathering;
 mod input;
 mod listener;
 mod output;

@@ -10,6 +10,14 @@ use crate::kv::services::ETCD_VERSION;
 /// The version of the cluster that belongs to [`ETCD_VERSION`].
 const CLUSTER_VERSION: &str = "3.5.0";
 
+/// The paths of the pages.
+pub(super) const PATHS: [&str; 5] = ["/version", "/health", "/livez", "/readyz", "/metrics"];
+
+/// The response for any other path outside of the API.
+pub(super) fn absent() -> Response {
+    page(StatusCode::NOT_FOUND, TEXT, "404 page not found\n")
+}
+
 /// `None` if there is no such page.
 pub(super) async fn get(port: &Port, uri: &Uri) -> Option<Response> {
     let query: Vec<_> = uri.query().unwrap_or_default().split('&').collect();
@@ -25,7 +33,8 @@ pub(super) async fn get(port: &Port, uri: &Uri) -> Option<Response> {
             let health =
                 port.services.health(query.contains(&"serializable=true"), &excluded).await;
             let text = json!({ "health": health.is_ok().to_string(), "reason": health.as_ref().err().map_or("", |it| it) });
-            page(status_of(&health), JSON, text.to_string())
+            // As with etcd, the type is not that of its content.
+            page(status_of(&health), TEXT, text.to_string())
         }
         "/livez" => probe(&port.services.health(true, &["NOSPACE", "CORRUPT"]).await),
         "/readyz" => probe(&port.services.health(false, &["NOSPACE"]).await),

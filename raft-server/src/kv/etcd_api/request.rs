@@ -33,20 +33,20 @@ pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Resp
         match path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/")) {
             _ if is_grpc => (Encoding::Grpc, routes::method(Encoding::Grpc, path)),
             Some(path) => (Encoding::Json, routes::method(Encoding::Json, path)),
+            None if !pages::PATHS.contains(&path) => return pages::absent(),
             None if !matches!(head.method, hyper::Method::GET | hyper::Method::HEAD) => {
                 return plain(StatusCode::METHOD_NOT_ALLOWED);
             }
-            None => {
-                return pages::get(&peer.port, &head.uri)
-                    .await
-                    .unwrap_or_else(|| plain(StatusCode::NOT_FOUND));
-            }
+            None => return pages::get(&peer.port, &head.uri).await.unwrap_or_else(pages::absent),
         };
     match method {
         Some(method) if head.method == hyper::Method::POST => {
             let input = Input::new(body, encoding, Arc::clone(&peer.request_bytes));
-            let served = async { method(call(peer, &head, encoding)?, input).await };
-            served.await.unwrap_or_else(|error| output::failure(encoding, &error))
+            let counted = peer.port.services.count_request();
+            let served = async { method(call(Arc::clone(&peer), &head, encoding)?, input).await };
+            let served = served.await;
+            counted.end(served.as_ref().map_or_else(Error::code, |_| Code::Ok));
+            served.unwrap_or_else(|error| output::failure(encoding, &error))
         }
         Some(_) => plain(StatusCode::METHOD_NOT_ALLOWED),
         None if is_grpc => output::failure(
@@ -61,7 +61,7 @@ fn call(peer: Arc<Peer>, head: &Parts, encoding: Encoding) -> Result<Call, Error
     let share = peer.calls.take(1).ok_or(Error::TOO_MANY_REQUESTS)?;
     let requires_leader =
         ["hasleader", "grpc-metadata-hasleader"].iter().any(|name| header(head, name) == b"true");
-    if requires_leader && peer.port.services.node().leadership().leader.is_none() {
+    if requires_leader && !peer.port.services.has_leader() {
         return Err(Error::NO_LEADER);
     }
     let token = ["token", AUTHORIZATION.as_str()].map(|name| header(head, name));

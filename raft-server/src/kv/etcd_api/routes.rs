@@ -21,12 +21,14 @@ pub(super) type Method = fn(Call, Input) -> BoxFuture<'static, Result<Response, 
 
 /// A method with one request and one response.
 macro_rules! unary {
-    ($method:ident $(, $convert:expr)?) => {
+    ($method:ident $(, $convert:expr)? $(; $convert_error:expr)?) => {
         |call, mut input| {
             Box::pin(async move {
                 let request = call.request(&mut input).await?;
                 $(let request = $convert(request);)?
-                call.respond(&call.services().$method(&call.caller, request).await?)
+                let response = call.services().$method(&call.caller, request).await;
+                $(let response = response.map_err($convert_error);)?
+                call.respond(&response?)
             })
         }
     };
@@ -34,12 +36,14 @@ macro_rules! unary {
 
 /// The same for one that waits for other clients.
 macro_rules! waiting {
-    ($method:ident) => {
+    ($method:ident $(, $convert_error:expr)?) => {
         |call, mut input| {
             Box::pin(async move {
                 let request = call.request(&mut input).await?;
                 let response = call.services().$method(&call.caller, request);
-                call.respond(&call.unless_interrupted(response).await?)
+                let response = call.unless_interrupted(response).await;
+                $(let response = response.map_err($convert_error);)?
+                call.respond(&response?)
             })
         }
     };
@@ -80,9 +84,10 @@ routes! {
 
     "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm" => unary!(alarm);
     "/etcdserverpb.Maintenance/Status", "maintenance/status" => unary!(status);
-    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment" => unary!(defragment);
-    "/etcdserverpb.Maintenance/Hash", "maintenance/hash" => unary!(hash_store);
-    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv" => unary!(hash_kv);
+    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment" => unary!(defragment; unconverted);
+    "/etcdserverpb.Maintenance/Hash", "maintenance/hash" => unary!(hash_store; unconverted);
+    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv" => unary!(hash_kv; unconverted);
+    "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot" => |call, input| snapshot(call, input).boxed();
     "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership" => unary!(move_leader);
 
     "/etcdserverpb.Auth/AuthEnable", "auth/enable" => unary!(change_auth, |_: Empty| Change::SetEnabled(true));
@@ -103,13 +108,13 @@ routes! {
     "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant" => unary!(change_auth, Change::GrantPermission);
     "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke" => unary!(change_auth, Change::RevokePermission);
 
-    "/v3lockpb.Lock/Lock", "lock/lock" => waiting!(lock);
-    "/v3lockpb.Lock/Unlock", "lock/unlock" => unary!(unlock);
-    "/v3electionpb.Election/Campaign", "election/campaign" => waiting!(campaign);
-    "/v3electionpb.Election/Proclaim", "election/proclaim" => unary!(proclaim);
-    "/v3electionpb.Election/Leader", "election/leader" => unary!(leader);
+    "/v3lockpb.Lock/Lock", "lock/lock" => waiting!(lock, without_code);
+    "/v3lockpb.Lock/Unlock", "lock/unlock" => unary!(unlock; without_code);
+    "/v3electionpb.Election/Campaign", "election/campaign" => waiting!(campaign, without_code);
+    "/v3electionpb.Election/Proclaim", "election/proclaim" => unary!(proclaim; without_code);
+    "/v3electionpb.Election/Leader", "election/leader" => unary!(leader; without_code);
     "/v3electionpb.Election/Observe", "election/observe" => |call, input| observe(call, input).boxed();
-    "/v3electionpb.Election/Resign", "election/resign" => unary!(resign);
+    "/v3electionpb.Election/Resign", "election/resign" => unary!(resign; without_code);
 
     "/grpc.health.v1.Health/Check", => |call, input| check_health(call, input).boxed();
 }
@@ -150,7 +155,30 @@ async fn keep_alive(call: Call, input: Input) -> Result<Response, Error> {
 
 async fn observe(call: Call, mut input: Input) -> Result<Response, Error> {
     let responses = call.services().observe(call.caller.clone(), call.request(&mut input).await?);
-    Ok(call.respond_all(responses))
+    Ok(call.respond_all(responses.map_err(without_code)))
+}
+
+/// The services Lock and Election of etcd report only the text of an error. `Unavailable` stays, because clients
+/// turn to another member for it.
+fn without_code(error: Error) -> Error {
+    if error.code() == Code::Unavailable {
+        return error;
+    }
+    Error::new(Code::Unknown, error.text().to_owned())
+}
+
+/// Four methods of Maintenance pass on the refusals of etcd's package `auth` as they are.
+fn unconverted(error: Error) -> Error {
+    if ![Error::PERMISSION_DENIED, Error::USER_EMPTY, Error::INVALID_TOKEN].contains(&error) {
+        return error;
+    }
+    Error::new(Code::Unknown, error.text().replacen("etcdserver", "auth", 1))
+}
+
+async fn snapshot(call: Call, mut input: Input) -> Result<Response, Error> {
+    let request = call.request(&mut input).await?;
+    let parts = call.services().snapshot(&call.caller, request).await.map_err(unconverted)?;
+    Ok(call.respond_all(parts))
 }
 
 async fn check_health(call: Call, mut input: Input) -> Result<Response, Error> {

@@ -78,12 +78,14 @@ struct Written<'a> {
 
 impl<'a> Written<'a> {
     /// Refuses two puts of a key, and a put into a deleted range. As in etcd, a nested transaction may delete
-    /// what an earlier nested one has put.
+    /// what an earlier nested one has put, and a deletion with an open end is in conflict with no put.
     fn by(ops: &'a [RequestOp]) -> Result<Self, Error> {
         let mut written = Self::default();
         let requests = || ops.iter().filter_map(|op| op.request.as_ref());
         for request in requests() {
-            if let Request::RequestDeleteRange(delete) = request {
+            if let Request::RequestDeleteRange(delete) = request
+                && delete.range_end[..] != [0]
+            {
                 written.deletions.push(Interval::of(&key_range(&delete.key, &delete.range_end)));
             }
         }

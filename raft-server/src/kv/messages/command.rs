@@ -98,7 +98,8 @@ fn deleted_keys(txn: &TxnResponse) -> u64 {
         Response::ResponseTxn(nested) => deleted_keys(nested),
         Response::ResponseRange(_) | Response::ResponsePut(_) => 0,
     };
-    txn.responses.iter().filter_map(|op| op.response.as_ref()).map(of_op).sum()
+    let counts = txn.responses.iter().filter_map(|op| op.response.as_ref()).map(of_op);
+    counts.fold(0, u64::saturating_add)
 }
 
 fn encode(message: &impl Message) -> Bytes {

@@ -5,6 +5,8 @@
 mod check;
 mod command;
 mod error;
+#[cfg(any(test, fuzzing))]
+pub(in crate::kv) mod fuzz_target;
 mod generated;
 mod keys;
 mod nesting;

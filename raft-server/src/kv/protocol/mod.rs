@@ -4,11 +4,13 @@
 //! stream; both sides send a hello; then the client sends [`Request`]s and the node [`Response`]s,
 //! many at a time and in any order, as [frames](write_frame). One long stream, because a stream per
 //! request costs several times the CPU time. A second stream may be opened for pings alone; a node
-//! responds to them however many requests wait on the first.
+//! responds to them however many requests wait on the first. Each [`Call`] about a watch or a lease has a stream
+//! of its own.
 //!
 //! `docs/client-protocol.md` describes it for clients in other languages.
 //! `client_api` is the node's side, [`client`](super::client) the client's.
 
+mod calls;
 mod frame;
 mod hello;
 mod membership;
@@ -19,6 +21,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
+pub use calls::{CALL_MARK, Call, Event, EventKind, Extensions, LeaseId, Reply, WatchRequest};
 pub use frame::{
     FRAME_BYTES_MAX, FrameError, FrameReader, REQUEST_BYTES_MAX, read_extensible, read_message,
     write_frame,

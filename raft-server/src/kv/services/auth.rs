@@ -9,7 +9,6 @@ use super::caller::{Caller, digest_of, unix_seconds};
 use super::passwords::provided_hash;
 use super::state::Services;
 use crate::kv::access::{ROOT, Users};
-use crate::kv::messages::Error;
 use crate::kv::messages::etcd::permission::Type;
 use crate::kv::messages::etcd::{
     AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty, HeaderResponse,
@@ -18,8 +17,11 @@ use crate::kv::messages::etcd::{
 use crate::kv::messages::store::auth_change::Change;
 use crate::kv::messages::store::command::Op;
 use crate::kv::messages::store::{AuthChange, Login, User};
+use crate::kv::messages::{Code, Error};
 
 const PURPOSE: &str = "read or change users and roles";
+/// Clients compare this text.
+const NO_PASSWORD: &str = "auth: authentication failed, password was given for no password user";
 
 impl Services {
     /// Checks a password, and returns a token that every member accepts.
@@ -37,6 +39,9 @@ impl Services {
             Ok::<_, Error>((users.account(&name), hash.unwrap_or_default()))
         })?;
         caller.check_confidential()?;
+        if account.is_some() && hash.is_empty() {
+            return Err(Error::new(Code::Unknown, NO_PASSWORD));
+        }
         if !self.0.passwords.verify(&caller.identity(None), password, hash).await? {
             return Err(Error::AUTH_FAILED);
         }

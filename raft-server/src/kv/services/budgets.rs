@@ -6,6 +6,9 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use super::options::ServiceLimits;
 
+/// Snapshots for etcd that a node saves at a time. Each takes a thread, and about the size of the store on its disk.
+pub(super) const SNAPSHOTS_MAX: usize = 2;
+
 /// A bound on the sum of its shares.
 #[derive(Debug)]
 pub(in crate::kv) struct Budget {
@@ -35,6 +38,11 @@ impl Budget {
     pub(in crate::kv) fn overdraw(self: &Arc<Self>, amount: usize) -> Share {
         self.used.fetch_add(amount, Ordering::Relaxed);
         Share { budget: Arc::clone(self), amount }
+    }
+
+    /// The sum of its shares.
+    pub(in crate::kv) fn used(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
     }
 
     pub(in crate::kv) fn is_used_up(&self) -> bool {
@@ -80,6 +88,7 @@ pub(super) struct Budgets {
     pub(super) watches: ByIdentity,
     pub(super) event_bytes: ByIdentity,
     pub(super) keep_alives: ByIdentity,
+    pub(super) snapshots: Arc<Budget>,
 }
 
 impl Budgets {
@@ -88,6 +97,7 @@ impl Budgets {
             watches: ByIdentity::new(limits.watches_max),
             event_bytes: ByIdentity::new(limits.event_bytes_max),
             keep_alives: ByIdentity::new(limits.keep_alives_max),
+            snapshots: Budget::new(SNAPSHOTS_MAX),
         }
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, timeout, timeout_at};
 
 use super::caller::Caller;
 use super::read_threads::ReadKind;
@@ -109,10 +109,11 @@ impl Services {
     }
 
     /// Waits until the store of this node is as fresh as a read requires.
-    pub(super) async fn prepare_read(&self, is_serializable: bool) -> Result<(), Error> {
+    pub(in crate::kv) async fn prepare_read(&self, is_serializable: bool) -> Result<(), Error> {
         self.prepare_store().await?;
         if !is_serializable {
-            return self.read_barrier().await;
+            let passed = timeout_at(self.deadline(), self.0.barriers.next()).await;
+            return passed.unwrap_or(Err(Error::TIMED_OUT));
         }
         self.0.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
     }

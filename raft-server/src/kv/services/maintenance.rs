@@ -136,7 +136,7 @@ impl Services {
         if let Some(alarm) = alarms.find(|alarm| !excluded.contains(alarm)) {
             return Err(format!("ALARM {alarm}"));
         }
-        if !is_serializable && self.0.node.leadership().leader.is_none() {
+        if !is_serializable && !self.has_leader() {
             return Err("RAFT NO LEADER".to_owned());
         }
         if is_serializable {

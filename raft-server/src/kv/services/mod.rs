@@ -7,19 +7,24 @@
 //! Every node runs the tasks of the services, with or without a port for etcd's API: any of them may lead.
 
 mod auth;
+mod barriers;
 mod budgets;
 mod caller;
 mod cluster;
+mod contact;
+mod counters;
 mod election;
 mod keys;
 mod lease;
 mod maintenance;
 mod member_changes;
+mod monitor;
 mod options;
 mod passwords;
 mod peer_calls;
 mod proposals;
 mod read_threads;
+mod snapshots;
 mod state;
 mod tasks;
 mod upgrade;
@@ -27,6 +32,7 @@ mod watch;
 
 pub use caller::Caller;
 pub use keys::RangeParts;
+pub use monitor::{ServicesMonitor, ServicesStatus};
 pub use options::{ServiceLimits, ServiceOptions};
 pub use state::Services;
 

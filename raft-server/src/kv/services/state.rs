@@ -8,7 +8,9 @@ use raft_core::RoleKind;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::barriers::Barriers;
 use super::budgets::Budgets;
+use super::counters::Counters;
 use super::lease::{LeaseClock, Renewals};
 use super::options::ServicesConfig;
 use super::passwords::Passwords;
@@ -36,9 +38,13 @@ pub(super) struct State {
     pub(super) node: NodeHandle,
     pub(super) reader: KvReader,
     pub(super) threads: ReadThreads,
+    pub(super) barriers: Barriers,
     pub(super) budgets: Budgets,
+    pub(super) counters: Counters,
     pub(super) peers: PeerCalls,
     pub(super) hub: Hub,
+    /// Whether the node names a leader that it no longer hears from.
+    pub(super) is_leader_silent: watch::Sender<bool>,
     pub(super) clock: LeaseClock,
     pub(super) renewals: Renewals,
     pub(super) passwords: Passwords,
@@ -55,9 +61,12 @@ impl Services {
         let threads =
             ReadThreads::new(reader.clone(), config.network.clone(), config.disk_reads_max);
         Self(Arc::new(State {
+            barriers: Barriers::new(),
             budgets: Budgets::new(&config.options.limits),
+            counters: Counters::new(),
             peers: PeerCalls::new(node.clone()),
             hub: Hub::default(),
+            is_leader_silent: watch::Sender::new(false),
             clock: LeaseClock::default(),
             passwords: Passwords::new(threads.clone()),
             membership: node.membership(),

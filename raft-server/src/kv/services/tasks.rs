@@ -52,12 +52,18 @@ impl Services {
         let services = Self::new(config, node.clone(), reader, renewals);
         let mut tasks = ServiceTasks(JoinSet::new());
         tasks.spawn(&node, services.clone().serve_peers(node.service_messages()));
+        tasks.spawn(&node, services.clone().pass_barriers());
         tasks.spawn(&node, services.clone().dispatch_events());
+        tasks.spawn(&node, services.clone().follow_contact());
         tasks.spawn(&node, services.clone().expire_leases());
         tasks.spawn(&node, services.clone().forward_renewals(requested));
         tasks.spawn(&node, services.clone().publish_member());
         tasks.spawn(&node, services.clone().promote_members());
         (services, tasks)
+    }
+
+    async fn pass_barriers(self) {
+        self.0.barriers.serve(|| self.read_barrier()).await;
     }
 
     async fn serve_peers(self, mut messages: mpsc::Receiver<(NodeId, Bytes)>) {

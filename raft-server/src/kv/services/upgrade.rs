@@ -21,7 +21,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 impl Services {
     /// Waits until the store of this node is upgraded, and at revision 1 or later.
-    pub(super) async fn prepare_store(&self) -> Result<(), Error> {
+    pub(in crate::kv) async fn prepare_store(&self) -> Result<(), Error> {
         let is_prepared =
             || self.0.reader.is_upgraded() && self.0.reader.revision() > Revision::ZERO;
         if is_prepared() {

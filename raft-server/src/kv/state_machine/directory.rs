@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use raft_core::Identity;
 use raft_storage::Removals;
@@ -121,6 +121,19 @@ pub(super) struct OwnedDirectory {
 impl OwnedDirectory {
     pub(super) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// A directory for temporary files beside this one, which does not exist yet. It is removed like that of a
+    /// captured state.
+    pub(super) fn new_scratch(&self) -> Self {
+        static CREATED: AtomicU64 = AtomicU64::new(0);
+        let number = CREATED.fetch_add(1, Ordering::Relaxed) + 1;
+        Self {
+            path: self.path.with_file_name(format!("{CAPTURE_PREFIX}etcd-{number}")),
+            is_removed: AtomicBool::new(true),
+            removals: self.removals.clone(),
+            _lock: Arc::clone(&self._lock),
+        }
     }
 
     /// Does not remove the directory when this is dropped.

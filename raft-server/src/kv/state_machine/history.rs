@@ -119,7 +119,8 @@ impl KvReader {
 type Selected = (Vec<(Revision, Change)>, Revision);
 
 impl HeldStore {
-    fn new(database: Arc<Database>, oldest: Revision) -> Option<Self> {
+    /// `None` if the revision is removed.
+    pub(super) fn new(database: Arc<Database>, oldest: Revision) -> Option<Self> {
         let hold = database.holds().hold(oldest)?;
         Some(Self { database, oldest, _hold: hold })
     }

@@ -26,6 +26,8 @@ mod cursor;
 mod database;
 mod directory;
 mod error;
+#[cfg(any(test, fuzzing))]
+pub(in crate::kv) mod fuzz_target;
 mod hash;
 mod history;
 mod holds;
@@ -66,11 +68,14 @@ pub use error::{OpenError, ReadError};
 pub use machine::KvStateMachine;
 pub use options::KvOptions;
 pub use reader::KvReader;
-pub use snapshot::CapturedSummary;
+pub use snapshot::{
+    CapturedSummary, EtcdSnapshot, EtcdSnapshotError, ImportedState, ImportedSummary,
+};
 
 pub(in crate::kv) use error::CallError;
 pub(in crate::kv) use history::{EventFilter, HeldStore, History};
 pub(in crate::kv) use lease_table::LeaseTable;
 pub(in crate::kv) use long_range::{LongRange, RangeTurn};
 pub(in crate::kv) use range_read::RangeRest;
+pub(in crate::kv) use snapshot::ExportedFile;
 pub(in crate::kv) use work::{Waiting, Work};

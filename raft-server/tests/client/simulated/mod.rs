@@ -29,6 +29,7 @@
 mod any_call;
 mod applied_log;
 mod callers;
+mod coordination;
 mod coverage;
 mod effects;
 mod faults;
@@ -110,7 +111,8 @@ fn watches_miss_nothing_and_no_lease_expires_early_whatever_fails() {
     }
     let total = total.into_inner().unwrap();
     println!("{total:?}");
-    assert!(seeds < SEEDS_DEFAULT || services::SITUATIONS.iter().all(|it| total.contains_key(*it)));
+    let missing = services::SITUATIONS.iter().find(|it| !total.contains_key(**it));
+    assert!(seeds < SEEDS_DEFAULT || missing.is_none(), "no run has reached {missing:?}");
 }
 
 #[test]

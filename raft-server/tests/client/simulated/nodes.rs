@@ -9,7 +9,7 @@ use std::time::Duration;
 use raft_core::ports::{PeerAddress, Transport};
 use raft_core::{
     Config, Event, FollowerProposals, FollowerReads, GroupId, Identity, Incarnation, Membership,
-    NodeId, Settings,
+    NodeId, RoleKind, Settings, Term,
 };
 use raft_server::kv::client_api::{ClientApi, ClientApiConfig, MemberAddresses};
 use raft_server::kv::services::{ServiceOptions, Services};
@@ -239,6 +239,32 @@ impl Nodes {
         place.machine.crash();
         drop(process);
         true
+    }
+
+    /// The node that leads in the latest term, as far as it knows.
+    pub(super) fn leader(&self) -> Option<(Term, NodeId)> {
+        let leads = |(id, place): (&NodeId, &Place)| {
+            let known = place.process().as_ref()?.node.leadership();
+            (known.role == RoleKind::Leader).then_some((known.term, *id))
+        };
+        self.places.iter().filter_map(leads).max()
+    }
+
+    /// Gives the threads of a node no processor time for a while. Its ports and services continue.
+    pub(super) async fn pause(&self, node: NodeId, time: Duration) {
+        self.shared.log(format_args!("node {node} pauses for {time:?}"));
+        self.places[&node].machine.pause();
+        pass(time).await;
+        self.places[&node].machine.resume();
+    }
+
+    /// Has a leader hand over to another node. Returns whether it has.
+    pub(super) async fn transfer(&self, node: NodeId) -> bool {
+        self.shared.log(format_args!("node {node} hands over"));
+        let handle = self.places[&node].process().as_ref().map(|process| process.node.clone());
+        let Some(handle) = handle else { return false };
+        let transfer = async move { handle.transfer_leadership(None).await.is_ok() };
+        self.call(node, async move |_| transfer.await).await == Some(true)
     }
 
     /// Compacts the log of a node whose process runs.

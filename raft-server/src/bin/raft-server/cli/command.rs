@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use super::config_args::ConfigArgs;
-use super::{check, config, dev, log, recover, serve, snapshot, variables, verbs};
+use super::{check, config, dev, import, log, recover, serve, snapshot, variables, verbs};
 use crate::exit::{self, Failure};
 use crate::stderr::note;
 
@@ -36,6 +36,8 @@ enum Command {
     /// Save the state of a node to a file, verify such a file, or make a new cluster out of it
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
+    /// Make the data directory of a member of a new cluster out of a snapshot of etcd
+    Import(Box<import::ImportArgs>),
     /// Recover a cluster that has lost its quorum for good, from the data of a stopped node
     Recover(Box<recover::RecoverArgs>),
     #[command(flatten)]
@@ -68,6 +70,7 @@ fn outcome(command: Command, variables: &[String]) -> Result<ExitCode, Failure> 
         Command::Config(command) => config::run(&command)?,
         Command::Log(command) => log::run(&command)?,
         Command::Snapshot(command) => return snapshot::run(command),
+        Command::Import(args) => import::run(*args)?,
         Command::Recover(args) => recover::run(&args)?,
         Command::Verb(verb) => return verb.run(),
     }

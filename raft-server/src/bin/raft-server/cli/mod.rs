@@ -7,6 +7,7 @@ mod config;
 mod config_args;
 mod data_dir_args;
 mod dev;
+mod import;
 mod log;
 mod output;
 mod recover;

@@ -6,6 +6,7 @@ use std::time::{Instant, SystemTime};
 
 use raft_server::NodeHandle;
 use raft_server::kv::client_api::ClientApiMonitor;
+use raft_server::kv::services::ServicesMonitor;
 use raft_server::space::SpaceMonitor;
 use raft_transport_quic::QuicTransport;
 use raft_transport_quic::tls::TlsIdentity;
@@ -23,6 +24,8 @@ pub(crate) struct Watched {
     pub(crate) space: Arc<SpaceMonitor>,
     /// The monitor of the client port.
     pub(crate) clients: ClientApiMonitor,
+    /// The monitor of watches, leases and the port for clients of etcd.
+    pub(crate) services: ServicesMonitor,
     /// The constant facts.
     pub(crate) about: About,
 }

@@ -98,8 +98,8 @@ fn other_bootstrap(refused_by: &BTreeMap<NodeId, RefusedBy>) -> Failure {
     let reasons: Vec<_> = refused_by.values().map(|refused| printable(&refused.reason)).collect();
     let message = format!(
         "this node and the others belong to different clusters: they were bootstrapped with different \
-         lists of members, restored with different values of --bump-revision, or the cluster was recovered \
-         without one of them. Keep all data directories. \
+         lists of members, restored with different values of --bump-revision, imported from different \
+         files, or the cluster was recovered without one of them. Keep all data directories. \
          After a recovery, run `raft-server recover --apply` again at every survivor, with the same \
          --members; otherwise correct members, and start this node with another data directory ({})",
         reasons.join("; ")

@@ -4,6 +4,7 @@ mod certificates;
 mod cluster_mark;
 mod etcd_port;
 mod failure;
+mod import;
 mod insights;
 mod member_list;
 mod membership_watch;
@@ -16,6 +17,7 @@ mod snapshots;
 mod start;
 
 pub(crate) use failure::{open_failure, store_failure};
+pub(crate) use import::import;
 pub(crate) use member_list::{MembersOf, difference};
 pub(crate) use open::{
     LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, check_data, check_formats,

@@ -147,7 +147,7 @@ fn find(config: &Config, log_dir: &Path) -> Result<Option<NodeRecord>, Failure> 
     let found = read(data_dir)?;
     if is_restoring(data_dir) {
         let message = format!(
-            "a restore into {} is in progress or was interrupted: wait for it, or run `raft-server snapshot restore` again",
+            "a restore into {} is in progress or was interrupted: wait for it, or run `raft-server snapshot restore` again, or `import` if that began it",
             data_dir.display()
         );
         return Err(Failure::new(Exit::Config, message));

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::Path;
 
-use raft_core::ports::{HardState, LogReset, SnapshotReader};
+use raft_core::ports::{HardState, LogReset, SnapshotReader, SnapshotSource};
 use raft_core::{Entries, LogId, Persist, PersistId};
 use raft_server::kv::state_machine::{CapturedSummary, KvOptions, KvStateMachine};
 use raft_server::space;
@@ -42,8 +42,7 @@ pub(crate) fn restore(
     rule: ClusterIdRule,
     skipped_revisions: u64,
 ) -> Result<CapturedSummary, Failure> {
-    let data_dir = &config.data_dir;
-    check_empty(data_dir)?;
+    check_empty(&config.data_dir)?;
     let mut reader = open_saved(file)?;
     // The whole file is verified before anything is written.
     let size_bytes = reader.metadata().size_bytes;
@@ -53,16 +52,37 @@ pub(crate) fn restore(
     check_cluster(config, &summary, rule)?;
     check_space(config, size_bytes)?;
     reader.seek(0).map_err(|error| unusable(file, &error))?;
+    let fingerprint = restored_fingerprint(&config.members, skipped_revisions);
+    let last = reader.metadata().last;
+    let beginning = Beginning { last, size_bytes, skipped_revisions, fingerprint };
+    create(&config.data_dir, |draft| write(draft, config, &mut *reader, &beginning))?;
+    Ok(summary)
+}
 
+/// The state with which a new cluster begins.
+pub(super) struct Beginning {
+    /// The last entry that it covers.
+    pub(super) last: LogId,
+    pub(super) size_bytes: u64,
+    pub(super) skipped_revisions: u64,
+    /// Members with another one refuse this node.
+    pub(super) fingerprint: u64,
+}
+
+/// Lets `fill` write a draft, whose directory does not exist yet, and makes that the content of the data directory.
+pub(super) fn create<T>(
+    data_dir: &Path,
+    fill: impl FnOnce(&Path) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     // Dropped after the stores are closed.
     let mut kept = KeptOwner::of(data_dir);
     let _lock = claim(data_dir)?;
     kept.replaces(&[LOCK_FILE, DRAFT_DIRECTORY, LOG_DIRECTORY, STORE_DIRECTORY]);
     let draft = data_dir.join(DRAFT_DIRECTORY);
-    write(&draft, config, &mut *reader, skipped_revisions)?;
+    let filled = fill(&draft)?;
     publish(&draft, data_dir)
         .map_err(|error| Failure::new(Exit::Storage, failed("renaming", &draft, &error)))?;
-    Ok(summary)
+    Ok(filled)
 }
 
 /// Opens a saved snapshot.
@@ -84,14 +104,13 @@ pub(crate) fn unusable(file: &Path, reason: &dyn Display) -> Failure {
 
 /// Writes the data of a node whose log begins after the snapshot, with the members of the
 /// configuration.
-fn write(
+pub(super) fn write(
     directory: &Path,
     config: &Config,
-    reader: &mut dyn SnapshotReader,
-    skipped_revisions: u64,
+    source: &mut dyn SnapshotSource,
+    beginning: &Beginning,
 ) -> Result<(), Failure> {
-    let last = reader.metadata().last;
-    let fingerprint = restored_fingerprint(&config.members, skipped_revisions);
+    let Beginning { last, size_bytes, skipped_revisions, fingerprint } = *beginning;
     let mut record = new_record(config, Some(fingerprint));
     record.stage = Stage::Ready;
     let identity = record.identity;
@@ -101,8 +120,7 @@ fn write(
     let store_dir = directory.join(STORE_DIRECTORY);
     let mut store = KvStateMachine::open(&store_dir, identity, &KvOptions::default())
         .map_err(|error| store_failure(&error))?;
-    let size_bytes = reader.metadata().size_bytes;
-    let mut shown = ShownSource::new("restoring", reader, size_bytes);
+    let mut shown = ShownSource::new("restoring", source, size_bytes);
     let imported = store.import_skipping(last, &mut shown, skipped_revisions);
     drop(shown);
     imported.map_err(|failure| Failure::with_sources(Exit::Storage, &failure))?;
@@ -137,7 +155,7 @@ fn claim(data_dir: &Path) -> Result<DirectoryLock, Failure> {
 }
 
 /// The root of a volume holds files of its file system, and an interrupted restore has left a part.
-fn check_empty(data_dir: &Path) -> Result<(), Failure> {
+pub(super) fn check_empty(data_dir: &Path) -> Result<(), Failure> {
     let entries = match fs::read_dir(data_dir) {
         Ok(entries) => entries,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -177,7 +195,7 @@ fn check_cluster(
 }
 
 /// The new database takes about the size of the snapshot.
-fn check_space(config: &Config, size_bytes: u64) -> Result<(), Failure> {
+pub(super) fn check_space(config: &Config, size_bytes: u64) -> Result<(), Failure> {
     let disk = ownership::existing(&config.data_dir).unwrap_or_else(|| Path::new("/"));
     let free_bytes = match space::free_bytes(disk) {
         Ok(free_bytes) => free_bytes,

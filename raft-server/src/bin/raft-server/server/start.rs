@@ -123,6 +123,7 @@ async fn bring_up(
         transport: Arc::clone(&transport),
         space: Arc::clone(&space),
         clients: clients.monitor(),
+        services: clients.services().monitor(),
         about,
     });
     let space_watch = tokio::spawn(space.watch());

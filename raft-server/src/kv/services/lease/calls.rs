@@ -76,8 +76,9 @@ impl Services {
         let Some(Outcome::Ending(granted_at)) = output.outcome else {
             return Ok(HeaderResponse { header: self.header_at(output.revision) });
         };
-        self.read_barrier().await?;
-        self.until_ended(granted_at).await?;
+        // The revocation has taken effect, which the errors of a barrier would deny.
+        self.read_barrier().await.map_err(|_| Error::TIMED_OUT)?;
+        self.until_ended(granted_at).await.map_err(|_| Error::TIMED_OUT)?;
         Ok(HeaderResponse { header: self.header() })
     }
 

@@ -23,6 +23,8 @@ pub(in super::super) struct LeaseClock(Mutex<Deadlines>);
 #[derive(Default, Debug)]
 pub(super) struct Deadlines {
     term: Option<Term>,
+    /// Earlier terms are over. Counting in one of them again would renew leases whose end is in the log.
+    term_min: Term,
     /// Leases from this index on have no deadline yet.
     unseen_from: u64,
     by_grant: HashMap<u64, Instant>,
@@ -36,8 +38,8 @@ impl LeaseClock {
         self.deadlines().term == Some(term)
     }
 
-    /// The deadlines of a term, in which this node has applied every command of earlier ones. `None` if it has
-    /// counted in a later term.
+    /// The deadlines of a term, in which this node has applied every command of earlier ones. `None` if it
+    /// knows of a later term.
     pub(super) fn at(
         &self,
         (term, now): (Term, Instant),
@@ -45,11 +47,11 @@ impl LeaseClock {
         grace: Duration,
     ) -> Option<MutexGuard<'_, Deadlines>> {
         let mut deadlines = self.deadlines();
-        if deadlines.term > Some(term) {
+        if term < deadlines.term_min {
             return None;
         }
         if deadlines.term < Some(term) {
-            *deadlines = Deadlines { term: Some(term), ..Deadlines::default() };
+            *deadlines = Deadlines { term: Some(term), term_min: term, ..Deadlines::default() };
             deadlines.add_new(leases, now + grace);
         }
         deadlines.add_new(leases, now);
@@ -61,7 +63,7 @@ impl LeaseClock {
     pub(super) fn stop_before(&self, term: Term) {
         let mut deadlines = self.deadlines();
         if deadlines.term.is_some_and(|counted| counted < term) {
-            *deadlines = Deadlines::default();
+            *deadlines = Deadlines { term_min: term, ..Deadlines::default() };
         }
     }
 
@@ -145,6 +147,16 @@ mod tests {
 
     fn lease(id: u8) -> Lease {
         Lease { id: id.into(), ttl: 2, granted_at: id.into(), ..Lease::default() }
+    }
+
+    /// A keep-alive may be delayed between the confirmation of the leadership and its renewal.
+    #[test]
+    fn term_is_not_counted_again_after_the_node_has_learned_of_a_later_one() {
+        let (clock, leases, now) = (LeaseClock::default(), LeaseTable::default(), Instant::now());
+        let counts = |term| clock.at((Term(term), now), &leases, GRACE).is_some();
+        assert!(counts(1));
+        clock.stop_before(Term(2));
+        assert_eq!([1, 3, 2].map(counts), [false, true, false]);
     }
 
     /// The leader would propose their end for ever, and never that of others.

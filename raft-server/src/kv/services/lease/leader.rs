@@ -16,6 +16,8 @@ use crate::kv::state_machine::{KvReader, LeaseTable};
 const INTERVAL: Duration = Duration::from_millis(50);
 /// The leases that one command ends.
 const EXPIRED_MAX: usize = 256;
+/// The keys of each later step of a lease that its first command has not ended. Every other write waits for a step.
+const LATER_STEP_KEYS: u32 = 250;
 
 impl Services {
     pub(in super::super) async fn renew_as_leader(&self, ids: &[i64]) -> Result<Times, Error> {
@@ -59,7 +61,17 @@ impl Services {
         if granted_at.is_empty() {
             return Ok(false);
         }
-        self.propose(None, Op::Expire(Expire { term: term.get(), granted_at })).await?;
+        // A command may end only the first of them, and one with many keys is in several commands.
+        let live = |leases: &LeaseTable| {
+            let found = granted_at.iter().filter_map(|at| leases.granted_at(*at));
+            found.filter(|lease| lease.ending_from.is_none()).count()
+        };
+        let before = self.0.reader.tables(|tables| live(&tables.leases));
+        let keys_max = (before == 0).then_some(LATER_STEP_KEYS);
+        let expire = Expire { term: term.get(), granted_at: granted_at.clone(), keys_max };
+        self.propose(None, Op::Expire(expire)).await?;
+        let after = self.0.reader.tables(|tables| live(&tables.leases));
+        self.0.counters.add_expired(before.saturating_sub(after));
         Ok(true)
     }
 

@@ -49,6 +49,8 @@ pub(super) struct Index {
     /// The number of prefixes with each length.
     lengths: BTreeMap<usize, usize>,
     joined: u64,
+    /// The number of watchers in `by_prefix`.
+    current: usize,
 }
 
 impl Default for Hub {
@@ -67,6 +69,7 @@ impl Hub {
     ) -> Arc<Watcher> {
         let mut index = self.index();
         index.joined += 1;
+        index.current += 1;
         let watcher = Arc::new(Watcher {
             number: index.joined,
             serial,
@@ -87,14 +90,20 @@ impl Hub {
         watcher.has_left.store(true, Ordering::Relaxed);
         let (mut index, prefix) = (self.index(), common_prefix(&watcher.filter.keys));
         let Some(watchers) = index.by_prefix.get_mut(&prefix) else { return };
-        watchers.remove(&watcher.number);
-        if watchers.is_empty() {
+        let (was_current, is_last) =
+            (watchers.remove(&watcher.number).is_some(), watchers.is_empty());
+        index.current -= usize::from(was_current);
+        if is_last {
             index.by_prefix.remove(&prefix);
             match index.lengths.get_mut(&prefix.len()) {
                 Some(prefixes @ 2..) => *prefixes -= 1,
                 Some(_) | None => drop(index.lengths.remove(&prefix.len())),
             }
         }
+    }
+
+    pub(in super::super) fn current_watches(&self) -> usize {
+        self.index().current
     }
 
     pub(super) fn delivered(&self) -> watch::Receiver<Revision> {
@@ -135,6 +144,7 @@ impl Index {
             watcher.queue.wake();
         }
         self.lengths.clear();
+        self.current = 0;
         self.matched = revision;
     }
 }

@@ -92,6 +92,7 @@ impl Watches {
             next: revision_of(request.start_revision).unwrap_or_else(|| newest.next()),
             watcher: None,
             _share: share,
+            _counted: self.services.0.counters.watches.overdraw(1),
         };
         let (header, is_past) = (self.services.header_at(newest.field()), watch.next <= newest);
         let created =

@@ -43,6 +43,7 @@ struct WatchStream<R> {
     progress_request: Option<Revision>,
     next_notification: Instant,
     _share: Share,
+    _counted: Share,
 }
 
 impl Services {
@@ -78,6 +79,7 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
             progress_request: None,
             next_notification: Instant::now() + services.0.config.options.progress_interval,
             _share: budget.take(1).ok_or_else(too_many_watches)?,
+            _counted: services.0.counters.watch_streams.overdraw(1),
             watches: Watches {
                 queue: Arc::new(Queue::new(services.0.budgets.event_bytes.of(&identity))),
                 authorized: Authorized { grants: Grants::of_user(None), account },
@@ -99,6 +101,7 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
     async fn next(&mut self) -> Result<WatchResponse, Error> {
         loop {
             if let Some(response) = self.watches.responses.pop_front() {
+                self.watches.services.0.counters.add_events(response.events.len());
                 return Ok(response);
             }
             if let Some(serial) = self.watches.joining.first().copied() {

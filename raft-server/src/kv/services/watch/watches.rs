@@ -32,6 +32,7 @@ pub(super) struct Watch {
     /// `None` while it is behind.
     pub(super) watcher: Option<Arc<Watcher>>,
     pub(super) _share: Share,
+    pub(super) _counted: Share,
 }
 
 pub(super) struct Watches {

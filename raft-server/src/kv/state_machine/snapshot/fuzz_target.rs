@@ -24,7 +24,8 @@ pub(in crate::kv) fn captured_state(bytes: &[u8]) {
     }
 }
 
-fn sealed(bytes: &[u8]) -> Vec<u8> {
+/// The bytes with the checksums that belong to them.
+pub(in super::super) fn sealed(bytes: &[u8]) -> Vec<u8> {
     let mut sealed = bytes.to_vec();
     let (mut crc, mut at, mut length) = (0, 0, HEADER_BYTES);
     while let Some(piece) = sealed.get(at..).and_then(|rest| rest.get(..length)) {

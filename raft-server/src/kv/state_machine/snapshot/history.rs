@@ -194,7 +194,7 @@ fn append(
 
 /// Whether a version or deletion is part of a captured state. If one is not, neither are the older ones of
 /// its key.
-fn is_part(written: &Written<'_>, compact_revision: Revision) -> bool {
+pub(super) fn is_part(written: &Written<'_>, compact_revision: Revision) -> bool {
     let last_needed = match written.version {
         Some(_) => written.superseded,
         None => Some(written.at),

@@ -1,6 +1,7 @@
 //! Captured states: how they are made, their format, and how one replaces the database.
 
 mod error;
+mod etcd;
 mod format;
 #[cfg(any(test, fuzzing))]
 pub(in crate::kv) mod fuzz_target;
@@ -14,6 +15,8 @@ mod version_key;
 mod writer;
 
 pub(super) use error::RestoreError;
+pub(in crate::kv) use etcd::ExportedFile;
+pub use etcd::{EtcdSnapshot, EtcdSnapshotError, ImportedState, ImportedSummary};
 pub(super) use format::Header;
 pub use inspect::CapturedSummary;
 pub(super) use restore::{Origin, check_beginning, restore};

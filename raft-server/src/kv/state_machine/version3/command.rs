@@ -87,7 +87,7 @@ fn apply_op(
         Op::Grant(lease) => leases::grant(store, lease, id.index)?,
         Op::Revoke(revoke) => return Ok(leases::revoke(store, revoke.id)?.map(Outcome::Ending)),
         Op::Expire(expire) if expire.term == id.term.get() => {
-            leases::expire(store, &expire.granted_at)?;
+            leases::expire(store, &expire)?;
         }
         Op::Expire(_) => return Err(Error::NOT_LEADER.into()),
         Op::Publish(member) => store.publish(member),

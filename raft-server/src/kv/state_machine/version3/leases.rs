@@ -10,8 +10,8 @@ use super::super::store::Store;
 use crate::kv::access::Grants;
 use crate::kv::messages::etcd::TxnRequest;
 use crate::kv::messages::etcd::request_op::Request;
-use crate::kv::messages::store::Lease;
 use crate::kv::messages::store::command::Op;
+use crate::kv::messages::store::{Expire, Lease};
 use crate::kv::messages::{Error, LeaseId};
 
 /// The most keys that one command deletes for leases. A lease with more ends in several revisions, so that other
@@ -34,25 +34,26 @@ pub(super) fn grant(store: &mut Store, lease: Lease, at: LogIndex) -> Result<(),
 pub(super) fn revoke(store: &mut Store, id: i64) -> Result<Option<u64>, CallError> {
     let lease = store.database.tables().leases.get(id).cloned().ok_or(Error::LEASE_NOT_FOUND)?;
     store.write_for_reads()?;
-    let (keys, granted_at) = (next_keys(store, &lease)?, lease.granted_at);
-    Ok((!end(store, lease, keys)).then_some(granted_at))
+    let (keys, granted_at) = (next_keys(store, &lease, STEP_KEYS)?, lease.granted_at);
+    Ok((!end(store, lease, keys, STEP_KEYS)).then_some(granted_at))
 }
 
 /// Ends the first of these leases, as far as one step reaches.
-pub(super) fn expire(store: &mut Store, grants: &[u64]) -> Result<(), ReadError> {
+pub(super) fn expire(store: &mut Store, expire: &Expire) -> Result<(), ReadError> {
+    let keys_max = expire.keys_max.map_or(STEP_KEYS, |keys| STEP_KEYS.min(keys as usize));
     store.write_for_reads()?;
     let (mut deleted, mut bytes) = (0, 0);
-    for granted_at in grants {
+    for granted_at in &expire.granted_at {
         let Some(lease) = store.database.tables().leases.granted_at(*granted_at).cloned() else {
             continue;
         };
-        let keys = next_keys(store, &lease)?;
+        let keys = next_keys(store, &lease, keys_max)?;
         bytes += keys.iter().map(|key| key.len() as u64).sum::<u64>();
-        if deleted > 0 && (deleted + keys.len() > STEP_KEYS || bytes > STEP_BYTES) {
+        if deleted > 0 && (deleted + keys.len() > keys_max || bytes > STEP_BYTES) {
             break;
         }
         deleted += keys.len();
-        if !end(store, lease, keys) {
+        if !end(store, lease, keys, keys_max) {
             break;
         }
     }
@@ -100,13 +101,13 @@ fn add_leases(txn: &TxnRequest, leases: &mut Vec<i64>) {
 }
 
 /// The keys of the next step, and one more if there is one.
-fn next_keys(store: &Store, lease: &Lease) -> Result<Vec<Bytes>, ReadError> {
+fn next_keys(store: &Store, lease: &Lease, keys_max: usize) -> Result<Vec<Bytes>, ReadError> {
     let from = lease.ending_from.as_deref().unwrap_or_default();
-    store.database.attached_keys(lease.id, from, STEP_KEYS + 1, STEP_BYTES)
+    store.database.attached_keys(lease.id, from, keys_max + 1, STEP_BYTES)
 }
 
 /// Deletes the keys of one step at one revision. Returns whether the lease has ended.
-fn end(store: &mut Store, lease: Lease, mut keys: Vec<Bytes>) -> bool {
+fn end(store: &mut Store, lease: Lease, mut keys: Vec<Bytes>, keys_max: usize) -> bool {
     // The size of the keys bounds a step too.
     let mut bytes = 0;
     let fits = |key: &&Bytes| {
@@ -114,7 +115,7 @@ fn end(store: &mut Store, lease: Lease, mut keys: Vec<Bytes>) -> bool {
         bytes += key.len() as u64;
         fitted
     };
-    let step = keys.iter().take(STEP_KEYS).take_while(fits).count();
+    let step = keys.iter().take(keys_max).take_while(fits).count();
     let ending_from = keys.drain(step..).next();
     let at = store.state.revision.next();
     for key in &keys {

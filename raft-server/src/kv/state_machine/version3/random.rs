@@ -47,6 +47,7 @@ impl Model {
         for (key, set) in changes {
             let mut kv = KeyValue { key: key.clone(), mod_revision: at, ..Default::default() };
             let old = keys.remove(&key);
+            let prev_kv = before.get(&key).filter(|_| old.is_some()).cloned();
             let kind = if let Some((value, lease)) = set {
                 let (created, version) =
                     old.map_or((at, 0), |old| (old.create_revision, old.version));
@@ -59,11 +60,7 @@ impl Model {
             } else {
                 continue;
             };
-            events.push(Event {
-                r#type: kind.into(),
-                kv: Some(kv),
-                prev_kv: before.get(&key).cloned(),
-            });
+            events.push(Event { r#type: kind.into(), kv: Some(kv), prev_kv });
         }
         if !events.is_empty() {
             self.revisions.push((keys, events));
@@ -91,7 +88,28 @@ impl Model {
         data::Command::without_session(op).encode()
     }
 
-    /// The same for any version.
+    /// Applies a transaction that puts a high key before or after a deletion of all keys from a lower one on.
+    fn open_deletion(&mut self, rng: &mut Rng, lease: i64) -> TxnRequest {
+        let [from, key] = [KEYS - 20, KEYS - 10].map(|low| format!("k{}", rng.u32(low..low + 10)));
+        let (from, key, value) = (Bytes::from(from), Bytes::from(key), value(rng));
+        let mut changes = self.deletions(|kv| kv.key >= from);
+        let set = (key.clone(), Some((value.clone(), lease)));
+        let delete = DeleteRangeRequest { key: from, range_end: "\0".into(), prev_kv: false };
+        let put = PutRequest { key: key.clone(), value, lease, ..Default::default() };
+        let mut ops = [Request::RequestDeleteRange(delete), Request::RequestPut(put)];
+        if rng.bool() {
+            changes.push(set);
+        } else {
+            ops.reverse();
+            changes.push((key, None));
+            changes.sort();
+            changes.insert(0, set);
+        }
+        self.write(changes);
+        txn(ops)
+    }
+
+    /// Applies a random command of any version, and returns it.
     fn command(&mut self, rng: &mut Rng) -> Bytes {
         let (key, value, lease) = (key(rng), value(rng), rng.i64(-1..4));
         let put =
@@ -137,6 +155,7 @@ impl Model {
                 let ops = [Request::RequestPut(other), Request::RequestPut(put), delete];
                 Op::Txn(txn(ops.map(|op| Request::RequestTxn(txn([op])))))
             }
+            40..44 if may_put => Op::Txn(self.open_deletion(rng, lease)),
             _ => {
                 self.write(may_put.then_some((key, Some((value, lease)))).into_iter().collect());
                 Op::Put(put)

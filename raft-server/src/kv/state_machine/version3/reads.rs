@@ -68,15 +68,16 @@ impl<'a> Path<'a> {
         })
     }
 
-    /// Checks that the revisions of all ranges can be read.
+    /// Checks that the revisions of all ranges can be read. Unlike a range outside of a transaction, etcd compares a
+    /// negative one with the compact revision, which is -1 before the first compaction.
     pub(super) fn check_revisions(&self, state: &State) -> Result<(), CallError> {
+        let compacted = if state.compact_revision == Revision::ZERO { -1 } else { 0 };
         self.check(&|request| {
-            if let Request::RequestRange(range) = request
-                && let Some(revision) = revision_of(range.revision)
-            {
-                state.check_revision(revision)?;
+            let Request::RequestRange(range) = request else { return Ok(()) };
+            if range.revision < compacted {
+                return Err(Error::COMPACTED.into());
             }
-            Ok(())
+            Ok(revision_of(range.revision).map_or(Ok(()), |it| state.check_revision(it))?)
         })
     }
 }

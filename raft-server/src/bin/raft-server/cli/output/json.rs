@@ -54,7 +54,7 @@ pub(super) fn key_value(kv: &KeyValue, projection: Projection) -> Value {
 }
 
 /// Inserts bytes as text if they are UTF-8, and otherwise as hexadecimal digits under `NAME_hex`.
-fn insert_bytes(map: &mut Map<String, Value>, name: &str, bytes: &[u8]) {
+pub(super) fn insert_bytes(map: &mut Map<String, Value>, name: &str, bytes: &[u8]) {
     match std::str::from_utf8(bytes) {
         Ok(text) => map.insert(name.to_owned(), text.into()),
         Err(_) => {

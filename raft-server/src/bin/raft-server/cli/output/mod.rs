@@ -1,6 +1,7 @@
 //! Results of commands on stdout. No other module of this program writes there; `clap` prints help
 //! texts and the version.
 
+mod coordination;
 mod explanation;
 mod json;
 mod printer;

@@ -34,7 +34,7 @@ pub(crate) enum Format {
 /// Prints results in one format.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Printer {
-    format: Format,
+    pub(super) format: Format,
 }
 
 impl Printer {

@@ -9,10 +9,15 @@ use crate::printable::{printable_json, printable_lines};
 
 /// Writes bytes and flushes them. A reader that has closed the pipe is not an error.
 pub(super) fn write(bytes: &[u8]) -> io::Result<()> {
+    write_to_reader(bytes).map(drop)
+}
+
+/// As [`write()`]. Returns false if the reader has closed the pipe.
+pub(super) fn write_to_reader(bytes: &[u8]) -> io::Result<bool> {
     let mut stdout = io::stdout().lock();
     match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        written => written,
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+        written => written.map(|()| true),
     }
 }
 

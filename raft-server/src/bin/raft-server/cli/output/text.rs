@@ -229,7 +229,7 @@ pub(super) fn table(head: &[&str], rows: Vec<Vec<String>>) -> String {
 }
 
 /// Text with control characters and backslashes escaped; bytes that are not UTF-8 as `\x00`.
-fn escaped(bytes: &[u8]) -> String {
+pub(super) fn escaped(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for c in chunk.valid().chars() {

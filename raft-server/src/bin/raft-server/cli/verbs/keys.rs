@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Args;
 use raft_server::kv::client::{Client, Error, Read, Revisioned};
-use raft_server::kv::protocol::Consistency;
+use raft_server::kv::protocol::{Consistency, LeaseId};
 use raft_server::kv::state_machine::{
     DeleteRange, KeyRange, Limits, Projection, Put, RangeRequest, RangeResult, Revision,
     StoreRefusal,
@@ -15,6 +15,7 @@ use raft_server::kv::state_machine::{
 
 use super::cluster_args::ClusterArgs;
 use super::deletion;
+use super::leases::lease_id;
 use super::outcome::{Ended, VerbError};
 use super::repeat::repeat;
 use super::stdin::{self, Wanted};
@@ -33,6 +34,9 @@ pub(crate) struct PutArgs {
     /// Print the previous version of the key
     #[arg(long)]
     prev: bool,
+    /// Delete the key when this lease ends
+    #[arg(long, value_name = "ID", value_parser = lease_id)]
+    lease: Option<LeaseId>,
     #[command(flatten)]
     cluster: ClusterArgs,
 }
@@ -142,7 +146,10 @@ pub(crate) async fn put(args: PutArgs) -> Result<Ended, VerbError> {
     };
     let (client, printer) = args.cluster.client()?;
     let put = Put { key: bytes(args.key), value, prev_kv: args.prev };
-    let Revisioned { revision, value } = client.put(put).await?;
+    let Revisioned { revision, value } = match args.lease {
+        Some(lease) => client.put_with_lease(put, lease).await?,
+        None => client.put(put).await?,
+    };
     printer.put(revision, value.as_ref()).map_err(VerbError::Print)?;
     Ok(Ended::Done)
 }
@@ -165,17 +172,24 @@ pub(crate) async fn get(args: GetArgs) -> Result<Ended, VerbError> {
 
 pub(crate) async fn del(args: DelArgs) -> Result<Ended, VerbError> {
     let (client, printer) = args.cluster.client()?;
-    let range = match (args.key, args.range_end) {
-        (Some(key), Some(end)) => KeyRange::Span { start: bytes(key), end: bytes(end) },
-        (key, _) => match args.prefix {
-            Some(prefix) => prefix_of(key, prefix)?,
-            None => KeyRange::Key(bytes(key.unwrap_or_default())),
-        },
-    };
+    let range = selected(args.key, args.prefix, args.range_end)?;
     let Revisioned { revision, value } =
         deletion::delete(&client, DeleteRange { range, prev_kv: args.prev }).await?;
     printer.deleted(revision, &value).map_err(VerbError::Print)?;
     Ok(Ended::Done)
+}
+
+/// The keys that a key selects with the flags `--prefix` and `--range-end`.
+pub(super) fn selected(
+    key: Option<OsString>,
+    prefix: Option<Option<OsString>>,
+    range_end: Option<OsString>,
+) -> Result<KeyRange, VerbError> {
+    match (key, prefix, range_end) {
+        (Some(key), _, Some(end)) => Ok(KeyRange::Span { start: bytes(key), end: bytes(end) }),
+        (key, Some(prefix), _) => prefix_of(key, prefix),
+        (key, None, _) => Ok(KeyRange::Key(bytes(key.unwrap_or_default()))),
+    }
 }
 
 /// The prefix, which is the value of the flag or an argument of its own.
@@ -282,6 +296,6 @@ fn report(progress: &str) {
 }
 
 /// The bytes of an argument.
-fn bytes(text: OsString) -> Bytes {
+pub(super) fn bytes(text: OsString) -> Bytes {
     Bytes::from(text.into_vec())
 }

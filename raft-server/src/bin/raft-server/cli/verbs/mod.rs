@@ -6,7 +6,10 @@ mod cluster_args;
 mod connection;
 mod deletion;
 mod each_node;
+mod guarded;
 mod keys;
+mod leases;
+mod lock;
 mod members;
 mod outcome;
 mod repeat;
@@ -15,6 +18,7 @@ mod snapshot;
 mod stdin;
 mod txn;
 mod verb;
+mod watch;
 
 pub(super) use outcome::EXIT_CODES;
 pub(super) use snapshot::{SaveArgs, save};

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use raft_server::kv::client::Error;
+use raft_server::kv::client::{Error, Loss};
 
 use super::connection::ConnectionError;
 use crate::exit::{Cause, Failure};
@@ -26,6 +26,8 @@ pub(crate) enum Ended {
     Done,
     /// There is no such key, or a comparison was false.
     No,
+    /// A program that was run has ended with this code.
+    Exited(u8),
 }
 
 /// The failure of a command.
@@ -55,6 +57,10 @@ pub(crate) enum VerbError {
     NoLeader,
     #[error("cannot start the asynchronous runtime: {0}")]
     Runtime(std::io::Error),
+    #[error("{what} is lost: {loss}")]
+    Lost { what: &'static str, loss: Loss },
+    #[error("cannot run `{name}`: {source}")]
+    Program { name: String, source: std::io::Error },
 }
 
 /// The failure of a request to one endpoint, without the name of the endpoint, which is shown beside it.
@@ -81,8 +87,12 @@ impl VerbError {
                 | Error::NotTransferred { .. }
                 | Error::Lagging { .. }
                 | Error::MembershipNotChanged { .. }
+                | Error::NoSuchLease(_)
+                | Error::Lost(_)
                 | Error::Refused(_),
             ) => 4,
+            Self::Lost { .. } => 6,
+            Self::Program { .. } => 127,
             Self::Client(Error::Unknown { .. }) => 5,
             Self::LogsNotCompacted { failed, nodes } if *failed == *nodes => 4,
             Self::LogsNotCompacted { .. }
@@ -119,11 +129,13 @@ impl From<VerbError> for Failure {
             | VerbError::LogsNotCompacted { .. }
             | VerbError::Interrupted(_)
             | VerbError::NoLeader
+            | VerbError::Lost { .. }
+            | VerbError::Program { .. }
             | VerbError::Runtime(_) => Cause::Other,
         };
         let text = error.to_string();
         // A node may have written the reason: it gets no lines of its own.
-        let is_of_node = matches!(error, VerbError::Client(_));
+        let is_of_node = matches!(error, VerbError::Client(_) | VerbError::Lost { .. });
         let text = if is_of_node { printable(&text).into_owned() } else { text };
         Self::with_code(error.code(), text, cause)
     }

@@ -7,7 +7,7 @@ use clap::Subcommand;
 use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{EXIT_CODES, Ended, VerbError};
-use super::{cluster, keys, members, settings, snapshot, txn};
+use super::{cluster, keys, leases, lock, members, settings, snapshot, txn, watch};
 use crate::exit::Failure;
 
 /// A command that sends requests to a cluster.
@@ -28,6 +28,18 @@ pub(crate) enum Verb {
     /// Run a transaction: compare keys, then apply one of two lists of operations atomically
     #[command(after_help = txn::HELP)]
     Txn(txn::TxnArgs),
+    /// Print the changes of a key or a range of keys as they are made
+    #[command(after_help = EXIT_CODES)]
+    Watch(watch::WatchArgs),
+    /// Grant, renew, revoke and list leases: keys that expire
+    #[command(subcommand, after_help = EXIT_CODES)]
+    Lease(leases::LeaseCommand),
+    /// Wait for a lock, and hold it while a command runs
+    #[command(after_help = lock::HELP)]
+    Lock(lock::LockArgs),
+    /// Campaign in an election among your programs, or follow its leaders
+    #[command(after_help = lock::HELP)]
+    Elect(lock::ElectArgs),
     /// Discard superseded versions up to a revision
     #[command(after_help = EXIT_CODES)]
     Compact(cluster::CompactArgs),
@@ -67,6 +79,10 @@ impl Verb {
             Self::Del(args) => keys::del(args).await,
             Self::Range(args) => keys::range(args).await,
             Self::Txn(args) => txn::run(args).await,
+            Self::Watch(args) => watch::run(args).await,
+            Self::Lease(command) => leases::run(command).await,
+            Self::Lock(args) => lock::lock(args).await,
+            Self::Elect(args) => lock::elect(args).await,
             Self::Compact(args) => cluster::compact(args).await,
             Self::CompactLog(args) => cluster::compact_log(args).await,
             Self::Backup(args) => snapshot::backup(args).await,
@@ -97,6 +113,7 @@ pub(crate) fn exit_code(
     match ended {
         Ok(Ended::Done) => Ok(ExitCode::SUCCESS),
         Ok(Ended::No) => Ok(ExitCode::from(3)),
+        Ok(Ended::Exited(code)) => Ok(ExitCode::from(code)),
         Err(error) => Err(error.into()),
     }
 }

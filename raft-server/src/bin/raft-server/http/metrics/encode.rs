@@ -7,7 +7,6 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
-use raft_core::NodeId;
 use raft_server::{DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations};
 
 /// Writes metrics, one after another.
@@ -31,19 +30,19 @@ impl Page<'_, '_> {
         counter.encode(self.encoder.encode_descriptor(name, help, None, MetricType::Counter)?)
     }
 
-    /// One value for each peer. As with etcd, the label is `To` for what this node sends and `From`
-    /// for what it receives.
+    /// One number for each value of a label. As with etcd, the label of a peer is `To` for what this node
+    /// sends and `From` for what it receives.
     pub(super) fn family(
         &mut self,
         name: &str,
         help: &str,
         (kind, label): (MetricType, &'static str),
-        values: impl Iterator<Item = (NodeId, u64)>,
+        values: impl Iterator<Item = (impl fmt::Display, u64)>,
     ) -> fmt::Result {
         let is_counter = matches!(kind, MetricType::Counter);
         let mut metric = self.encoder.encode_descriptor(name, help, None, kind)?;
-        for (node, value) in values {
-            let labels = [(label, node.to_string())];
+        for (labelled, value) in values {
+            let labels = [(label, labelled.to_string())];
             let encoder = metric.encode_family(&labels)?;
             if is_counter {
                 ConstCounter::new(value).encode(encoder)?;

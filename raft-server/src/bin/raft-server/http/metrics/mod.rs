@@ -6,6 +6,7 @@
 mod encode;
 mod process;
 mod scrape;
+mod services;
 mod snapshots;
 
 pub(crate) use scrape::{CONTENT_TYPE, page};

@@ -10,12 +10,13 @@ use prometheus_client::registry::Registry;
 use raft_core::RoleKind;
 use raft_server::NodeStatus;
 use raft_server::kv::client_api::ClientApiStatus;
+use raft_server::kv::services::ServicesStatus;
 use raft_server::space::SpaceReport;
 use raft_transport_quic::{AcceptCounts, PeerCounts, PeerStatus};
 
 use super::encode::Page;
 use super::process::Process;
-use super::snapshots;
+use super::{services, snapshots};
 use crate::http::watched::{Watched, unix_seconds};
 
 /// The media type of the page.
@@ -29,6 +30,7 @@ pub(crate) async fn page(watched: &Watched) -> Result<String, fmt::Error> {
         accepts: watched.transport.accept_counts(),
         space: watched.space.report(),
         clients: watched.clients.status(),
+        services: watched.services.status(),
         certificate_expires: unix_seconds(watched.about.certificate.not_after()),
         process: Process::read(),
     };
@@ -53,6 +55,8 @@ struct Scrape {
     accepts: AcceptCounts,
     space: SpaceReport,
     clients: ClientApiStatus,
+    /// `None` at the end of a shutdown.
+    services: Option<ServicesStatus>,
     certificate_expires: u64,
     process: Process,
 }
@@ -67,6 +71,7 @@ impl Collector for Scrape {
         self.space(&mut page)?;
         self.peers(&mut page)?;
         self.clients(&mut page)?;
+        self.services.iter().try_for_each(|status| services::write(&mut page, status))?;
         self.process(&mut page)
     }
 }
@@ -366,6 +371,7 @@ impl Scrape {
 #[cfg(test)]
 mod tests {
     use raft_core::NodeId;
+    use raft_server::kv::messages::Code;
     use raft_server::space::SpaceLevel;
 
     use super::*;
@@ -374,7 +380,8 @@ mod tests {
     const INTRODUCTION: &str = "\
 # Metrics
 
-The page `/metrics` of the HTTP port, in the OpenMetrics text format. A metric with the same meaning
+The page `/metrics` of the HTTP port and of the [port for clients of etcd](etcd.md), in the OpenMetrics
+text format. A metric with the same meaning
 as one of etcd has the name of etcd's. Counters start at zero with the process, except those that are
 an index of the log. A test compares this document with the code.
 
@@ -388,6 +395,8 @@ an index of the log. A test compares this document with the code.
 
     fn page_of(status: NodeStatus) -> String {
         let peer = PeerStatus::new(NodeId(2), String::new());
+        let mut services = ServicesStatus::default();
+        services.requests.push((Code::Ok, 0));
         let scrape = Scrape {
             status,
             peers: vec![peer],
@@ -399,6 +408,7 @@ an index of the log. A test compares this document with the code.
                 refused: 0,
             },
             clients: ClientApiStatus::default(),
+            services: Some(services),
             certificate_expires: 0,
             process: Process {
                 cpu: Some(std::time::Duration::ZERO),
@@ -429,6 +439,8 @@ an index of the log. A test compares this document with the code.
                         "{To=\"N\"}"
                     } else if rest.starts_with("{From=") {
                         "{From=\"N\"}"
+                    } else if rest.starts_with("{grpc_code=") {
+                        "{grpc_code=\"CODE\"}"
                     } else {
                         ""
                     }

@@ -1,0 +1,97 @@
+//! `lease`.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use raft_server::kv::protocol::LeaseId;
+
+use super::cluster_args::ClusterArgs;
+use super::outcome::{Ended, VerbError};
+use crate::config::Span;
+use crate::stderr::note;
+
+#[derive(Subcommand, Debug)]
+pub(crate) enum LeaseCommand {
+    /// Grant a lease; `put --lease` attaches keys to it
+    Grant {
+        /// How long it lasts without a renewal: seconds, or a time such as 5m; raised to at least 2s
+        #[arg(value_name = "TTL", value_parser = time_to_live)]
+        time_to_live: Duration,
+        #[command(flatten)]
+        cluster: ClusterArgs,
+    },
+    /// Renew a lease until this command is stopped; exit code 6 if the lease is lost
+    KeepAlive {
+        #[command(flatten)]
+        lease: LeaseArgs,
+        /// Renew it once, and end
+        #[arg(long)]
+        once: bool,
+    },
+    /// Show the time that a lease has left
+    Show(LeaseArgs),
+    /// End a lease and delete its keys
+    Revoke(LeaseArgs),
+    /// List the ids of all leases
+    List(ClusterArgs),
+}
+
+#[derive(Args, Debug)]
+pub(crate) struct LeaseArgs {
+    /// The id of the lease
+    #[arg(value_parser = lease_id)]
+    id: LeaseId,
+    #[command(flatten)]
+    cluster: ClusterArgs,
+}
+
+pub(crate) async fn run(command: LeaseCommand) -> Result<Ended, VerbError> {
+    let printed = match command {
+        LeaseCommand::Grant { time_to_live, cluster } => {
+            let (client, printer) = cluster.client()?;
+            let lease = client.grant(time_to_live).await?;
+            printer.lease(lease.id, lease.time_to_live)
+        }
+        LeaseCommand::KeepAlive { lease: LeaseArgs { id, cluster }, once } => {
+            let (client, printer) = cluster.client()?;
+            let lease = client.renew(id).await?;
+            printer.lease(id, lease.time_to_live).map_err(VerbError::Print)?;
+            if once {
+                return Ok(Ended::Done);
+            }
+            note("renewing it until this command is stopped");
+            let loss = client.keep_alive(lease).lost().await;
+            return Err(VerbError::Lost { what: "the lease", loss });
+        }
+        LeaseCommand::Show(LeaseArgs { id, cluster }) => {
+            let (client, printer) = cluster.client()?;
+            printer.time_left(id, client.time_left(id).await?)
+        }
+        LeaseCommand::Revoke(LeaseArgs { id, cluster }) => {
+            let (client, printer) = cluster.client()?;
+            client.revoke(id).await?;
+            printer.revoked(id)
+        }
+        LeaseCommand::List(cluster) => {
+            let (client, printer) = cluster.client()?;
+            printer.leases(&client.leases().await?)
+        }
+    };
+    printed.map(|()| Ended::Done).map_err(VerbError::Print)
+}
+
+pub(super) fn lease_id(text: &str) -> Result<LeaseId, &'static str> {
+    text.parse()
+        .map_err(|_| "an id has up to 16 hexadecimal digits; `raft-server lease list` shows all")
+}
+
+pub(super) fn time_to_live(text: &str) -> Result<Duration, &'static str> {
+    let time = Some(seconds_or_time(text)?).filter(|time| !time.is_zero());
+    time.ok_or("a lease always expires, after 2 seconds at the earliest: write a time above 0")
+}
+
+pub(super) fn seconds_or_time(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.parse().map(Duration::from_secs);
+    let time = seconds.or_else(|_| text.parse().map(|Span(time)| time));
+    time.map_err(|_| "write a number of seconds, or a time with a unit, such as 30s or 5m")
+}

@@ -1,0 +1,52 @@
+//! Metrics of watches, leases and the port for clients of etcd.
+
+use std::fmt;
+
+use prometheus_client::metrics::MetricType;
+use raft_server::kv::messages::Code;
+use raft_server::kv::services::ServicesStatus;
+
+use super::encode::Page;
+
+/// Writes the metrics of the services.
+pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
+    for (name, help, value) in [
+        (
+            "etcd_debugging_mvcc_watcher_total",
+            "Open watches, including those of locks and elections",
+            status.watches,
+        ),
+        (
+            "etcd_debugging_mvcc_slow_watcher_total",
+            "Watches that read the history, because they began in the past or their client is slow",
+            status.slow_watches,
+        ),
+        ("etcd_debugging_mvcc_watch_stream_total", "Open streams of watches", status.watch_streams),
+        ("raft_leases", "Leases in the store", status.leases),
+    ] {
+        page.gauge(name, help, value)?;
+    }
+    page.counter("etcd_debugging_mvcc_events", "Events sent to watches", status.events_sent)?;
+    page.counter(
+        "etcd_debugging_server_lease_expired",
+        "Leases that this node has ended as the leader, because their time was over",
+        status.leases_expired,
+    )?;
+    page.family(
+        "raft_etcd_requests",
+        "Requests to the port for clients of etcd, by their code in gRPC. A stream counts once, when it opens",
+        (MetricType::Counter, "grpc_code"),
+        status.requests.iter().map(|(code, count)| (name_of(*code), *count)),
+    )
+}
+
+/// As in the metrics of etcd.
+fn name_of(code: Code) -> String {
+    if code == Code::Ok {
+        "OK".to_owned()
+    } else if code == Code::Cancelled {
+        "Canceled".to_owned()
+    } else {
+        format!("{code:?}")
+    }
+}

@@ -1,0 +1,69 @@
+//! Makes the data directory of a member of a new cluster out of a snapshot of etcd.
+
+use std::fs;
+use std::path::Path;
+
+use raft_core::ports::SnapshotSource;
+use raft_server::kv::state_machine::{EtcdSnapshot, EtcdSnapshotError, ImportedSummary};
+use raft_storage::data_directory;
+
+use super::failure::open_failure;
+use super::restore::{Beginning, check_empty, check_space, create, write};
+use crate::config::Config;
+use crate::exit::{Exit, Failure};
+use crate::node_record::imported_fingerprint;
+use crate::progress::{Progress, Reached};
+use crate::stderr::note;
+
+/// The directory in the draft in which the records are sorted.
+const SCRATCH_DIRECTORY: &str = "sorting";
+
+/// Creates the content of the data directory that the configuration names, as a restore does. Returns what the
+/// snapshot contains.
+///
+/// # Errors
+/// When the data directory holds anything, the snapshot is damaged, or the disk fails.
+pub(crate) fn import(
+    config: &Config,
+    file: &Path,
+    skipped_revisions: u64,
+) -> Result<ImportedSummary, Failure> {
+    check_empty(&config.data_dir)?;
+    // Opening a pipe would wait for its writer.
+    let Some(metadata) = fs::metadata(file).ok().filter(fs::Metadata::is_file) else {
+        let advice = "name a file of `etcdctl snapshot save`, or member/snap/db in the data directory of etcd";
+        let message = format!("there is no file {}: {advice}", file.display());
+        return Err(Failure::new(Exit::Failure, message));
+    };
+    let shown = |what| {
+        let (mut progress, size_bytes) = (Progress::new(what), metadata.len());
+        move |bytes| progress.update(Reached::Bytes(bytes, Some(size_bytes)))
+    };
+    let failed = |error: EtcdSnapshotError| {
+        Failure::new(Exit::Storage, format!("{} cannot be imported: {error}", file.display()))
+    };
+    let snapshot = EtcdSnapshot::open(file, shown("verifying")).map_err(failed)?;
+    if !snapshot.is_verified() {
+        note(format_args!("{} has no hash: only its structure is checked", file.display()));
+    }
+    create(&config.data_dir, |draft| {
+        let scratch = draft.join(SCRATCH_DIRECTORY);
+        for directory in [draft, &scratch] {
+            data_directory::create(directory).map_err(|error| open_failure(&error.into()))?;
+        }
+        let imported = snapshot.convert(&scratch, shown("sorting")).map_err(failed);
+        let written = imported.and_then(|mut state| {
+            let (summary, size_bytes) = (state.summary(), state.size_estimate().unwrap_or(0));
+            check_space(config, size_bytes)?;
+            let fingerprint =
+                imported_fingerprint(&config.members, skipped_revisions, &snapshot.hash());
+            let beginning =
+                Beginning { last: summary.applied, size_bytes, skipped_revisions, fingerprint };
+            write(draft, config, &mut state, &beginning).map(|()| summary)
+        });
+        // Once the draft is published, nothing would remove the scratch files after a crash. What cannot be removed
+        // of a draft that has failed is removed by the next attempt.
+        let _ = fs::remove_dir_all(if written.is_ok() { &scratch } else { draft });
+        written
+    })
+}

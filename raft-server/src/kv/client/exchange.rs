@@ -1,0 +1,184 @@
+//! The two ways to send something to a node: as a request on the shared stream, or as a call on its own.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::debug;
+
+use super::call_stream::CallStream;
+use super::connection::{NodeConnection, RequestError};
+use super::error::Error;
+use super::nodes::{NodeIndex, Nodes, Target};
+use super::progress::Progress;
+use crate::kv::protocol::{Call, Refusal, Reply, RequestBody, Response, ResponseBody};
+
+/// What each attempt of a call sends.
+pub(super) trait Exchange: Send + Sync {
+    /// What a node sends back.
+    type Received: Send;
+    /// What the call returns.
+    type Result: Send;
+
+    fn send(
+        &self,
+        connection: &Arc<NodeConnection>,
+    ) -> impl Future<Output = Result<Self::Received, RequestError>> + Send;
+
+    /// Returns the result if this ends the call, `None` if another attempt is due.
+    fn conclude(
+        nodes: &Nodes,
+        at: (Target, NodeIndex),
+        received: Self::Received,
+        progress: &mut Progress,
+    ) -> Result<Option<Self::Result>, Error>;
+}
+
+impl Exchange for RequestBody {
+    type Received = Response;
+    type Result = ResponseBody;
+
+    fn send(
+        &self,
+        connection: &Arc<NodeConnection>,
+    ) -> impl Future<Output = Result<Response, RequestError>> + Send {
+        connection.request(self.clone())
+    }
+
+    fn conclude(
+        nodes: &Nodes,
+        (target, node): (Target, NodeIndex),
+        response: Response,
+        progress: &mut Progress,
+    ) -> Result<Option<ResponseBody>, Error> {
+        on_response(nodes, target, node, response, progress)
+    }
+}
+
+impl Exchange for Call {
+    type Received = (Reply, CallStream);
+    type Result = (Reply, CallStream, NodeIndex);
+
+    fn send(
+        &self,
+        connection: &Arc<NodeConnection>,
+    ) -> impl Future<Output = Result<Self::Received, RequestError>> + Send {
+        CallStream::open(connection, self)
+    }
+
+    fn conclude(
+        nodes: &Nodes,
+        (_, node): (Target, NodeIndex),
+        (reply, stream): Self::Received,
+        progress: &mut Progress,
+    ) -> Result<Option<Self::Result>, Error> {
+        match reply {
+            Reply::Invalid(reason) => return Err(progress.error(Error::Invalid { reason })),
+            Reply::Unavailable(reason) => progress.failed(reason),
+            Reply::Unknown(reason) => progress.lost(reason)?,
+            Reply::Watching { .. }
+            | Reply::Events { .. }
+            | Reply::Compacted { .. }
+            | Reply::Lease { .. }
+            | Reply::Leases(_)
+            | Reply::Written { .. }
+            | Reply::NoSuchLease(_) => {
+                nodes.responded(node);
+                return Ok(Some((reply, stream, node)));
+            }
+        }
+        nodes.avoid(node);
+        Ok(None)
+    }
+}
+
+/// The error for a reply other than the one that a call requires.
+pub(super) fn other_reply(reply: &Reply) -> Error {
+    if let Reply::NoSuchLease(lease) = reply {
+        return Error::NoSuchLease(*lease);
+    }
+    Error::Protocol(format!("{reply:?} is the reply to another kind of call"))
+}
+
+/// Returns the response if it ends the call, `None` if another attempt is due.
+fn on_response(
+    nodes: &Nodes,
+    target: Target,
+    node: NodeIndex,
+    response: Response,
+    progress: &mut Progress,
+) -> Result<Option<ResponseBody>, Error> {
+    let Response { body, leader: other_leader, .. } = response;
+    match body {
+        ResponseBody::Refused(refusal) => on_refusal(nodes, node, refusal, progress)?,
+        ResponseBody::Unknown { leader } => {
+            nodes.redirected(node, leader.as_ref());
+            progress.lost("leadership was lost while the request was in flight".to_owned())?;
+        }
+        ResponseBody::Failed { reason } => return Err(Error::Failed { reason }),
+        ResponseBody::Output(_)
+        | ResponseBody::Range { .. }
+        | ResponseBody::Status(_)
+        | ResponseBody::Members(_)
+        | ResponseBody::Transferred { .. }
+        | ResponseBody::Explanation(_)
+        | ResponseBody::Snapshot(_)
+        | ResponseBody::Membership(_)
+        | ResponseBody::MembershipChanged { .. }
+        | ResponseBody::Settings(_)
+        | ResponseBody::Pong => {
+            match target {
+                Target::Leader => nodes.completed(node, other_leader.as_ref()),
+                Target::AnyNode => nodes.responded(node),
+            }
+            return Ok(Some(body));
+        }
+    }
+    Ok(None)
+}
+
+fn on_refusal(
+    nodes: &Nodes,
+    node: NodeIndex,
+    refusal: Refusal,
+    progress: &mut Progress,
+) -> Result<(), Error> {
+    debug!(address = nodes.address(node), %refusal, "request refused");
+    let reason = refusal.to_string();
+    match refusal {
+        Refusal::NotLeader { leader } => {
+            if nodes.redirected(node, Some(&leader)) {
+                progress.redirected(reason);
+            } else {
+                progress.failed(reason);
+            }
+        }
+        Refusal::NoLeader => {
+            nodes.redirected(node, None);
+            progress.failed(reason);
+        }
+        Refusal::NotReady | Refusal::ChangeInProgress { .. } => progress.failed(reason),
+        Refusal::TooStale { .. } => {
+            nodes.redirected(node, None);
+            progress.failed(reason);
+        }
+        Refusal::Busy { retry_after_ms, reason } => {
+            progress.failed_busy(reason, Duration::from_millis(u64::from(retry_after_ms)))?;
+        }
+        Refusal::Stopped | Refusal::Unreadable { .. } => {
+            nodes.avoid(node);
+            progress.failed(reason);
+        }
+        Refusal::Invalid { reason } => return Err(progress.error(Error::Invalid { reason })),
+        Refusal::NotTransferred { reason } => {
+            return Err(progress.error(Error::NotTransferred { reason }));
+        }
+        Refusal::Lagging { reason, match_index, last_index } => {
+            return Err(progress.error(Error::Lagging { reason, match_index, last_index }));
+        }
+        Refusal::MembershipNotChanged { reason } => {
+            return Err(progress.error(Error::MembershipNotChanged { reason }));
+        }
+        Refusal::NoSpace(no_space) => return Err(progress.error(Error::NoSpace(no_space))),
+    }
+    Ok(())
+}

@@ -1,0 +1,114 @@
+//! Leases: a time to live that keys share.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::error::Error;
+use super::exchange::other_reply;
+use super::handle::{Client, Revisioned};
+use super::moment::Moment;
+use super::nodes::Target;
+use super::progress::{Attempts, RetrySafety};
+use crate::kv::data::{KeyValue, Put};
+use crate::kv::protocol::{Call, LeaseId, Reply};
+
+/// A lease that was granted or renewed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Lease {
+    /// Its id.
+    pub id: LeaseId,
+    /// How long it lasts without a renewal.
+    pub time_to_live: Duration,
+    /// When the call began. The cluster counts from a later moment.
+    pub(super) since: Moment,
+}
+
+impl Client {
+    /// Grants a lease. Its time is rounded up to seconds, and to the shortest time of the cluster. After a lost
+    /// response another one is granted; the first expires unused.
+    ///
+    /// # Errors
+    /// When no node responds in time, or the client has too many leases.
+    pub async fn grant(&self, time_to_live: Duration) -> Result<Lease, Error> {
+        let seconds = time_to_live.as_nanos().div_ceil(1_000_000_000);
+        let seconds = u64::try_from(seconds).unwrap_or(u64::MAX);
+        self.lease(Call::Grant { seconds }, self.caller.deadline()).await
+    }
+
+    /// Gives a lease its whole time again. [`Client::keep_alive`] does that repeatedly.
+    ///
+    /// # Errors
+    /// [`Error::NoSuchLease`] when it has ended, and when no node responds in time.
+    pub async fn renew(&self, lease: LeaseId) -> Result<Lease, Error> {
+        self.lease(Call::Renew(lease), self.caller.deadline()).await
+    }
+
+    /// The time that a lease has left, rounded down to seconds.
+    ///
+    /// # Errors
+    /// [`Error::NoSuchLease`] when it has ended, and when no node responds in time.
+    pub async fn time_left(&self, lease: LeaseId) -> Result<Duration, Error> {
+        Ok(self.lease(Call::TimeLeft(lease), self.caller.deadline()).await?.time_to_live)
+    }
+
+    /// Ends a lease and deletes its keys.
+    ///
+    /// # Errors
+    /// [`Error::NoSuchLease`] when it had ended. See [`Error`] for what the others state about the outcome.
+    pub async fn revoke(&self, lease: LeaseId) -> Result<(), Error> {
+        let (reply, attempts) = self.reply(Call::Revoke(lease), RetrySafety::Deduplicated).await?;
+        let was_revoked = reply == Reply::NoSuchLease(lease) && attempts == Attempts::Repeated;
+        if was_revoked || matches!(reply, Reply::Written { .. }) {
+            return Ok(());
+        }
+        Err(other_reply(&reply))
+    }
+
+    /// All leases, in the order of their grants.
+    ///
+    /// # Errors
+    /// When no node responds in time.
+    pub async fn leases(&self) -> Result<Vec<LeaseId>, Error> {
+        let (reply, _) = self.reply(Call::Leases, RetrySafety::Idempotent).await?;
+        let Reply::Leases(leases) = reply else { return Err(other_reply(&reply)) };
+        Ok(leases)
+    }
+
+    /// As [`Client::put`], and the key is deleted when the lease ends. A later put without a lease detaches it.
+    ///
+    /// # Errors
+    /// [`Error::NoSuchLease`] when the lease has ended. [`Error::Unknown`] when the response was lost: the write
+    /// belongs to no session.
+    pub async fn put_with_lease(
+        &self,
+        put: Put,
+        lease: LeaseId,
+    ) -> Result<Revisioned<Option<KeyValue>>, Error> {
+        self.attach(put, lease, RetrySafety::Unsafe).await
+    }
+
+    pub(super) async fn attach(
+        &self,
+        put: Put,
+        lease: LeaseId,
+        safety: RetrySafety,
+    ) -> Result<Revisioned<Option<KeyValue>>, Error> {
+        let (reply, _) = self.reply(Call::Put(put, lease), safety).await?;
+        let Reply::Written { revision, prev_kv } = reply else { return Err(other_reply(&reply)) };
+        Ok(Revisioned { revision, value: prev_kv })
+    }
+
+    pub(super) async fn lease(&self, call: Call, deadline: Instant) -> Result<Lease, Error> {
+        let since = Moment::now();
+        let called = self.caller.call(Target::Leader, call, RetrySafety::Idempotent, deadline);
+        let ((reply, ..), _) = called.await?;
+        let Reply::Lease { id, seconds } = reply else { return Err(other_reply(&reply)) };
+        Ok(Lease { id, time_to_live: Duration::from_secs(seconds), since })
+    }
+
+    async fn reply(&self, call: Call, safety: RetrySafety) -> Result<(Reply, Attempts), Error> {
+        let called = self.caller.call(Target::Leader, call, safety, self.caller.deadline());
+        called.await.map(|((reply, ..), attempts)| (reply, attempts))
+    }
+}

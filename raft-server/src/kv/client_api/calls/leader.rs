@@ -1,0 +1,21 @@
+//! A node without a leader gives its calls up, so that their clients go on to another node.
+
+use std::time::Duration;
+
+use crate::kv::messages::Error;
+use crate::kv::services::Services;
+
+/// Does some work, unless the node has no leader now or before its end.
+pub(super) async fn while_led<T>(
+    services: &Services,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    if !services.has_leader() {
+        return Err(Error::NO_LEADER);
+    }
+    tokio::select! {
+        biased;
+        done = work => done,
+        () = services.without_leader(Duration::ZERO) => Err(Error::LEADER_FAILED),
+    }
+}

@@ -1,0 +1,110 @@
+//! Serves the calls that have one reply.
+
+use std::pin::pin;
+
+use futures_util::{StreamExt, stream};
+
+use super::leader::while_led;
+use super::replies::{failure, invalid, key_value, revision_in};
+use crate::kv::data::{Command, Limits, Op, Put};
+use crate::kv::messages::Error;
+use crate::kv::messages::etcd::{
+    Empty, LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest, PutRequest,
+};
+use crate::kv::protocol::{Call, LeaseId, Reply};
+use crate::kv::services::{Caller, Services};
+
+pub(super) async fn serve(
+    services: &Services,
+    caller: &Caller,
+    limits: &Limits,
+    call: Call,
+) -> Reply {
+    if let Err(error) = while_led(services, services.prepare_store()).await {
+        return failure(&error, false);
+    }
+    let (lease, writes) = match call {
+        Call::Grant { .. } => (None, true),
+        Call::Revoke(lease) | Call::Put(_, lease) => (Some(lease), true),
+        Call::Renew(lease) | Call::TimeLeft(lease) => (Some(lease), false),
+        Call::Leases | Call::Watch(_) => (None, false),
+    };
+    let served = match call {
+        // In a put of etcd, zero stands for no lease.
+        _ if lease == Some(LeaseId(0)) => Err(Error::LEASE_NOT_FOUND),
+        Call::Grant { seconds } => while_led(services, grant(services, caller, seconds)).await,
+        Call::Renew(lease) => while_led(services, renew(services, caller, lease)).await,
+        Call::TimeLeft(lease) => while_led(services, time_left(services, caller, lease)).await,
+        Call::Revoke(lease) => while_led(services, revoke(services, caller, lease)).await,
+        Call::Leases => while_led(services, list(services, caller)).await,
+        // A client cannot repeat it, so its outcome is worth the wait for an election.
+        Call::Put(put, lease) => put_with(services, caller, limits, put, lease).await,
+        Call::Watch(_) => Ok(invalid(&"a watch has more than one reply")),
+    };
+    served.unwrap_or_else(|error| match lease {
+        Some(lease) if error == Error::LEASE_NOT_FOUND => Reply::NoSuchLease(lease),
+        Some(_) | None => failure(&error, writes),
+    })
+}
+
+async fn grant(services: &Services, caller: &Caller, seconds: u64) -> Result<Reply, Error> {
+    let ttl = i64::try_from(seconds).map_err(|_| Error::TTL_TOO_LARGE)?;
+    let granted = services.lease_grant(caller, LeaseGrantRequest { ttl, id: 0 }).await?;
+    lease(granted.id, granted.ttl)
+}
+
+async fn renew(services: &Services, caller: &Caller, LeaseId(id): LeaseId) -> Result<Reply, Error> {
+    let request = stream::iter([Ok(LeaseRequest { id })]);
+    let mut responses = pin!(services.lease_keep_alive(caller.clone(), request));
+    match responses.next().await.ok_or(Error::STOPPED)??.ttl {
+        0 => Err(Error::LEASE_NOT_FOUND),
+        seconds => lease(id, seconds),
+    }
+}
+
+async fn time_left(
+    services: &Services,
+    caller: &Caller,
+    LeaseId(id): LeaseId,
+) -> Result<Reply, Error> {
+    let request = LeaseTimeToLiveRequest { id, keys: false };
+    lease(id, services.lease_time_to_live(caller, request).await?.ttl)
+}
+
+async fn revoke(
+    services: &Services,
+    caller: &Caller,
+    LeaseId(id): LeaseId,
+) -> Result<Reply, Error> {
+    let revoked = services.lease_revoke(caller, LeaseRequest { id }).await?;
+    Ok(Reply::Written { revision: revision_in(revoked.header), prev_kv: None })
+}
+
+async fn list(services: &Services, caller: &Caller) -> Result<Reply, Error> {
+    let leases = services.lease_leases(caller, Empty {}).await?.leases;
+    Ok(Reply::Leases(leases.iter().map(|lease| LeaseId(lease.id)).collect()))
+}
+
+async fn put_with(
+    services: &Services,
+    caller: &Caller,
+    limits: &Limits,
+    put: Put,
+    LeaseId(lease): LeaseId,
+) -> Result<Reply, Error> {
+    let command = Command::without_session(Op::Put(put.clone()));
+    if let Err(exceeded) = limits.check(&command, put.key.len() + put.value.len()) {
+        return Ok(invalid(&exceeded));
+    }
+    let Put { key, value, prev_kv } = put;
+    let request = PutRequest { key, value, lease, prev_kv, ..PutRequest::default() };
+    let written = services.put(caller, request).await?;
+    let prev_kv = written.prev_kv.map(key_value);
+    Ok(Reply::Written { revision: revision_in(written.header), prev_kv })
+}
+
+/// A negative time stands for a lease that does not exist.
+fn lease(id: i64, seconds: i64) -> Result<Reply, Error> {
+    let seconds = u64::try_from(seconds).map_err(|_| Error::LEASE_NOT_FOUND)?;
+    Ok(Reply::Lease { id: LeaseId(id), seconds })
+}

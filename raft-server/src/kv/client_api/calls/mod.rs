@@ -1,0 +1,10 @@
+//! Watches and leases on the client port: the [calls](crate::kv::protocol::Call) on streams of their own. The
+//! services of etcd's API carry them out, so both ports have the same rights and budgets.
+
+mod leader;
+mod leases;
+mod replies;
+mod stream;
+mod watch;
+
+pub(super) use stream::{Calls, read_exact};

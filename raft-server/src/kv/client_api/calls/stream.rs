@@ -1,0 +1,163 @@
+//! Reads the call of a stream, and has it served.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use quinn::{ReadExactError, RecvStream, SendStream};
+use raft_transport_quic::FrameTooLarge;
+use tokio::time::timeout;
+
+use super::super::budget::{ConnectionBudget, ReservedSpace};
+use super::super::context::Context;
+use super::super::error::{ConnectionError, REQUEST_TIMEOUT};
+use super::replies::Replies;
+use super::{leases, watch};
+use crate::kv::protocol::{Call, FrameError, REQUEST_BYTES_MAX, Reply, WatchRequest, read_message};
+use crate::kv::services::{Budget, Caller};
+
+/// The space that a call takes at least while it is served.
+const CALL_BYTES_MIN: usize = 8 << 10;
+/// The longest call that is read before it has space.
+const SHORT_CALL_BYTES_MAX: usize = 16;
+
+/// Serves the calls of one connection.
+pub(in super::super) struct Calls<'a> {
+    context: &'a Context,
+    caller: Caller,
+    budget: &'a ConnectionBudget<'a>,
+    reply_bytes: Arc<Budget>,
+    watches: AtomicUsize,
+    /// Below the limit of streams, so that watches cannot keep the client from renewing its leases.
+    watches_max: AtomicUsize,
+}
+
+impl<'a> Calls<'a> {
+    pub(in super::super) const fn new(
+        context: &'a Context,
+        caller: Caller,
+        budget: &'a ConnectionBudget<'a>,
+        reply_bytes: Arc<Budget>,
+    ) -> Self {
+        Self {
+            context,
+            caller,
+            budget,
+            reply_bytes,
+            watches: AtomicUsize::new(0),
+            watches_max: AtomicUsize::new(0),
+        }
+    }
+
+    /// Records how many streams the connection may have.
+    pub(in super::super) fn set_streams_max(&self, streams_max: usize) {
+        self.watches_max.store(streams_max * 3 / 4, Ordering::Relaxed);
+    }
+
+    /// Serves a stream whose mark was read.
+    pub(in super::super) async fn serve(
+        &self,
+        send: SendStream,
+        receive: RecvStream,
+    ) -> Result<(), ConnectionError> {
+        let Some((call, space)) = self.read(receive).await? else { return Ok(()) };
+        let stopped = send.stopped();
+        let mut replies = Replies { stream: send, budget: &self.reply_bytes };
+        let served = async {
+            if let Call::Watch(request) = call {
+                drop(space);
+                return self.watch(request, &mut replies).await;
+            }
+            let limits = &self.context.config.limits;
+            let services = self.context.service.services();
+            replies.send(leases::serve(services, &self.caller, limits, call).await).await.map(drop)
+        };
+        tokio::select! {
+            biased;
+            served = served => served,
+            _ = stopped => Ok(()),
+        }
+    }
+
+    /// The call, and its space in the budget of the client; `None` if the stream ends before it.
+    async fn read(
+        &self,
+        mut receive: RecvStream,
+    ) -> Result<Option<(Call, Option<ReservedSpace>)>, ConnectionError> {
+        let mut header = [0; 4];
+        if !read_exact(&mut receive, &mut header).await? {
+            return Ok(None);
+        }
+        let bytes = u32::from_be_bytes(header) as usize;
+        if bytes > REQUEST_BYTES_MAX {
+            let too_large = FrameTooLarge { bytes, bytes_max: REQUEST_BYTES_MAX };
+            return Err(FrameError::TooLarge(too_large).into());
+        }
+        let is_short = bytes <= SHORT_CALL_BYTES_MAX;
+        let mut space = if is_short { None } else { self.reserve(bytes).await };
+        let mut frame = vec![0; bytes];
+        let read = timeout(REQUEST_TIMEOUT, read_exact(&mut receive, &mut frame)).await;
+        if !read.map_err(|_| ConnectionError::RequestTimeout { bytes })?? {
+            return Ok(None);
+        }
+        let call = read_message(&frame)?;
+        // Renewals have a budget of their own. Behind large requests they could be too late.
+        if is_short && !matches!(call, Call::Renew(_)) {
+            space = self.reserve(bytes).await;
+        }
+        Ok(Some((call, space)))
+    }
+
+    async fn reserve(&self, bytes: usize) -> Option<ReservedSpace> {
+        let (budget, bytes) = (self.budget.requests(), bytes.max(CALL_BYTES_MIN));
+        match budget.try_reserve(bytes) {
+            Some(space) => Some(space),
+            None => budget.reserve(bytes).await,
+        }
+    }
+
+    async fn watch(
+        &self,
+        request: WatchRequest,
+        replies: &mut Replies<'_>,
+    ) -> Result<(), ConnectionError> {
+        let (others, _counted) = Counted::among(&self.watches);
+        let last = if others >= self.watches_max.load(Ordering::Relaxed) {
+            Some(Reply::Invalid(format!(
+                "this connection has {others} watches, and no room for more: watch ranges instead of single keys"
+            )))
+        } else {
+            let (services, limits) = (self.context.service.services(), &self.context.config.limits);
+            watch::serve(services, &self.caller, limits, request, replies).await?
+        };
+        let Some(last) = last else { return Ok(()) };
+        replies.send(last).await.map(drop)
+    }
+}
+
+/// One of a number, until it is dropped.
+struct Counted<'a>(&'a AtomicUsize);
+
+impl<'a> Counted<'a> {
+    /// Also returns the number of the others.
+    fn among(count: &'a AtomicUsize) -> (usize, Self) {
+        (count.fetch_add(1, Ordering::Relaxed), Self(count))
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Fills a buffer. Returns false if the stream ends before: the client has cancelled its call.
+pub(in super::super) async fn read_exact(
+    receive: &mut RecvStream,
+    buffer: &mut [u8],
+) -> Result<bool, ConnectionError> {
+    match receive.read_exact(buffer).await {
+        Ok(()) => Ok(true),
+        Err(ReadExactError::FinishedEarly(_)) => Ok(false),
+        Err(ReadExactError::ReadError(error)) => Err(error.into()),
+    }
+}

@@ -1,0 +1,148 @@
+//! Any bytes as the beginning of a connection, and as the body of a request.
+
+use std::convert::Infallible;
+use std::fmt::Debug;
+
+use bytes::Bytes;
+use futures_util::{FutureExt, stream};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
+use serde_json::{Value, json};
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+use super::authority::{FRAME_BYTES_MAX, FRAME_HEAD_BYTES};
+use super::beginning::{Begun, PREFACE};
+use super::encoding::{Encoding, Message};
+use super::input::Input;
+use crate::kv::messages::etcd::{
+    AlarmRequest, MemberAddRequest, ProclaimRequest, RoleGrantPermissionRequest, TxnRequest,
+    UserAddRequest, WatchRequest,
+};
+use crate::kv::messages::{Error, check_nesting, check_txn};
+use crate::kv::services::Budget;
+
+/// hyper gets the same bytes wherever the reads end. They differ from those of the client in one frame at most, and
+/// only if that is the first one with headers.
+pub(in crate::kv) fn beginning(frames: &[u8]) {
+    let sent = [PREFACE, frames].concat();
+    let (early, late) = sent.split_at(frames.last().map_or(0, |it| usize::from(*it) % sent.len()));
+    let received = pass(&sent[..]);
+    assert_eq!(pass(early.chain(late)), received);
+    let (mut sent, mut received) = (frames, &received[PREFACE.len()..]);
+    while sent != received {
+        let (own, passed) = (take_frame(&mut sent), take_frame(&mut received));
+        if own[3] == 1 {
+            assert_eq!((&own[3..FRAME_HEAD_BYTES], sent), (&passed[3..FRAME_HEAD_BYTES], received));
+            assert!(passed.len() <= FRAME_HEAD_BYTES + FRAME_BYTES_MAX);
+        } else {
+            assert_eq!(own, passed);
+        }
+    }
+}
+
+fn pass(stream: impl AsyncRead + Unpin) -> Vec<u8> {
+    let read = async {
+        let mut bytes = Vec::new();
+        Begun::read(stream).await?.read_to_end(&mut bytes).await.ok().map(|_| bytes)
+    };
+    read.now_or_never().flatten().expect("a slice is always ready")
+}
+
+fn take_frame<'a>(bytes: &mut &'a [u8]) -> &'a [u8] {
+    let length = u32::from_be_bytes([0, bytes[0], bytes[1], bytes[2]]) as usize;
+    bytes.split_off(..FRAME_HEAD_BYTES + length).expect("only a complete frame is changed")
+}
+
+pub(in crate::kv) fn beginnings() -> Vec<Vec<u8>> {
+    let settings = b"\0\0\0\x04\0\0\0\0\0";
+    let data = b"\0\0\x05\0\x01\0\0\0\x01\0\0\0\0\0";
+    let long = [&b"\x7f\x01https://"[..], &[b'a'; 120]].concat();
+    let coded = b"\x8a\x9d\x29\xae\xe3\x0c\x0e\xe0\x42\x10\xff";
+    let beginning = |authority: &[u8]| {
+        let block = [b"\x83\x86\x45\x02/a\x41", authority, b"\x5f\x01b"].concat();
+        let head = [0, 0, u8::try_from(block.len()).expect("short"), 1, 4, 0, 0, 0, 1];
+        [settings, &head[..], &block, data].concat()
+    };
+    [&b"\x0ahttp://a:1"[..], b"\x03a:1", &long, coded].map(beginning).to_vec()
+}
+
+pub(in crate::kv) fn grpc_body(bytes: &[u8]) {
+    body(Encoding::Grpc, bytes);
+}
+
+pub(in crate::kv) fn json_body(bytes: &[u8]) {
+    body(Encoding::Json, bytes);
+}
+
+/// A body has the same messages wherever its chunks end. Each is decoded as requests with every kind of field.
+fn body(encoding: Encoding, bytes: &[u8]) {
+    let (messages, end) = split(encoding, bytes, usize::MAX);
+    assert_eq!(split(encoding, bytes, 7), (messages.clone(), end));
+    for message in &messages {
+        if encoding == Encoding::Json || check_nesting(message).is_ok() {
+            let _ = survives(encoding, message).map(|txn| check_txn(&txn));
+        }
+        survives::<WatchRequest>(encoding, message);
+        survives::<AlarmRequest>(encoding, message);
+        survives::<MemberAddRequest>(encoding, message);
+        survives::<UserAddRequest>(encoding, message);
+        survives::<RoleGrantPermissionRequest>(encoding, message);
+        survives::<ProclaimRequest>(encoding, message);
+    }
+}
+
+fn split(encoding: Encoding, bytes: &[u8], chunk_bytes: usize) -> (Vec<Bytes>, Result<(), Error>) {
+    let frame = |chunk| Ok::<_, Infallible>(Frame::data(Bytes::copy_from_slice(chunk)));
+    let body = StreamBody::new(stream::iter(bytes.chunks(chunk_bytes).map(frame)));
+    let (mut input, mut messages) = (Input::new(body, encoding, Budget::new(usize::MAX)), vec![]);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
+    let end = runtime.expect("needs no thread").block_on(async {
+        while let Some(message) = input.next().await? {
+            messages.push(message);
+        }
+        Ok(())
+    });
+    (messages, end)
+}
+
+/// A request enters the log in the binary form.
+fn survives<M: Message + PartialEq + Debug>(encoding: Encoding, bytes: &Bytes) -> Option<M> {
+    let message: M = encoding.decode(bytes.clone()).ok()?;
+    assert_eq!(M::decode(&message.encode_to_vec()[..]).as_ref(), Ok(&message));
+    Some(message)
+}
+
+fn txn() -> Value {
+    let compare =
+        json!({ "key": "YQ==", "range_end": "AA==", "target": "MOD", "mod_revision": "3" });
+    let put = json!({ "request_put": { "key": "Yg==", "value": null, "lease": -7 } });
+    let range = json!({ "request_range": { "key": "YQ==", "limit": 2, "sort_order": 2 } });
+    let delete = json!({ "request_delete_range": { "key": "Yw==", "prev_kv": true } });
+    let nested = json!({ "request_txn": { "compare": [compare], "failure": [delete] } });
+    json!({ "compare": [compare], "success": [put, nested], "failure": [range] })
+}
+
+fn watch() -> Value {
+    json!({ "create_request": { "key": "YQ==", "start_revision": 2, "filters": ["NOPUT", 1] } })
+}
+
+fn user() -> Value {
+    json!({ "name": "}\"\\ä", "options": { "no_password": true }, "unknown": [1.5e3, {}] })
+}
+
+pub(in crate::kv) fn json_bodies() -> Vec<Vec<u8>> {
+    let stream = format!("{} \n{{\"progress_request\":{{}}}}", watch());
+    [txn().to_string(), stream, format!("{:#}", user())].map(String::into_bytes).to_vec()
+}
+
+pub(in crate::kv) fn grpc_bodies() -> Vec<Vec<u8>> {
+    let stream = [framed::<WatchRequest>(&watch()), framed::<WatchRequest>(&json!({}))].concat();
+    vec![framed::<TxnRequest>(&txn()), stream, framed::<UserAddRequest>(&user())]
+}
+
+fn framed<M: Message>(json: &Value) -> Vec<u8> {
+    let message: M = Encoding::Json.decode(json.to_string().into()).expect("a valid sample");
+    let mut bytes = Vec::new();
+    Encoding::Grpc.encode(&message, &mut bytes).expect("shorter than the limit");
+    bytes
+}

@@ -1,0 +1,166 @@
+//! Watches and leases. Each call has a stream of its own, so that a watch whose client is slow delays nothing
+//! else. A client opens such streams only if both hellos have [`Extensions::calls`].
+
+use std::fmt;
+use std::num::ParseIntError;
+use std::str::FromStr;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::frame::read_extensible;
+use crate::kv::data::{KeyRange, KeyValue, Put, Revision};
+
+/// The first bytes on the stream of a call: an empty frame, which is not a ping.
+pub const CALL_MARK: [u8; 4] = [0; 4];
+
+/// What a side supports in addition to its version. It follows the hello in the same frame; a node sends it only
+/// to a client that has.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Extensions {
+    /// Tells them from other bytes after a hello.
+    mark: [u8; 4],
+    /// Streams with a [`Call`].
+    pub calls: bool,
+}
+
+/// The id of a lease. Its text is hexadecimal, as that of `etcdctl`.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct LeaseId(pub i64);
+
+/// The only message of the client on its stream.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Call {
+    /// Requests [`Reply::Watching`], and then [`Reply::Events`] until the client stops the stream.
+    Watch(WatchRequest),
+    /// Grants a lease.
+    Grant {
+        /// Its time to live. The node raises one that is too short.
+        seconds: u64,
+    },
+    /// Gives a lease its whole time again.
+    Renew(LeaseId),
+    /// Requests the time that a lease has left.
+    TimeLeft(LeaseId),
+    /// Ends a lease and deletes its keys.
+    Revoke(LeaseId),
+    /// Requests all leases.
+    Leases,
+    /// Sets a key that is deleted when a lease ends.
+    Put(Put, LeaseId),
+}
+
+/// The changes that a watch receives.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct WatchRequest {
+    /// The keys.
+    pub range: KeyRange,
+    /// The revision of the first change; `None` for the next one.
+    pub from: Option<Revision>,
+    /// Whether events contain the previous version of their key.
+    pub prev_kv: bool,
+}
+
+/// A message of the node on the stream of a call. All but `Watching` and `Events` end the stream.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Reply {
+    /// The watch has begun.
+    Watching {
+        /// Its first revision.
+        from: Revision,
+    },
+    /// The next changes. A watch that has caught up receives this about once a second, also without any.
+    Events {
+        /// In the order in which they were made.
+        events: Vec<Event>,
+        /// With these, all events up to this revision were sent. `None`: the next message has more of them.
+        up_to: Option<Revision>,
+    },
+    /// The next revision of the watch is compacted.
+    Compacted {
+        /// The oldest revision that can be read.
+        compact_revision: Revision,
+    },
+    /// A lease and the time that it has left.
+    Lease {
+        /// The lease.
+        id: LeaseId,
+        /// The time, rounded down.
+        seconds: u64,
+    },
+    /// All leases, in the order of their grants.
+    Leases(Vec<LeaseId>),
+    /// A key is set, or a lease is revoked.
+    Written {
+        /// The revision of the store afterwards.
+        revision: Revision,
+        /// The previous version of the key, if it was requested.
+        prev_kv: Option<KeyValue>,
+    },
+    /// The lease has ended or never existed. The call had no effect.
+    NoSuchLease(LeaseId),
+    /// The call had no effect, and a retry does not help.
+    Invalid(String),
+    /// The call had no effect: retry, at another node if there is one.
+    Unavailable(String),
+    /// The call may or may not take effect.
+    Unknown(String),
+}
+
+/// A change of a key.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Event {
+    /// Whether the key was set or deleted.
+    pub kind: EventKind,
+    /// The key after the change. A deleted one has only `key` and `mod_revision`.
+    pub kv: KeyValue,
+    /// The key before, if it existed and the watch requests it.
+    pub prev_kv: Option<KeyValue>,
+}
+
+/// What happened to a key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum EventKind {
+    /// It was set.
+    Put,
+    /// It was deleted, or its lease has ended.
+    Delete,
+}
+
+impl Extensions {
+    /// Those of this release.
+    pub const SUPPORTED: Self = Self { mark: *b"ext1", calls: true };
+
+    /// Those that follow the hello `H` in the content of a frame, if there are any.
+    #[must_use]
+    pub fn after<H: DeserializeOwned>(content: &[u8]) -> Option<Self> {
+        let (_, extensions) = read_extensible::<(H, Self)>(content).ok()?;
+        (extensions.mark == Self::SUPPORTED.mark).then_some(extensions)
+    }
+}
+
+impl WatchRequest {
+    /// The changes of these keys from now on.
+    #[must_use]
+    pub const fn new(range: KeyRange) -> Self {
+        Self { range, from: None, prev_kv: false }
+    }
+}
+
+impl fmt::Display for LeaseId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.0)
+    }
+}
+
+impl FromStr for LeaseId {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        u64::from_str_radix(text, 16).map(|id| Self(i64::from_be_bytes(id.to_be_bytes())))
+    }
+}

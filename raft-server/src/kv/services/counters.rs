@@ -1,0 +1,60 @@
+//! What the services count for their metrics.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::budgets::Budget;
+use crate::kv::messages::Code;
+
+const CODES: usize = Code::Unauthenticated as usize + 1;
+
+#[derive(Debug)]
+pub(super) struct Counters {
+    /// Without a bound. Each watch has a share of the first, and each stream one of the second.
+    pub(super) watches: Arc<Budget>,
+    pub(super) watch_streams: Arc<Budget>,
+    pub(super) events_sent: AtomicU64,
+    pub(super) leases_expired: AtomicU64,
+    /// By the numbers of their codes.
+    pub(super) requests: [AtomicU64; CODES],
+}
+
+/// A request in progress. It counts as cancelled if its client leaves before the code is set.
+#[derive(Debug)]
+pub(in crate::kv) struct CountedRequest<'a> {
+    counters: &'a Counters,
+    code: Code,
+}
+
+impl Counters {
+    pub(super) fn new() -> Self {
+        let [watches, watch_streams] = [usize::MAX; 2].map(Budget::new);
+        let (events_sent, leases_expired, requests) = Default::default();
+        Self { watches, watch_streams, events_sent, leases_expired, requests }
+    }
+
+    pub(super) fn add_events(&self, events: usize) {
+        self.events_sent.fetch_add(events as u64, Ordering::Relaxed);
+    }
+
+    pub(super) fn add_expired(&self, leases: usize) {
+        self.leases_expired.fetch_add(leases as u64, Ordering::Relaxed);
+    }
+}
+
+impl<'a> CountedRequest<'a> {
+    pub(super) const fn new(counters: &'a Counters) -> Self {
+        Self { counters, code: Code::Cancelled }
+    }
+
+    /// Counts the request with the code of its response.
+    pub(in crate::kv) fn end(mut self, code: Code) {
+        self.code = code;
+    }
+}
+
+impl Drop for CountedRequest<'_> {
+    fn drop(&mut self) {
+        self.counters.requests[self.code as usize].fetch_add(1, Ordering::Relaxed);
+    }
+}

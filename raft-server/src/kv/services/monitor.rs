@@ -1,0 +1,64 @@
+//! The counters of the services, for a page of metrics.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+use super::counters::CountedRequest;
+use super::state::{Services, State};
+use crate::kv::messages::Code;
+
+/// Reads the counters of the services. Does not keep the store open.
+#[derive(Clone, Debug)]
+pub struct ServicesMonitor(Weak<State>);
+
+/// The counters of the services of one node at one moment.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct ServicesStatus {
+    /// Open watches, including those with which locks and elections wait.
+    pub watches: u64,
+    /// The watches that read the history, because they began in the past or their client is slow.
+    pub slow_watches: u64,
+    /// Open streams of watches.
+    pub watch_streams: u64,
+    /// Events that were passed to clients.
+    pub events_sent: u64,
+    /// The leases in the store.
+    pub leases: u64,
+    /// Leases that this node has ended as the leader, because their time was over.
+    pub leases_expired: u64,
+    /// The requests to the port for etcd's API, for each code of gRPC in the order of their numbers.
+    pub requests: Vec<(Code, u64)>,
+}
+
+impl Services {
+    /// A reader of the counters.
+    #[must_use]
+    pub fn monitor(&self) -> ServicesMonitor {
+        ServicesMonitor(Arc::downgrade(&self.0))
+    }
+
+    /// Counts a request to the port when the result is dropped.
+    pub(in crate::kv) fn count_request(&self) -> CountedRequest<'_> {
+        CountedRequest::new(&self.0.counters)
+    }
+}
+
+impl ServicesMonitor {
+    /// The current values, which are read one after the other. `None` once the services have ended.
+    #[must_use]
+    pub fn status(&self) -> Option<ServicesStatus> {
+        let state = self.0.upgrade()?;
+        let (counters, read) = (&state.counters, |it: &AtomicU64| it.load(Ordering::Relaxed));
+        let (watches, current) = (counters.watches.used(), state.hub.current_watches());
+        Some(ServicesStatus {
+            watches: watches as u64,
+            slow_watches: watches.saturating_sub(current) as u64,
+            watch_streams: counters.watch_streams.used() as u64,
+            events_sent: read(&counters.events_sent),
+            leases: state.reader.tables(|tables| tables.leases.len()) as u64,
+            leases_expired: read(&counters.leases_expired),
+            requests: (0..).map(Code::from).zip(counters.requests.iter().map(read)).collect(),
+        })
+    }
+}

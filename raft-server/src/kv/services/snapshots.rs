@@ -1,0 +1,111 @@
+//! The method Snapshot: the store as a file that etcd restores.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::{Stream, stream};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use super::budgets::SNAPSHOTS_MAX;
+use super::caller::{Authorized, Caller};
+use super::state::Services;
+use crate::kv::access::{Denied, Grants};
+use crate::kv::messages::etcd::{Empty, SnapshotResponse};
+use crate::kv::messages::{Code, Error};
+use crate::kv::state_machine::{EtcdSnapshotError, ExportedFile, Waiting};
+
+/// How long a file is kept for a client that receives nothing.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
+
+type Parts = mpsc::Sender<SnapshotResponse>;
+
+impl Services {
+    /// The state of this member as a snapshot file of etcd, in parts. The first one follows once the whole file is
+    /// on the disk of this node, and the last one is its hash. It needs no quorum.
+    pub async fn snapshot(
+        &self,
+        caller: &Caller,
+        _: Empty,
+    ) -> Result<impl Stream<Item = Result<SnapshotResponse, Error>> + Send + use<>, Error> {
+        self.prepare_read(true).await?;
+        if self.0.node.leadership().leader.is_some() {
+            // A member that cannot catch up may hold the last copy of the data.
+            let _ = self.read_barrier().await;
+        }
+        let authorized = self.permit(caller, may_save).await?;
+        let place = self.0.budgets.snapshots.take(1).ok_or_else(|| {
+            let text = format!("this member is saving {SNAPSHOTS_MAX} snapshots: try again later");
+            Error::new(Code::ResourceExhausted, text)
+        })?;
+        let (parts, receiver) = mpsc::channel(1);
+        let (services, caller) = (self.clone(), caller.clone());
+        // A task of its own removes the file, also while the stream is not read.
+        let task = tokio::spawn(async move {
+            let _place = place;
+            let mut file = Some(services.write_snapshot(&parts).await?);
+            let sent = services.send_snapshot(&mut file, (&caller, &authorized), &parts).await;
+            services.0.threads.block_on(move || drop(file)).await;
+            sent
+        });
+        Ok(stream::try_unfold((receiver, task), |(mut receiver, task)| async move {
+            match receiver.recv().await {
+                Some(part) => Ok(Some((part, (receiver, task)))),
+                None => task.await.unwrap_or(Err(Error::STOPPED)).map(|()| None),
+            }
+        }))
+    }
+
+    async fn write_snapshot(&self, parts: &Parts) -> Result<ExportedFile, Error> {
+        let space = self.0.config.space.as_ref();
+        // Just above the reserve, the next flush would stop all writes.
+        let reserve_bytes = space.map_or(0, |space| space.report().reserve_bytes.saturating_mul(2));
+        let (reader, waiting) = (self.0.reader.clone(), Waiting::default());
+        let observed = waiting.clone();
+        let mut written =
+            pin!(self.0.threads.block_on(move || reader.export(reserve_bytes, &observed)));
+        let written = tokio::select! {
+            file = &mut written => file,
+            () = parts.closed() => {
+                waiting.end();
+                written.await
+            }
+        };
+        written.ok_or(Error::STOPPED)?.map_err(|error| failure(&error))
+    }
+
+    /// Leaves the file to the caller, unless the runtime shuts down.
+    async fn send_snapshot(
+        &self,
+        file: &mut Option<ExportedFile>,
+        (caller, authorized): (&Caller, &Authorized),
+        parts: &Parts,
+    ) -> Result<(), Error> {
+        while let Some(mut taken) = file.take() {
+            let read = self.0.threads.block_on(move || (taken.next_part(), taken));
+            let (part, taken) = read.await.ok_or(Error::STOPPED)?;
+            *file = Some(taken);
+            let Some((blob, remaining_bytes)) = part.map_err(|error| failure(&error))? else {
+                break;
+            };
+            may_save(&self.authorize_again(caller, authorized)?.grants)?;
+            let response = SnapshotResponse { header: None, remaining_bytes, blob };
+            if !matches!(timeout(IDLE_TIME_MAX, parts.send(response)).await, Ok(Ok(()))) {
+                let text = format!("no part of the snapshot was received for {IDLE_TIME_MAX:?}");
+                return Err(Error::new(Code::DeadlineExceeded, text));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The file has all keys, and the hashes of all passwords.
+fn may_save(grants: &Grants) -> Result<(), Denied> {
+    grants.permit_administration("save a snapshot").and_then(|()| grants.permit_snapshot())
+}
+
+fn failure(error: &EtcdSnapshotError) -> Error {
+    let is_full = matches!(error, EtcdSnapshotError::NoSpace { .. });
+    let code = if is_full { Code::ResourceExhausted } else { Code::Unavailable };
+    Error::new(code, format!("the snapshot was not saved: {error}"))
+}

@@ -1,0 +1,21 @@
+//! Snapshot files of etcd: a database of bbolt, followed by its SHA-256.
+//!
+//! etcd keeps versions in the order of their revisions, and this store in the order of their keys. So both
+//! directions sort, in temporary files.
+
+mod bolt;
+mod error;
+mod export;
+mod import;
+mod imported_state;
+mod schema;
+mod scratch;
+mod sorter;
+#[cfg(test)]
+mod tests;
+
+pub use error::EtcdSnapshotError;
+pub use import::EtcdSnapshot;
+pub use imported_state::{ImportedState, ImportedSummary};
+
+pub(in crate::kv) use export::ExportedFile;

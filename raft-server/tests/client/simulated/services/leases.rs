@@ -1,0 +1,124 @@
+//! Clients that keep a lease alive for a while, and observe when its key is deleted.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use raft_server::kv::messages::etcd::{LeaseGrantRequest, LeaseRequest, PutRequest};
+use raft_server::kv::state_machine::{KeyRange, QueryResultBody, RangeRequest};
+use tokio::time::timeout;
+
+use super::Run;
+use crate::client::simulated::virtual_time::pass;
+
+const TTL: Duration = Duration::from_secs(2);
+/// Without faults a lease ends at most so much later: an election timeout, 50 ms, and a write.
+const DELAY_MAX: Duration = Duration::from_millis(300 + 50 + 200);
+/// The time between two looks at the stores.
+const INTERVAL: Duration = Duration::from_millis(20);
+
+/// A lease with one key.
+struct Lease {
+    id: i64,
+    key: Bytes,
+    /// Of the key.
+    revision: u64,
+    /// When its grant was sent.
+    requested: Duration,
+}
+
+impl Run {
+    pub(super) async fn hold_leases(self: Arc<Self>) {
+        while !self.shared.faults_ended() {
+            if let Ok(Some(lease)) = timeout(TTL / 2, self.grant()).await {
+                let (renewed, deleted) = tokio::join!(self.renew(&lease), self.deletion(&lease));
+                self.require_time(renewed, deleted);
+                self.count("expiry");
+            }
+            pass(self.shared.millis(10..100)).await;
+        }
+    }
+
+    pub(super) async fn hold_lease_without_faults(&self) {
+        let leader = self.nodes.leader();
+        let Some(lease) = self.grant().await else { return };
+        let granted = self.shared.elapsed();
+        let deleted = self.deletion(&lease).await;
+        self.require_time(lease.requested, deleted);
+        if self.nodes.leader() == leader {
+            self.count("expiry without faults");
+            if deleted > granted + TTL + DELAY_MAX {
+                let observed = format!("granted at {granted:?}, ended at {deleted:?}");
+                self.shared.violate("no lease expires late", &observed);
+            }
+        }
+    }
+
+    fn require_time(&self, renewed: Duration, ended: Duration) {
+        if ended < renewed + TTL {
+            let observed = format!("renewed at {renewed:?}, ended at {ended:?}");
+            self.shared.violate("no lease expires early", &observed);
+        }
+    }
+
+    async fn grant(&self) -> Option<Lease> {
+        let requested = self.shared.elapsed();
+        let granted = self.at_any_node(async |services| {
+            let request = LeaseGrantRequest { ttl: TTL.as_secs().cast_signed(), id: 0 };
+            let id = services.lease_grant(&self.caller, request).await.ok()?.id;
+            let key = Bytes::from(format!("lease/{id}"));
+            let put = PutRequest { key: key.clone(), lease: id, ..Default::default() };
+            let revision = services.put(&self.caller, put).await.ok()?.header?.revision;
+            Some(Lease { id, key, revision: revision.unsigned_abs(), requested })
+        });
+        granted.await.flatten()
+    }
+
+    /// Returns when the last renewal that succeeded was sent.
+    async fn renew(&self, lease: &Lease) -> Duration {
+        let mut renewed = lease.requested;
+        while !self.shared.faults_ended() && !self.shared.one_in(12) {
+            // Some arrive at about the time at which the lease ends.
+            let pause = if self.shared.one_in(6) { 1_950..2_100 } else { 0..700 };
+            pass(self.shared.millis(pause)).await;
+            // A client that gives up soon can keep its lease at another node.
+            let time_max =
+                self.shared.millis(if self.shared.one_in(4) { 1_000..6_000 } else { 200..600 });
+            let sent = self.shared.elapsed();
+            let renewal = self.at_any_node(async |services| {
+                let requests = stream::iter([Ok(LeaseRequest { id: lease.id })]);
+                let mut responses = pin!(services.lease_keep_alive(self.caller.clone(), requests));
+                timeout(time_max, responses.next()).await.ok()??.ok()
+            });
+            match renewal.await.flatten() {
+                Some(response) if response.ttl > 0 => {
+                    renewed = sent;
+                    self.count("renewal");
+                }
+                Some(_) => {
+                    self.require_time(renewed, self.shared.elapsed());
+                    self.count("late renewal");
+                    break;
+                }
+                None => {}
+            }
+        }
+        renewed
+    }
+
+    /// Returns when a node first shows that the key is gone.
+    async fn deletion(&self, lease: &Lease) -> Duration {
+        let request = RangeRequest::new(KeyRange::Key(lease.key.clone()));
+        let is_gone = |node| {
+            let result = self.nodes.reader(node)?.range(&request).unwrap();
+            let QueryResultBody::Range(range) = result.body else { panic!("{result:?}") };
+            Some(result.revision.get() >= lease.revision && range.kvs.is_empty())
+        };
+        while !self.nodes.ids().into_iter().any(|node| is_gone(node) == Some(true)) {
+            pass(INTERVAL).await;
+        }
+        self.shared.elapsed()
+    }
+}

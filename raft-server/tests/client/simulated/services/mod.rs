@@ -1,0 +1,156 @@
+//! Watches and leases under the faults of a run. Each call goes to a random node.
+//!
+//! In addition to the planned faults, leaders are paused and hand over. The services of a paused node keep running,
+//! and take it for the leader still.
+//!
+//! - Every revision has events, so a watch of all keys must see consecutive revisions, whichever node it continues
+//!   at. They fit the version before and the writes that were acknowledged.
+//! - Every other watch sees exactly its part of these events, and progress skips none of them.
+//! - No key is deleted before the time of its lease has passed since its last renewal was sent. Without renewals it
+//!   is deleted, and without faults in the stated time.
+
+mod history;
+mod leases;
+mod watchers;
+mod writers;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use raft_core::{NodeId, Prng};
+use raft_server::kv::access::Access;
+use raft_server::kv::services::{Caller, Services};
+use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
+use tempfile::TempDir;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use self::history::History;
+use self::writers::Workload;
+use super::faults::{Fault, Faults, join};
+use super::nodes::{Certificates, NODES, Nodes, client_ip};
+use super::virtual_time::pass;
+
+/// What the runs must reach together.
+pub(super) const SITUATIONS: [&str; 11] = [
+    "event",
+    "progress",
+    "compacted watch",
+    "watch from the next change",
+    "renewal",
+    "late renewal",
+    "expiry",
+    "expiry without faults",
+    "paused leader",
+    "transfer",
+    "snapshot",
+];
+/// After the faults, all is done in this time.
+const END_MAX: Duration = Duration::from_secs(30);
+
+struct Run {
+    shared: Arc<Shared>,
+    nodes: Arc<Nodes>,
+    caller: Caller,
+    workload: Workload,
+    history: Mutex<History>,
+    situations: Mutex<BTreeMap<String, u64>>,
+}
+
+pub(super) async fn run_in(
+    shared: &Arc<Shared>,
+    prng: &mut Prng,
+    plan: Vec<Fault>,
+    stores: &TempDir,
+) -> BTreeMap<String, u64> {
+    let network = LossyUdp::new(Arc::clone(shared), Conditions::random(prng));
+    let mut nodes = Nodes::new(shared, &network, &Certificates::new(), stores, !prng.one_in(4));
+    if prng.one_in(3) {
+        nodes.keep_small_logs();
+    }
+    nodes.services.progress_interval = Duration::from_millis(300);
+    if prng.one_in(2) {
+        nodes.services.limits.event_bytes_max = 600;
+    }
+    let nodes = Arc::new(nodes);
+    for node in nodes.ids() {
+        nodes.start(node).await;
+    }
+    let run = Arc::new(Run {
+        shared: Arc::clone(shared),
+        nodes: Arc::clone(&nodes),
+        caller: Caller::new(Access::default().grants_without_certificate(), client_ip(1), true),
+        workload: Workload::random(prng),
+        history: Mutex::default(),
+        situations: Mutex::default(),
+    });
+    // The store is upgraded while all members run.
+    for _ in 0..20 {
+        run.write().await;
+    }
+    let (mut writers, mut watchers) = (JoinSet::new(), JoinSet::new());
+    for _ in 0..3 {
+        writers.spawn(Arc::clone(&run).write_all());
+        writers.spawn(Arc::clone(&run).hold_leases());
+        watchers.spawn(Arc::clone(&run).watch_all());
+    }
+    if !prng.one_in(3) {
+        writers.spawn(Arc::clone(&run).disturb_leaders());
+    }
+    Faults::new(Arc::clone(shared), network.clone(), Arc::clone(&nodes)).cause(plan).await;
+    shared.end_faults();
+    network.set_conditions(Conditions::GOOD);
+    let end = async {
+        join(shared, &mut writers).await;
+        nodes.agree().await;
+        run.hold_lease_without_faults().await;
+        nodes.agree().await;
+        let last = nodes.reader(NodeId(1)).unwrap().revision().get();
+        run.history().last_revision = Some(last.try_into().unwrap());
+        join(shared, &mut watchers).await;
+    };
+    if timeout(END_MAX, end).await.is_err() {
+        shared.violate("leases expire and watches catch up after the faults", &nodes.revisions());
+    }
+    if let Err((rule, observed)) = run.history().check() {
+        shared.violate(rule, &observed);
+    }
+    (0..shared.statistics().snapshots).for_each(|_| run.count("snapshot"));
+    std::mem::take(&mut *run.situations.lock().unwrap())
+}
+
+impl Run {
+    fn any_node(&self) -> NodeId {
+        NodeId(1 + self.shared.below(NODES))
+    }
+
+    /// `None` if the node is down, or crashes meanwhile.
+    async fn at_any_node<T>(&self, call: impl AsyncFnOnce(Services) -> T) -> Option<T> {
+        self.nodes.call(self.any_node(), call).await
+    }
+
+    fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().unwrap()
+    }
+
+    fn count(&self, situation: &str) {
+        *self.situations.lock().unwrap().entry(situation.to_owned()).or_default() += 1;
+    }
+
+    async fn disturb_leaders(self: Arc<Self>) {
+        loop {
+            pass(self.shared.millis(200..2_000)).await;
+            if self.shared.faults_ended() {
+                return;
+            }
+            let Some((_, leader)) = self.nodes.leader() else { continue };
+            if self.shared.one_in(3) {
+                self.count("paused leader");
+                self.nodes.pause(leader, self.shared.millis(100..4_000)).await;
+            } else if self.nodes.transfer(leader).await {
+                self.count("transfer");
+            }
+        }
+    }
+}

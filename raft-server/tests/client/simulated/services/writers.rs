@@ -1,0 +1,96 @@
+//! Clients that put, delete and compact, and record what is acknowledged.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raft_core::Prng;
+use raft_server::kv::messages::etcd::request_op::Request;
+use raft_server::kv::messages::etcd::{
+    CompactionRequest, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest,
+};
+use raft_server::kv::services::Services;
+use tokio::time::timeout;
+
+use super::Run;
+use super::history::Written;
+use crate::client::simulated::virtual_time::pass;
+
+const KEYS: u64 = 8;
+
+/// What the writes of runs differ in.
+pub(super) struct Workload {
+    writes_per_compaction: u64,
+    /// Added to some values, so that the history is read in several parts.
+    padding_bytes: usize,
+}
+
+impl Workload {
+    pub(super) fn random(prng: &mut Prng) -> Self {
+        Self {
+            writes_per_compaction: *prng.pick(&[20, 100, 500]),
+            padding_bytes: *prng.pick(&[0, 0, 3_000]),
+        }
+    }
+}
+
+impl Run {
+    pub(super) async fn write_all(self: Arc<Self>) {
+        while !self.shared.faults_ended() {
+            // Writes continue while one node is away, so that it falls behind.
+            let _ = timeout(self.shared.millis(100..800), self.write()).await;
+            pass(self.shared.millis(1..60)).await;
+        }
+    }
+
+    pub(super) async fn write(&self) {
+        self.at_any_node(async |services| {
+            let acknowledged = match self.shared.below(10) {
+                0 => self.delete(&services).await,
+                1 | 2 => self.put_several(&services).await,
+                _ => self.put(&services).await,
+            };
+            let Some((revision, written)) = acknowledged else { return };
+            self.history().acknowledged.insert(revision, written);
+            if self.shared.one_in(self.workload.writes_per_compaction) {
+                self.history().compactions.insert(revision);
+                let compaction = CompactionRequest { revision, physical: false };
+                let _ = services.compact(&self.caller, compaction).await;
+            }
+        })
+        .await;
+    }
+
+    async fn put(&self, services: &Services) -> Option<(i64, Written)> {
+        let put = self.put_of(self.shared.below(KEYS));
+        let revision = services.put(&self.caller, put.clone()).await.ok()?.header?.revision;
+        Some((revision, vec![(put.key, put.value)]))
+    }
+
+    /// Events are in the order of the operations, which is not that of the keys.
+    async fn put_several(&self, services: &Services) -> Option<(i64, Written)> {
+        let first = self.shared.below(KEYS);
+        let puts = [0, 5, 2].map(|step| self.put_of((first + step) % KEYS));
+        let written = puts.clone().map(|put| (put.key, put.value)).into();
+        let success = puts.map(|put| RequestOp { request: Some(Request::RequestPut(put)) }).into();
+        let txn = TxnRequest { success, ..Default::default() };
+        Some((services.txn(&self.caller, txn).await.ok()?.header?.revision, written))
+    }
+
+    async fn delete(&self, services: &Services) -> Option<(i64, Written)> {
+        let key = key(self.shared.below(KEYS));
+        let delete = DeleteRangeRequest { key, range_end: "key0".into(), prev_kv: true };
+        let response = services.delete_range(&self.caller, delete).await.ok()?;
+        let written = response.prev_kvs.into_iter().map(|kv| (kv.key, Bytes::new())).collect();
+        (response.deleted > 0).then_some((response.header?.revision, written))
+    }
+
+    fn put_of(&self, number: u64) -> PutRequest {
+        let padding = if self.shared.one_in(16) { self.workload.padding_bytes } else { 0 };
+        let value = self.shared.below(u64::MAX).to_string() + &".".repeat(padding);
+        PutRequest { key: key(number), value: value.into(), ..Default::default() }
+    }
+}
+
+fn key(number: u64) -> Bytes {
+    format!("key/{number}").into()
+}

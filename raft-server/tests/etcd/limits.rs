@@ -1,0 +1,43 @@
+//! What one client may hold, and how large a response of a watch is.
+
+use serde_json::{Value, json};
+
+use super::nodes::{Nodes, PLAIN, bytes};
+
+#[test]
+fn client_has_no_more_leases_and_watches_than_its_limits() {
+    let mut nodes = Nodes::new(1, &format!("{PLAIN}limit_leases = 1\nlimit_watches = 2\n"));
+    nodes.cluster.start(1);
+    nodes.wait_until_ready(1);
+    let grant = |id| nodes.post(1, "lease/grant", &json!({ "ID": id, "TTL": 600 })).0;
+    assert_eq!([grant(1), grant(2)], [200, 429]);
+    nodes.ok(1, "lease/revoke", &json!({ "ID": 1 }));
+    assert_eq!(grant(2), 200);
+    // The stream counts as one.
+    let create = json!({ "create_request": { "key": bytes("a") } }).to_string();
+    let mut watch = nodes.send(1, "POST /v3/watch HTTP/1.0", &create.repeat(2));
+    assert_eq!((watch.status(), &watch.next()["result"]["canceled"]), (200, &Value::Null));
+    let reason = watch.next()["result"]["cancel_reason"].to_string();
+    assert!(reason.contains("raise limit_watches"), "{reason}");
+}
+
+/// A client may accept no message that is much larger than a request.
+#[test]
+fn large_revision_arrives_in_fragments_if_the_watch_requests_them() {
+    let nodes = Nodes::started(1);
+    let value = bytes(&"v".repeat(800_000));
+    for key in ["k1", "k2", "k3"] {
+        nodes.ok(1, "kv/put", &json!({ "key": bytes(key), "value": value }));
+    }
+    let (key, end) = (bytes("k"), bytes("l"));
+    let create = json!({ "key": key, "range_end": end, "prev_kv": true, "fragment": true });
+    let mut watch = nodes.call(1, "", "watch", &json!({ "create_request": create }));
+    let _created = (watch.status(), watch.next());
+    nodes.ok(1, "kv/deleterange", &json!({ "key": key, "range_end": end }));
+    let mut next = || {
+        let result = watch.next()["result"].take();
+        (result["events"].as_array().unwrap().len(), result["fragment"] == true)
+    };
+    assert_eq!(next(), (2, true));
+    assert_eq!(next(), (1, false));
+}
