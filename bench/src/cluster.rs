@@ -57,6 +57,8 @@ pub struct Setup {
     pub spares: usize,
     /// The disks of the nodes; `None` if they are those of this machine.
     pub machine_faults: Option<MachineFaults>,
+    /// Whether the nodes serve etcd's API.
+    pub has_etcd_port: bool,
 }
 
 /// How the nodes of a cluster reach each other.
@@ -82,6 +84,7 @@ impl Setup {
             nodes: 3,
             spares: 0,
             machine_faults: None,
+            has_etcd_port: false,
         }
     }
 
@@ -100,6 +103,7 @@ struct Node {
     log: PathBuf,
     peer_address: String,
     client_address: String,
+    etcd_address: Option<SocketAddr>,
     process: Option<Child>,
 }
 
@@ -111,17 +115,20 @@ struct Ports {
     /// Where it listens for them: the same, or behind its proxy.
     listen_peer: SocketAddr,
     client: SocketAddr,
+    etcd: Option<SocketAddr>,
 }
 
 impl Ports {
     /// The reservation holds the ports of nodes that are started later.
-    fn reserve(nodes: usize, proxied: bool) -> anyhow::Result<(Vec<Self>, LoopbackPorts)> {
-        let reserved = LoopbackPorts::reserve(3 * nodes, 0)?;
+    fn reserve(setup: &Setup) -> anyhow::Result<(Vec<Self>, LoopbackPorts)> {
+        let (nodes, proxied) = (setup.nodes + setup.spares, !matches!(setup.links, Links::Direct));
+        let reserved = LoopbackPorts::reserve(3 * nodes, nodes * usize::from(setup.has_etcd_port))?;
         let addresses: Vec<SocketAddr> = reserved.udp().collect();
-        let ports = addresses.chunks_exact(3).map(|own| Self {
+        let ports = addresses.chunks_exact(3).enumerate().map(|(place, own)| Self {
             peer: own[0],
             listen_peer: if proxied { own[1] } else { own[0] },
             client: own[2],
+            etcd: reserved.tcp().nth(place),
         });
         Ok((ports.collect(), reserved))
     }
@@ -146,8 +153,7 @@ impl Cluster {
         };
         let client = PeerIdentity::Client { cluster: CLUSTER, name: "load".to_owned() };
         let tls = TlsIdentity::load(&issue(&client, "client")?)?;
-        let is_proxied = !matches!(setup.links, Links::Direct);
-        let (ports, reserved) = Ports::reserve(setup.nodes + setup.spares, is_proxied)?;
+        let (ports, reserved) = Ports::reserve(setup)?;
         let routes: Vec<_> = ports.iter().map(|own| (own.peer, own.listen_peer)).collect();
         let proxies = match &setup.links {
             Links::Direct => None,
@@ -169,6 +175,7 @@ impl Cluster {
                 log: dir.join(format!("node{id}.log")),
                 peer_address: own.peer.to_string(),
                 client_address: own.client.to_string(),
+                etcd_address: own.etcd,
                 process: None,
             });
         }
@@ -223,6 +230,12 @@ impl Cluster {
     /// The client address of a node.
     pub fn client_address(&self, place: usize) -> anyhow::Result<SocketAddr> {
         Ok(self.nodes[place].client_address.parse()?)
+    }
+
+    /// The address of a node for clients of etcd, if it has one.
+    #[must_use]
+    pub fn etcd_address(&self, place: usize) -> Option<SocketAddr> {
+        self.nodes[place].etcd_address
     }
 
     /// The address at which the other nodes reach a node.
@@ -412,6 +425,7 @@ fn config_text(setup: &Setup, id: u64, nodes: &[Ports], files: &TlsFiles) -> Str
     );
     if let Some(own) = usize::try_from(id - 1).ok().and_then(|place| nodes.get(place)) {
         text += &format!("listen_peer = \"{}\"\n", own.listen_peer);
+        text.extend(own.etcd.map(|etcd| format!("listen_etcd = \"{etcd}\"\n")));
     }
     for ((member, Ports { peer, client, .. }), place) in (1..).zip(nodes).zip(0..) {
         // A node that is added later names itself and the first members.

@@ -1,10 +1,12 @@
 //! Runs a cluster of `raft-server` processes while faults of many kinds happen at the same time, and checks
-//! that no acknowledged write is lost and that the history of the clients is linearizable.
+//! that no acknowledged write is lost, that the history of the clients is linearizable, that watches miss nothing,
+//! and that leases end in time.
 //!
 //! The seed determines which faults happen and when. What the processes make of them also depends on the
 //! machine: a run with the same seed is similar, not equal.
 
 mod clients;
+mod etcd;
 mod faults;
 mod links;
 mod nodes;
@@ -71,7 +73,7 @@ fn main() -> anyhow::Result<ExitCode> {
         }
     };
 
-    let violations = violations(&finished);
+    let violations = violations(&finished, time);
     print(&report::summary(&finished, &violations));
     if violations.is_empty() {
         return Ok(ExitCode::SUCCESS);
@@ -90,8 +92,8 @@ async fn interruption() -> anyhow::Result<()> {
     }
 }
 
-/// Why the run has ended early, and what the data of the members contradicts.
-fn violations(finished: &Finished) -> Vec<Violation> {
+/// Why the run has ended early, what the data of the members contradicts, and what is wrong with watches and leases.
+fn violations(finished: &Finished, time: Duration) -> Vec<Violation> {
     let failure = finished.failure.iter().map(|error| Violation::new(format!("{error:#}")));
     let mut violations: Vec<Violation> = failure.collect();
     let mut compared = Vec::new();
@@ -112,5 +114,6 @@ fn violations(finished: &Finished) -> Vec<Violation> {
     if compared.len() > 1 {
         violations.push(Violation::new(format!("the data of the members differs: {compared:?}")));
     }
+    violations.extend(finished.etcd.iter().flat_map(|etcd| etcd.violations(&finished.calls, time)));
     violations
 }

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use bench::cluster::Cluster;
 use fastrand::Rng;
 use raft_core::{Incarnation, NodeId};
@@ -40,6 +41,7 @@ pub(crate) struct Nodes {
 pub(crate) struct NodeAddresses {
     pub(crate) peer: String,
     pub(crate) client: String,
+    pub(crate) etcd: SocketAddr,
     data_directory: PathBuf,
 }
 
@@ -62,6 +64,7 @@ impl Nodes {
             Ok(NodeAddresses {
                 peer: cluster.peer_address(place).to_owned(),
                 client: cluster.client_address(place)?.to_string(),
+                etcd: cluster.etcd_address(place).context("the nodes have no etcd port")?,
                 data_directory: cluster.data_directory(place).to_owned(),
             })
         };

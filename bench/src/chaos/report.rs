@@ -34,6 +34,7 @@ pub(crate) fn summary(finished: &Finished, violations: &[Violation]) -> String {
     }
     let count =
         |wanted: fn(&Call) -> bool| finished.calls.iter().filter(|call| wanted(call)).count();
+    text.extend(finished.etcd.iter().map(|etcd| etcd.summary() + "\n"));
     text += &format!(
         "{} calls: {} writes, {} reads, {} refused, {} with an unknown outcome; {} snapshots received\n\
          after the faults: a write within {:.1} s, all members agree within {:.1} s\n\

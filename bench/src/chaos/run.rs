@@ -13,6 +13,7 @@ use raft_server::kv::client::Retry;
 use tokio::task::JoinSet;
 
 use crate::clients::{RecordedClient, Workload};
+use crate::etcd::{self, EtcdClients, Observations};
 use crate::faults::Faults;
 use crate::links::DisturbedLinks;
 use crate::nodes::Nodes;
@@ -43,6 +44,8 @@ pub(crate) struct Parameters {
 #[derive(Debug)]
 pub(crate) struct Finished {
     pub(crate) calls: Vec<Call>,
+    /// `None` if the watchers or the holders of leases have not come to an end.
+    pub(crate) etcd: Option<Observations>,
     pub(crate) faults: Vec<PastFault>,
     pub(crate) recovery: RecoveryTimes,
     /// Why the run has ended early, if it has.
@@ -61,7 +64,8 @@ pub(crate) async fn run(parameters: Parameters, directory: &Path) -> anyhow::Res
         .inspect_err(|error| print(&format!("without faults of machines: {error:#}")))
         .ok();
     let cluster = Cluster::start(&Setup {
-        keys: SMALL_LOG.to_owned(),
+        keys: [SMALL_LOG, etcd::SETTINGS].concat(),
+        has_etcd_port: true,
         nodes: MEMBERS,
         spares: SPARES,
         links: Links::Disturbed(Arc::clone(&links) as _),
@@ -85,12 +89,18 @@ pub(crate) async fn run(parameters: Parameters, directory: &Path) -> anyhow::Res
     let timeline = Arc::new(Timeline::new(begun, &directory.join("faults.log"))?);
     let faults = Faults { nodes, links, machines, operators, timeline };
 
+    let etcd = EtcdClients::start(Arc::clone(&faults.nodes), begun, seed).await?;
     let workload = Workload::start(workload, &mut Rng::with_seed(seed));
     let mut recovery = RecoveryTimes::default();
     let periods = periods(&faults, &probe, parameters, begun + time, &mut recovery).await;
     let clients = workload.stop().await;
-    let stopped = stop(&faults).await;
-    let (data, failure) = match (periods.and(clients), stopped) {
+    let resumed = faults.end_all().await;
+    let (etcd, etcd_ended) = match etcd.stop().await {
+        Ok(observations) => (Some(observations), Ok(())),
+        Err(error) => (None, Err(error)),
+    };
+    let stopped = stop(&faults.nodes).await;
+    let (data, failure) = match (periods.and(clients).and(resumed).and(etcd_ended), stopped) {
         (Ok(()), Ok(data)) => (data, None),
         (Err(error), Ok(data)) => (data, Some(error)),
         (Err(error), Err(_)) | (Ok(()), Err(error)) => (Vec::new(), Some(error)),
@@ -99,7 +109,7 @@ pub(crate) async fn run(parameters: Parameters, directory: &Path) -> anyhow::Res
     let log_of = |(_, log): &(String, PathBuf)| fs::read_to_string(log).unwrap_or_default();
     let received = logs.iter().map(|log| log_of(log).matches("snapshot received").count()).sum();
     let (calls, faults) = (recorder.calls(), faults.timeline.past_faults());
-    Ok(Finished { calls, faults, recovery, failure, data, snapshots_received: received })
+    Ok(Finished { calls, etcd, faults, recovery, failure, data, snapshots_received: received })
 }
 
 /// Runs periods until the deadline. An error is something that no correct cluster does.
@@ -151,9 +161,7 @@ async fn all_succeed(mut tasks: JoinSet<anyhow::Result<()>>) -> anyhow::Result<(
 }
 
 /// Waits until all members agree, and stops them. Returns their data directories.
-async fn stop(faults: &Faults) -> anyhow::Result<Vec<PathBuf>> {
-    faults.end_all().await?;
-    let nodes = &*faults.nodes;
+async fn stop(nodes: &Nodes) -> anyhow::Result<Vec<PathBuf>> {
     recovery::agrees(nodes).await?;
     let mut data = Vec::new();
     for place in nodes.members() {

@@ -5,7 +5,9 @@
 //! effect. So the source of raft-core has no trace of them, and one compilation is enough.
 
 mod copy;
+mod found;
 mod search;
+mod services;
 mod table;
 
 use std::path::{Path, PathBuf};

@@ -6,7 +6,9 @@ use std::process::{Command, ExitCode, Stdio};
 use anyhow::{Result, ensure};
 
 use crate::copy;
-use crate::table::Table;
+use crate::found::Found;
+use crate::services::ServerTests;
+use crate::table::{Mutant, Table};
 
 /// Which mistakes to try, and for how long.
 #[derive(clap::Args, Debug)]
@@ -16,14 +18,9 @@ pub(crate) struct Args {
     /// CPU time after which a mistake counts as not found, in seconds
     #[arg(long, default_value_t = 120)]
     seconds: u64,
-}
-
-/// What the schedules found, as the runner prints it.
-struct Found {
-    rule: String,
-    seed: u64,
-    events: u64,
-    cpu_seconds: f64,
+    /// Seeds after which a mistake in watches or leases counts as not found
+    #[arg(long, default_value_t = 500)]
+    service_seeds: u64,
 }
 
 /// Prints a table of the mistakes and of what found each. Fails if one was not found.
@@ -34,26 +31,36 @@ pub(crate) fn run(args: &Args, root: &Path, target: &Path) -> Result<ExitCode> {
     }
     let copied = target.join("mutants/listed");
     copy::make(root, &copied, &mut |file, text| table.change(file, text))?;
-    let status = Command::new("cargo")
-        .args(["build", "--release", "--quiet", "--package", "raft-testkit", "--example", "mutant"])
-        .arg("--manifest-path")
-        .arg(copied.join("Cargo.toml"))
+    let cargo = |command: &str| {
+        let mut cargo = Command::new("cargo");
+        cargo
+            .args([command, "--release", "--quiet", "--manifest-path"])
+            .arg(copied.join("Cargo.toml"));
         // With other flags than those of the repository the dependencies would be compiled again.
-        .current_dir(root)
-        .env("CARGO_TARGET_DIR", target)
-        .status()?;
-    ensure!(status.success(), "the copy with the mistakes does not compile");
+        cargo.current_dir(root).env("CARGO_TARGET_DIR", target);
+        cargo
+    };
+    let is_named = |mutant: &Mutant| args.names.is_empty() || args.names.contains(&mutant.name);
+    let named: Vec<_> = table.mutants.iter().enumerate().filter(|(_, it)| is_named(it)).collect();
+    if named.iter().any(|(_, mutant)| !mutant.in_services) {
+        let status =
+            cargo("build").args(["--package", "raft-testkit", "--example", "mutant"]).status()?;
+        ensure!(status.success(), "the copy with the mistakes does not compile");
+    }
+    let has_services = named.iter().any(|(_, mutant)| mutant.in_services);
+    let tests = has_services.then(|| ServerTests::build(cargo("test"))).transpose()?;
 
     let runner = target.join("release/examples/mutant");
-    let (mut tried, mut missed, mut times) = (0, 0, Vec::new());
+    let (tried, mut missed, mut times) = (named.len(), 0, Vec::new());
     println!("| mistake | found by | seed | events | CPU s |\n| --- | --- | --- | --- | --- |");
-    for (number, mutant) in table.mutants.iter().enumerate() {
-        if !args.names.is_empty() && !args.names.contains(&mutant.name) {
-            continue;
-        }
-        tried += 1;
-        match search(&runner, number, mutant.in_host, args.seconds)? {
+    for (number, mutant) in named {
+        let found = match tests.as_ref().filter(|_| mutant.in_services) {
+            Some(tests) => tests.search(number, args.service_seeds)?,
+            None => search(&runner, number, mutant.in_host, args.seconds)?,
+        };
+        match found {
             Some(Found { rule, seed, events, cpu_seconds }) => {
+                let events = events.map(|events| events.to_string()).unwrap_or_default();
                 println!("| {} | {rule} | {seed} | {events} | {cpu_seconds:.1} |", mutant.mistake);
                 times.push(cpu_seconds);
             }
@@ -94,7 +101,7 @@ fn search(runner: &Path, number: usize, in_host: bool, seconds: u64) -> Result<O
     Ok(Some(Found {
         rule: rule.to_owned(),
         seed: seed.parse()?,
-        events: events.parse()?,
+        events: Some(events.parse()?),
         cpu_seconds: cpu_seconds.parse()?,
     }))
 }
