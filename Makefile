@@ -12,6 +12,7 @@ SINCE ?= HEAD~1
 SEEDS ?= 2000
 PREFIX ?= $(or $(CARGO_HOME),$(HOME)/.cargo)
 PACKAGE_PREFIX ?= example
+BENCH_ARGS ?=
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 export CARGO_TARGET_DIR := $(TARGET_DIR)
 # RocksDB is compiled in few large pieces, in half the time. Builds by cargo alone reuse the result.
@@ -21,8 +22,8 @@ SERVER := $(TARGET_DIR)/release/raft-server
 
 .DEFAULT_GOAL := help
 .PHONY: help prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
-.PHONY: bench bench-peers bench-core-peers allocations endurance oversubscribed flame-graphs limits bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
-.PHONY: etcd-compare etcd-clients kubernetes patroni
+.PHONY: bench bench-peers etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
+.PHONY: etcd-compare etcd-clients etcd-migration kubernetes patroni
 
 help: ## What can be made
 	@echo "usage: make TARGET"
@@ -83,12 +84,18 @@ git-dependencies: build ## Build the examples of the documents outside of the ch
 bench: build ## Run every benchmark; figures also as JSON in bench/ of the target directory
 	@scripts/bench.sh
 
-bench-peers: build ## Measure raft-server and etcd side by side, in alternating turns
-	@scripts/bench_peers.sh "$(TARGET_DIR)"
+bench-peers: build ## Measure raft-server and etcd side by side, in alternating turns; takes BENCH_ARGS
+	@scripts/bench_peers.sh "$(TARGET_DIR)" $(BENCH_ARGS)
+
+etcd-sizes: prerequisites ## Serve 100,000 watchers, and end a lease with a million keys under load; takes BENCH_ARGS
+	$(CARGO) build --release --workspace --bin raft-server
+	cd bench/peers && CARGO_TARGET_DIR="$(TARGET_DIR)/peers" $(CARGO) run --release --bin etcd-sizes -- \
+		--server "$(SERVER)" $(BENCH_ARGS)
 
 bench-core-peers: build ## Measure raft-core and raft-rs side by side, in alternating turns
-	cd bench/peers && CARGO_TARGET_DIR="$(TARGET_DIR)/peers" $(CARGO) run --release --bin raft-rs-bench -- \
-		--core-bench "$(TARGET_DIR)/release/core-bench" --json "$(TARGET_DIR)/bench/core-peers.json"
+	cd bench/peers && CARGO_TARGET_DIR="$(TARGET_DIR)/peers" $(CARGO) run --release --features raft-rs \
+		--bin raft-rs-bench -- --core-bench "$(TARGET_DIR)/release/core-bench" \
+		--json "$(TARGET_DIR)/bench/core-peers.json"
 
 allocations: build ## Count the heap allocations of each write
 	"$(TARGET_DIR)/release/allocations-bench"
@@ -135,7 +142,11 @@ etcd-compare: prerequisites ## Send the same requests to raft-server and to etcd
 
 etcd-clients: prerequisites ## Run client libraries of etcd against raft-server
 	$(CARGO) build --release --workspace --bin raft-server
-	@scripts/etcd/clients.sh "$(SERVER)"
+	@BUILD_DIR="$(TARGET_DIR)/etcd-client" scripts/etcd/clients.sh "$(SERVER)"
+
+etcd-migration: prerequisites ## Move data from etcd to three nodes and back; compare it after each move
+	$(CARGO) build --release --workspace --bin raft-server
+	@scripts/etcd/migration.py "$(SERVER)"
 
 kubernetes: prerequisites ## Run the control plane of Kubernetes on three nodes; kill the leader under load
 	$(CARGO) build --release --workspace --bin raft-server

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures raft-server and etcd side by side. Installs Debian's etcd-server if no password is needed for
-# that, and names it otherwise.
+# that, and names it otherwise. Arguments after the target directory are those of peers-bench; try --help.
 set -euo pipefail
 
 target_dir="$1"

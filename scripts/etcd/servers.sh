@@ -37,12 +37,12 @@ clear_settings() {
     unset "${!ETCD_@}" "${!ETCDCTL_@}" "${!RAFT_@}" {http,https,all,grpc}_proxy {HTTP,HTTPS,ALL}_PROXY
 }
 
-# Starts three nodes in a new directory and sets `endpoints`. The first one has etcd's default port, 2379.
+# Starts nodes, three by default, in a new directory and sets `endpoints`. The first one has etcd's default port, 2379.
 start_cluster() {
-    local program="$1" directory="$2"
+    local program="$1" directory="$2" nodes="${3:-3}"
     mkdir -p "$directory"
     # With etcd's election timeout both have the same shortest TTL, and a busy machine causes no election.
-    RAFT_SERVER_ELECTION_TIMEOUT=1s "$program" dev --dir "$directory" --nodes 3 --base-port 2378 \
+    RAFT_SERVER_ELECTION_TIMEOUT=1s "$program" dev --dir "$directory" --nodes "$nodes" --base-port 2378 \
         >"$directory/dev.log" 2>&1 &
     await $! "$directory/dev.log" grep -qs 'export ETCDCTL_ENDPOINTS=' "$directory/dev.log"
     endpoints="$(sed -n 's/.*export ETCDCTL_ENDPOINTS=//p' "$directory/dev.log")"

@@ -8,18 +8,14 @@ import os
 import pytest
 
 NO_PIFPAF = "it suspends members, which it finds by the command line that the tool pifpaf gives etcd"
-NO_SNAPSHOT = "the method Snapshot is not implemented"
 EXPECTED_FAILURES = {
     "etcd3": {
         "test_get_key_serializable": NO_PIFPAF,
         "test_get_prefix_serializable": NO_PIFPAF,
         "test_member_list": "it wants the member names that the tool pifpaf gives, and peer URLs without TLS",
-        "test_snapshot": NO_SNAPSHOT,
         "test_user_pwd_auth": "it patches the module `etcdrpc`, which it cannot import, before it sends anything",
     },
-    "aetcd": {
-        "test_snapshot": NO_SNAPSHOT,
-    },
+    "aetcd": {},
 }
 CLIENT = os.environ["CLIENT"]
 

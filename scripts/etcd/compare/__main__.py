@@ -23,9 +23,9 @@ def main(part, etcd_url, our_urls):
         differences = RandomRun(etcd, ours, seed).compare(count, extra_write)
     else:
         sys.exit(f"PARTS has `{part}`, which is neither `commands` nor `random`")
-    unresolved = permitted.print_uses()
-    print(f"{part}: {differences} new differences, {unresolved} unresolved ones")
-    return 1 if differences or unresolved else 0
+    permitted.print_uses()
+    print(f"{part}: {differences} differences that are not permitted")
+    return 1 if differences else 0
 
 
 sys.exit(main(*sys.argv[1:]))

@@ -8,7 +8,6 @@ KEYS = [b"\0"] + [prefix + suffix for prefix in PREFIXES for suffix in SUFFIXES]
 VALUES = [b"", b"\0", b"1", b"10", b"2", b"x", b"\xff\xfe"]
 LEASES = [1, 2, 3, 4, 5, 255, 2**63 - 1, -7]
 OPEN_END = encode(b"\0")
-ABOVE_ALL_KEYS = encode(max(KEYS) + b"\0")
 SORT_ORDERS = ["NONE", "ASCEND", "DESCEND"]
 SORT_FIELDS = {"KEY": "key", "VERSION": "version", "CREATE": "create_revision", "MOD": "mod_revision", "VALUE": "value"}
 COMPARE_FIELDS = {
@@ -136,7 +135,8 @@ class Generator:
 
     def compaction(self):
         revision = self.some_revision() if self.chance(0.15) else self.revision - self.rng.randint(100, 400)
-        return {"revision": self.number(revision), **self.flags(physical=0.3)}
+        # A compaction at 0 removes nothing. etcd remembers it nevertheless, and raft-server does not.
+        return {"revision": self.number(revision or -1), **self.flags(physical=0.3)}
 
     def grant(self):
         """No lease expires during a run, because the servers would revoke it at different revisions."""

@@ -4,6 +4,7 @@ import base64
 import contextlib
 import http.client
 import json
+import socket
 
 TIMEOUT_SECONDS = 30
 # Their values differ between any two clusters. Whether they are present is still compared.
@@ -15,32 +16,51 @@ class Member:
 
     def __init__(self, url):
         self.url = url
-        self.connection = self.connect()
+        self.address = url.removeprefix("http://")
+        host, port = self.address.split(":")
+        # Not http.client, which takes more time for a request than the servers do.
+        self.socket = socket.create_connection((host, port), TIMEOUT_SECONDS)
+        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.input = self.socket.makefile("rb")
 
     def call(self, path, request):
         self.send(path, request)
         return self.receive()
 
     def send(self, path, request):
-        self.connection.request("POST", f"/v3/{path}", json.dumps(request).encode())
+        self.request(f"POST /v3/{path}", json.dumps(request))
+
+    def request(self, line, body=""):
+        head = f"{line} HTTP/1.1\r\nHost: {self.address}\r\nContent-Length: {len(body)}\r\n\r\n"
+        self.socket.sendall((head + body).encode())
 
     def receive(self):
-        response = self.connection.getresponse()
-        return {"status": response.status, "body": decode(response.read())}
+        status = self.input.readline()
+        if not status:
+            raise ConnectionError(f"{self.url} has closed the connection")
+        length = self.read_fields().get(b"content-length")
+        body = self.input.read(int(length)) if length else b"".join(self.read_chunks())
+        return {"status": int(status.split()[1]), "body": decode(body)}
+
+    def read_fields(self):
+        """Headers or trailers, in lower case."""
+        return dict(line.split(b":", 1) for line in iter(lambda: self.input.readline().strip().lower(), b""))
+
+    def read_chunks(self):
+        while length := int(self.input.readline(), 16):
+            yield self.input.read(length + 2)[:-2]
+        self.read_fields()
 
     def catch_up(self):
         """Returns once this member has applied every acknowledged write. Unlike a range, it needs no login."""
-        self.connection.request("GET", "/health?exclude=NOSPACE")
-        self.connection.getresponse().read()
+        self.request("GET /health?exclude=NOSPACE")
+        self.receive()
 
     def stream(self, path, request):
         """Yields the messages of a stream, on a connection of its own."""
-        with contextlib.closing(self.connect()) as connection:
+        with contextlib.closing(http.client.HTTPConnection(self.address, timeout=TIMEOUT_SECONDS)) as connection:
             connection.request("POST", f"/v3/{path}", json.dumps(request).encode())
             yield from map(decode, connection.getresponse())
-
-    def connect(self):
-        return http.client.HTTPConnection(self.url.removeprefix("http://"), timeout=TIMEOUT_SECONDS)
 
 
 def encode(data):
@@ -49,10 +69,13 @@ def encode(data):
 
 def decode(body):
     try:
-        return json.loads(body, object_hook=lambda fields: masked(fields, OWN_FIELDS))
+        return DECODER.decode(body.decode())
     except ValueError:
         return {"text": body.decode(errors="replace")}
 
 
 def masked(fields, names):
-    return fields | dict.fromkeys(names & fields.keys(), "*")
+    return fields if names.isdisjoint(fields) else fields | dict.fromkeys(names & fields.keys(), "*")
+
+
+DECODER = json.JSONDecoder(object_hook=lambda fields: masked(fields, OWN_FIELDS))

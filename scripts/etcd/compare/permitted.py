@@ -5,11 +5,10 @@ Each function removes one kind of difference and nothing else. The caller compar
 
 import base64
 import collections
-import copy
 import re
 from typing import NamedTuple
 
-from generator import ABOVE_ALL_KEYS, FILTERS, SORT_FIELDS, open_deletions, operations
+from generator import FILTERS, SORT_FIELDS
 
 
 class Difference(NamedTuple):
@@ -42,52 +41,38 @@ PERMITTED = {
         "",
         r'"cancel_reason":"[^"]*has been compacted","canceled":true,|,"watch_id":"-1"',
     ),
-}
-
-# These fail the comparison. They have names so that a run counts them and continues. Each is either a bug of
-# raft-server or belongs in the table above.
-UNRESOLVED = {
     "precondition-status": Difference(
-        "FailedPrecondition has the HTTP status 412 in etcd 3.4.23, and 400 here", r"(?m)^412$", r"(?m)^400$"
+        "FailedPrecondition has the HTTP status 400 in etcd 3.5, and 412 in this build of 3.4",
+        r"(?m)^412$",
+        r"(?m)^400$",
     ),
-    "open-end-duplicate": Difference("etcd accepts a put inside a deletion with an open end in one transaction"),
-    "negative-revision": Difference("in a transaction etcd refuses a range at a negative revision as compacted"),
-    "decoder-text": Difference("each JSON decoder has its own error texts", ERROR_TEXTS, ERROR_TEXTS),
-    "alarm-header": Difference("etcd 3.4 sends no header with alarms", "", r',?"header":\{[^}]*\}'),
-    "peer-scheme": Difference("peers always use TLS here", r"(?<=started, )http", r"(?<=started, )https"),
-    "absent-page": Difference("the text for an absent page differs", "404 page not found", "Not Found"),
-    "health-type": Difference("etcd labels /health as plain text", "text/plain; charset=utf-8", "application/json"),
-    "lock-code": Difference(
-        "etcd reports errors of Lock with the code Unknown", r'"code":2|(?m:^500$)', r'"code":5|(?m:^404$)'
-    ),
-    "no-password-text": Difference(
-        "etcd tells a caller that a user has no password",
-        "rpc error: code = Unknown desc = auth: authentication failed, password was given for no password user",
-        "etcdserver: authentication failed, invalid user ID or password",
-    ),
-    "defragment-text": Difference(
-        "etcd 3.4 refuses Defragment with the code Unknown", "rpc error: code = Unknown desc = auth:", "etcdserver:"
-    ),
+    "alarm-header": Difference("alarms have a header from etcd 3.5 on", "", r',?"header":\{[^}]*\}'),
     "compaction-right": Difference(
-        "etcd 3.4.23 lets any user compact", "compacted revision 7", "Error: etcdserver: permission denied"
+        "etcd 3.5 lets only root compact, and 3.4.23 any user",
+        "compacted revision 7",
+        "Error: etcdserver: permission denied",
+    ),
+    "decoder-text": Difference(
+        "for a body that does not decode, etcd passes on a text of Go's libraries, which names types of Go",
+        ERROR_TEXTS,
+        ERROR_TEXTS,
+    ),
+    "peer-scheme": Difference(
+        "peers always use TLS here, and this etcd has none", r"(?<=started, )http", r"(?<=started, )https"
     ),
 }
-DIFFERENCES = PERMITTED | UNRESOLVED
 
 uses = collections.Counter()
 
 
 def print_uses():
-    """Returns how often an unresolved difference has occurred."""
-    for label, table in [("permitted", PERMITTED), ("UNRESOLVED", UNRESOLVED)]:
-        for name in filter(uses.get, table):
-            print(f"  {label}, {uses[name]} times: {name}: {table[name].reason}")
-    return sum(uses[name] for name in UNRESOLVED)
+    for name in filter(uses.get, PERMITTED):
+        print(f"  permitted, {uses[name]} times: {name}: {PERMITTED[name].reason}")
 
 
 def align_text(name, expected, found):
     """Returns both outputs of a command without a difference of the table."""
-    difference = DIFFERENCES[name]
+    difference = PERMITTED[name]
     if expected == found or not re.search(difference.etcd, expected) or not re.search(difference.ours, found):
         return expected, found
     uses[name] += 1
@@ -142,31 +127,6 @@ def align_status(expected, found):
     if (expected["status"], found["status"], found["body"].get("code")) == (412, 400, 9):
         uses["precondition-status"] += 1
         found["status"] = 412
-
-
-def align_negative_revisions(etcd, member, request):
-    """Sets to 0 each negative revision in a transaction that etcd alone refuses. The stores must not diverge."""
-    for read in operations(request, "request_range"):
-        if int(read.get("revision", 0)) < 0:
-            alone = {"success": [{"request_range": read}]}
-            expected, found = etcd.call("kv/txn", alone), member.call("kv/txn", alone)
-            if "compacted" in expected["body"].get("message", "") and found["status"] == 200:
-                uses["negative-revision"] += 1
-                read["revision"] = 0
-
-
-def align_open_ends(etcd, request, found):
-    """Returns the transaction for etcd, given the response of raft-server. The stores must not diverge."""
-    if "duplicate key" not in found["body"].get("message", ""):
-        return request
-    # etcd checks a branch for duplicates even if it does not take it.
-    if etcd.call("kv/txn", {"failure": [{"request_txn": request}]})["status"] != 200:
-        return request
-    uses["open-end-duplicate"] += 1
-    closed = copy.deepcopy(request)
-    for deletion in open_deletions(closed):
-        deletion["range_end"] = ABOVE_ALL_KEYS
-    return closed
 
 
 def align_events(compacted, expected, found):

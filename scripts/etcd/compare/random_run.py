@@ -8,7 +8,7 @@ import json
 import random
 
 import permitted
-from generator import OPEN_END, Generator, open_deletions, operations, whole_range
+from generator import OPEN_END, Generator, operations, whole_range
 from members import encode
 
 REQUESTS_PER_WATCH = 250
@@ -50,17 +50,12 @@ class RandomRun:
 
     def exchange(self, path, request):
         member = self.rng.choice(self.ours)
-        permitted.align_negative_revisions(self.etcd, member, request)
         reads = [request, *operations(request, "request_range")]
         if path in LOCAL_PATHS or any(read.get("serializable") for read in reads):
             member.catch_up()
-        if open_deletions(request):
-            found = member.call(path, request)
-            expected = self.etcd.call(path, permitted.align_open_ends(self.etcd, request, found))
-        else:
-            self.etcd.send(path, request)
-            member.send(path, request)
-            expected, found = self.etcd.receive(), member.receive()
+        self.etcd.send(path, request)
+        member.send(path, request)
+        expected, found = self.etcd.receive(), member.receive()
         self.record(path, request, expected)
         if expected != found and not self.is_known(path, request, expected, found):
             self.report(member, path, request, expected, found)

@@ -1,0 +1,132 @@
+//! The calls of etcd's API over gRPC, in plain text.
+
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use prost::Message;
+use tokio::time::timeout;
+use tonic::client::Grpc;
+use tonic::codec::ProstCodec;
+use tonic::codegen::http::uri::PathAndQuery;
+use tonic::codegen::tokio_stream::{self, StreamExt};
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Request, Streaming};
+
+use crate::messages::{
+    Empty, Lease, LeaseGrant, LeaseTime, Operation, Put, Range, RangeResponse, Response, Status,
+    Txn, Watch, WatchRequest, WatchResponse,
+};
+
+/// The most operations that a transaction may have.
+pub const OPERATIONS_MAX: usize = 128;
+const CREATION_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// A connection that several clients can share.
+#[derive(Clone, Debug)]
+pub struct Connection(Channel);
+
+impl Connection {
+    /// Connects to a node.
+    pub async fn open(url: &str) -> anyhow::Result<Self> {
+        let endpoint = Endpoint::from_shared(url.to_owned())?.tcp_nodelay(true);
+        Ok(Self(endpoint.connect().await.with_context(|| format!("cannot connect to {url}"))?))
+    }
+
+    /// Whether the node is the leader.
+    pub async fn leads(&self) -> anyhow::Result<bool> {
+        let status: Status = self.call("/etcdserverpb.Maintenance/Status", Empty {}).await?;
+        Ok(status.header.is_some_and(|header| header.member_id == status.leader))
+    }
+
+    /// Sets a key. Returns the revision.
+    pub async fn put(&self, put: Put) -> anyhow::Result<i64> {
+        let response: Response = self.call("/etcdserverpb.KV/Put", put).await?;
+        Ok(response.header.unwrap_or_default().revision)
+    }
+
+    /// Sets keys at one revision, and returns that. Several keys take a transaction.
+    pub async fn put_all(&self, puts: Vec<Put>) -> anyhow::Result<i64> {
+        let puts = match <[Put; 1]>::try_from(puts) {
+            Ok([only]) => return self.put(only).await,
+            Err(puts) => puts,
+        };
+        let success = puts.into_iter().map(|put| Operation { request_put: Some(put) }).collect();
+        let response: Response = self.call("/etcdserverpb.KV/Txn", Txn { success }).await?;
+        Ok(response.header.unwrap_or_default().revision)
+    }
+
+    /// Reads keys.
+    pub async fn range(&self, range: Range) -> anyhow::Result<RangeResponse> {
+        self.call("/etcdserverpb.KV/Range", range).await
+    }
+
+    /// Opens a stream with at least one watch, and waits until all are created. No watched key may change meanwhile.
+    pub async fn watch(&self, watches: Vec<Watch>) -> anyhow::Result<Watches> {
+        let count = watches.len();
+        let requests = watches.into_iter().map(|it| WatchRequest { create_request: Some(it) });
+        let requests = Request::new(tokio_stream::iter(requests).chain(tokio_stream::pending()));
+        let mut grpc = Grpc::new(self.0.clone());
+        grpc.ready().await?;
+        let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
+        let response = grpc.streaming(requests, path, ProstCodec::default()).await?;
+        let mut stream = Watches(response.into_inner());
+        for _ in 0..count {
+            let response = timeout(CREATION_TIME_MAX, stream.next()).await;
+            let response = response.context("the server does not create a watch")??;
+            ensure!(response.created, "a response before all watches are created: {response:?}");
+        }
+        Ok(stream)
+    }
+
+    /// Grants a lease.
+    pub async fn grant(&self, id: i64, seconds: u64) -> anyhow::Result<()> {
+        let grant = LeaseGrant { ttl: seconds, id };
+        self.call::<_, Empty>("/etcdserverpb.Lease/LeaseGrant", grant).await.map(drop)
+    }
+
+    /// Renews a lease once.
+    pub async fn keep_alive(&self, id: i64) -> anyhow::Result<()> {
+        let time: LeaseTime = self.call("/etcdserverpb.Lease/LeaseKeepAlive", Lease { id }).await?;
+        ensure!(time.ttl > 0, "lease {id} has ended although it was kept alive");
+        Ok(())
+    }
+
+    /// Whether a lease exists.
+    pub async fn has_lease(&self, id: i64) -> anyhow::Result<bool> {
+        let time: LeaseTime =
+            self.call("/etcdserverpb.Lease/LeaseTimeToLive", Lease { id }).await?;
+        Ok(time.ttl >= 0)
+    }
+
+    /// Ends a lease.
+    pub async fn revoke(&self, id: i64) -> anyhow::Result<()> {
+        self.call::<_, Empty>("/etcdserverpb.Lease/LeaseRevoke", Lease { id }).await.map(drop)
+    }
+
+    async fn call<Q, A>(&self, path: &'static str, request: Q) -> anyhow::Result<A>
+    where
+        Q: Message + 'static,
+        A: Message + Default + 'static,
+    {
+        let mut grpc = Grpc::new(self.0.clone());
+        grpc.ready().await?;
+        let method = PathAndQuery::from_static(path);
+        let response = grpc.unary(Request::new(request), method, ProstCodec::default()).await;
+        Ok(response.context(path)?.into_inner())
+    }
+}
+
+/// The responses of a stream of watches. Dropping this ends the watches.
+#[derive(Debug)]
+pub struct Watches(Streaming<WatchResponse>);
+
+impl Watches {
+    /// The next response. Fails if the server ends the stream or a watch.
+    pub async fn next(&mut self) -> anyhow::Result<WatchResponse> {
+        let response =
+            self.0.message().await?.context("the server has ended a stream of watches")?;
+        let WatchResponse { watch_id, canceled, cancel_reason, .. } = &response;
+        ensure!(!canceled, "the server has cancelled watch {watch_id}: {cancel_reason}");
+        Ok(response)
+    }
+}

@@ -1,0 +1,84 @@
+//! The time from the sending of a write until the last watcher of its key has the event.
+
+use std::cell::Cell;
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use peers_bench::client::Watches;
+use peers_bench::cluster::Cluster;
+use peers_bench::latencies::Latencies;
+use peers_bench::messages::{Put, Watch};
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout};
+
+use crate::WARM_UP;
+use crate::figures::{Case, Figures, Work};
+
+const EVENT_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// The write whose event is on its way.
+#[derive(Default)]
+struct Round {
+    number: Cell<usize>,
+    /// The watchers that lack the event.
+    missing: Cell<usize>,
+    completed: Notify,
+}
+
+/// Runs a case. The next write is sent when all watchers have the event of the last one.
+pub(crate) async fn run(
+    case: Case,
+    cluster: &Cluster,
+    measured: Duration,
+) -> anyhow::Result<Figures> {
+    let key = format!("watched by {:?}", case.work);
+    let streams = if case.work == Work::OwnStreams { case.clients } else { case.connections };
+    let (connections, round) =
+        (cluster.connect(case.connections).await?, Rc::new(Round::default()));
+    let mut receivers = JoinSet::new();
+    for (first, connection) in (0..streams.min(case.clients)).zip(connections.iter().cycle()) {
+        let watch = |_| Watch { key: key.clone(), ..Watch::default() };
+        let watches = connection.watch((first..case.clients).step_by(streams).map(watch).collect());
+        receivers.spawn_local(receive(watches.await?, Rc::clone(&round)));
+    }
+    let (writer, mut latencies) = (cluster.leader().connect().await?, Latencies::default());
+    let from = Instant::now() + WARM_UP;
+    let mut busy = Duration::ZERO;
+    while busy < measured {
+        round.number.set(round.number.get() + 1);
+        round.missing.set(case.clients);
+        let begun = Instant::now();
+        let received = async {
+            let completed = timeout(EVENT_TIME_MAX, round.completed.notified()).await;
+            completed.with_context(|| format!("{} watchers lack an event", round.missing.get()))?;
+            anyhow::Ok(begun.elapsed())
+        };
+        let put = writer.put(Put::numbered(key.clone(), round.number.get()));
+        let (time, _) = tokio::select! {
+            Some(ended) = receivers.join_next() => match ended?? {},
+            both = async { tokio::try_join!(received, put) } => both?,
+        };
+        if begun >= from {
+            latencies.record(time)?;
+            busy += begun.elapsed();
+        }
+    }
+    Figures::of(&latencies, busy)
+}
+
+/// Counts the events of a stream, until one is wrong or the stream fails.
+async fn receive(mut watches: Watches, round: Rc<Round>) -> anyhow::Result<Infallible> {
+    loop {
+        for event in watches.next().await?.events {
+            let (number, expected) = (event.kv.and_then(|kv| kv.number()), round.number.get());
+            ensure!(number == Some(expected), "a watcher has event {number:?}, not {expected}");
+            round.missing.set(round.missing.get().checked_sub(1).context("an event is repeated")?);
+            if round.missing.get() == 0 {
+                round.completed.notify_one();
+            }
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! What is measured, and the table of the medians.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use peers_bench::latencies::Latencies;
+use serde_json::{Value, json};
+
+use crate::System;
+
+/// The figures of each turn.
+pub(crate) type Measured = BTreeMap<Case, Vec<Figures>>;
+
+/// One kind of load.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Case {
+    pub(crate) work: Work,
+    pub(crate) connections: usize,
+    pub(crate) clients: usize,
+}
+
+/// What the clients do.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) enum Work {
+    Writes,
+    Reads,
+    /// They watch one key, each in a stream of its own.
+    OwnStreams,
+    /// They watch one key, in one stream for each connection.
+    SharedStreams,
+}
+
+/// What was measured in one turn, or the medians of several.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Figures {
+    pub(crate) per_second: f64,
+    pub(crate) p50_ms: f64,
+    pub(crate) p99_ms: f64,
+}
+
+impl Figures {
+    pub(crate) fn of(latencies: &Latencies, time: Duration) -> anyhow::Result<Self> {
+        ensure!(latencies.count() > 0, "nothing has completed in {time:?}: raise --seconds");
+        Ok(Self {
+            per_second: latencies.count() as f64 / time.as_secs_f64(),
+            p50_ms: latencies.quantile_ms(0.5),
+            p99_ms: latencies.quantile_ms(0.99),
+        })
+    }
+}
+
+/// Prints the medians and their ratios, and returns them as JSON.
+pub(crate) fn report(
+    system: System,
+    ours: &Measured,
+    theirs: &Measured,
+) -> anyhow::Result<Vec<Value>> {
+    println!("{} / etcd, medians", system.title());
+    println!(
+        "{:21} {:>7} {:>11} {:>16} {:>6} {:>17} {:>6} {:>17} {:>6}",
+        "", "clients", "connections", "a second", "times", "p50 ms", "share", "p99 ms", "share"
+    );
+    let mut cases = Vec::new();
+    for (case, measured) in ours {
+        let Case { work, connections, clients } = case;
+        let (own, other) = (medians(measured), medians(theirs.get(case).context("one side only")?));
+        let times = own.per_second / other.per_second;
+        let (p50_share, p99_share) = (own.p50_ms / other.p50_ms, own.p99_ms / other.p99_ms);
+        let kind = match work {
+            Work::Writes => "writes",
+            Work::Reads => "reads",
+            Work::OwnStreams => "watch, own streams",
+            Work::SharedStreams => "watch, shared streams",
+        };
+        println!(
+            "{kind:21} {clients:7} {connections:11} {:7.0} / {:6.0} {times:6.2} \
+             {:7.2} / {:7.2} {p50_share:6.2} {:7.2} / {:7.2} {p99_share:6.2}",
+            own.per_second, other.per_second, own.p50_ms, other.p50_ms, own.p99_ms, other.p99_ms,
+        );
+        cases.push(json!({
+            "protocol": if system == System::Grpc { "grpc" } else { "quic" },
+            "log_store": system.log_store(), "kind": kind, "clients": clients, "connections": connections,
+            "raft_server_per_second": own.per_second, "etcd_per_second": other.per_second,
+            "throughput_ratio": times,
+            "raft_server_p50_ms": own.p50_ms, "etcd_p50_ms": other.p50_ms, "p50_ratio": p50_share,
+            "raft_server_p99_ms": own.p99_ms, "etcd_p99_ms": other.p99_ms, "p99_ratio": p99_share,
+        }));
+    }
+    Ok(cases)
+}
+
+fn medians(measured: &[Figures]) -> Figures {
+    let median = |field: fn(&Figures) -> f64| {
+        let mut values: Vec<f64> = measured.iter().map(field).collect();
+        values.sort_by(f64::total_cmp);
+        values.get(values.len() / 2).copied().unwrap_or_default()
+    };
+    Figures {
+        per_second: median(|figures| figures.per_second),
+        p50_ms: median(|figures| figures.p50_ms),
+        p99_ms: median(|figures| figures.p99_ms),
+    }
+}

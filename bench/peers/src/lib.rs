@@ -1,0 +1,6 @@
+//! One gRPC client for etcd and for the etcd port of `raft-server`, and clusters of both.
+
+pub mod client;
+pub mod cluster;
+pub mod latencies;
+pub mod messages;
