@@ -43,9 +43,19 @@ impl Services {
         // A task of its own removes the file, also while the stream is not read.
         let task = tokio::spawn(async move {
             let _place = place;
-            let mut file = Some(services.write_snapshot(&parts).await?);
-            let sent = services.send_snapshot(&mut file, (&caller, &authorized), &parts).await;
-            services.0.threads.block_on(move || drop(file)).await;
+            let client = caller.identity(authorized.account.as_ref());
+            tracing::info!(client, "writing a snapshot for a client of etcd to a temporary file");
+            let sent = async {
+                let mut file = Some(services.write_snapshot(&parts).await?);
+                let sent = services.send_snapshot(&mut file, (&caller, &authorized), &parts).await;
+                services.0.threads.block_on(move || drop(file)).await;
+                sent
+            };
+            let sent = sent.await;
+            match &sent {
+                Ok(()) => tracing::info!(client, "sent a snapshot to a client of etcd"),
+                Err(error) => tracing::warn!(client, "a client of etcd got no snapshot: {error}"),
+            }
             sent
         });
         Ok(stream::try_unfold((receiver, task), |(mut receiver, task)| async move {
@@ -91,7 +101,8 @@ impl Services {
             may_save(&self.authorize_again(caller, authorized)?.grants)?;
             let response = SnapshotResponse { header: None, remaining_bytes, blob };
             if !matches!(timeout(IDLE_TIME_MAX, parts.send(response)).await, Ok(Ok(()))) {
-                let text = format!("no part of the snapshot was received for {IDLE_TIME_MAX:?}");
+                let text =
+                    format!("the client has left, or has read nothing for {IDLE_TIME_MAX:?}");
                 return Err(Error::new(Code::DeadlineExceeded, text));
             }
         }

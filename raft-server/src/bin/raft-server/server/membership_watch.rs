@@ -101,7 +101,8 @@ fn other_bootstrap(refused_by: &BTreeMap<NodeId, RefusedBy>) -> Failure {
          lists of members, restored with different values of --bump-revision, imported from different \
          files, or the cluster was recovered without one of them. Keep all data directories. \
          After a recovery, run `raft-server recover --apply` again at every survivor, with the same \
-         --members; otherwise correct members, and start this node with another data directory ({})",
+         --members; after an import, import the same file on this node, into another data directory; \
+         otherwise correct members, and start this node with another data directory ({})",
         reasons.join("; ")
     );
     Failure::new(Exit::Config, message)
