@@ -4,6 +4,7 @@ use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use hyper::Version;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
 use super::authority::{self, Frame};
@@ -14,6 +15,7 @@ pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// A connection whose version of HTTP is known.
 pub(super) struct Begun<S> {
     stream: S,
+    pub(super) version: Version,
     /// Read from the stream, and not returned yet.
     buffered: Vec<u8>,
     /// So many of them need no repair. `None` after the first request, and in HTTP/1.1.
@@ -29,7 +31,8 @@ impl<S: AsyncRead + Unpin> Begun<S> {
             stream.read_buf(&mut buffered).await.ok().filter(|length| *length > 0)?;
         }
         let checked = buffered.starts_with(PREFACE).then_some(PREFACE.len());
-        Some(Self { stream, buffered, checked })
+        let version = if checked.is_some() { Version::HTTP_2 } else { Version::HTTP_11 };
+        Some(Self { stream, version, buffered, checked })
     }
 }
 
@@ -39,7 +42,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Begun<S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { stream, buffered, checked } = self.get_mut();
+        let Self { stream, buffered, checked, .. } = self.get_mut();
         while *checked == Some(0) {
             match authority::repair(buffered) {
                 Frame::Other(length) => *checked = Some(length),

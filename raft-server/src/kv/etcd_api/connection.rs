@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use raft_transport_quic::tls::PeerIdentity;
 use rustix::net::sockopt;
@@ -19,6 +19,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use super::beginning::Begun;
+use super::executor::Executor;
 use super::gathering::Gathering;
 use super::peer::{Peer, Port};
 use super::request;
@@ -100,7 +101,8 @@ pub(super) fn log_refusal(port: &Port, from: SocketAddr, reason: &dyn Display) {
 }
 
 async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, peer: Peer) {
-    let mut builder = Builder::new(TokioExecutor::new());
+    let executor = Executor::default();
+    let mut builder = Builder::new(executor.clone());
     builder
         .http1()
         .timer(TokioTimer::new())
@@ -123,14 +125,18 @@ async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static
     let peer = Arc::new(peer);
     let service =
         service_fn(|request| request::respond(Arc::clone(&peer), request).map(Ok::<_, Infallible>));
-    let stream = TokioIo::new(Gathering::new(stream));
-    let mut connection = pin!(builder.serve_connection(stream, service));
-    tokio::select! {
-        biased;
-        _ = connection.as_mut() => return,
-        _ = stopping.wait_for(|stops| *stops).map(drop) => {}
-    }
-    connection.as_mut().graceful_shutdown();
-    // The client has left, or has broken the protocol.
-    let _ = connection.await;
+    let version = stream.version;
+    let stream = Gathering::new(stream, version);
+    let connection = async {
+        let mut connection = pin!(builder.serve_connection(TokioIo::new(stream.clone()), service));
+        tokio::select! {
+            biased;
+            _ = connection.as_mut() => return,
+            _ = stopping.wait_for(|stops| *stops).map(drop) => {}
+        }
+        connection.as_mut().graceful_shutdown();
+        // The client has left, or has broken the protocol.
+        let _ = connection.await;
+    };
+    executor.run(connection, |cx| stream.poll_send(cx)).await;
 }

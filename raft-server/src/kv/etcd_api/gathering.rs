@@ -1,44 +1,112 @@
 //! Gathers the short writes of a connection.
 //!
-//! HTTP/2 flushes after each response, and a write to a socket costs more than the rest of a short call. The responses
-//! to a batch of commands, or the events of a revision, are ready at nearly the same time. So a flush first lets the
-//! other tasks of the thread run, for as long as they add bytes. No timer is involved.
+//! HTTP/2 flushes after each response, and a write to a socket costs more than the rest of a short call. So its flushes
+//! do nothing here. The task of the connection sends what was written when it has no more work. No timer is involved.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf, BytesMut};
+use hyper::Version;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The most bytes that wait. A longer write is not copied.
-const GATHERED_BYTES_MAX: usize = 16 << 10;
-/// How often a flush lets other tasks run at most.
-const TURNS_MAX: usize = 32;
+const GATHERED_BYTES_MAX: usize = 32 << 10;
+/// After so many bytes the calls read theirs. HTTP/2 closes a connection with too many short frames that wait.
+const READ_BYTES_MAX: usize = 64 << 10;
+/// The memory that the first write takes.
+const FIRST_BYTES: usize = 4 << 10;
 
-/// A connection that sends short writes together. It holds no memory once it is flushed.
-pub(super) struct Gathering<S> {
+/// A connection that sends short writes together. It holds no memory once they are sent.
+///
+/// One task uses all clones, and calls [`Gathering::poll_send`] before it waits.
+pub(super) struct Gathering<S>(Arc<Mutex<Socket<S>>>);
+
+struct Socket<S> {
     stream: S,
+    version: Version,
     gathered: BytesMut,
-    /// Whether bytes were added since the last attempt to flush.
-    has_grown: bool,
-    /// How often the gathered bytes have waited.
-    turns: usize,
+    /// Since the reader has last waited.
+    read_bytes: usize,
+    /// The stream wakes only the last one that has tried to write, and that must be the writer.
+    is_writer_waiting: bool,
 }
 
 impl<S: AsyncWrite + Unpin> Gathering<S> {
-    pub(super) fn new(stream: S) -> Self {
-        Self { stream, gathered: BytesMut::new(), has_grown: false, turns: 0 }
+    pub(super) fn new(stream: S, version: Version) -> Self {
+        let (gathered, read_bytes, is_writer_waiting) = Default::default();
+        Self(Arc::new(Mutex::new(Socket {
+            stream,
+            version,
+            gathered,
+            read_bytes,
+            is_writer_waiting,
+        })))
+    }
+
+    /// Sends all that was written. While a write waits for the stream, that is left to the writer.
+    pub(super) fn poll_send(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut socket = self.socket();
+        if socket.is_writer_waiting { Poll::Pending } else { socket.poll_send(cx) }
+    }
+
+    fn poll_as_writer<T>(&self, poll: impl FnOnce(&mut Socket<S>) -> Poll<T>) -> Poll<T> {
+        let mut socket = self.socket();
+        let polled = poll(&mut socket);
+        socket.is_writer_waiting = polled.is_pending();
+        polled
+    }
+}
+
+impl<S> Gathering<S> {
+    fn socket(&self) -> MutexGuard<'_, Socket<S>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<S> Clone for Gathering<S> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> Socket<S> {
+    fn poll_write(
+        &mut self,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let length: usize = slices.iter().map(|slice| slice.len()).sum();
+        if self.gathered.len() + length > GATHERED_BYTES_MAX {
+            ready!(self.poll_write_gathered(cx))?;
+        }
+        if length > GATHERED_BYTES_MAX {
+            return Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
+        }
+        self.gathered.reserve(if self.gathered.is_empty() {
+            length.max(FIRST_BYTES)
+        } else {
+            length
+        });
+        slices.iter().for_each(|slice| self.gathered.extend_from_slice(slice));
+        Poll::Ready(Ok(length))
     }
 
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_write_gathered(cx))?;
+        self.gathered = BytesMut::new();
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_write_gathered(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.gathered.is_empty() {
             match ready!(Pin::new(&mut self.stream).poll_write(cx, &self.gathered))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 length => self.gathered.advance(length),
             }
         }
-        (self.gathered, self.has_grown, self.turns) = (BytesMut::new(), false, 0);
         Poll::Ready(Ok(()))
     }
 }
@@ -53,97 +121,94 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Gathering<S> {
     }
 
     fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let length: usize = slices.iter().map(|slice| slice.len()).sum();
-        if self.gathered.len() + length > GATHERED_BYTES_MAX {
-            ready!(self.poll_send(cx))?;
-        }
-        if length > GATHERED_BYTES_MAX {
-            return Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
-        }
-        self.gathered.reserve(length);
-        slices.iter().for_each(|slice| self.gathered.extend_from_slice(slice));
-        self.has_grown |= length > 0;
-        Poll::Ready(Ok(length))
+        self.poll_as_writer(|socket| socket.poll_write(cx, slices))
     }
 
     fn is_write_vectored(&self) -> bool {
         true
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if std::mem::take(&mut self.has_grown) && self.turns < TURNS_MAX {
-            self.turns += 1;
-            // A task that wakes itself runs after the others that are ready.
-            cx.waker().wake_by_ref();
-            return Poll::Pending;
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // HTTP/1.1 takes a connection for idle after a flush, and closes it in time.
+        if self.socket().version == Version::HTTP_2 {
+            return Poll::Ready(Ok(()));
         }
-        ready!(self.poll_send(cx))?;
-        Pin::new(&mut self.stream).poll_flush(cx)
+        self.poll_as_writer(|socket| socket.poll_send(cx))
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        ready!(self.poll_send(cx))?;
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_as_writer(|socket| {
+            ready!(socket.poll_send(cx))?;
+            Pin::new(&mut socket.stream).poll_shutdown(cx)
+        })
     }
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Gathering<S> {
     fn poll_read(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(cx, buffer)
+        let mut socket = self.socket();
+        let read_bytes = std::mem::take(&mut socket.read_bytes);
+        if read_bytes >= READ_BYTES_MAX {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        let before = buffer.filled().len();
+        ready!(Pin::new(&mut socket.stream).poll_read(cx, buffer))?;
+        socket.read_bytes = read_bytes + buffer.filled().len() - before;
+        Poll::Ready(Ok(()))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use futures_util::FutureExt;
+    use std::future::poll_fn;
+    use std::time::Duration;
+
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
+    use super::super::executor::Executor;
     use super::*;
 
-    /// A stream that always has another event must not hold back the earlier ones.
-    #[test]
-    fn flush_waits_while_bytes_are_added_but_not_without_end() {
-        for writes in [1, 3, TURNS_MAX] {
-            let mut connection = Gathering::new(Vec::new());
-            for _ in 0..writes {
-                connection.write_all(b"a").now_or_never().unwrap().unwrap();
-                assert!(connection.flush().now_or_never().is_none());
-                assert!(connection.stream.is_empty());
-            }
-            let last = &b"b"[..usize::from(writes == TURNS_MAX)];
-            connection.write_all(last).now_or_never().unwrap().unwrap();
-            connection.flush().now_or_never().unwrap().unwrap();
-            assert_eq!(connection.stream.len(), writes + last.len());
+    #[tokio::test]
+    async fn short_writes_wait_until_they_are_sent() {
+        let mut connection = Gathering::new(Vec::new(), Version::HTTP_2);
+        for bytes in [b"a", b"b"] {
+            connection.write_all(bytes).await.unwrap();
+            connection.flush().await.unwrap();
         }
+        assert_eq!(connection.socket().stream, b"");
+        poll_fn(|cx| connection.poll_send(cx)).await.unwrap();
+        assert_eq!(connection.socket().stream, b"ab");
+        assert_eq!(connection.socket().gathered.capacity(), 0);
     }
 
-    /// Long writes bypass the gathered bytes, and a full socket takes a part of them.
-    #[tokio::test]
+    /// The writer has another waker than the task that sends.
+    #[tokio::test(start_paused = true)]
     async fn slow_reader_receives_short_and_long_writes_in_order() {
         const MAX: usize = GATHERED_BYTES_MAX;
         let lengths = [1, MAX + 1, 0, MAX - 1, 2, MAX, 3 * MAX, 5, 7];
         let writes: Vec<_> = (0..).zip(lengths).map(|(byte, length)| vec![byte; length]).collect();
         let (near, mut far) = duplex(1000);
-        let (mut connection, mut received) = (Gathering::new(near), Vec::new());
+        let (connection, executor) = (Gathering::new(near, Version::HTTP_2), Executor::default());
+        let (mut writer, mut received) = (connection.clone(), Vec::new());
         let write = async {
-            for (place, bytes) in writes.iter().enumerate() {
-                connection.write_all(bytes).await?;
-                assert!(connection.gathered.len() <= MAX);
-                if place == 4 {
-                    connection.flush().await?;
-                }
+            for bytes in &writes {
+                writer.write_all(bytes).await.unwrap();
+                assert!(writer.socket().gathered.len() <= MAX);
             }
-            connection.shutdown().await
+            writer.shutdown().await.unwrap();
         };
-        tokio::try_join!(write, far.read_to_end(&mut received)).unwrap();
+        let run = executor.run(write, |cx| connection.poll_send(cx));
+        let both = async { tokio::join!(run, far.read_to_end(&mut received)).1.unwrap() };
+        tokio::time::timeout(Duration::from_secs(1), both).await.expect("the writer is woken");
         assert!(received == writes.concat());
     }
 }

@@ -9,6 +9,7 @@ mod call;
 mod config;
 mod connection;
 mod encoding;
+mod executor;
 #[cfg(any(test, fuzzing))]
 pub(in crate::kv) mod fuzz_target;
 mod gathering;

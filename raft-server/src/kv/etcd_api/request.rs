@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hyper::body::Incoming;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, ORIGIN};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use hyper::{Request, StatusCode};
@@ -17,11 +17,16 @@ use super::peer::Peer;
 use super::{pages, routes};
 use crate::kv::messages::{Code, Error};
 
+/// The headers that have each meaning, in gRPC and in JSON.
+static REQUIRES_LEADER: [HeaderName; 2] =
+    [HeaderName::from_static("hasleader"), HeaderName::from_static("grpc-metadata-hasleader")];
+static TOKENS: [HeaderName; 2] = [HeaderName::from_static("token"), AUTHORIZATION];
+
 pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Response {
     let (head, body) = request.into_parts();
     let path = head.uri.path();
     // A web page cannot send this type without the consent of the server.
-    let is_grpc = header(&head, CONTENT_TYPE.as_str()).starts_with(b"application/grpc");
+    let is_grpc = header(&head, &CONTENT_TYPE).starts_with(b"application/grpc");
     if !is_grpc && let Some(reason) = sign_of_a_web_page(&peer, &head) {
         return output::page(
             StatusCode::FORBIDDEN,
@@ -59,12 +64,11 @@ pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Resp
 
 fn call(peer: Arc<Peer>, head: &Parts, encoding: Encoding) -> Result<Call, Error> {
     let share = peer.calls.take(1).ok_or(Error::TOO_MANY_REQUESTS)?;
-    let requires_leader =
-        ["hasleader", "grpc-metadata-hasleader"].iter().any(|name| header(head, name) == b"true");
+    let requires_leader = REQUIRES_LEADER.iter().any(|name| header(head, name) == b"true");
     if requires_leader && !peer.port.services.has_leader() {
         return Err(Error::NO_LEADER);
     }
-    let token = ["token", AUTHORIZATION.as_str()].map(|name| header(head, name));
+    let token = TOKENS.each_ref().map(|name| header(head, name));
     let caller = match token.into_iter().find(|token| !token.is_empty()) {
         Some(token) => peer.caller.with_token(token.strip_prefix(b"Bearer ").unwrap_or(token)),
         None => peer.caller.clone(),
@@ -82,11 +86,11 @@ fn sign_of_a_web_page(peer: &Peer, head: &Parts) -> Option<&'static str> {
         return None;
     }
     // The third type of forms is that of `curl -d`. Browsers send it with an origin.
-    let content_type = header(head, CONTENT_TYPE.as_str()).to_ascii_lowercase();
+    let content_type = header(head, &CONTENT_TYPE).to_ascii_lowercase();
     if content_type.starts_with(b"text/plain") || content_type.starts_with(b"multipart/") {
         return Some("send the content type application/json");
     }
-    let named = Authority::try_from(header(head, HOST.as_str())).ok();
+    let named = Authority::try_from(header(head, &HOST)).ok();
     let host = head.uri.host().or_else(|| named.as_ref().map(Authority::host))?;
     let is_advertised =
         |url: &String| url.parse::<hyper::Uri>().is_ok_and(|url| url.host() == Some(host));
@@ -96,7 +100,7 @@ fn sign_of_a_web_page(peer: &Peer, head: &Parts) -> Option<&'static str> {
     (!is_own).then_some("the host must be localhost, an IP address, or the one in etcd_url")
 }
 
-fn header<'a>(head: &'a Parts, name: &str) -> &'a [u8] {
+fn header<'a>(head: &'a Parts, name: &HeaderName) -> &'a [u8] {
     head.headers.get(name).map_or(&[], HeaderValue::as_bytes)
 }
 

@@ -1,0 +1,138 @@
+//! Runs a connection and its calls in one task.
+//!
+//! With a task for each call, the connection runs after every response, and writes to its socket for each. Here all
+//! calls that are ready run first. They share the lock of the connection anyway.
+
+use std::future::poll_fn;
+use std::io;
+use std::ops::ControlFlow;
+use std::panic::AssertUnwindSafe;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use tokio::task::coop::unconstrained;
+
+/// After so many polls of calls, other connections have their turn. Flow control bounds the work of each poll.
+const ROUND_POLLS_MAX: usize = 512;
+
+/// Ends with `Break` if it is the connection.
+type Work<'a> = BoxFuture<'a, ControlFlow<()>>;
+
+/// Takes the calls that a connection has accepted. Clones share them.
+#[derive(Clone, Default)]
+pub(super) struct Executor {
+    accepted: Arc<Mutex<Vec<Work<'static>>>>,
+    /// In the present round.
+    polls: Arc<AtomicUsize>,
+}
+
+impl Executor {
+    /// Runs until the connection ends or `send` fails, and drops the calls then. `send` follows each round of work.
+    pub(super) async fn run(
+        &self,
+        connection: impl Future<Output = ()> + Send,
+        mut send: impl FnMut(&mut Context<'_>) -> Poll<io::Result<()>>,
+    ) {
+        let mut running = FuturesUnordered::<Work<'_>>::new();
+        running.push(until_panic(connection).map(ControlFlow::Break).boxed());
+        poll_fn(|cx| {
+            let round = self.round(&mut running, cx);
+            let has_failed = matches!(send(cx), Poll::Ready(Err(_)));
+            if round.is_break() || has_failed { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+        // Those that never ran have a clone of this.
+        self.accepted().clear();
+    }
+
+    /// Runs what is ready. The socket is read only within the budget of the task.
+    fn round(
+        &self,
+        running: &mut FuturesUnordered<Work<'_>>,
+        cx: &mut Context<'_>,
+    ) -> ControlFlow<()> {
+        self.polls.store(0, Ordering::Relaxed);
+        loop {
+            while let Poll::Ready(Some(ended)) = running.poll_next_unpin(cx) {
+                ended?;
+            }
+            let mut accepted = self.accepted();
+            if accepted.is_empty() {
+                return ControlFlow::Continue(());
+            }
+            accepted.drain(..).for_each(|call| running.push(call));
+        }
+    }
+
+    fn accepted(&self) -> MutexGuard<'_, Vec<Work<'static>>> {
+        self.accepted.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
+    fn execute(&self, call: F) {
+        let polls = Arc::clone(&self.polls);
+        // Once the budget of the task was used up, all further calls would be polled in vain. Two that wake
+        // themselves end the round.
+        let mut call = Box::pin(until_panic(unconstrained(call)));
+        let counted = poll_fn(move |cx| {
+            if polls.fetch_add(1, Ordering::Relaxed) < ROUND_POLLS_MAX {
+                return call.poll_unpin(cx).map(ControlFlow::Continue);
+            }
+            cx.waker().wake_by_ref();
+            Poll::Pending
+        });
+        self.accepted().push(counted.boxed());
+    }
+}
+
+/// The panic is reported by its hook.
+fn until_panic(work: impl Future<Output = ()>) -> impl Future<Output = ()> {
+    AssertUnwindSafe(work).catch_unwind().map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use hyper::rt::Executor as _;
+    use tokio::sync::{Notify, oneshot};
+
+    use super::*;
+
+    #[test]
+    fn ready_calls_run_in_bounded_rounds_and_end_with_their_connection() {
+        let (executor, responded) = (Executor::default(), Arc::new(Mutex::new(0)));
+        let (answered, closed) = (Arc::new(Notify::new()), Notify::new());
+        let (kept, mut dropped) = oneshot::channel::<()>();
+        let connection = async {
+            for (answered, responded) in vec![(Arc::clone(&answered), Arc::clone(&responded)); 600]
+            {
+                executor.execute(async move {
+                    answered.notified().await;
+                    *responded.lock().unwrap() += 1;
+                });
+            }
+            closed.notified().await;
+            let executor_of_call = executor.clone();
+            executor.execute(async move { drop((kept, executor_of_call)) });
+        };
+        let sent = Mutex::new(Vec::new());
+        let mut run = pin!(executor.run(connection, |_| {
+            sent.lock().unwrap().push(*responded.lock().unwrap());
+            Poll::Ready(Ok(()))
+        }));
+        let mut two_rounds = || (0..2).for_each(|_| assert_eq!(run.as_mut().now_or_never(), None));
+        two_rounds();
+        answered.notify_waiters();
+        two_rounds();
+        closed.notify_one();
+        assert_eq!(run.now_or_never(), Some(()));
+        assert_eq!(*sent.lock().unwrap(), [0, 0, ROUND_POLLS_MAX, 600, 600]);
+        assert_eq!(dropped.try_recv(), Err(oneshot::error::TryRecvError::Closed));
+    }
+}
