@@ -1,72 +1,20 @@
 //! gRPC, in plain text and over TLS.
 
-use std::sync::Arc;
-
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http2::{SendRequest, handshake};
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use prost::Message;
 use raft_core::{ClusterId, NodeId};
 use raft_server::certificates::Validity;
-use raft_server::kv::messages::etcd::{PutRequest, PutResponse, RangeRequest, RangeResponse};
+use raft_server::kv::messages::etcd::watch_request::Request;
+use raft_server::kv::messages::etcd::{
+    Empty, RangeRequest, RangeResponse, WatchCreateRequest, WatchRequest, WatchResponse,
+};
 use raft_transport_quic::tls::PeerIdentity;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 use serde_json::json;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tonic::{Code, Status};
+use tonic::Code;
 
+use super::connection::Connection;
 use super::nodes::{Nodes, bytes};
 use crate::process::poll::until;
 use crate::runtime::runtime;
-
-struct Connection(SendRequest<Full<Bytes>>);
-
-impl Connection {
-    async fn over(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> Option<Self> {
-        let (sender, connection) =
-            handshake(TokioExecutor::new(), TokioIo::new(stream)).await.ok()?;
-        tokio::spawn(connection);
-        Some(Self(sender))
-    }
-
-    async fn call<M: Message + Default>(
-        &mut self,
-        method: &str,
-        request: &impl Message,
-    ) -> Result<M, Status> {
-        let length = u32::try_from(request.encoded_len()).unwrap().to_be_bytes();
-        let body = Full::new([&[0], &length[..], &request.encode_to_vec()].concat().into());
-        let request = hyper::Request::post(format!("http://localhost/etcdserverpb.{method}"));
-        let response = self
-            .0
-            .send_request(request.header("content-type", "application/grpc").body(body).unwrap());
-        let (head, body) =
-            response.await.map_err(|error| Status::unavailable(error.to_string()))?.into_parts();
-        if let Some(status) = Status::from_header_map(&head.headers) {
-            return Err(status);
-        }
-        let body = body.collect().await.unwrap();
-        assert_eq!(Status::from_header_map(body.trailers().unwrap()).unwrap().code(), Code::Ok);
-        let mut message = body.to_bytes();
-        let prefix = message.split_to(5);
-        assert_eq!(prefix[1..], u32::try_from(message.len()).unwrap().to_be_bytes());
-        Ok(M::decode(message).unwrap())
-    }
-
-    async fn put(&mut self, key: String, length: usize) -> Result<PutResponse, Status> {
-        self.call(
-            "KV/Put",
-            &PutRequest { key: key.into(), value: vec![7; length].into(), ..Default::default() },
-        )
-        .await
-    }
-}
 
 #[test]
 fn large_range_arrives_whole_and_large_requests_are_refused() {
@@ -109,32 +57,7 @@ fn by_default_only_clients_with_a_certificate_of_the_cluster_are_served() {
     let other =
         PeerIdentity::Node { cluster: ClusterId(nodes.cluster.id().0 ^ 1), node: NodeId(1) };
     nodes.cluster.certify("other", &other, Validity::ten_years());
-    let put = async |name: Option<&str>| {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .unwrap();
-        let config = config.dangerous().with_custom_certificate_verifier(Arc::new(AnyNode));
-        let mut config = match name
-            .map(|name| ["pem", "key"].map(|kind| nodes.cluster.path(&format!("{name}.{kind}"))))
-        {
-            None => config.with_no_client_auth(),
-            Some([certificate, key]) => {
-                let chain = vec![CertificateDer::from_pem_file(certificate).unwrap()];
-                config
-                    .with_client_auth_cert(chain, PrivateKeyDer::from_pem_file(key).unwrap())
-                    .unwrap()
-            }
-        };
-        config.alpn_protocols = vec![b"h2".to_vec()];
-        let stream = TcpStream::connect(nodes.address(1)).await.ok()?;
-        let stream = TlsConnector::from(Arc::new(config))
-            .connect("localhost".try_into().unwrap(), stream)
-            .await
-            .ok()?;
-        assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
-        Connection::over(stream).await?.put("a".into(), 1).await.ok()
-    };
+    let put = async |name| Connection::with_tls(&nodes, name).await?.put("a".into(), 1).await.ok();
     runtime().block_on(async {
         until(async || put(Some("client")).await, || nodes.cluster.log(1)).await;
         assert_eq!((put(None).await, put(Some("other")).await), (None, None));
@@ -146,45 +69,60 @@ fn by_default_only_clients_with_a_certificate_of_the_cluster_are_served() {
     });
 }
 
-/// The certificates of the tests name no host.
-#[derive(Debug)]
-struct AnyNode;
+/// Starts a node with TLS and these last lines of its configuration, and connects to it once it accepts writes.
+async fn connected(lines: &str) -> (Nodes, Connection) {
+    let mut nodes = Nodes::new(1, "");
+    let path = nodes.cluster.config(1);
+    std::fs::write(&path, std::fs::read_to_string(&path).unwrap() + lines).unwrap();
+    nodes.cluster.start(1);
+    let connect = async || {
+        let mut connection = Connection::with_tls(&nodes, Some("client")).await?;
+        connection.put("k".into(), 1).await.is_ok().then_some(connection)
+    };
+    let connection = until(connect, || nodes.cluster.log(1)).await;
+    (nodes, connection)
+}
 
-type Verified<T> = Result<T, rustls::Error>;
+/// All calls of a connection run in one task, and watches share their events.
+#[test]
+fn stream_that_is_not_read_delays_no_other_call_and_loses_nothing() {
+    const LENGTHS: [usize; 9] = [2, 3, 5_000, 900_000, 900_001, 900_002, 4, 40_000, 5];
+    runtime().block_on(async {
+        let (_nodes, mut connection) = connected("").await;
+        let creations = [false, false, true, false].map(|prev_kv| {
+            let create = WatchCreateRequest { key: "k".into(), prev_kv, ..Default::default() };
+            WatchRequest { request: Some(Request::CreateRequest(create)) }
+        });
+        let mut watches = connection.stream("Watch/Watch", &creations).await.unwrap();
+        for _ in &creations {
+            assert!(watches.next::<WatchResponse>().await.created);
+        }
+        for length in LENGTHS {
+            connection.put("k".into(), length).await.unwrap();
+        }
+        let mut received = [(); 4].map(|()| Vec::new());
+        while received.iter().any(|events| events.len() < LENGTHS.len()) {
+            let WatchResponse { watch_id, events, .. } = watches.next().await;
+            let lengths =
+                events.into_iter().map(|it| [it.prev_kv, it.kv].map(|kv| Some(kv?.value.len())));
+            received[usize::try_from(watch_id).unwrap()].extend(lengths);
+        }
+        let before = [1].into_iter().chain(LENGTHS);
+        let with: Vec<_> =
+            before.zip(LENGTHS).map(|(before, now)| [Some(before), Some(now)]).collect();
+        let without = LENGTHS.map(|now| [None, Some(now)]).to_vec();
+        assert_eq!(received, [without.clone(), without.clone(), with, without]);
+    });
+}
 
-impl ServerCertVerifier for AnyNode {
-    fn verify_server_cert(
-        &self,
-        _: &CertificateDer<'_>,
-        _: &[CertificateDer<'_>],
-        _: &ServerName<'_>,
-        _: &[u8],
-        _: UnixTime,
-    ) -> Verified<ServerCertVerified> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Verified<HandshakeSignatureValid> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Verified<HandshakeSignatureValid> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        rustls::crypto::ring::default_provider()
-            .signature_verification_algorithms
-            .supported_schemes()
-    }
+/// The file has every value.
+#[test]
+fn administrator_who_may_not_read_all_keys_gets_no_snapshot() {
+    let role =
+        "\n[[roles]]\nclients = [\"*\"]\nread = [\"k\"]\nwrite = [\"\"]\nadminister = true\n";
+    runtime().block_on(async {
+        let (_nodes, mut connection) = connected(role).await;
+        let refused = connection.stream("Maintenance/Snapshot", &[Empty {}]).await.err();
+        assert!(refused.is_some_and(|status| status.message().contains("permission denied")));
+    });
 }

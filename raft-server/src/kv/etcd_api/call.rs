@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::Bytes;
-use futures_util::stream::{self, BoxStream};
+use futures_util::stream::{self, BoxStream, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
 
-use super::encoding::{Encoding, Message};
+use super::encoding::{Encoding, Message, StreamItem};
 use super::input::Input;
 use super::output::{self, Response};
 use super::peer::Peer;
@@ -58,28 +58,32 @@ impl Call {
     }
 
     /// Responds with a stream, which ends with its first error. It is read only as fast as the client receives.
-    pub(super) fn respond_all<M: Message>(
+    pub(super) fn respond_all<M: StreamItem>(
         self,
         responses: impl Stream<Item = Result<M, Error>> + Send + 'static,
     ) -> Response {
         let (encoding, mut responses) = (self.encoding, Box::pin(responses.fuse()));
-        let (mut interruption, mut failure) = (Box::pin(self.interruption()), None);
+        // The set polls it only after it has woken, and not for every response.
+        let (mut interruption, mut failure) =
+            (FuturesUnordered::from_iter([self.interruption()]), None);
         let chunks = stream::poll_fn(move |cx| {
             let (mut chunk, mut has_ended) = (Vec::new(), false);
+            let mut shares = Vec::new();
             if failure.is_none()
-                && let Poll::Ready(error) = interruption.poll_unpin(cx)
+                && let Poll::Ready(error) = interruption.poll_next_unpin(cx)
             {
-                failure = Some(error);
+                failure = error;
             }
             while failure.is_none() && !has_ended && chunk.len() < CHUNK_BYTES_MAX {
                 let Poll::Ready(next) = responses.poll_next_unpin(cx) else { break };
                 has_ended = next.is_none();
                 failure = next.and_then(|next| {
-                    next.and_then(|it| encoding.encode_item(&it, &mut chunk)).err()
+                    let encoded = next.and_then(|it| it.encode_in(encoding, &mut chunk));
+                    encoded.map(|share| shares.extend(share)).err()
                 });
             }
             if !chunk.is_empty() {
-                return Poll::Ready(Some(Ok(self.charged(chunk))));
+                return Poll::Ready(Some(Ok(output::charged(&self.peer, chunk, shares))));
             }
             if failure.is_some() || has_ended {
                 Poll::Ready(failure.clone().map(Err))
@@ -92,7 +96,7 @@ impl Call {
 
     /// A chunk of the response.
     pub(super) fn charged(&self, bytes: Vec<u8>) -> Bytes {
-        output::charged(&self.peer, bytes)
+        output::charged(&self.peer, bytes, Vec::new())
     }
 
     /// Waits until a call that may last long must end: its client turns to another member then.

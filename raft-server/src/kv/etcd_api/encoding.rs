@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::kv::messages::{Code, Error};
+use crate::kv::services::{Share, SharedResponse};
 
 /// The longest message of a client, and the longest one of the server.
 pub(super) const RECEIVED_BYTES_MAX: usize = 2 << 20;
@@ -21,6 +22,29 @@ pub(super) trait Message:
 }
 
 impl<M: prost::Message + Default + Serialize + DeserializeOwned + 'static> Message for M {}
+
+/// A response of a stream.
+pub(super) trait StreamItem: 'static {
+    /// Appends it. Returns what must be kept until it is sent.
+    fn encode_in(self, encoding: Encoding, out: &mut Vec<u8>) -> Result<Option<Share>, Error>;
+}
+
+impl<M: Message> StreamItem for M {
+    fn encode_in(self, encoding: Encoding, out: &mut Vec<u8>) -> Result<Option<Share>, Error> {
+        encoding.encode_item(&self, out).map(|()| None)
+    }
+}
+
+impl StreamItem for SharedResponse {
+    fn encode_in(mut self, encoding: Encoding, out: &mut Vec<u8>) -> Result<Option<Share>, Error> {
+        let place = self.place.take();
+        match encoding {
+            Encoding::Grpc => append(&self.own, &self.encoded_events(), out)?,
+            Encoding::Json => encoding.encode_item(&self.into_message(), out)?,
+        }
+        Ok(place)
+    }
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Encoding {
@@ -47,24 +71,14 @@ impl Encoding {
     /// Appends the only response of a call.
     pub(super) fn encode<M: Message>(self, message: &M, out: &mut Vec<u8>) -> Result<(), Error> {
         match self {
-            Self::Grpc => {
-                let length = message.encoded_len();
-                out.reserve(PREFIX_BYTES + length);
-                out.extend(prefix(length)?);
-                message.encode_raw(out);
-                Ok(())
-            }
+            Self::Grpc => append(message, &[], out),
             Self::Json => serde_json::to_writer(out, message)
                 .map_err(|error| Error::new(Code::Internal, error.to_string())),
         }
     }
 
     /// Appends one response of a stream.
-    pub(super) fn encode_item<M: Message>(
-        self,
-        message: &M,
-        out: &mut Vec<u8>,
-    ) -> Result<(), Error> {
+    fn encode_item<M: Message>(self, message: &M, out: &mut Vec<u8>) -> Result<(), Error> {
         if self == Self::Grpc {
             return self.encode(message, out);
         }
@@ -73,6 +87,16 @@ impl Encoding {
         out.extend_from_slice(b"}\n");
         Ok(())
     }
+}
+
+/// Appends a message of gRPC, with further fields that are encoded already.
+fn append(message: &impl Message, fields: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
+    let length = message.encoded_len() + fields.len();
+    out.reserve(PREFIX_BYTES + length);
+    out.extend(prefix(length)?);
+    message.encode_raw(out);
+    out.extend_from_slice(fields);
+    Ok(())
 }
 
 /// The prefix of a message of gRPC with this length.

@@ -35,8 +35,12 @@ pub(super) struct Body {
 pub(super) fn success(encoding: Encoding, first: Option<Bytes>, rest: Option<Chunks>) -> Response {
     let is_grpc = encoding == Encoding::Grpc;
     let mut response = Response::new(Body { first, rest, lacks_status: is_grpc });
-    let content_type = if is_grpc { "application/grpc" } else { JSON };
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    let content_type = if is_grpc {
+        const { HeaderValue::from_static("application/grpc") }
+    } else {
+        HeaderValue::from_static(JSON)
+    };
+    response.headers_mut().insert(CONTENT_TYPE, content_type);
     response
 }
 
@@ -58,17 +62,18 @@ pub(super) fn page(
     response
 }
 
-/// A chunk that counts for the budgets of its client until it is written to the connection.
-pub(super) fn charged(peer: &Peer, bytes: Vec<u8>) -> Bytes {
+/// A chunk that counts for the budgets of its client until it is written to the connection. It keeps `shares` as long.
+pub(super) fn charged(peer: &Peer, bytes: Vec<u8>, mut shares: Vec<Share>) -> Bytes {
     if bytes.len() <= SMALL_BYTES {
         return bytes.into();
     }
-    Bytes::from_owner(Charged { _shares: peer.charge_response(bytes.len()), bytes })
+    shares.extend(peer.charge_response(bytes.len()));
+    Bytes::from_owner(Charged { bytes, _shares: shares })
 }
 
 struct Charged {
     bytes: Vec<u8>,
-    _shares: [Share; 2],
+    _shares: Vec<Share>,
 }
 
 impl AsRef<[u8]> for Charged {
@@ -118,9 +123,10 @@ impl hyper::body::Body for Body {
 
 fn trailers(error: Option<&Error>) -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(2);
-    let status =
-        error.map_or_else(|| Status::ok(""), |error| Status::new(error.code(), error.text()));
-    // The text is percent-encoded, so every one fits into a header.
-    let _ = status.add_header(&mut trailers);
+    match error {
+        // The text is percent-encoded, so every one fits into a header.
+        Some(error) => drop(Status::new(error.code(), error.text()).add_header(&mut trailers)),
+        None => drop(trailers.insert(Status::GRPC_STATUS, const { HeaderValue::from_static("0") })),
+    }
     trailers
 }

@@ -138,7 +138,7 @@ async fn txn(call: Call, mut input: Input) -> Result<Response, Error> {
 }
 
 async fn watch(call: Call, input: Input) -> Result<Response, Error> {
-    let responses = call.services().watch(call.caller.clone(), call.requests(input));
+    let responses = call.services().watch_shared(call.caller.clone(), call.requests(input));
     Ok(call.respond_all(responses))
 }
 

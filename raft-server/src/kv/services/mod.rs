@@ -41,3 +41,4 @@ pub(in crate::kv) use maintenance::ETCD_VERSION;
 pub(in crate::kv) use options::ServicesConfig;
 pub(in crate::kv) use read_threads::{ReadKind, ReadThreads};
 pub(in crate::kv) use tasks::ServiceTasks;
+pub(in crate::kv) use watch::SharedResponse;

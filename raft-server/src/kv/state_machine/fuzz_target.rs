@@ -5,7 +5,7 @@ use raft_core::ports::{ApplyError, StateMachine};
 use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, LogIndex, NodeId, Term};
 use tempfile::TempDir;
 
-use super::history::EventFilter;
+use super::history::{EventFilter, HistoryBytes};
 use super::machine::KvStateMachine;
 use super::options::KvOptions;
 use super::snapshot::CapturedSummary;
@@ -103,7 +103,8 @@ impl Store {
         let keys = Interval { start: Bytes::new(), end: None };
         let filter = EventFilter { keys, has_puts: true, has_deletions: true, has_previous: true };
         let from = reader.database().state(None).ok()?.compact_revision.max(Revision(1));
-        reader.history(&filter, (from, reader.revision()), usize::MAX, &Waiting::default()).ok()?;
+        let bytes = HistoryBytes { part: usize::MAX, revision_max: usize::MAX };
+        reader.history(&filter, (from, reader.revision()), bytes, &Waiting::default()).ok()?;
         let all = RangeRequest { range_end: "\0".into(), ..RangeRequest::default() };
         let success = vec![RequestOp { request: Some(Request::RequestRange(all)) }];
         let mut txn = reader.read_only_txn(&TxnRequest { success, ..Default::default() }).ok()?;

@@ -22,8 +22,15 @@ use crate::kv::messages::store::change::Kind;
 
 /// What one read of the history looks at, unless a single revision has more.
 const CHANGES_MAX: usize = 20_000;
-/// The most bytes of events that one revision may have for one watch.
-const REVISION_BYTES_MAX: usize = 512 << 20;
+
+/// The memory of the events in one read of the history.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::kv) struct HistoryBytes {
+    /// It ends with the revision in which they reach this.
+    pub(in crate::kv) part: usize,
+    /// A revision with more is too large.
+    pub(in crate::kv) revision_max: usize,
+}
 
 /// The events that a watch receives.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -67,13 +74,12 @@ impl KvReader {
         HeldStore::new(self.database(), oldest)
     }
 
-    /// Reads events from the revision `from` on, at most up to `up_to`, which is written. Ends with the revision
-    /// in which they reach `bytes_max`. May wait for the disk.
+    /// Reads events from the revision `from` on, at most up to `up_to`, which is written. May wait for the disk.
     pub(in crate::kv) fn history(
         &self,
         filter: &EventFilter,
         (from, up_to): (Revision, Revision),
-        bytes_max: usize,
+        limit: HistoryBytes,
         waiting: &Waiting,
     ) -> Result<History, ReadError> {
         let held = loop {
@@ -99,7 +105,7 @@ impl KvReader {
         let (mut events, mut bytes) = (Vec::new(), 0);
         for of_revision in changes.chunk_by(|a, b| a.0 == b.0) {
             let (at, before) = (of_revision[0].0, events.len());
-            let bytes_limit = if bytes < bytes_max { REVISION_BYTES_MAX } else { 0 };
+            let bytes_limit = if bytes < limit.part { limit.revision_max } else { 0 };
             for (_, change) in of_revision {
                 if bytes > bytes_limit {
                     events.truncate(before);
@@ -107,7 +113,7 @@ impl KvReader {
                     return Ok(if before == 0 { History::TooLarge(at) } else { earlier });
                 }
                 let event = held.event(at, change, filter.has_previous)?;
-                bytes += event.encoded_len();
+                bytes += size_of::<Event>() + event.encoded_len();
                 events.push(event);
             }
         }

@@ -73,7 +73,7 @@ pub use snapshot::{
 };
 
 pub(in crate::kv) use error::CallError;
-pub(in crate::kv) use history::{EventFilter, HeldStore, History};
+pub(in crate::kv) use history::{EventFilter, HeldStore, History, HistoryBytes};
 pub(in crate::kv) use lease_table::LeaseTable;
 pub(in crate::kv) use long_range::{LongRange, RangeTurn};
 pub(in crate::kv) use range_read::RangeRest;

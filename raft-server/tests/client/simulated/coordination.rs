@@ -20,11 +20,11 @@ use super::virtual_time::{in_virtual_time, pass};
 const SECOND: Duration = Duration::from_secs(1);
 const TTL: Duration = Duration::from_secs(4);
 
-struct Cluster {
+pub(super) struct Cluster {
     shared: Arc<Shared>,
     network: LossyUdp,
     certificates: Certificates,
-    nodes: Arc<Nodes>,
+    pub(super) nodes: Arc<Nodes>,
 }
 
 impl Cluster {
@@ -45,7 +45,7 @@ impl Cluster {
 }
 
 /// Runs a test with three nodes whose store is upgraded, and a client.
-fn with_cluster(seed: u64, test: impl AsyncFnOnce(&Cluster, Client)) {
+pub(super) fn with_cluster(seed: u64, test: impl AsyncFnOnce(&Cluster, Client)) {
     let stores = tempfile::tempdir().unwrap();
     in_virtual_time(async {
         let (shared, certificates) = (Arc::new(Shared::new(seed)), Certificates::new());
@@ -62,7 +62,7 @@ fn with_cluster(seed: u64, test: impl AsyncFnOnce(&Cluster, Client)) {
     });
 }
 
-fn put(key: &str, value: &str) -> Put {
+pub(super) fn put(key: &str, value: &str) -> Put {
     Put { key: key.to_owned().into(), value: value.to_owned().into(), prev_kv: false }
 }
 

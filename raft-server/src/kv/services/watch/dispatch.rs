@@ -1,6 +1,6 @@
 //! Reads each new revision once, and passes its events to the current watches.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use prost::Message;
@@ -8,6 +8,7 @@ use prost::Message;
 use super::super::read_threads::ReadKind;
 use super::super::state::Services;
 use super::hub::{Hub, Watcher};
+use super::response::SharedEvents;
 use crate::kv::data::Revision;
 use crate::kv::messages::etcd::Event;
 use crate::kv::messages::store::Change;
@@ -18,8 +19,16 @@ const CHANGES_MAX: usize = 1024;
 /// The watches of a revision with more bytes of events read them from the history, one after the other.
 const REVISION_BYTES_MAX: usize = 16 << 20;
 
-/// The watchers of one revision by their numbers, each with the places of its changes.
-type Matches = BTreeMap<u64, (Arc<Watcher>, Vec<usize>)>;
+/// A watcher with the places of its changes among those of one revision.
+struct Match {
+    watcher: Arc<Watcher>,
+    first: usize,
+    further: Vec<usize>,
+}
+
+/// The events of a revision by the places of their changes: without the previous version, and with it if any watcher
+/// needs that.
+type Events = BTreeMap<usize, [Arc<Event>; 2]>;
 
 impl Services {
     /// Runs the dispatcher. It holds the revision that it has reached, so a compaction cancels no current watch and
@@ -68,62 +77,100 @@ impl Services {
 /// Delivers the next revisions. Returns the last one.
 fn dispatch(hub: &Hub, store: &HeldStore, after: Revision) -> Result<Revision, ReadError> {
     let (changes, last) = store.changes(after, store.revision(), CHANGES_MAX, |_| true)?;
-    let mut queues = BTreeMap::new();
+    let mut to_wake = Vec::new();
     for changes in changes.chunk_by(|a, b| a.0 == b.0) {
         let at = changes[0].0;
         let matches = match_revision(hub, changes);
         // After a failure the watches read the history, and meet it themselves.
         let events = read_events(store, changes, &matches).unwrap_or_default();
-        for (watcher, places) in matches.into_values().filter(|(it, _)| !it.has_left()) {
-            let events = events
-                .as_ref()
-                .and_then(|events| places.iter().map(|place| events.get(place).cloned()).collect());
+        let mut last_lists = [None, None];
+        for matched in matches.iter().filter(|it| !it.watcher.has_left()) {
+            let watcher = &matched.watcher;
+            let events = events.as_ref().map(|events| matched.events(events, &mut last_lists));
             if !events.is_some_and(|events| watcher.queue.push(watcher.serial, at, events)) {
-                hub.leave(&watcher);
+                hub.leave(watcher);
                 watcher.queue.push_behind(watcher.serial, at);
             }
-            queues.entry(Arc::as_ptr(&watcher.queue).addr()).or_insert((watcher.number, watcher));
+            watcher.queue.list_in(&mut to_wake);
         }
     }
     hub.index().matched = last;
-    let woken: BTreeMap<_, _> = queues.into_values().collect();
-    woken.values().for_each(|watcher| watcher.queue.wake());
+    to_wake.iter().for_each(|queue| queue.wake());
     Ok(last)
 }
 
-fn match_revision(hub: &Hub, changes: &[(Revision, Change)]) -> Matches {
-    let (mut index, mut matches) = (hub.index(), Matches::new());
+fn match_revision(hub: &Hub, changes: &[(Revision, Change)]) -> Vec<Match> {
+    let (mut index, mut matches, mut by_number) = (hub.index(), Vec::new(), HashMap::new());
     for (place, (at, change)) in changes.iter().enumerate() {
         for watcher in index.watchers_of(*at, change) {
-            let new = || (Arc::clone(watcher), Vec::new());
-            matches.entry(watcher.number).or_insert_with(new).1.push(place);
+            // Most revisions have one change, which has each watcher once.
+            let new = matches.len();
+            let known = if changes.len() == 1 {
+                new
+            } else {
+                *by_number.entry(watcher.number).or_insert(new)
+            };
+            match matches.get_mut(known) {
+                Some(Match { further, .. }) => further.push(place),
+                None => {
+                    matches.push(Match {
+                        watcher: Arc::clone(watcher),
+                        first: place,
+                        further: Vec::new(),
+                    });
+                }
+            }
         }
         index.matched = *at;
     }
     matches
 }
 
-/// The events that any watcher needs, by the places of their changes. `None` if they are too large.
+/// The events that any watcher needs. `None` if they are too large.
 fn read_events(
     store: &HeldStore,
     changes: &[(Revision, Change)],
-    matches: &Matches,
-) -> Result<Option<BTreeMap<usize, Arc<Event>>>, ReadError> {
+    matches: &[Match],
+) -> Result<Option<Events>, ReadError> {
     let mut has_previous = BTreeMap::<usize, bool>::new();
-    for (watcher, places) in matches.values() {
-        for place in places {
-            *has_previous.entry(*place).or_default() |= watcher.filter.has_previous;
+    for matched in matches {
+        for place in matched.places() {
+            *has_previous.entry(place).or_default() |= matched.watcher.filter.has_previous;
         }
     }
     let (mut events, mut bytes) = (BTreeMap::new(), 0);
     for (place, has_previous) in has_previous {
         let (at, change) = &changes[place];
-        let event = store.event(*at, change, has_previous)?;
-        bytes += size_of::<Event>() + event.encoded_len();
+        let whole = Arc::new(store.event(*at, change, has_previous)?);
+        bytes += size_of::<Event>() + whole.encoded_len();
         if bytes > REVISION_BYTES_MAX {
             return Ok(None);
         }
-        events.insert(place, Arc::new(event));
+        let short = match whole.prev_kv {
+            Some(_) => {
+                Arc::new(Event { r#type: whole.r#type, kv: whole.kv.clone(), prev_kv: None })
+            }
+            None => Arc::clone(&whole),
+        };
+        events.insert(place, [short, whole]);
     }
     Ok(Some(events))
+}
+
+impl Match {
+    fn places(&self) -> impl Iterator<Item = usize> {
+        std::iter::once(self.first).chain(self.further.iter().copied())
+    }
+
+    /// Its events. It shares them with the last match that has the same form of events, if their places are equal.
+    fn events<'a>(
+        &'a self,
+        events: &Events,
+        last_lists: &mut [Option<(&'a Self, Arc<SharedEvents>)>; 2],
+    ) -> Arc<SharedEvents> {
+        let form = usize::from(self.watcher.filter.has_previous);
+        last_lists[form].take_if(|(last, _)| !last.places().eq(self.places()));
+        let list = || self.places().map(|place| Arc::clone(&events[&place][form])).collect();
+        Arc::clone(&last_lists[form].get_or_insert_with(|| (self, SharedEvents::new(list()))).1)
+    }
 }

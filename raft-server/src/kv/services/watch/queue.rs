@@ -1,11 +1,13 @@
 //! What the dispatcher passes to one stream.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use prost::Message;
 use tokio::sync::Notify;
 
 use super::super::budgets::{Budget, Share};
+use super::response::SharedEvents;
 use crate::kv::data::Revision;
 use crate::kv::messages::etcd::Event;
 
@@ -21,7 +23,7 @@ pub(super) struct Item {
     pub(super) watch: Serial,
     pub(super) at: Revision,
     /// All its events of that revision. `None`: it is behind from that revision on.
-    pub(super) events: Option<Vec<Arc<Event>>>,
+    pub(super) events: Option<Arc<SharedEvents>>,
     _shares: Option<[Share; 2]>,
 }
 
@@ -30,6 +32,8 @@ pub(super) struct Item {
 pub(super) struct Queue {
     items: Mutex<Vec<Item>>,
     pushed: Notify,
+    /// Whether the dispatcher is about to wake the stream.
+    is_listed: AtomicBool,
     of_stream: Arc<Budget>,
     pub(super) of_identity: Arc<Budget>,
 }
@@ -37,19 +41,15 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn new(of_identity: Arc<Budget>) -> Self {
         let of_stream = Budget::new(STREAM_BYTES_MAX);
-        Self { items: Mutex::default(), pushed: Notify::new(), of_stream, of_identity }
+        let (items, pushed, is_listed) = Default::default();
+        Self { items, pushed, is_listed, of_stream, of_identity }
     }
 
     /// Returns false if there is no room.
-    pub(super) fn push(&self, watch: Serial, at: Revision, events: Vec<Arc<Event>>) -> bool {
+    pub(super) fn push(&self, watch: Serial, at: Revision, events: Arc<SharedEvents>) -> bool {
         let mut items = self.items();
-        // Many watches of one stream may have the same events, which are in memory once.
-        let last = items.last().and_then(|item| item.events.as_deref()).unwrap_or_default();
-        let is_shared =
-            |place: usize| last.get(place).is_some_and(|it| Arc::ptr_eq(it, &events[place]));
-        let own = (0..events.len()).filter(|place| !is_shared(*place));
-        let own: usize = own.map(|place| size_of::<Event>() + events[place].encoded_len()).sum();
-        let bytes = size_of::<Item>() + size_of_val(&events[..]) + own;
+        let last = items.last().and_then(|item| item.events.as_ref());
+        let bytes = size_of::<Item>() + added_bytes(&events, last);
         let Some(shares) = self.of_stream.take(bytes).zip(self.of_identity.take(bytes)) else {
             return false;
         };
@@ -61,8 +61,17 @@ impl Queue {
         self.items().push(Item { watch, at: from, events: None, _shares: None });
     }
 
-    /// Wakes the stream. The dispatcher does that once for all its items.
+    /// Adds this to the queues that the dispatcher wakes after all its items, unless it is among them.
+    pub(super) fn list_in(self: &Arc<Self>, to_wake: &mut Vec<Arc<Self>>) {
+        if !self.is_listed.load(Ordering::Relaxed) {
+            self.is_listed.store(true, Ordering::Relaxed);
+            to_wake.push(Arc::clone(self));
+        }
+    }
+
+    /// Wakes the stream.
     pub(super) fn wake(&self) {
+        self.is_listed.store(false, Ordering::Relaxed);
         self.pushed.notify_one();
     }
 
@@ -78,4 +87,16 @@ impl Queue {
     fn items(&self) -> MutexGuard<'_, Vec<Item>> {
         self.items.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Many watches of one stream may have the same events, which are in memory once.
+fn added_bytes(events: &Arc<SharedEvents>, last: Option<&Arc<SharedEvents>>) -> usize {
+    if last.is_some_and(|last| Arc::ptr_eq(last, events)) {
+        return 0;
+    }
+    let last = last.map(|last| &last.list[..]).unwrap_or_default();
+    let is_shared = |place: usize, event| last.get(place).is_some_and(|it| Arc::ptr_eq(it, event));
+    let own = events.list.iter().enumerate().filter(|(place, event)| !is_shared(*place, *event));
+    let own: usize = own.map(|(_, event)| size_of::<Event>() + event.encoded_len()).sum();
+    size_of::<SharedEvents>() + size_of_val(&events.list[..]) + own
 }

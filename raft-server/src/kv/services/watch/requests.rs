@@ -29,7 +29,7 @@ impl Watches {
                 cancel_reason,
                 ..Default::default()
             };
-            self.responses.push_back(refusal);
+            self.responses.push_back(refusal.into());
         }
     }
 
@@ -97,7 +97,7 @@ impl Watches {
         let (header, is_past) = (self.services.header_at(newest.field()), watch.next <= newest);
         let created =
             WatchResponse { header, watch_id: watch.id, created: true, ..Default::default() };
-        self.responses.push_back(created);
+        self.responses.push_back(created.into());
         self.last_serial += 1;
         self.serials.insert(watch.id, self.last_serial);
         self.by_serial.insert(self.last_serial, watch);

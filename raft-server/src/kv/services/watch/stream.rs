@@ -5,36 +5,35 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::stream::{self, Fuse};
-use futures_util::{FutureExt, Stream, StreamExt, TryFutureExt};
+use futures_util::stream::{self, SelectAll};
+use futures_util::{FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, Sleep, sleep};
 
 use super::super::budgets::Share;
 use super::super::caller::{Authorized, Caller};
-use super::super::read_threads::ReadKind;
 use super::super::state::Services;
-use super::queue::{Item, Queue, Serial};
+use super::queue::{Item, Queue};
 use super::requests::too_many_watches;
+use super::response::SharedResponse;
 use super::watches::{NO_WATCH, Watch, Watches};
 use crate::kv::access::Grants;
 use crate::kv::data::Revision;
 use crate::kv::messages::Error;
 use crate::kv::messages::etcd::watch_request::Request;
 use crate::kv::messages::etcd::{WatchRequest, WatchResponse};
-use crate::kv::state_machine::{History, KvReader};
 
-/// Bytes of events that one turn reads from the history; fewer while the budget of the identity is used up.
-const HISTORY_BYTES_MAX: usize = 1 << 20;
-const HISTORY_BYTES_MIN: usize = 16 << 10;
 /// Items of the queue that one turn takes, so that they count for the budgets until shortly before they are sent.
 const ITEMS_MAX: usize = 64;
 /// An idle stream checks the rights of its watches so often.
 const RIGHTS_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a stream looks for a place in the budget of large revisions.
+const PLACE_INTERVAL: Duration = Duration::from_millis(50);
 
 struct WatchStream<R> {
     watches: Watches,
-    requests: Fuse<Pin<Box<R>>>,
+    /// The set polls them only after they have woken, and not for every event.
+    requests: SelectAll<Pin<Box<R>>>,
     /// Taken from the queue. With those that were handled, they contain all events up to `complete`.
     items: VecDeque<Item>,
     complete: Revision,
@@ -42,6 +41,8 @@ struct WatchStream<R> {
     /// The revision of the store when the client has requested progress, until the response.
     progress_request: Option<Revision>,
     next_notification: Instant,
+    /// Ends a wait. It is not set again for each event.
+    timer: Pin<Box<Sleep>>,
     _share: Share,
     _counted: Share,
 }
@@ -56,11 +57,24 @@ impl Services {
     where
         R: Stream<Item = Result<WatchRequest, Error>> + Send,
     {
-        let next = |mut stream: WatchStream<R>| async move {
+        self.watch_shared(caller, requests).map_ok(SharedResponse::into_message)
+    }
+
+    /// The same for a port that sends the responses as they are.
+    pub(in crate::kv) fn watch_shared<R>(
+        &self,
+        caller: Caller,
+        requests: R,
+    ) -> impl Stream<Item = Result<SharedResponse, Error>> + Send + use<R>
+    where
+        R: Stream<Item = Result<WatchRequest, Error>> + Send,
+    {
+        // The stream and this future move for each response. So what is large is in a box.
+        let next = |mut stream: Box<WatchStream<R>>| async move {
             stream.next().await.map(|response| Some((response, stream)))
         };
-        let opened = WatchStream::open(self.clone(), caller, requests);
-        opened.map_ok(move |stream| stream::try_unfold(stream, next)).try_flatten_stream()
+        let opened = Box::pin(WatchStream::open(self.clone(), caller, requests));
+        opened.map_ok(move |stream| stream::try_unfold(Box::new(stream), next)).try_flatten_stream()
     }
 }
 
@@ -71,13 +85,15 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
         let account = services.authorize(&caller).ok().and_then(|it| it.account);
         let identity = caller.identity(account.as_ref());
         let budget = services.0.budgets.watches.of(&identity);
+        let large_revisions = services.0.budgets.large_revisions.of(&identity);
         Ok(Self {
-            requests: Box::pin(requests).fuse(),
+            requests: stream::select_all([Box::pin(requests)]),
             items: VecDeque::new(),
             complete: Revision::ZERO,
             delivered: services.0.hub.delivered(),
             progress_request: None,
             next_notification: Instant::now() + services.0.config.options.progress_interval,
+            timer: Box::pin(sleep(Duration::ZERO)),
             _share: budget.take(1).ok_or_else(too_many_watches)?,
             _counted: services.0.counters.watch_streams.overdraw(1),
             watches: Watches {
@@ -89,38 +105,40 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
                 last_serial: 0,
                 next_id: 0,
                 behind: VecDeque::new(),
+                awaiting_place: VecDeque::new(),
                 joining: Default::default(),
                 responses: VecDeque::new(),
                 services,
                 caller,
                 budget,
+                large_revisions,
             },
         })
     }
 
-    async fn next(&mut self) -> Result<WatchResponse, Error> {
+    async fn next(&mut self) -> Result<SharedResponse, Error> {
         loop {
             if let Some(response) = self.watches.responses.pop_front() {
-                self.watches.services.0.counters.add_events(response.events.len());
+                self.watches.services.0.counters.add_events(response.events());
                 return Ok(response);
             }
             if let Some(serial) = self.watches.joining.first().copied() {
-                self.read_history(serial).await?;
+                Box::pin(self.watches.read_history(serial, None)).await?;
                 continue;
             }
             let has_items = self.take_items();
-            let behind = self.watches.behind.pop_front();
-            if let Some(serial) = behind {
-                self.read_history(serial).await?;
-            }
+            let behind = self.watches.next_behind();
             let is_busy = has_items || behind.is_some() || !self.watches.responses.is_empty();
+            if let Some((serial, place)) = behind {
+                Box::pin(self.watches.read_history(serial, place)).await?;
+            }
             let request = if is_busy {
                 self.requests.next().now_or_never().flatten()
             } else {
                 self.wait().await
             };
             match request.transpose()?.and_then(|request| request.request) {
-                Some(Request::CreateRequest(create)) => self.watches.create(create).await,
+                Some(Request::CreateRequest(create)) => Box::pin(self.watches.create(create)).await,
                 Some(Request::CancelRequest(cancel)) => self.watches.cancel_by_id(cancel.watch_id),
                 Some(Request::ProgressRequest(_)) => {
                     self.progress_request = Some(self.watches.services.0.reader.revision());
@@ -134,16 +152,20 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
     async fn wait(&mut self) -> Option<Result<WatchRequest, Error>> {
         let now = Instant::now();
         let awaits_progress = self.progress_request.is_some() || self.next_notification <= now;
-        let mut due = now + RIGHTS_INTERVAL;
+        let awaits_place = !self.watches.awaiting_place.is_empty();
+        let mut due = now + if awaits_place { PLACE_INTERVAL } else { RIGHTS_INTERVAL };
         if self.next_notification > now {
             due = due.min(self.next_notification);
+        }
+        if self.timer.is_elapsed() || self.timer.deadline() > due {
+            self.timer.as_mut().reset(due);
         }
         tokio::select! {
             biased;
             Some(request) = self.requests.next() => return Some(request),
             () = self.watches.queue.woken() => {}
             Ok(()) = self.delivered.changed(), if awaits_progress => {}
-            () = sleep_until(due) => {}
+            () = self.timer.as_mut() => {}
         }
         None
     }
@@ -165,15 +187,11 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
                 self.report_progress();
             }
             let Some(Item { watch, at, events, .. }) = self.items.pop_front() else { break };
-            match (events, self.watches.by_serial.get_mut(&watch)) {
-                (Some(events), _) => {
-                    self.watches.send(watch, at, events.into_iter().map(Arc::unwrap_or_clone));
-                }
-                (None, Some(behind)) => {
-                    (behind.next, behind.watcher) = (behind.next.max(at), None);
-                    self.watches.behind.push_back(watch);
-                }
-                (None, None) => {}
+            if let Some(events) = events {
+                self.watches.send_shared(watch, at, events);
+            } else if let Some(behind) = self.watches.by_serial.get_mut(&watch) {
+                (behind.next, behind.watcher) = (behind.next.max(at), None);
+                self.watches.behind.push_back(watch);
             }
         }
         if !has_reported && self.items.is_empty() {
@@ -197,59 +215,16 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
             && by_serial.values().all(is_at)
         {
             self.progress_request = None;
-            responses.push_back(progress(NO_WATCH));
+            responses.push_back(progress(NO_WATCH).into());
         }
         let now = Instant::now();
         if self.next_notification <= now {
             self.next_notification = now + services.0.config.options.progress_interval;
             for watch in by_serial.values_mut().filter(|watch| watch.has_progress) {
                 if std::mem::replace(&mut watch.is_quiet, true) && is_at(watch) {
-                    responses.push_back(progress(watch.id));
+                    responses.push_back(progress(watch.id).into());
                 }
             }
         }
-    }
-
-    /// Reads one part of the history for a watch that is behind or joining.
-    async fn read_history(&mut self, serial: Serial) -> Result<(), Error> {
-        let watches = &mut self.watches;
-        let Some(watch) = watches.by_serial.get(&serial) else { return Ok(()) };
-        let joined_at = watch.watcher.as_ref().map(|watcher| watcher.from.previous());
-        let last = joined_at.unwrap_or_else(|| watches.services.0.reader.revision());
-        let (filter, from) = (watch.filter.clone(), watch.next);
-        let is_short = watches.queue.of_identity.is_used_up();
-        let bytes_max = if is_short { HISTORY_BYTES_MIN } else { HISTORY_BYTES_MAX };
-        let read = move |reader: &KvReader, waiting: &_| {
-            reader.history(&filter, (from, last), bytes_max, waiting)
-        };
-        let history = watches.services.read(ReadKind::History, read).await?;
-        watches.check_rights();
-        match history {
-            History::Compacted(revision) => {
-                let (header, compact_revision) = (watches.services.header_at(0), revision.field());
-                watches.cancel(
-                    serial,
-                    WatchResponse { header, compact_revision, ..Default::default() },
-                );
-            }
-            History::TooLarge(at) => {
-                let cancel_reason = format!(
-                    "the events of revision {at} are too large: watch fewer keys, or without prev_kv"
-                );
-                let header = watches.services.header();
-                watches
-                    .cancel(serial, WatchResponse { header, cancel_reason, ..Default::default() });
-            }
-            History::Events { events, up_to } => {
-                watches.send(serial, up_to.max(from.previous()), events.into_iter());
-                match (up_to >= last, joined_at) {
-                    (true, None) => watches.join(serial),
-                    (true, Some(_)) => drop(watches.joining.remove(&serial)),
-                    (false, None) => watches.behind.push_back(serial),
-                    (false, Some(_)) => {}
-                }
-            }
-        }
-        Ok(())
     }
 }

@@ -10,6 +10,7 @@ use super::super::caller::{Authorized, Caller};
 use super::super::state::Services;
 use super::hub::Watcher;
 use super::queue::{Queue, Serial};
+use super::response::{SharedEvents, SharedResponse};
 use crate::kv::data::Revision;
 use crate::kv::messages::etcd::{Event, WatchResponse};
 use crate::kv::state_machine::EventFilter;
@@ -41,7 +42,9 @@ pub(super) struct Watches {
     pub(super) authorized: Authorized,
     /// The revision of the users at which the rights of all watches were checked.
     pub(super) auth_revision: Option<u64>,
+    /// Budgets of its identity.
     pub(super) budget: Arc<Budget>,
+    pub(super) large_revisions: Arc<Budget>,
     pub(super) queue: Arc<Queue>,
     pub(super) by_serial: BTreeMap<Serial, Watch>,
     pub(super) serials: BTreeMap<i64, Serial>,
@@ -49,10 +52,12 @@ pub(super) struct Watches {
     pub(super) next_id: i64,
     /// The watches that are behind, in the order of their turns.
     pub(super) behind: VecDeque<Serial>,
+    /// The same for those whose next revision is large.
+    pub(super) awaiting_place: VecDeque<Serial>,
     /// The watches that have joined the hub at a later revision than their next one. No item of the queue is
     /// taken until they have read the revisions between.
     pub(super) joining: BTreeSet<Serial>,
-    pub(super) responses: VecDeque<WatchResponse>,
+    pub(super) responses: VecDeque<SharedResponse>,
 }
 
 impl Watches {
@@ -74,7 +79,20 @@ impl Watches {
         if let Some(watcher) = &watch.watcher {
             self.services.0.hub.leave(watcher);
         }
-        self.responses.push_back(WatchResponse { watch_id: watch.id, canceled: true, ..last });
+        self.responses
+            .push_back(WatchResponse { watch_id: watch.id, canceled: true, ..last }.into());
+    }
+
+    /// Responds with the events that a watch has at a revision.
+    pub(super) fn send_shared(&mut self, serial: Serial, at: Revision, events: Arc<SharedEvents>) {
+        let Some(watch) = self.by_serial.get_mut(&serial) else { return };
+        if events.bytes > FRAGMENT_BYTES_MAX {
+            return self.send(serial, at, events.list.iter().map(|event| Event::clone(event)));
+        }
+        (watch.next, watch.is_quiet) = (at.next(), false);
+        let header = self.services.header_at(at.field());
+        let own = WatchResponse { header, watch_id: watch.id, ..WatchResponse::default() };
+        self.responses.push_back(SharedResponse::new(own, events));
     }
 
     /// Responds with the events of a watch, which are all up to a revision.
@@ -89,12 +107,11 @@ impl Watches {
         let header = self.services.header_at(up_to.field());
         let empty = || WatchResponse { header, watch_id: watch.id, ..WatchResponse::default() };
         let (mut response, mut bytes) = (empty(), 0);
-        for mut event in events {
-            event.prev_kv.take_if(|_| !watch.filter.has_previous);
+        for event in events {
             let length = if watch.has_fragments { event.encoded_len() } else { 0 };
             if bytes > 0 && bytes + length > FRAGMENT_BYTES_MAX {
                 let full = std::mem::replace(&mut response, empty());
-                self.responses.push_back(WatchResponse { fragment: true, ..full });
+                self.responses.push_back(WatchResponse { fragment: true, ..full }.into());
                 bytes = 0;
             }
             bytes += length;
@@ -102,7 +119,7 @@ impl Watches {
         }
         if !response.events.is_empty() {
             watch.is_quiet = false;
-            self.responses.push_back(response);
+            self.responses.push_back(response.into());
         }
     }
 }

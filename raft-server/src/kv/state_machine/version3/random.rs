@@ -12,7 +12,7 @@ use raft_core::{LogId, LogIndex, Term};
 
 use super::super::counts::Counter;
 use super::super::test_store::TestStore;
-use super::super::{EventFilter, History, KvReader, Waiting, Work};
+use super::super::{EventFilter, History, HistoryBytes, KvReader, Waiting, Work};
 use crate::kv::data::{self, Revision};
 use crate::kv::messages::etcd::event::EventType;
 use crate::kv::messages::etcd::request_op::Request;
@@ -248,8 +248,8 @@ fn check_history(reader: &KvReader, model: &Model, rng: &mut Rng, upgraded_at: u
     let (mut next, newest, mut found) =
         (Revision(first as u64), Revision(model.newest() as u64), Vec::new());
     while next <= newest {
-        let history =
-            reader.history(&filter, (next, newest), rng.usize(1..20_000), &Waiting::default());
+        let bytes = HistoryBytes { part: rng.usize(1..20_000), revision_max: usize::MAX };
+        let history = reader.history(&filter, (next, newest), bytes, &Waiting::default());
         let History::Events { events, up_to } = history.unwrap() else {
             panic!("{next} is compacted")
         };

@@ -24,7 +24,9 @@ use crate::kv::messages::store::auth_change::Change;
 use crate::kv::messages::store::command::Op;
 use crate::kv::messages::store::{AuthChange, Command, Lease, Role};
 use crate::kv::state_machine::test_store::TestStore;
-use crate::kv::state_machine::{CapturedSummary, EventFilter, History, KvReader, Waiting};
+use crate::kv::state_machine::{
+    CapturedSummary, EventFilter, History, HistoryBytes, KvReader, Waiting,
+};
 
 const PAGE_BYTES: usize = 4096;
 const LEASES: [i64; 4] = [-7, 1, 2, i64::MAX];
@@ -118,7 +120,8 @@ fn events(reader: &KvReader, mut from: Revision) -> Vec<Event> {
     let mut all = Vec::new();
     while from <= reader.revision() {
         let span = (from, reader.revision());
-        match reader.history(&filter, span, usize::MAX, &Waiting::default()).unwrap() {
+        let bytes = HistoryBytes { part: usize::MAX, revision_max: usize::MAX };
+        match reader.history(&filter, span, bytes, &Waiting::default()).unwrap() {
             History::Events { events, up_to } => {
                 all.extend(events);
                 from = up_to.next();
@@ -239,7 +242,7 @@ fn users_get_neither_more_nor_fewer_rights() {
         key: key.into(),
         range_end: Bytes::new(),
     };
-    let permissions = [(0, "b"), (0, "a"), (9, "a"), (1, "b")].map(permission).into();
+    let permissions = [(0, "b"), (0, "a"), (9, "a"), (2, ""), (1, "b")].map(permission).into();
     let role = Role { name: "r".to_owned(), permissions };
     let store = imported(&database(vec![
         (schema::KEYS, Vec::new()),

@@ -1,0 +1,111 @@
+//! Responses whose events are encoded once for all watches that receive them.
+
+use std::borrow::Cow;
+use std::sync::{Arc, OnceLock};
+
+use prost::encoding::message;
+
+use super::super::budgets::Share;
+use crate::kv::messages::etcd::{Event, WatchResponse};
+
+/// The number of the field `events`, which is the last one of a response.
+const EVENTS_FIELD: u32 = 11;
+/// The encoding of longer events is not kept: it would count for no budget, and a copy of it saves little.
+const KEPT_BYTES_MAX: usize = 4 << 10;
+
+/// All events of one revision for some watches.
+#[derive(Debug)]
+pub(super) struct SharedEvents {
+    pub(super) list: Vec<Arc<Event>>,
+    /// Their length as fields of a response.
+    pub(super) bytes: usize,
+    encoded: OnceLock<Vec<u8>>,
+}
+
+/// A response of a stream of watches.
+#[derive(Debug)]
+pub(in crate::kv) struct SharedResponse {
+    /// All but the shared events.
+    pub(in crate::kv) own: WatchResponse,
+    shared: Option<Arc<SharedEvents>>,
+    /// Set in the last response of a large revision. It is kept until the response is sent.
+    pub(in crate::kv) place: Option<Share>,
+}
+
+impl SharedEvents {
+    pub(super) fn new(list: Vec<Arc<Event>>) -> Arc<Self> {
+        let bytes = list.iter().map(|event| message::encoded_len(EVENTS_FIELD, &**event)).sum();
+        Arc::new(Self { list, bytes, encoded: OnceLock::new() })
+    }
+
+    fn encoded(&self) -> Cow<'_, [u8]> {
+        let encode = || {
+            let mut encoded = Vec::with_capacity(self.bytes);
+            self.list
+                .iter()
+                .for_each(|event| message::encode(EVENTS_FIELD, &**event, &mut encoded));
+            encoded
+        };
+        if self.bytes > KEPT_BYTES_MAX {
+            encode().into()
+        } else {
+            self.encoded.get_or_init(encode).into()
+        }
+    }
+}
+
+impl SharedResponse {
+    pub(super) const fn new(own: WatchResponse, events: Arc<SharedEvents>) -> Self {
+        Self { own, shared: Some(events), place: None }
+    }
+
+    pub(super) fn events(&self) -> usize {
+        self.own.events.len() + self.shared.as_ref().map_or(0, |shared| shared.list.len())
+    }
+
+    /// What follows the encoding of [`Self::own`] in that of the whole message.
+    pub(in crate::kv) fn encoded_events(&self) -> Cow<'_, [u8]> {
+        self.shared.as_ref().map(|shared| shared.encoded()).unwrap_or_default()
+    }
+
+    pub(in crate::kv) fn into_message(mut self) -> WatchResponse {
+        let shared = self.shared.iter().flat_map(|shared| &shared.list);
+        self.own.events.extend(shared.map(|event| Event::clone(event)));
+        self.own
+    }
+}
+
+impl From<WatchResponse> for SharedResponse {
+    fn from(own: WatchResponse) -> Self {
+        Self { own, shared: None, place: None }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+    use crate::kv::messages::etcd::KeyValue;
+
+    #[test]
+    fn parts_are_the_encoding_of_the_whole_message() {
+        for length in [0, 1, KEPT_BYTES_MAX] {
+            let kv = |key: &'static str| KeyValue {
+                key: key.into(),
+                value: vec![7; length].into(),
+                ..KeyValue::default()
+            };
+            let event = |key| Arc::new(Event { kv: Some(kv(key)), ..Event::default() });
+            let events = SharedEvents::new(vec![event("a"), event("b")]);
+            for watch_id in [0, 300] {
+                let own = WatchResponse { watch_id, ..WatchResponse::default() };
+                let response = SharedResponse::new(own, Arc::clone(&events));
+                let parts = [&response.own.encode_to_vec(), &*response.encoded_events()].concat();
+                assert_eq!(response.encoded_events().len(), events.bytes);
+                assert_eq!(parts, response.into_message().encode_to_vec());
+            }
+            assert_eq!(events.encoded.get().is_some(), length < KEPT_BYTES_MAX);
+        }
+    }
+}
