@@ -16,7 +16,7 @@ use tokio_rustls::TlsAcceptor;
 use super::config::{EtcdApiConfig, Security};
 use super::connection;
 use super::peer::Port;
-use crate::kv::services::{ByIdentity, Services};
+use crate::kv::services::{ByIdentity, ServiceTasks, Services};
 
 /// Calls of one identity that are in progress, streams included.
 const CALLS_MAX: usize = 100_000;
@@ -33,6 +33,7 @@ pub struct EtcdApi {
     port: Arc<Port>,
     accepting: JoinHandle<()>,
     runtime: Option<Runtime>,
+    _tasks: ServiceTasks,
 }
 
 impl EtcdApi {
@@ -69,6 +70,7 @@ impl EtcdApi {
         });
         let runtime = runtime.transpose()?;
         let handle = runtime.as_ref().map_or_else(Handle::current, |it| it.handle().clone());
+        let (services, tasks) = services.for_runtime(&handle);
         let port = Arc::new(Port {
             calls: ByIdentity::new(CALLS_MAX),
             request_bytes: ByIdentity::new(config.clients.identity_request_bytes_max),
@@ -80,7 +82,7 @@ impl EtcdApi {
         });
         let accepting = handle.spawn(accept(socket, tls, Arc::clone(&port)));
         tracing::info!(%address, security = ?port.config.security, "listening for clients of etcd");
-        Ok(Self { address, port, accepting, runtime })
+        Ok(Self { address, port, accepting, runtime, _tasks: tasks })
     }
 
     /// The address at which it listens.

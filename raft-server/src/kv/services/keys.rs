@@ -112,7 +112,7 @@ impl Services {
     pub(in crate::kv) async fn prepare_read(&self, is_serializable: bool) -> Result<(), Error> {
         self.prepare_store().await?;
         if !is_serializable {
-            let passed = timeout_at(self.deadline(), self.0.barriers.next()).await;
+            let passed = timeout_at(self.deadline(), self.1.barriers.next()).await;
             return passed.unwrap_or(Err(Error::TIMED_OUT));
         }
         self.0.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))

@@ -22,11 +22,13 @@ mod monitor;
 mod options;
 mod passwords;
 mod peer_calls;
+mod proposal_batches;
 mod proposals;
 mod read_threads;
 mod snapshots;
 mod state;
 mod tasks;
+mod turns;
 mod upgrade;
 mod watch;
 

@@ -124,15 +124,16 @@ impl Services {
             })?;
             space.charge(command.len() as u64, 0);
         }
-        let output = self.0.node.propose(command.clone()).await.map_err(|error| match error {
-            ProposeError::Refused(Refusal::NotLeader { leader }) => Failed::Redirected(leader),
-            ProposeError::Refused(refusal) => refused(refusal),
-            ProposeError::Unknown { .. } => Failed::Finally(Error::LEADER_FAILED),
-            ProposeError::Stopped => Failed::Finally(Error::STOPPED),
-            ProposeError::ApplyFailed { .. } | ProposeError::Restoring { .. } => {
-                Failed::Finally(Error::unavailable(&error))
-            }
-        })?;
+        let output =
+            self.1.proposals.propose(command.clone()).await.map_err(|error| match error {
+                ProposeError::Refused(Refusal::NotLeader { leader }) => Failed::Redirected(leader),
+                ProposeError::Refused(refusal) => refused(refusal),
+                ProposeError::Unknown { .. } => Failed::Finally(Error::LEADER_FAILED),
+                ProposeError::Stopped => Failed::Finally(Error::STOPPED),
+                ProposeError::ApplyFailed { .. } | ProposeError::Restoring { .. } => {
+                    Failed::Finally(Error::unavailable(&error))
+                }
+            })?;
         if let Some(space) =
             space.filter(|_| space_use == SpaceUse::Deletes && self.is_short_of_space())
         {

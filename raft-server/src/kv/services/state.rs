@@ -15,6 +15,7 @@ use super::lease::{LeaseClock, Renewals};
 use super::options::ServicesConfig;
 use super::passwords::Passwords;
 use super::peer_calls::PeerCalls;
+use super::proposal_batches::ProposalBatches;
 use super::read_threads::{ReadKind, ReadThreads};
 use super::watch::Hub;
 use crate::kv::data::Revision;
@@ -31,14 +32,19 @@ const CALL_TIME_MAX: Duration = Duration::from_secs(5);
 /// Every method fails with the [`Error`] that etcd has for the case. After one with the code `Unavailable`, a write
 /// may or may not take effect.
 #[derive(Clone)]
-pub struct Services(pub(super) Arc<State>);
+pub struct Services(pub(super) Arc<State>, pub(super) Arc<Batches>);
+
+/// Where the calls of one runtime wait for the node together.
+pub(super) struct Batches {
+    pub(super) barriers: Barriers,
+    pub(super) proposals: ProposalBatches,
+}
 
 pub(super) struct State {
     pub(super) config: ServicesConfig,
     pub(super) node: NodeHandle,
     pub(super) reader: KvReader,
     pub(super) threads: ReadThreads,
-    pub(super) barriers: Barriers,
     pub(super) budgets: Budgets,
     pub(super) counters: Counters,
     pub(super) peers: PeerCalls,
@@ -57,11 +63,11 @@ impl Services {
         node: NodeHandle,
         reader: KvReader,
         renewals: Renewals,
+        proposals: ProposalBatches,
     ) -> Self {
         let threads =
             ReadThreads::new(reader.clone(), config.network.clone(), config.disk_reads_max);
-        Self(Arc::new(State {
-            barriers: Barriers::new(),
+        let state = State {
             budgets: Budgets::new(&config.options.limits),
             counters: Counters::new(),
             peers: PeerCalls::new(node.clone()),
@@ -75,7 +81,12 @@ impl Services {
             reader,
             threads,
             renewals,
-        }))
+        };
+        Self::with_batches(Arc::new(state), proposals)
+    }
+
+    pub(super) fn with_batches(state: Arc<State>, proposals: ProposalBatches) -> Self {
+        Self(state, Arc::new(Batches { barriers: Barriers::new(), proposals }))
     }
 
     pub(in crate::kv) fn node(&self) -> &NodeHandle {

@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::NodeId;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::budgets::Budget;
 use super::lease::Renewals;
 use super::options::ServicesConfig;
+use super::proposal_batches::{ProposalBatches, QueuedProposals};
 use super::state::Services;
 use crate::NodeHandle;
 use crate::kv::messages::store::call::Call;
@@ -49,10 +51,10 @@ impl Services {
         reader: KvReader,
     ) -> (Self, ServiceTasks) {
         let (renewals, requested) = Renewals::new();
-        let services = Self::new(config, node.clone(), reader, renewals);
-        let mut tasks = ServiceTasks(JoinSet::new());
+        let (proposals, queued) = ProposalBatches::new();
+        let services = Self::new(config, node.clone(), reader, renewals, proposals);
+        let mut tasks = services.serve_batches(queued);
         tasks.spawn(&node, services.clone().serve_peers(node.service_messages()));
-        tasks.spawn(&node, services.clone().pass_barriers());
         tasks.spawn(&node, services.clone().dispatch_events());
         tasks.spawn(&node, services.clone().follow_contact());
         tasks.spawn(&node, services.clone().expire_leases());
@@ -62,8 +64,24 @@ impl Services {
         (services, tasks)
     }
 
-    async fn pass_barriers(self) {
-        self.0.barriers.serve(|| self.read_barrier()).await;
+    /// The same services for calls in another runtime. They wait for the node together there, so that its threads
+    /// wake those of the node once for many calls, and are woken once.
+    pub(in crate::kv) fn for_runtime(&self, runtime: &Handle) -> (Self, ServiceTasks) {
+        let ((proposals, queued), _entered) = (ProposalBatches::new(), runtime.enter());
+        let services = Self::with_batches(Arc::clone(&self.0), proposals);
+        let tasks = services.serve_batches(queued);
+        (services, tasks)
+    }
+
+    fn serve_batches(&self, queued: QueuedProposals) -> ServiceTasks {
+        let (mut tasks, services, node) =
+            (ServiceTasks(JoinSet::new()), self.clone(), self.0.node.clone());
+        let pass_barriers =
+            async move { services.1.barriers.serve(|| services.read_barrier()).await };
+        tasks.spawn(&node, pass_barriers);
+        let propose = async move { queued.serve(|commands| node.propose_all(commands)).await };
+        tasks.spawn(&self.0.node, propose);
+        tasks
     }
 
     async fn serve_peers(self, mut messages: mpsc::Receiver<(NodeId, Bytes)>) {
