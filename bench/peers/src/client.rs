@@ -5,13 +5,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use prost::Message;
 use tokio::time::timeout;
-use tonic::client::Grpc;
-use tonic::codec::ProstCodec;
-use tonic::codegen::http::uri::PathAndQuery;
-use tonic::codegen::tokio_stream::{self, StreamExt};
-use tonic::transport::{Channel, Endpoint};
-use tonic::{Request, Streaming};
 
+use crate::grpc::{Channel, Responses};
 use crate::messages::{
     Empty, Lease, LeaseGrant, LeaseTime, Operation, Put, Range, RangeResponse, Response, Status,
     Txn, Watch, WatchRequest, WatchResponse,
@@ -28,8 +23,7 @@ pub struct Connection(Channel);
 impl Connection {
     /// Connects to a node.
     pub async fn open(url: &str) -> anyhow::Result<Self> {
-        let endpoint = Endpoint::from_shared(url.to_owned())?.tcp_nodelay(true);
-        Ok(Self(endpoint.connect().await.with_context(|| format!("cannot connect to {url}"))?))
+        Ok(Self(Channel::open(url).await.with_context(|| format!("cannot connect to {url}"))?))
     }
 
     /// Whether the node is the leader.
@@ -64,12 +58,7 @@ impl Connection {
     pub async fn watch(&self, watches: Vec<Watch>) -> anyhow::Result<Watches> {
         let count = watches.len();
         let requests = watches.into_iter().map(|it| WatchRequest { create_request: Some(it) });
-        let requests = Request::new(tokio_stream::iter(requests).chain(tokio_stream::pending()));
-        let mut grpc = Grpc::new(self.0.clone());
-        grpc.ready().await?;
-        let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
-        let response = grpc.streaming(requests, path, ProstCodec::default()).await?;
-        let mut stream = Watches(response.into_inner());
+        let mut stream = Watches(self.0.stream("/etcdserverpb.Watch/Watch", requests).await?);
         for _ in 0..count {
             let response = timeout(CREATION_TIME_MAX, stream.next()).await;
             let response = response.context("the server does not create a watch")??;
@@ -108,23 +97,22 @@ impl Connection {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
-        let mut grpc = Grpc::new(self.0.clone());
-        grpc.ready().await?;
-        let method = PathAndQuery::from_static(path);
-        let response = grpc.unary(Request::new(request), method, ProstCodec::default()).await;
-        Ok(response.context(path)?.into_inner())
+        self.0.unary(path, &request).await.context(path)
     }
 }
 
 /// The responses of a stream of watches. Dropping this ends the watches.
 #[derive(Debug)]
-pub struct Watches(Streaming<WatchResponse>);
+pub struct Watches(Responses);
 
 impl Watches {
     /// The next response. Fails if the server ends the stream or a watch.
     pub async fn next(&mut self) -> anyhow::Result<WatchResponse> {
-        let response =
-            self.0.message().await?.context("the server has ended a stream of watches")?;
+        let response = self
+            .0
+            .next::<WatchResponse>()
+            .await?
+            .context("the server has ended a stream of watches")?;
         let WatchResponse { watch_id, canceled, cancel_reason, .. } = &response;
         ensure!(!canceled, "the server has cancelled watch {watch_id}: {cancel_reason}");
         Ok(response)

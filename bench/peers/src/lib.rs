@@ -2,5 +2,6 @@
 
 pub mod client;
 pub mod cluster;
+mod grpc;
 pub mod latencies;
 pub mod messages;

@@ -71,6 +71,9 @@ const SHARED_CONNECTIONS: usize = 16;
 /// The time of each case before its measurement.
 const WARM_UP: Duration = Duration::from_millis(500);
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
