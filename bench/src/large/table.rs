@@ -11,6 +11,8 @@ const P99_MAX: Duration = Duration::from_millis(100);
 const LONGEST_MAX: Duration = Duration::from_secs(1);
 /// The longest write while a leader fails: an election included.
 const FAILOVER_MAX: Duration = Duration::from_secs(5);
+/// A step that is late continues for up to so many times its bound: later steps need its result.
+const PATIENCE: u32 = 3;
 /// The time between two steps, so that the work of one does not count for the next.
 const PAUSE: Duration = Duration::from_secs(5);
 
@@ -61,9 +63,9 @@ impl Table {
         tokio::time::sleep(PAUSE).await;
         self.background.begin();
         let begun = Instant::now();
-        let outcome = match tokio::time::timeout(bounds.time, work).await {
+        let outcome = match tokio::time::timeout(PATIENCE * bounds.time, work).await {
             Ok(outcome) => outcome,
-            Err(_) => Err(anyhow::anyhow!("it takes too long")),
+            Err(_) => Err(anyhow::anyhow!("it does not end")),
         };
         let (took, writes) = (begun.elapsed(), self.background.latencies());
         let longest_max = if bounds.fails_over { FAILOVER_MAX } else { LONGEST_MAX };
@@ -71,6 +73,7 @@ impl Table {
             Err(error) => ("failed", format!("{error:#}")),
             Ok(remark) if writes.longest > longest_max => ("a write waits too long", remark),
             Ok(remark) if writes.p99 > P99_MAX && !bounds.fails_over => ("writes are slow", remark),
+            Ok(remark) if took > bounds.time => ("it takes too long", remark),
             Ok(remark) => ("ok", remark),
         };
         if verdict != "ok" {
