@@ -142,6 +142,18 @@ fn quiet_watch_leaves_a_node_that_is_killed_or_cut_off_and_survives_a_compaction
     }
 }
 
+/// A stream that is not woken finds its events when it checks its rights, a second later.
+#[test]
+fn each_event_arrives_at_once() {
+    with_cluster(0, async |_, client| {
+        let mut watch = client.watch(prefix("a/")).await.unwrap();
+        for _ in 0..5 {
+            client.put(put("a/1", "")).await.unwrap();
+            assert_eq!(timeout(SECOND / 5, watch.next()).await.unwrap().unwrap().len(), 1);
+        }
+    });
+}
+
 #[test]
 fn revision_that_exceeds_a_frame_is_returned_whole() {
     with_cluster(0, async |_, client| {
