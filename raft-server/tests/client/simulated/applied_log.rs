@@ -72,6 +72,10 @@ impl StateMachine for RecordedStore {
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
+        // Its own index rises with a sweep, in real time. All is durable here: a store that is dropped writes its files.
+        if self.store.reader().is_upgraded() {
+            return self.store.applied();
+        }
         self.store.durable_applied()
     }
 

@@ -123,4 +123,8 @@ fn equal_seeds_have_equal_runs() {
     let digest = |seed| processes.run(&Case::of_seed(seed)).digest;
     assert_eq!(digest(1), digest(1));
     assert_ne!(digest(1), digest(2));
+    for seed in [2, 30] {
+        let digest = || processes.run(&Case { has_services: true, ..Case::of_seed(seed) }).digest;
+        assert_eq!(digest(), digest(), "seed {seed}, with watches and leases");
+    }
 }
