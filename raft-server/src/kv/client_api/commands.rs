@@ -47,6 +47,15 @@ pub(super) struct Commands {
     idle_sessions: Mutex<Vec<SessionSerial>>,
 }
 
+/// Why a command may be proposed again after an unknown outcome.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Repeated {
+    /// Its session applies it once. The attempts end after this time.
+    InSession(Duration),
+    /// It opens a session, and a second one is of no consequence.
+    Opening,
+}
+
 /// Why a command has no output.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CommandError {
@@ -84,11 +93,10 @@ impl Commands {
         }
         match command {
             Command { session: Some(_), .. } => {
-                self.until_known(encoded, CLIENT_SESSION_TIME_MAX).await
+                self.until_known(encoded, Repeated::InSession(CLIENT_SESSION_TIME_MAX)).await
             }
-            // A second session is of no consequence.
             Command { session: None, op: Op::OpenSession } => {
-                self.until_known(encoded, OWN_SESSION_TIME_MAX).await
+                self.until_known(encoded, Repeated::Opening).await
             }
             Command { session: None, op } => self.in_own_session(op, account).await,
         }
@@ -126,8 +134,12 @@ impl Commands {
         // A later command of the session supersedes this one, whatever becomes of it.
         let returned = ReturnedSession { commands: self, session: Some(session) };
         let command = Command { session: Some(session), op: op.clone() };
-        let output =
-            self.until_known(checked(command.encode(), account), OWN_SESSION_TIME_MAX).await?;
+        let output = self
+            .until_known(
+                checked(command.encode(), account),
+                Repeated::InSession(OWN_SESSION_TIME_MAX),
+            )
+            .await?;
         if ends_session(&output) {
             returned.discard();
             return Ok(None);
@@ -137,7 +149,7 @@ impl Commands {
 
     async fn open_session(&self) -> Result<SessionId, CommandError> {
         let command = Command::without_session(Op::OpenSession).encode();
-        let output = self.until_known(command, OWN_SESSION_TIME_MAX).await?;
+        let output = self.until_known(command, Repeated::Opening).await?;
         match output.outcome {
             Outcome::SessionOpened { session } => Ok(session),
             Outcome::Put { .. }
@@ -150,13 +162,16 @@ impl Commands {
         }
     }
 
-    /// Proposes a command, and again while its outcome is unknown, for at most `time_max`. It may be in
-    /// the log more than once.
+    /// Proposes a command, and again while its outcome is unknown. It may be in the log more than once.
     async fn until_known(
         &self,
         encoded: Bytes,
-        time_max: Duration,
+        repeated: Repeated,
     ) -> Result<Output, CommandError> {
+        let time_max = match repeated {
+            Repeated::InSession(time_max) => time_max,
+            Repeated::Opening => OWN_SESSION_TIME_MAX,
+        };
         let mut deadline = None;
         loop {
             let error = match self.node.propose(encoded.clone()).await {
@@ -177,7 +192,9 @@ impl Commands {
                 | ProposeError::Restoring { .. }
                 | ProposeError::Stopped => (false, false),
             };
-            if !is_unknown && deadline.is_none() {
+            // As by a leader with a full disk, which would refuse all further attempts too.
+            let is_redirected = matches!(error, ProposeError::Refused(Refusal::NotLeader { .. }));
+            if !is_unknown && deadline.is_none() || is_redirected && repeated == Repeated::Opening {
                 return Err(error.into());
             }
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + time_max);

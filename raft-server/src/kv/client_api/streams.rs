@@ -17,8 +17,8 @@ use crate::kv::services::Budget;
 const STREAMS_MIN: usize = 8;
 const STREAMS_MAX: usize = 16 << 10;
 
-/// Serves the streams; those of calls only if the client has announced them. Returns only when the client violates
-/// the protocol; the stream of requests detects the end of the connection.
+/// Serves the streams; those of calls only if the client has announced them. Returns when the client violates the
+/// protocol, or the node closes the connection. The stream of requests detects any other end.
 pub(super) async fn serve(
     connection: &Connection,
     calls: Option<&Calls<'_>>,
@@ -45,10 +45,14 @@ pub(super) async fn serve(
                 ) => {}
                 Err(error) => return error,
             },
-            accepted = connection.accept_bi() => {
-                let Ok((send, receive)) = accepted else { return std::future::pending().await };
-                open.push(serve_stream(send, receive, calls));
-            }
+            accepted = connection.accept_bi() => match accepted {
+                Ok((send, receive)) => open.push(serve_stream(send, receive, calls)),
+                // That stream is no longer read when the port stops, and its requests would keep the store open.
+                Err(closed @ quinn::ConnectionError::LocallyClosed) => {
+                    return ConnectionError::Read(closed.into());
+                }
+                Err(_) => return std::future::pending().await,
+            },
         }
         if 2 * open.len() >= streams_max
             && streams_max < STREAMS_MAX

@@ -22,18 +22,18 @@ const TTL: Duration = Duration::from_secs(4);
 
 pub(super) struct Cluster {
     shared: Arc<Shared>,
-    network: LossyUdp,
+    pub(super) network: LossyUdp,
     certificates: Certificates,
     pub(super) nodes: Arc<Nodes>,
 }
 
 impl Cluster {
     /// A client that connects to a node first.
-    fn client(&self, number: u8, node: NodeId) -> Client {
+    pub(super) fn client(&self, number: u8, node: NodeId) -> Client {
         client(&self.network, &self.certificates, &[node], number, Retry::ExactlyOnce)
     }
 
-    fn follower(&self) -> NodeId {
+    pub(super) fn follower(&self) -> NodeId {
         NodeId(self.nodes.leader().unwrap().1.get() % 3 + 1)
     }
 

@@ -33,6 +33,7 @@ mod coordination;
 mod coverage;
 mod effects;
 mod faults;
+mod forwarding;
 mod large_revisions;
 mod moved_nodes;
 mod nodes;
