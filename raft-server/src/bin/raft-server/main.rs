@@ -2,6 +2,7 @@
 
 mod cli;
 mod config;
+mod console;
 mod data_dir;
 #[cfg(test)]
 mod document;

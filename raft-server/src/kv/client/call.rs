@@ -18,7 +18,7 @@ use super::exchange::Exchange;
 use super::nodes::{NodeIndex, Nodes, Target};
 use super::progress::{Attempts, Progress, RetrySafety};
 use crate::kv::data::SessionId;
-use crate::kv::protocol::{FrameError, Refusal, RequestBody, Response, ResponseBody};
+use crate::kv::protocol::{Call, FrameError, Refusal, Reply, RequestBody, Response, ResponseBody};
 
 /// What all clones of a client share.
 #[derive(Debug)]
@@ -132,12 +132,41 @@ impl Caller {
         self.call_at_for(address, body, self.disk_timeout).await
     }
 
+    /// As [`Self::call_at`], on a stream of its own.
+    pub(super) async fn reply_at(&self, address: &str, call: &Call) -> Result<Reply, Error> {
+        let (reply, _) = self.exchange_at(address, call, self.timeout).await?;
+        if let Reply::Invalid(reason) = reply {
+            return Err(Error::Invalid { reason });
+        }
+        if let Reply::Unavailable(reason) | Reply::Unknown(reason) = reply {
+            return Err(Error::Unavailable { reason });
+        }
+        Ok(reply)
+    }
+
     async fn call_at_for(
         &self,
         address: &str,
         body: RequestBody,
         time_max: Duration,
     ) -> Result<ResponseBody, Error> {
+        match self.exchange_at(address, &body, time_max).await? {
+            Response { body: ResponseBody::Refused(Refusal::Invalid { reason }), .. } => {
+                Err(Error::Invalid { reason })
+            }
+            Response { body: ResponseBody::Refused(refusal), .. } => {
+                Err(Error::Unavailable { reason: refusal.to_string() })
+            }
+            response => Ok(response.body),
+        }
+    }
+
+    async fn exchange_at<E: Exchange>(
+        &self,
+        address: &str,
+        exchange: &E,
+        time_max: Duration,
+    ) -> Result<E::Received, Error> {
         let node = self.nodes.index_of(address);
         let deadline = self.deadline();
         let unavailable = |reason| Error::Unavailable { reason };
@@ -145,14 +174,8 @@ impl Caller {
             Ok(dialled) => dialled.map_err(|error| unavailable(error.reason))?,
             Err(_) => return Err(unavailable(format!("{address} does not respond in time"))),
         };
-        match timeout(time_max, connection.request(body)).await {
-            Ok(Ok(Response {
-                body: ResponseBody::Refused(Refusal::Invalid { reason }), ..
-            })) => Err(Error::Invalid { reason }),
-            Ok(Ok(Response { body: ResponseBody::Refused(refusal), .. })) => {
-                Err(unavailable(refusal.to_string()))
-            }
-            Ok(Ok(response)) => Ok(response.body),
+        match timeout(time_max, exchange.send(&connection)).await {
+            Ok(Ok(received)) => Ok(received),
             Ok(Err(RequestError::NotSent(reason) | RequestError::Lost(reason))) => {
                 Err(unavailable(format!("{address}: {reason}")))
             }

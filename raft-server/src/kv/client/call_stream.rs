@@ -1,4 +1,4 @@
-//! The stream of one call about a watch or a lease.
+//! The stream of one call.
 
 use std::sync::Arc;
 
@@ -24,8 +24,13 @@ impl CallStream {
         call: &Call,
     ) -> Result<(Reply, Self), RequestError> {
         if !connection.extensions().calls {
+            let lacks = if matches!(call, Call::Overview | Call::LogLevel(_)) {
+                "this command: upgrade it"
+            } else {
+                "watches and leases: upgrade all members"
+            };
             return Err(RequestError::NotSent(format!(
-                "node {} runs a release without watches and leases: upgrade all members",
+                "node {} runs a release without {lacks}",
                 connection.server_hello().node
             )));
         }

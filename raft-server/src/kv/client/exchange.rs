@@ -81,6 +81,8 @@ impl Exchange for Call {
             | Reply::Lease { .. }
             | Reply::Leases(_)
             | Reply::Written { .. }
+            | Reply::Overview(_)
+            | Reply::LogLevel(_)
             | Reply::NoSuchLease(_) => {
                 nodes.responded(node);
                 return Ok(Some((reply, stream, node)));

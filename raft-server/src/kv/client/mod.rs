@@ -10,6 +10,7 @@ mod call;
 mod call_stream;
 mod config;
 mod connection;
+mod console;
 mod contenders;
 mod dial;
 mod error;

@@ -96,6 +96,8 @@ impl WatchTask {
                 other @ (Reply::Watching { .. }
                 | Reply::Lease { .. }
                 | Reply::Leases(_)
+                | Reply::Overview(_)
+                | Reply::LogLevel(_)
                 | Reply::Written { .. }
                 | Reply::NoSuchLease(_)) => return Err(other_reply(&other)),
             }

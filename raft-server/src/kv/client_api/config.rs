@@ -8,6 +8,7 @@ use raft_core::{ClusterId, NodeId};
 use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::TlsIdentity;
 
+use super::console::Console;
 use super::disk_reads;
 use crate::kv::access::Access;
 use crate::kv::services::ServiceOptions;
@@ -79,6 +80,8 @@ pub struct ClientApiConfig {
     pub disk_reads_max: usize,
     /// How watches, leases and users are served, on this port and on that of etcd's API.
     pub services: ServiceOptions,
+    /// What serves the calls about the process; without it they are refused.
+    pub console: Option<Arc<dyn Console>>,
 }
 
 /// The addresses of a member.
@@ -114,6 +117,7 @@ impl ClientApiConfig {
             identity_response_bytes_max: IDENTITY_RESPONSE_BYTES_MAX_DEFAULT,
             disk_reads_max: disk_reads::reads_max_default(),
             services: ServiceOptions::default(),
+            console: None,
         }
     }
 }

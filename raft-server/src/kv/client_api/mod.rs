@@ -10,6 +10,7 @@ mod calls;
 mod commands;
 mod config;
 mod connection;
+mod console;
 mod context;
 mod disk_reads;
 mod disk_space;
@@ -32,6 +33,7 @@ pub use config::{
     CONNECTION_RESPONSE_BYTES_MAX_DEFAULT, CONNECTIONS_MAX_DEFAULT, ClientApiConfig,
     IDENTITY_REQUEST_BYTES_MAX_DEFAULT, IDENTITY_RESPONSE_BYTES_MAX_DEFAULT, MemberAddresses,
 };
+pub use console::Console;
 pub use error::ClientApiError;
 pub use listener::ClientApi;
 pub use monitor::{ClientApiMonitor, ClientApiStatus};

@@ -1,5 +1,5 @@
-//! Watches and leases. Each call has a stream of its own, so that a watch whose client is slow delays nothing
-//! else. A client opens such streams only if both hellos have [`Extensions::calls`].
+//! Watches, leases, and the console of a node. Each call has a stream of its own, so that a watch whose client is
+//! slow delays nothing else. A client opens such streams only if both hellos have [`Extensions::calls`].
 
 use std::fmt;
 use std::num::ParseIntError;
@@ -51,6 +51,35 @@ pub enum Call {
     Leases,
     /// Sets a key that is deleted when a lease ends.
     Put(Put, LeaseId),
+    /// Requests the figures of the node.
+    Overview,
+    /// Requests the filter of the node's log, after a change if there is one.
+    LogLevel(Option<LogLevelChange>),
+}
+
+/// A change of the filter of a node's log.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum LogLevelChange {
+    /// Another filter is in force for some time, or until the node stops.
+    Set {
+        /// A level, or a list of levels for modules, such as `info,raft_transport_quic=debug`.
+        filter: String,
+        /// The time.
+        seconds: u64,
+    },
+    /// The configured filter is in force again.
+    Reset,
+}
+
+/// The filter of a node's log.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct LogLevelReport {
+    /// The one in force.
+    pub filter: String,
+    /// The one in the configuration.
+    pub configured: String,
+    /// The time until that is in force again; `None` if it is.
+    pub seconds_left: Option<u64>,
 }
 
 /// The changes that a watch receives.
@@ -109,6 +138,10 @@ pub enum Reply {
     Unavailable(String),
     /// The call may or may not take effect.
     Unknown(String),
+    /// The figures of the node, as a JSON document.
+    Overview(String),
+    /// The filter of its log.
+    LogLevel(LogLevelReport),
 }
 
 /// A change of a key.

@@ -21,7 +21,10 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
-pub use calls::{CALL_MARK, Call, Event, EventKind, Extensions, LeaseId, Reply, WatchRequest};
+pub use calls::{
+    CALL_MARK, Call, Event, EventKind, Extensions, LeaseId, LogLevelChange, LogLevelReport, Reply,
+    WatchRequest,
+};
 pub use frame::{
     FRAME_BYTES_MAX, FrameError, FrameReader, REQUEST_BYTES_MAX, read_extensible, read_message,
     write_frame,

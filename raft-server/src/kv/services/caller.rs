@@ -47,6 +47,11 @@ impl Caller {
         Self { token: Some(digest_of(token)), ..self.clone() }
     }
 
+    /// The rights of its certificate.
+    pub(in crate::kv) const fn grants(&self) -> &Grants {
+        &self.grants
+    }
+
     /// The name by which budgets are kept.
     pub(in crate::kv) fn identity(&self, account: Option<&Account>) -> String {
         match (account, self.grants.certificate()) {

@@ -27,7 +27,7 @@ pub(super) fn run(args: ServeArgs) -> Result<(), Failure> {
         exit_with(parent)?;
     }
     let (config, warnings) = args.config.load()?;
-    telemetry::start(&config.log);
+    let log_level = telemetry::start(&config.log);
     for warning in &warnings {
         tracing::warn!("{warning}");
     }
@@ -55,7 +55,7 @@ pub(super) fn run(args: ServeArgs) -> Result<(), Failure> {
         let mut signals = Signals::install().map_err(|error| {
             Failure::new(Exit::Failure, format!("cannot handle signals: {error}"))
         })?;
-        match server::start(config, &mut signals).await? {
+        match server::start(config, log_level, &mut signals).await? {
             Some(server) => server.run(signals).await,
             None => Ok(()),
         }

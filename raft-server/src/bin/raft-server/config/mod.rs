@@ -22,7 +22,7 @@ pub(crate) use checked::Config;
 pub(crate) use etcd::EtcdPort;
 pub(crate) use file::read as read_file;
 pub(crate) use load::load;
-pub(crate) use log::{LogFormat, LogSettings};
+pub(crate) use log::{LogFilter, LogFormat, LogSettings};
 pub(crate) use member::{Member, MemberError, Members, check_advertised};
 pub(crate) use quantity::Span;
 pub(crate) use reference::reference;

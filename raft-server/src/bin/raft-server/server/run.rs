@@ -1,7 +1,7 @@
 //! A running node with its ports, until it stops.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use raft_core::{Identity, RoleKind};
@@ -13,6 +13,7 @@ use raft_transport_quic::QuicTransport;
 use super::failure::stop_failure;
 use super::membership_watch;
 use crate::exit::{Exit, Failure};
+use crate::http::Watched;
 use crate::signals::Signals;
 
 /// A running node with its ports.
@@ -26,6 +27,8 @@ pub(crate) struct Server {
     pub(super) space_watch: tokio::task::JoinHandle<()>,
     /// The node and its incarnation.
     pub(super) identity: Identity,
+    /// Kept for the console, which does not own it.
+    pub(super) _watched: Arc<OnceLock<Watched>>,
     /// The time limit of an orderly shutdown.
     pub(super) grace: Duration,
 }

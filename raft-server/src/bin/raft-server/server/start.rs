@@ -22,14 +22,17 @@ use super::open::Opened;
 use super::run::{Http, Server};
 use super::{certificates, cluster_mark, etcd_port, insights, snapshots};
 use crate::config::{Config, Member};
+use crate::console::NodeConsole;
 use crate::exit::{Exit, Failure};
 use crate::http::{About, HttpPort, Watched};
 use crate::identity;
 use crate::signals::Signals;
+use crate::telemetry::LogLevel;
 
 /// Serves the HTTP port, then starts the node. Returns `None` if a signal arrives first.
 pub(crate) async fn start(
     config: Config,
+    log_level: Arc<LogLevel>,
     signals: &mut Signals,
 ) -> Result<Option<Server>, Failure> {
     let loader = identity::load(&config).map_err(|error| Failure::new(Exit::Config, error))?;
@@ -49,7 +52,7 @@ pub(crate) async fn start(
     };
     // The recovery of a long log takes minutes and cannot be interrupted. It runs in a task of its
     // own, which ends with the process after the grace period. For the data that is a crash.
-    let starting = tokio::spawn(bring_up(config, tls, http, watched));
+    let starting = tokio::spawn(bring_up(config, tls, http, watched, log_level));
     tokio::select! {
         started = starting => match started {
             Ok(started) => started.map(Some),
@@ -69,6 +72,7 @@ async fn bring_up(
     tls: TlsIdentity,
     http: Option<Http>,
     watched: Arc<OnceLock<Watched>>,
+    log_level: Arc<LogLevel>,
 ) -> Result<Server, Failure> {
     let config = Arc::new(config);
     let opening = Arc::clone(&config);
@@ -90,7 +94,8 @@ async fn bring_up(
         let data_dir = config.data_dir.clone();
         tokio::spawn(cluster_mark::keep(node.clone(), Arc::clone(&transport), data_dir));
     }
-    let api = client_api(config, tls.clone(), Arc::clone(&space));
+    let mut api = client_api(config, tls.clone(), Arc::clone(&space));
+    api.console = Some(Arc::new(NodeConsole::new(&watched, log_level)));
     let (clients, etcd) = match open_ports(config, api, (&node, reader), &watched) {
         Ok(ports) => ports,
         Err(failure) => {
@@ -103,12 +108,7 @@ async fn bring_up(
         peer = %transport.local_addr(), client = %clients.address(),
         http = ?http.as_ref().map(|http| http.address), data = %config.data_dir.display(), "started"
     );
-    if waits {
-        tracing::warn!("{}", waiting(config, identity.incarnation));
-    }
-    if first_voters > 1 {
-        tracing::info!("{EMPTY_LOG}");
-    }
+    log_first_steps(config, identity.incarnation, waits, first_voters);
     follow_moves(config, (&node, &transport), clients.address(), recorded);
     let about = About {
         identity,
@@ -135,8 +135,19 @@ async fn bring_up(
         http,
         space_watch,
         identity,
+        _watched: watched,
         grace: config.shutdown_grace,
     })
+}
+
+/// Logs what a node without a membership, or with an empty log, waits for.
+fn log_first_steps(config: &Config, incarnation: Incarnation, waits: bool, first_voters: usize) {
+    if waits {
+        tracing::warn!("{}", waiting(config, incarnation));
+    }
+    if first_voters > 1 {
+        tracing::info!("{EMPTY_LOG}");
+    }
 }
 
 /// Opens the ports for clients.

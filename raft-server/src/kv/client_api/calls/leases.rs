@@ -1,4 +1,4 @@
-//! Serves the calls that have one reply.
+//! Serves the calls about leases.
 
 use std::pin::pin;
 
@@ -27,7 +27,7 @@ pub(super) async fn serve(
         Call::Grant { .. } => (None, true),
         Call::Revoke(lease) | Call::Put(_, lease) => (Some(lease), true),
         Call::Renew(lease) | Call::TimeLeft(lease) => (Some(lease), false),
-        Call::Leases | Call::Watch(_) => (None, false),
+        Call::Leases | Call::Watch(_) | Call::Overview | Call::LogLevel(_) => (None, false),
     };
     let served = match call {
         // In a put of etcd, zero stands for no lease.
@@ -39,7 +39,9 @@ pub(super) async fn serve(
         Call::Leases => while_led(services, list(services, caller)).await,
         // A client cannot repeat it, so its outcome is worth the wait for an election.
         Call::Put(put, lease) => put_with(services, caller, limits, put, lease).await,
-        Call::Watch(_) => Ok(invalid(&"a watch has more than one reply")),
+        Call::Watch(_) | Call::Overview | Call::LogLevel(_) => {
+            Ok(invalid(&"the call is not about a lease"))
+        }
     };
     served.unwrap_or_else(|error| match lease {
         Some(lease) if error == Error::LEASE_NOT_FOUND => Reply::NoSuchLease(lease),

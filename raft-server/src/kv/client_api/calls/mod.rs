@@ -1,6 +1,7 @@
 //! Watches and leases on the client port: the [calls](crate::kv::protocol::Call) on streams of their own. The
 //! services of etcd's API carry them out, so both ports have the same rights and budgets.
 
+mod console;
 mod leader;
 mod leases;
 mod replies;

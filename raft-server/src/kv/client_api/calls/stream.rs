@@ -11,7 +11,7 @@ use super::super::budget::{ConnectionBudget, ReservedSpace};
 use super::super::context::Context;
 use super::super::error::{ConnectionError, REQUEST_TIMEOUT};
 use super::replies::Replies;
-use super::{leases, watch};
+use super::{console, leases, watch};
 use crate::kv::protocol::{Call, FrameError, REQUEST_BYTES_MAX, Reply, WatchRequest, read_message};
 use crate::kv::services::{Budget, Caller};
 
@@ -67,14 +67,24 @@ impl<'a> Calls<'a> {
                 drop(space);
                 return self.watch(request, &mut replies).await;
             }
-            let limits = &self.context.config.limits;
-            let services = self.context.service.services();
-            replies.send(leases::serve(services, &self.caller, limits, call).await).await.map(drop)
+            replies.send(self.reply(call).await).await.map(drop)
         };
         tokio::select! {
             biased;
             served = served => served,
             _ = stopped => Ok(()),
+        }
+    }
+
+    /// Serves a call that has one reply.
+    async fn reply(&self, call: Call) -> Reply {
+        let Self { context, caller, .. } = self;
+        if call == Call::Overview {
+            console::overview(context).await
+        } else if let Call::LogLevel(change) = call {
+            console::log_level(context, caller, change)
+        } else {
+            leases::serve(context.service.services(), caller, &context.config.limits, call).await
         }
     }
 

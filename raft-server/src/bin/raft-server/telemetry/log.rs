@@ -5,20 +5,31 @@
 
 use std::borrow::Cow;
 use std::io::{self, Write};
+use std::sync::Arc;
 
 use tracing_subscriber::fmt::MakeWriter;
+use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::reload;
+use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::config::{LogFormat, LogSettings};
+use super::log_level::LogLevel;
+use crate::config::{LogFilter, LogFormat, LogSettings};
 use crate::printable::{printable, printable_json};
 
 /// Starts logging for the whole process. Called once.
-pub(crate) fn start(settings: &LogSettings) {
-    let filter = settings.filter.to_env_filter();
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false);
+pub(crate) fn start(settings: &LogSettings) -> Arc<LogLevel> {
+    let (filter, handle) = reload::Layer::new(settings.filter.to_env_filter());
+    let filtered = tracing_subscriber::registry().with(filter);
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false);
     match settings.format {
-        LogFormat::Text => builder.with_writer(EscapedStderr(printable)).init(),
-        LogFormat::Json => builder.json().with_writer(EscapedStderr(printable_json)).init(),
+        LogFormat::Text => filtered.with(lines.with_writer(EscapedStderr(printable))).init(),
+        LogFormat::Json => {
+            filtered.with(lines.json().with_writer(EscapedStderr(printable_json))).init();
+        }
     }
+    // It fails only without the subscriber, which lasts as long as the process.
+    let apply = move |filter: &LogFilter| drop(handle.reload(filter.to_env_filter()));
+    Arc::new(LogLevel::new(settings.filter.clone(), Box::new(apply)))
 }
 
 /// Escapes the control characters in a line.

@@ -1,0 +1,7 @@
+//! What a node tells about its work: the log on stderr, slow requests in it, and traces for a collector.
+
+mod log;
+mod log_level;
+
+pub(crate) use log::start;
+pub(crate) use log_level::LogLevel;

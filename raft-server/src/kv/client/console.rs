@@ -1,0 +1,34 @@
+//! Calls about the process of one node.
+
+use super::error::Error;
+use super::exchange::other_reply;
+use super::handle::Client;
+use crate::kv::protocol::{Call, LogLevelChange, LogLevelReport, Reply};
+
+impl Client {
+    /// The figures of the node at an address that `raft-server top` shows, as a JSON document. Later releases
+    /// add fields to it.
+    ///
+    /// # Errors
+    /// When the node does not respond in time, or runs release 0.1.0.
+    pub async fn overview(&self, endpoint: &str) -> Result<String, Error> {
+        let reply = self.caller.reply_at(endpoint, &Call::Overview).await?;
+        let Reply::Overview(document) = reply else { return Err(other_reply(&reply)) };
+        Ok(document)
+    }
+
+    /// The filter of the log of the node at an address, after a change if there is one.
+    ///
+    /// # Errors
+    /// When the node does not respond in time or runs release 0.1.0, the change is invalid, or the client may not
+    /// administer the cluster.
+    pub async fn log_level(
+        &self,
+        endpoint: &str,
+        change: Option<LogLevelChange>,
+    ) -> Result<LogLevelReport, Error> {
+        let reply = self.caller.reply_at(endpoint, &Call::LogLevel(change)).await?;
+        let Reply::LogLevel(report) = reply else { return Err(other_reply(&reply)) };
+        Ok(report)
+    }
+}

@@ -1,0 +1,35 @@
+//! Serves the calls about the process of this node. They need no leader.
+
+use super::super::context::Context;
+use super::replies::invalid;
+use crate::kv::protocol::{LogLevelChange, Reply};
+use crate::kv::services::Caller;
+
+const NO_CONSOLE: &str = "the program of this node has no console";
+
+pub(super) async fn overview(context: &Context) -> Reply {
+    let Some(console) = &context.config.console else { return invalid(&NO_CONSOLE) };
+    let starts = || Reply::Unavailable("the node starts".to_owned());
+    console.overview().await.map_or_else(starts, Reply::Overview)
+}
+
+pub(super) fn log_level(
+    context: &Context,
+    caller: &Caller,
+    change: Option<LogLevelChange>,
+) -> Reply {
+    let Some(console) = &context.config.console else { return invalid(&NO_CONSOLE) };
+    if let Some(change) = change {
+        // By the rights that this node knows: its log is of most interest when it cannot catch up.
+        let grants = caller.grants();
+        let of_user = context.service.services().user_of_certificate(grants);
+        let grants = of_user.as_ref().map_or(grants, |(grants, _)| grants);
+        if let Err(denied) = grants.permit_administration("change the level of the log") {
+            return invalid(&denied);
+        }
+        if let Err(reason) = console.change_log_level(&caller.identity(None), change) {
+            return invalid(&reason);
+        }
+    }
+    Reply::LogLevel(console.log_level())
+}
