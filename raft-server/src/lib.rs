@@ -42,8 +42,8 @@ pub mod space;
 pub mod typed;
 
 pub use node::{
-    BoxError, CapturedState, ChangeMembershipError, Consistency, DURATION_BUCKETS,
-    DurationHistogram, EventStream, Exclusion, Freshness, HostFinding, HostInsight,
+    AppliedCommand, BoxError, CapturedState, ChangeMembershipError, Consistency, DURATION_BUCKETS,
+    DurationHistogram, EntryTimes, EventStream, Exclusion, Freshness, HostFinding, HostInsight,
     LONG_DURATION_BUCKETS, Leadership, LongDurations, MembershipInForce, Node, NodeBuilder,
     NodeCounters, NodeExplanation, NodeHandle, NodeStatus, NodeTask, NodeThread, ProposeError,
     QueueDepths, QueueLimits, ReadError, ReadOutput, RefusedBy, RestoreError, SimulatedHost,

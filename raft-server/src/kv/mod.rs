@@ -39,6 +39,8 @@ pub mod services;
 pub mod settings;
 #[cfg(feature = "server")]
 pub mod state_machine;
+#[cfg(feature = "server")]
+pub mod timing;
 
 /// The commands and queries of the store, and their results. The feature `server` adds the store.
 #[cfg(not(feature = "server"))]

@@ -1,4 +1,4 @@
-//! How fresh the result of a read must be, and how fresh it is.
+//! How fresh the result of a read must be, how fresh it is, and where in the log a command is.
 
 use std::time::Duration;
 
@@ -59,4 +59,14 @@ impl Consistency {
             Self::Local { staleness_max: None } => None,
         }
     }
+}
+
+/// A command that is committed, and applied at this node.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct AppliedCommand {
+    /// The index of its entry.
+    pub index: LogIndex,
+    /// The output of the state machine.
+    pub output: Bytes,
 }

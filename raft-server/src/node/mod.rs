@@ -34,7 +34,7 @@ mod start;
 mod threads;
 
 pub use builder::{Node, NodeBuilder};
-pub use consistency::{Consistency, Freshness, ReadOutput};
+pub use consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
 pub use error::{
     BoxError, ChangeMembershipError, ProposeError, ReadError, StartError, StopReason,
     TransferError, WaitError,
@@ -43,6 +43,7 @@ pub use handle::NodeHandle;
 pub use host::{NodeTask, NodeThread, SimulatedHost};
 pub use mailbox::queue_limits::QueueLimits;
 pub use observation::counters::NodeCounters;
+pub use observation::entry_times::EntryTimes;
 pub use observation::event_stream::{EventStream, StreamedEvent};
 pub use observation::exclusion::Exclusion;
 pub use observation::explanation::{HostFinding, HostInsight, NodeExplanation};

@@ -18,6 +18,7 @@ use super::error::StopReason;
 use super::mailbox::Mailbox;
 use super::mailbox::service_messages::ServiceMessages;
 use super::observation::counters::Counters;
+use super::observation::entry_times::EntryJournal;
 use super::observation::event_stream::EventSource;
 use super::observation::explanation::HostInsight;
 use super::observation::status::{Leadership, MembershipInForce};
@@ -35,6 +36,8 @@ pub(super) struct Shared {
     last_snapshots: OnceLock<Vec<SnapshotMetadata>>,
     /// The streams of the events of the core.
     pub(super) events: EventSource,
+    /// When recent entries were written and applied.
+    pub(super) journal: EntryJournal,
     pub(super) service_messages: Arc<ServiceMessages>,
     /// What explains more than the core knows.
     pub(super) insights: Mutex<Vec<Arc<dyn HostInsight>>>,
@@ -87,6 +90,7 @@ impl Shared {
             snapshots: Mutex::new(snapshots),
             last_snapshots: OnceLock::new(),
             events: EventSource::default(),
+            journal: EntryJournal::default(),
             service_messages: Arc::default(),
             insights: Mutex::default(),
             leadership: watch::Sender::new(Leadership::of(core)),

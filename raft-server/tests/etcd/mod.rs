@@ -11,3 +11,4 @@ mod metrics;
 pub(crate) mod migration;
 pub(crate) mod nodes;
 mod peculiarities;
+mod traces;

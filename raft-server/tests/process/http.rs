@@ -34,7 +34,7 @@ pub(crate) fn get(cluster: &Cluster, path: &str) -> String {
 }
 
 /// A page of one node, with its head.
-pub(super) fn get_from(cluster: &Cluster, node: u64, path: &str) -> String {
+pub(crate) fn get_from(cluster: &Cluster, node: u64, path: &str) -> String {
     let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
     send_to(cluster, node, &request)
 }

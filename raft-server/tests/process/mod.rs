@@ -17,6 +17,7 @@ mod hostile_clients;
 pub(crate) mod http;
 mod installs;
 mod log_in_files;
+mod log_level;
 mod lost_disks;
 pub(crate) mod membership;
 pub(crate) mod operations;

@@ -22,6 +22,7 @@ use crate::kv::messages::{self, Error};
 use crate::kv::state_machine::{
     Command, FormatError, Op, Outcome, Output, SessionId, SessionSerial,
 };
+use crate::kv::timing::{self, Stage};
 use crate::{NodeHandle, ProposeError};
 
 /// How long a command whose outcome is unknown is proposed again. A client with a session can do that
@@ -89,7 +90,7 @@ impl Commands {
         let encoded = checked(encoded, account);
         let leads = self.node.leadership().role == RoleKind::Leader;
         if !self.retries || (leads && command.session.is_none()) {
-            return decode(&self.node.propose(encoded).await?);
+            return decode(&self.propose_once(encoded).await?);
         }
         match command {
             Command { session: Some(_), .. } => {
@@ -100,6 +101,14 @@ impl Commands {
             }
             Command { session: None, op } => self.in_own_session(op, account).await,
         }
+    }
+
+    async fn propose_once(&self, encoded: Bytes) -> Result<Bytes, ProposeError> {
+        // Forgets the entry of an earlier attempt.
+        timing::enter(Stage::Replicate);
+        let applied = self.node.propose_entry(encoded).await?;
+        timing::note_entry(applied.index);
+        Ok(applied.output)
     }
 
     /// Applies an operation once.
@@ -174,7 +183,7 @@ impl Commands {
         };
         let mut deadline = None;
         loop {
-            let error = match self.node.propose(encoded.clone()).await {
+            let error = match self.propose_once(encoded.clone()).await {
                 Ok(output) => {
                     let output = decode(&output)?;
                     if deadline.is_some() && ends_session(&output) {

@@ -28,6 +28,7 @@ mod service;
 mod settings;
 mod status;
 mod streams;
+mod timing;
 
 pub use config::{
     CONNECTION_RESPONSE_BYTES_MAX_DEFAULT, CONNECTIONS_MAX_DEFAULT, ClientApiConfig,

@@ -17,6 +17,7 @@ use super::response_size::{output_bytes_max, range_bytes_max, response_bytes};
 use super::saves::{PART_BYTES, Saves};
 use super::settings;
 use super::status::status;
+use super::timing;
 use crate::kv::access::Grants;
 use crate::kv::messages::store::Account;
 use crate::kv::protocol::{
@@ -28,6 +29,7 @@ use crate::kv::settings::SettingChange;
 use crate::kv::state_machine::{
     Command, KvReader, Limits, Op, Outcome, Output, RangeRequest, Revision, StoreRefusal,
 };
+use crate::kv::timing::{Stage, TimedRequest, enter, timed};
 use crate::{ChangeMembershipError, NodeHandle, ProposeError, ReadError, TransferError};
 
 /// A response and its charge to the budgets of its connection.
@@ -100,6 +102,19 @@ impl Service {
         grants: &Grants,
         budget: &'b ConnectionBudget<'_>,
     ) -> ChargedResponse<'b> {
+        let client = || format!("certificate {}", grants.certificate().unwrap_or_default());
+        let request = |method| TimedRequest { method, client: &client, parent: None };
+        let reporter = self.services.reporter().zip(timing::method(&body).map(request));
+        let serve = || self.respond(body, grants, budget);
+        timed(reporter, &self.node, serve, |(response, _)| timing::failure(response)).await
+    }
+
+    async fn respond<'b>(
+        &self,
+        body: RequestBody,
+        grants: &Grants,
+        budget: &'b ConnectionBudget<'_>,
+    ) -> ChargedResponse<'b> {
         let (certificate, user) = (grants, self.services.user_of_certificate(grants));
         let (grants, account) = user.as_ref().map_or((grants, None), |(it, user)| (it, Some(user)));
         if let Err(denied) = grants.permit(&body) {
@@ -155,6 +170,7 @@ impl Service {
         account: Option<&Account>,
         budget: &'b ConnectionBudget<'_>,
     ) -> ChargedResponse<'b> {
+        timing::note_op(&command.op);
         let encoded = command.encode();
         if let Err(exceeded) = self.limits.check(&command, encoded.len()) {
             return (invalid(&exceeded), None);
@@ -164,6 +180,7 @@ impl Service {
         {
             return (refused, None);
         }
+        enter(Stage::Admit);
         let charge = budget.charge(output_bytes_max(&command, &self.limits)).await;
         if let Err(refusal) = self.disk_space.admit(&self.node, &command, encoded.len()) {
             return (ResponseBody::Refused(refusal), None);
@@ -180,6 +197,7 @@ impl Service {
         certificate: &Grants,
         budget: &'b ConnectionBudget<'_>,
     ) -> ChargedResponse<'b> {
+        timing::note_range(&request.range);
         if let Err(exceeded) = self.limits.check_range(&request) {
             return (invalid(&exceeded), None);
         }
@@ -187,6 +205,7 @@ impl Service {
             Ok(staleness) => staleness.map(whole_millis),
             Err(refusal) => return (ResponseBody::Refused(refusal), None),
         };
+        enter(Stage::Read);
         // The node may have applied a revocation meanwhile.
         if let Some((grants, _)) = self.services.user_of_certificate(certificate)
             && let Err(denied) = grants.permit_range(&request)
@@ -206,7 +225,9 @@ impl Service {
             Ok(None) => {}
             Err(error) => return (ResponseBody::Refused(unreadable(&error)), None),
         }
+        enter(Stage::Admit);
         let charge = budget.charge(range_bytes_max(&request, &self.limits)).await;
+        enter(Stage::Read);
         let read = self.disk_reads.read(request).await;
         let read = read.map(|result| ResponseBody::Range { result, staleness_ms });
         corrected(read.unwrap_or_else(ResponseBody::Refused), charge)
@@ -273,6 +294,7 @@ impl Service {
         {
             return Some(ResponseBody::Refused(refusal));
         }
+        enter(Stage::Read);
         let refusal = match self.disk_reads.refusal_for_cost(command.op.clone()).await {
             Ok(refusal) => refusal?,
             Err(refusal) => return Some(ResponseBody::Refused(refusal)),
@@ -380,6 +402,7 @@ impl Service {
                 ReadConsistency::Local { staleness_max: Duration::from_millis(staleness_ms_max) }
             }
         };
+        enter(Stage::ReadIndex);
         match self.node.read_barrier(consistency).await {
             Ok(freshness) => Ok(Some(freshness.staleness)),
             Err(ReadError::Refused(refusal)) => Err(self.refusal(refusal)),

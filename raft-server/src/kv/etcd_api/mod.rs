@@ -21,6 +21,7 @@ mod peer;
 mod ranges;
 mod request;
 mod routes;
+mod timing;
 
 pub use config::{EtcdApiConfig, MetricsPage, Security};
 pub use listener::EtcdApi;

@@ -14,8 +14,9 @@ use super::encoding::Encoding;
 use super::input::Input;
 use super::output::{self, Response, TEXT};
 use super::peer::Peer;
-use super::{pages, routes};
+use super::{pages, routes, timing};
 use crate::kv::messages::{Code, Error};
+use crate::kv::timing::{TimedRequest, timed};
 
 /// The headers that have each meaning, in gRPC and in JSON.
 static REQUIRES_LEADER: [HeaderName; 2] =
@@ -48,8 +49,18 @@ pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Resp
         Some(method) if head.method == hyper::Method::POST => {
             let input = Input::new(body, encoding, Arc::clone(&peer.request_bytes));
             let counted = peer.port.services.count_request();
-            let served = async { method(call(Arc::clone(&peer), &head, encoding)?, input).await };
-            let served = served.await;
+            let serve = || async { method(call(Arc::clone(&peer), &head, encoding)?, input).await };
+            let (services, client) = (&peer.port.services, || peer.caller.identity(None));
+            let reporter = services.reporter().and_then(|reporter| {
+                let parent = reporter.traces().then(|| timing::parent(&head)).flatten();
+                Some((
+                    reporter,
+                    TimedRequest { method: timing::method(path)?, client: &client, parent },
+                ))
+            });
+            let failure =
+                |served: &Result<_, Error>| Some(served.as_ref().err()?.text().to_owned());
+            let served = timed(reporter, services.node(), serve, failure).await;
             counted.end(served.as_ref().map_or_else(Error::code, |_| Code::Ok));
             served.unwrap_or_else(|error| output::failure(encoding, &error))
         }

@@ -19,6 +19,7 @@ use crate::kv::messages::store::command::Op;
 use crate::kv::messages::store::output::Outcome;
 use crate::kv::messages::{Code, Error, check_key, check_put, check_range, check_txn};
 use crate::kv::state_machine::{CallError, RangeRest, Work};
+use crate::kv::timing::{self, Stage};
 
 /// How long a physical compaction waits for the sweep of this node, and how often it looks.
 const SWEEP_TIME_MAX: Duration = Duration::from_secs(600);
@@ -38,6 +39,7 @@ impl Services {
         caller: &Caller,
         request: RangeRequest,
     ) -> Result<(RangeResponse, Option<RangeParts>), Error> {
+        timing::note_key(&request.key);
         check_range(&request)?;
         self.prepare_read(request.serializable).await?;
         self.permit(caller, |grants| grants.permit_read(&request.key, &request.range_end)).await?;
@@ -57,6 +59,7 @@ impl Services {
 
     /// Sets a key.
     pub async fn put(&self, caller: &Caller, request: PutRequest) -> Result<PutResponse, Error> {
+        timing::note_key(&request.key);
         check_put(&request)?;
         let Output { revision, outcome } = self.execute(caller, Op::Put(request)).await?;
         let Some(Outcome::Put(put)) = outcome else { return Err(other_outcome()) };
@@ -69,6 +72,7 @@ impl Services {
         caller: &Caller,
         request: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Error> {
+        timing::note_key(&request.key);
         check_key(&request.key)?;
         let Output { revision, outcome } = self.execute(caller, Op::DeleteRange(request)).await?;
         let Some(Outcome::DeleteRange(delete)) = outcome else { return Err(other_outcome()) };
@@ -77,6 +81,7 @@ impl Services {
 
     /// Executes a transaction. One that has only ranges does not enter the log.
     pub async fn txn(&self, caller: &Caller, request: TxnRequest) -> Result<TxnResponse, Error> {
+        request.compare.iter().take(1).for_each(|compare| timing::note_key(&compare.key));
         check_txn(&request)?;
         if !request.ops().all(|op| matches!(op, Request::RequestRange(_))) {
             let Output { revision, outcome } = self.execute(caller, Op::Txn(request)).await?;
@@ -112,9 +117,13 @@ impl Services {
     pub(in crate::kv) async fn prepare_read(&self, is_serializable: bool) -> Result<(), Error> {
         self.prepare_store().await?;
         if !is_serializable {
+            timing::enter(Stage::ReadIndex);
             let passed = timeout_at(self.deadline(), self.1.barriers.next()).await;
-            return passed.unwrap_or(Err(Error::TIMED_OUT));
+            return passed
+                .unwrap_or(Err(Error::TIMED_OUT))
+                .inspect(|()| timing::enter(Stage::Read));
         }
+        timing::enter(Stage::Read);
         self.0.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
     }
 

@@ -14,6 +14,7 @@ mod cluster;
 mod contact;
 mod counters;
 mod election;
+mod entry_times;
 mod keys;
 mod lease;
 mod maintenance;

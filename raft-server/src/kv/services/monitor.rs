@@ -29,6 +29,8 @@ pub struct ServicesStatus {
     pub leases_expired: u64,
     /// The requests to the port for etcd's API, for each code of gRPC in the order of their numbers.
     pub requests: Vec<(Code, u64)>,
+    /// Slow requests at both ports, if they are [reported](super::ServiceOptions::reporter).
+    pub slow_requests: u64,
 }
 
 impl Services {
@@ -59,6 +61,12 @@ impl ServicesMonitor {
             leases: state.reader.tables(|tables| tables.leases.len()) as u64,
             leases_expired: read(&counters.leases_expired),
             requests: (0..).map(Code::from).zip(counters.requests.iter().map(read)).collect(),
+            slow_requests: state
+                .config
+                .options
+                .reporter
+                .as_ref()
+                .map_or(0, |it| it.slow_requests()),
         })
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use raft_core::{ClusterId, NodeId, Settings};
 use raft_transport_quic::UdpNetwork;
 
+use crate::kv::timing::RequestReporter;
 use crate::space::SpaceMonitor;
 
 /// How a node serves watches, leases and users.
@@ -25,6 +26,8 @@ pub struct ServiceOptions {
     pub token_idle_time_max: Duration,
     /// What one identity may hold.
     pub limits: ServiceLimits,
+    /// What reports slow and traced requests of both ports. Without it none is timed.
+    pub reporter: Option<Arc<RequestReporter>>,
 }
 
 /// What one identity may hold. The identity of a caller is its user, or else the name in its certificate, or else
@@ -51,6 +54,7 @@ impl Default for ServiceOptions {
             progress_interval: Duration::from_secs(600),
             token_idle_time_max: Duration::from_secs(300),
             limits: ServiceLimits::default(),
+            reporter: None,
         }
     }
 }

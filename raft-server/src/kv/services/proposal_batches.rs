@@ -9,13 +9,13 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::{mpsc, oneshot};
 
 use super::turns::let_others_run;
-use crate::ProposeError;
+use crate::{AppliedCommand, ProposeError};
 
 /// A batch ends with the command that reaches one of these. The node refuses it as a whole if its queue lacks the room.
 const BATCH_COMMANDS_MAX: usize = 256;
 const BATCH_BYTES_MAX: usize = 256 << 10;
 
-type Outcome = Result<Bytes, ProposeError>;
+type Outcome = Result<AppliedCommand, ProposeError>;
 type Queued = (Bytes, oneshot::Sender<Outcome>);
 
 /// Takes commands. The budgets of their calls bound the queue.
@@ -98,7 +98,8 @@ mod tests {
         let ((batches, queued), lengths) = (ProposalBatches::new(), Mutex::new(Vec::new()));
         let mut serving = Box::pin(queued.serve(|commands| {
             lengths.lock().unwrap().push(commands.len());
-            async { commands.into_iter().map(Ok).collect() }
+            let applied = |output| Ok(AppliedCommand { index: raft_core::LogIndex(1), output });
+            async move { commands.into_iter().map(applied).collect() }
         }));
         assert!(batches.propose("cancelled".into()).now_or_never().is_none());
         let short = (0..BATCH_COMMANDS_MAX + 1).map(|number| Bytes::from(number.to_string()));
@@ -109,7 +110,7 @@ mod tests {
             outcomes = tokio::task::coop::unconstrained(calls) => outcomes,
             () = &mut serving => panic!("it has ended"),
         };
-        assert!(outcomes.into_iter().map(Result::unwrap).eq(commands));
+        assert!(outcomes.into_iter().map(|outcome| outcome.unwrap().output).eq(commands));
         assert_eq!(*lengths.lock().unwrap(), [BATCH_COMMANDS_MAX, 2, 1]);
 
         drop(serving);

@@ -13,8 +13,9 @@ use crate::kv::messages::store::command::Op;
 use crate::kv::messages::store::reply::Reply;
 use crate::kv::messages::store::{Account, Command, Output};
 use crate::kv::messages::{Error, REQUEST_BYTES_MAX};
+use crate::kv::timing::{self, Stage};
 use crate::space::{SpaceLevel, SpaceUse};
-use crate::{ProposeError, ReadError};
+use crate::{AppliedCommand, ProposeError, ReadError};
 
 /// The pause before the next attempt.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -36,6 +37,7 @@ impl Services {
         if command.len() > REQUEST_BYTES_MAX {
             return Err(Error::TOO_LARGE);
         }
+        timing::enter(Stage::Replicate);
         Output::from_bytes(&self.attempts(|| self.propose_once(&command, space_use)).await?)
     }
 
@@ -102,9 +104,9 @@ impl Services {
         // The leader is short of space and decides about each command, or the nodes forward none.
         match self.0.peers.call(leader, Call::Propose(command.clone())).await {
             Ok(Ok(Reply::Output(output))) => Ok(output),
-            Ok(Ok(Reply::Failure(_) | Reply::Version(_) | Reply::Times(_))) => {
-                Err(Failed::Finally(Error::TIMED_OUT))
-            }
+            Ok(Ok(
+                Reply::Failure(_) | Reply::Version(_) | Reply::Times(_) | Reply::EntryTimes(_),
+            )) => Err(Failed::Finally(Error::TIMED_OUT)),
             Ok(Err(error)) if error == Error::NO_LEADER => Err(Failed::ForNow(error)),
             Ok(Err(error)) => Err(Failed::Finally(error)),
             Err(NotSent::Unreachable) => Err(Failed::ForNow(Error::NO_LEADER)),
@@ -124,7 +126,7 @@ impl Services {
             })?;
             space.charge(command.len() as u64, 0);
         }
-        let output =
+        let AppliedCommand { index, output } =
             self.1.proposals.propose(command.clone()).await.map_err(|error| match error {
                 ProposeError::Refused(Refusal::NotLeader { leader }) => Failed::Redirected(leader),
                 ProposeError::Refused(refusal) => refused(refusal),
@@ -134,6 +136,7 @@ impl Services {
                     Failed::Finally(Error::unavailable(&error))
                 }
             })?;
+        timing::note_entry(index);
         if let Some(space) =
             space.filter(|_| space_use == SpaceUse::Deletes && self.is_short_of_space())
         {

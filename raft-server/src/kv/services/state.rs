@@ -22,6 +22,7 @@ use crate::kv::data::Revision;
 use crate::kv::messages::Error;
 use crate::kv::messages::etcd::ResponseHeader;
 use crate::kv::state_machine::{CallError, KvReader, Waiting};
+use crate::kv::timing::RequestReporter;
 use crate::{MembershipInForce, NodeHandle};
 
 /// How long a call may take, in addition to two election timeouts.
@@ -95,6 +96,10 @@ impl Services {
 
     pub(in crate::kv) fn reader(&self) -> &KvReader {
         &self.0.reader
+    }
+
+    pub(in crate::kv) fn reporter(&self) -> Option<&RequestReporter> {
+        self.0.config.options.reporter.as_deref()
     }
 
     pub(in crate::kv) fn read_threads(&self) -> &ReadThreads {

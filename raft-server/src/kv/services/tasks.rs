@@ -79,7 +79,8 @@ impl Services {
         let pass_barriers =
             async move { services.1.barriers.serve(|| services.read_barrier()).await };
         tasks.spawn(&node, pass_barriers);
-        let propose = async move { queued.serve(|commands| node.propose_all(commands)).await };
+        let propose =
+            async move { queued.serve(|commands| node.propose_entries(commands, None)).await };
         tasks.spawn(&self.0.node, propose);
         tasks
     }
@@ -110,6 +111,7 @@ impl Services {
             Call::Renew(leases) => self.renew_as_leader(&leases.ids).await.map(Reply::Times),
             Call::TimeLeft(leases) => self.time_left_as_leader(&leases.ids).await.map(Reply::Times),
             Call::Propose(command) => self.propose_as_leader(command).await.map(Reply::Output),
+            Call::EntryTimes(entries) => Ok(Reply::EntryTimes(self.own_entry_times(&entries))),
         }
     }
 }

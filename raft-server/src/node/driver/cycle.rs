@@ -17,7 +17,7 @@ use super::forwarding::Forwarding;
 use super::pending_requests::{AdmittedRead, PendingRequests};
 use crate::node::clock::{Clock, Timer};
 use crate::node::error::{ProposeError, ReadError, StopReason};
-use crate::node::mailbox::arrivals::Arrivals;
+use crate::node::mailbox::arrivals::{ApplierReport, Arrivals};
 use crate::node::mailbox::request::{QueuedProposal, QueuedRead};
 use crate::node::observation::counters::Counters;
 use crate::node::observation::event_log::EventLog;
@@ -194,9 +194,15 @@ impl Driver {
                     sent += 1;
                     self.transport.send_urgent(message);
                 }
-                Effect::Persist(persist) => self.threads.persist(persist),
+                Effect::Persist(persist) => {
+                    self.shared.journal.on_persist(persist.id, &persist.entries);
+                    self.threads.persist(persist);
+                }
                 Effect::FetchEntries(fetch) => self.threads.fetch(fetch),
-                Effect::Apply(entries) => self.threads.apply(entries),
+                Effect::Apply(committed) => {
+                    self.shared.journal.on_apply(committed.entries());
+                    self.threads.apply(committed);
+                }
                 Effect::Compact(up_to) => {
                     self.threads.compact(up_to);
                     self.snapshots.on_compacted(up_to.index, &*self.transport, &mut self.threads);
@@ -221,12 +227,16 @@ impl Driver {
 
     fn step_completions(&mut self, arrivals: &mut Arrivals) {
         if let Some(id) = arrivals.persisted.take() {
+            self.shared.journal.on_persisted(id);
             self.step(Input::Persisted(id));
         }
         for fetched in arrivals.fetched.drain(..) {
             self.step(Input::EntriesFetched(fetched));
         }
         for report in arrivals.applier_reports.drain(..) {
+            if let ApplierReport::Applied { last, .. } = report {
+                self.shared.journal.on_applied(last);
+            }
             if let Some(input) = self.requests.complete(report) {
                 if let Input::ApplyFailed(failure) = &input {
                     // Comes before the entries that the core emits again in this step or later.

@@ -12,7 +12,7 @@ use raft_core::{
 use rustc_hash::FxHashMap;
 
 use super::ages::Ages;
-use crate::node::consistency::{Freshness, ReadOutput};
+use crate::node::consistency::{AppliedCommand, Freshness, ReadOutput};
 use crate::node::error::{ChangeMembershipError, ProposeError, ReadError, TransferError};
 use crate::node::mailbox::arrivals::ApplierReport;
 use crate::node::mailbox::queue_limits::{QueueLimits, busy};
@@ -335,7 +335,7 @@ impl PendingRequests {
         counter.add(1);
     }
 
-    fn complete_proposal(&mut self, id: RequestId, result: Result<Bytes, ProposeError>) {
+    fn complete_proposal(&mut self, id: RequestId, result: Result<AppliedCommand, ProposeError>) {
         if let Some(Charged { request: Pending::Proposal(outcome), .. }) = self.remove(id) {
             let _ = outcome.send(result);
         }

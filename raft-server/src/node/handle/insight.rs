@@ -2,9 +2,10 @@
 
 use std::sync::{Arc, PoisonError};
 
-use raft_core::NodeId;
+use raft_core::{LogIndex, NodeId};
 
 use super::node_handle::{NodeHandle, STATUS_TIME_MAX};
+use crate::node::observation::entry_times::EntryTimes;
 use crate::node::observation::event_stream::EventStream;
 use crate::node::observation::exclusion::Exclusion;
 use crate::node::observation::explanation::{HostFinding, HostInsight, NodeExplanation};
@@ -67,6 +68,13 @@ impl NodeHandle {
         let participation = shared.membership.borrow().participation;
         let leader = self.leadership().leader;
         Exclusion::of(shared.identity, participation, leader, &shared.refusals.current())
+    }
+
+    /// When a recent entry was written and applied at this node, for logs and traces.
+    /// [`propose_entry`](Self::propose_entry) returns the index of a command.
+    #[must_use]
+    pub fn entry_times(&self, index: LogIndex) -> EntryTimes {
+        self.shared().journal.times(index)
     }
 
     /// Adds a part of the host to what [`explain`](Self::explain) returns.

@@ -10,7 +10,7 @@ use raft_core::{Contradiction, Input, LogIndex, MembershipChange, NodeId, ReadCo
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::node::consistency::{Consistency, Freshness, ReadOutput};
+use crate::node::consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
 use crate::node::error::{
     ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError,
 };
@@ -82,6 +82,14 @@ impl NodeHandle {
     /// [`ProposeError`]: the command is refused and not in the log, its outcome is unknown, or it
     /// is committed and this node's state machine failed at it.
     pub async fn propose(&self, command: Bytes) -> Result<Bytes, ProposeError> {
+        self.propose_entry(command).await.map(|applied| applied.output)
+    }
+
+    /// As [`propose`](Self::propose), and also returns the index of the command.
+    ///
+    /// # Errors
+    /// Those of `propose`.
+    pub async fn propose_entry(&self, command: Bytes) -> Result<AppliedCommand, ProposeError> {
         let (outcome, receiver) = oneshot::channel();
         self.shared().mailbox.propose(QueuedProposal { command, outcome })?;
         // A driver that was dropped may have accepted the command before.
@@ -104,6 +112,16 @@ impl NodeHandle {
         commands: impl IntoIterator<Item = Bytes>,
         time_max: Option<Duration>,
     ) -> Vec<Result<Bytes, ProposeError>> {
+        let outcomes = self.propose_entries(commands, time_max).await.into_iter();
+        outcomes.map(|outcome| outcome.map(|applied| applied.output)).collect()
+    }
+
+    /// The same with the index of each command.
+    pub(crate) async fn propose_entries(
+        &self,
+        commands: impl IntoIterator<Item = Bytes>,
+        time_max: Option<Duration>,
+    ) -> Vec<Result<AppliedCommand, ProposeError>> {
         let deadline = time_max.and_then(|time_max| Instant::now().checked_add(time_max));
         let queued = |command| {
             let (outcome, receiver) = oneshot::channel();

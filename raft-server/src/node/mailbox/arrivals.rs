@@ -12,6 +12,7 @@ use super::request::{
     AdminCommand, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal, QueuedRead,
     QueuedTransfer,
 };
+use crate::node::consistency::AppliedCommand;
 use crate::node::error::{
     ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError,
 };
@@ -56,7 +57,7 @@ pub(in crate::node) struct Arrivals {
 #[derive(Debug)]
 pub(in crate::node) enum ApplierReport {
     /// Everything up to `last` is applied and flushed, with these outputs.
-    Applied { last: LogIndex, outputs: Vec<(RequestId, Bytes)> },
+    Applied { last: LogIndex, outputs: Vec<(RequestId, AppliedCommand)> },
     /// The effect of every entry up to this one is durable in the state machine.
     Durable(LogIndex),
     /// The state machine failed at an entry; everything before it is applied.

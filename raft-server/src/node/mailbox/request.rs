@@ -8,11 +8,11 @@ use raft_core::{Input, LogIndex, MembershipChange, NodeId, ReadConsistency};
 use tokio::sync::oneshot;
 
 use super::host_message::{LeaderRequest, LeaderResponse};
-use crate::node::consistency::{Consistency, Freshness, ReadOutput};
+use crate::node::consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
 use crate::node::error::{ChangeMembershipError, ProposeError, ReadError, TransferError};
 
 /// Sends the outcome of a proposal to its caller.
-pub(in crate::node) type ProposalSender = oneshot::Sender<Result<Bytes, ProposeError>>;
+pub(in crate::node) type ProposalSender = oneshot::Sender<Result<AppliedCommand, ProposeError>>;
 /// Sends the outcome of a read to its caller.
 pub(in crate::node) type ReadSender<T> = oneshot::Sender<Result<T, ReadError>>;
 

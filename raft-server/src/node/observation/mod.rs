@@ -2,6 +2,7 @@
 
 mod count;
 pub(super) mod counters;
+pub(super) mod entry_times;
 pub(super) mod event_log;
 pub(super) mod event_stream;
 pub(super) mod exclusion;

@@ -14,6 +14,7 @@ use raft_core::{
 use super::executor::Executor;
 use super::executor::panic_message;
 use crate::node::clock::nanos;
+use crate::node::consistency::AppliedCommand;
 use crate::node::error::StopReason;
 use crate::node::mailbox::Mailbox;
 use crate::node::mailbox::arrivals::ApplierReport;
@@ -74,7 +75,7 @@ enum ApplyState {
 struct Unflushed {
     last: LogId,
     entries: u64,
-    outputs: Vec<(RequestId, Bytes)>,
+    outputs: Vec<(RequestId, AppliedCommand)>,
     output_bytes: u64,
 }
 
@@ -299,7 +300,7 @@ impl Unflushed {
         self.entries += 1;
         if let (Some(request), Some(output)) = (request, output) {
             self.output_bytes += output.len() as u64;
-            self.outputs.push((request, output));
+            self.outputs.push((request, AppliedCommand { index: id.index, output }));
         }
     }
 }

@@ -13,6 +13,7 @@ use raft_transport_quic::tls::TlsFiles;
 use super::etcd::EtcdPort;
 use super::log::LogSettings;
 use super::member::Member;
+use super::requests::RequestSettings;
 use crate::node_log::LogStoreKind;
 
 /// The configuration of one node. It follows all rules.
@@ -52,6 +53,8 @@ pub(crate) struct Config {
     pub(crate) clients: ClientSettings,
     /// The log on stderr.
     pub(crate) log: LogSettings,
+    /// Which requests are reported.
+    pub(crate) requests: RequestSettings,
     /// Threads of the asynchronous runtime.
     pub(crate) runtime_threads: usize,
     /// The time limit of an orderly shutdown.

@@ -23,3 +23,9 @@ pub(super) fn runtime_threads() -> usize {
     let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
     (cores / 2).clamp(1, RUNTIME_THREADS_DEFAULT_MAX)
 }
+
+/// The time from which a request is slow.
+pub(super) const SLOW_REQUEST_TIME: Duration = Duration::from_millis(100);
+
+/// One of so many requests is traced.
+pub(super) const TRACE_ONE_IN: u64 = 1000;

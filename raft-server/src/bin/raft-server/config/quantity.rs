@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-/// A duration with a unit: `ms`, `s` or `m`.
+/// A duration with a unit: `ms`, `s`, `m` or `h`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct Span(pub(crate) Duration);
@@ -37,6 +37,7 @@ impl FromStr for Span {
             "ms" => 0.001,
             "s" => 1.0,
             "m" | "min" => 60.0,
+            "h" => 3600.0,
             _ => return Err(error()),
         };
         let number: f64 = number.parse().map_err(|_| error())?;

@@ -15,7 +15,7 @@ use serde::Deserialize;
 
 use super::defaults::{
     FORWARD_WRITES, RUNTIME_THREADS_DEFAULT_MAX, RUNTIME_THREADS_MAX, SHUTDOWN_GRACE,
-    SNAPSHOT_BYTES_PER_SECOND,
+    SLOW_REQUEST_TIME, SNAPSHOT_BYTES_PER_SECOND, TRACE_ONE_IN,
 };
 use super::etcd::EtcdSecurity;
 use super::log::{LogFilter, LogFormat};
@@ -323,6 +323,19 @@ settings! {
         /// `info,raft_transport_quic=debug`.
         log_level: String, "RAFT_SERVER_LOG_LEVEL", LogFilter, value(LogFilter::default()),
             "`error`, `warn`, `info`, `debug`, `trace`, or a list";
+        /// The time from which a read or write is logged as slow, with its stages: one line a second at most. 0
+        /// disables that.
+        slow_request_time: Span, "RAFT_SERVER_SLOW_REQUEST_TIME", Duration,
+            value(Span(SLOW_REQUEST_TIME)), "0 or more";
+    }
+    "Traces" {
+        /// The collector of OpenTelemetry to which traces of requests are sent (OTLP over HTTP, without TLS), or
+        /// `off`. The default path is `/v1/traces`.
+        trace_endpoint: String, "RAFT_SERVER_TRACE_ENDPOINT", Url, value("off"),
+            "`http://HOST:PORT`, or `off`";
+        /// One of so many requests is traced. So is each one that is slow, or whose client traces it.
+        trace_one_in: u64, "RAFT_SERVER_TRACE_ONE_IN", Number, value(TRACE_ONE_IN),
+            "1 or more";
     }
     "Process" {
         /// Threads of the asynchronous runtime, which serves the network and the clients.

@@ -27,7 +27,7 @@ use crate::exit::{Exit, Failure};
 use crate::http::{About, HttpPort, Watched};
 use crate::identity;
 use crate::signals::Signals;
-use crate::telemetry::LogLevel;
+use crate::telemetry::{LogLevel, RequestReports};
 
 /// Serves the HTTP port, then starts the node. Returns `None` if a signal arrives first.
 pub(crate) async fn start(
@@ -96,6 +96,7 @@ async fn bring_up(
     }
     let mut api = client_api(config, tls.clone(), Arc::clone(&space));
     api.console = Some(Arc::new(NodeConsole::new(&watched, log_level)));
+    let reports = RequestReports::of(&config.requests, &mut api.services);
     let (clients, etcd) = match open_ports(config, api, (&node, reader), &watched) {
         Ok(ports) => ports,
         Err(failure) => {
@@ -103,6 +104,7 @@ async fn bring_up(
             return Err(failure);
         }
     };
+    reports.serve(clients.services().clone(), node.clone(), identity);
     tracing::info!(
         node = %config.node, cluster = %config.cluster, incarnation = %identity.incarnation,
         peer = %transport.local_addr(), client = %clients.address(),

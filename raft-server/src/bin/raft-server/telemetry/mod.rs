@@ -1,7 +1,12 @@
 //! What a node tells about its work: the log on stderr, slow requests in it, and traces for a collector.
 
+mod collector;
 mod log;
 mod log_level;
+mod requests;
+mod slow_log;
+mod spans;
 
 pub(crate) use log::start;
 pub(crate) use log_level::LogLevel;
+pub(crate) use requests::RequestReports;

@@ -4,6 +4,7 @@
 mod coordination;
 mod explanation;
 mod json;
+mod log_level;
 mod printer;
 mod settings;
 mod stdout;

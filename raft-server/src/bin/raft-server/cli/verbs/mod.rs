@@ -10,6 +10,7 @@ mod guarded;
 mod keys;
 mod leases;
 mod lock;
+mod log_level;
 mod members;
 mod outcome;
 mod repeat;

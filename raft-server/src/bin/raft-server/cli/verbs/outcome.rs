@@ -49,6 +49,8 @@ pub(crate) enum VerbError {
     Print(std::io::Error),
     #[error("the logs of {failed} of {nodes} nodes are not compacted")]
     LogsNotCompacted { failed: usize, nodes: usize },
+    #[error("the request has failed at {failed} of {nodes} nodes")]
+    LogLevel { failed: usize, nodes: usize },
     #[error("the backup was interrupted each time: {0}")]
     Interrupted(String),
     #[error("no node responds")]
@@ -96,6 +98,7 @@ impl VerbError {
             Self::Client(Error::Unknown { .. }) => 5,
             Self::LogsNotCompacted { failed, nodes } if *failed == *nodes => 4,
             Self::LogsNotCompacted { .. }
+            | Self::LogLevel { .. }
             | Self::Connection(_)
             | Self::Stdin(_)
             | Self::Print(_)
@@ -127,6 +130,7 @@ impl From<VerbError> for Failure {
             | VerbError::File { .. }
             | VerbError::Print(_)
             | VerbError::LogsNotCompacted { .. }
+            | VerbError::LogLevel { .. }
             | VerbError::Interrupted(_)
             | VerbError::NoLeader
             | VerbError::Lost { .. }

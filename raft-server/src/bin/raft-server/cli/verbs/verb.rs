@@ -7,7 +7,7 @@ use clap::Subcommand;
 use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{EXIT_CODES, Ended, VerbError};
-use super::{cluster, keys, leases, lock, members, settings, snapshot, txn, watch};
+use super::{cluster, keys, leases, lock, log_level, members, settings, snapshot, txn, watch};
 use crate::exit::Failure;
 
 /// A command that sends requests to a cluster.
@@ -55,6 +55,9 @@ pub(crate) enum Verb {
     /// Show what each member waits for, and why: no leader, no commit, slow followers
     #[command(after_help = EXIT_CODES)]
     Explain(ClusterArgs),
+    /// Show the filter of the log of each member, or change it for some time
+    #[command(after_help = EXIT_CODES)]
+    LogLevel(log_level::LogLevelArgs),
     /// List and change the members of the cluster
     #[command(after_help = EXIT_CODES)]
     Members(Box<members::MembersArgs>),
@@ -88,6 +91,7 @@ impl Verb {
             Self::Backup(args) => snapshot::backup(args).await,
             Self::Status(args) => cluster::status(args).await,
             Self::Explain(args) => cluster::explain(args).await,
+            Self::LogLevel(args) => log_level::run(args).await,
             Self::Members(args) => members::run(*args).await,
             Self::Settings(args) => settings::run(*args).await,
             Self::Transfer(args) => cluster::transfer(args).await,

@@ -11,6 +11,7 @@ use super::findings::{Findings, Problem, Warning};
 use super::listen::{families, listen};
 use super::members::{members, node};
 use super::raft::raft;
+use super::requests::requests;
 use super::roles::access;
 use crate::config::checked::{ClientSettings, Config};
 use crate::config::defaults::{self, RUNTIME_THREADS_MAX};
@@ -33,6 +34,7 @@ pub(in crate::config) fn check(
     let etcd = etcd::port(&settings, &mut findings);
     let services =
         etcd::services(&settings, (etcd, own.as_ref()), raft.election_timeout_min, &mut findings);
+    let requests = requests(&settings, &mut findings);
     let cluster = cluster(&settings, &mut findings);
     let access = access(settings.roles.take(), &mut findings);
     let mut file = |key, value, remedy| path(key, value, remedy, &mut findings);
@@ -72,6 +74,7 @@ pub(in crate::config) fn check(
             format: settings.log_format.unwrap_or_default(),
             filter: log_filter(settings.log_level, &mut findings),
         },
+        requests,
         runtime_threads: threads(settings.runtime_threads, &mut findings),
         shutdown_grace: settings.shutdown_grace.map_or(defaults::SHUTDOWN_GRACE, |span| span.0),
     };

@@ -64,6 +64,11 @@ pub(crate) enum Problem {
     SameTcpPort(SocketAddr),
     #[error("etcd_url `{0}` is not a URL with a port: write it as https://host:2379")]
     EtcdUrl(String),
+    #[error(
+        "trace_endpoint `{0}` is not a URL of plain HTTP with a port: write it as http://127.0.0.1:4318; for TLS \
+         or a login, run a collector beside the node"
+    )]
+    TraceEndpoint(String),
     #[error("members names {0} nodes, but at most {MEMBERS_MAX} are supported")]
     TooMany(usize),
     #[error("{0} must be at least 1")]

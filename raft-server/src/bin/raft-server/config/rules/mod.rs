@@ -7,6 +7,7 @@ mod findings;
 mod listen;
 mod members;
 mod raft;
+mod requests;
 mod roles;
 
 pub(super) use check::check;

@@ -32,6 +32,11 @@ pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Re
         "Leases that this node has ended as the leader, because their time was over",
         status.leases_expired,
     )?;
+    page.counter(
+        "raft_slow_requests",
+        "Reads and writes at both ports that have taken slow_request_time or longer",
+        status.slow_requests,
+    )?;
     page.family(
         "raft_etcd_requests",
         "Requests to the port for clients of etcd, by their code in gRPC. A stream counts once, when it opens",

@@ -1,0 +1,24 @@
+//! The settings of slow requests and traces.
+
+use std::num::NonZeroU64;
+use std::time::Duration;
+
+use hyper::Uri;
+
+/// Which requests are reported.
+#[derive(Clone, Debug)]
+pub(crate) struct RequestSettings {
+    /// The time from which a request is slow; `None` if none is.
+    pub(crate) slow_time: Option<Duration>,
+    /// `None` if no request is traced.
+    pub(crate) traces: Option<TraceSettings>,
+}
+
+/// Which requests are traced, and where the traces go.
+#[derive(Clone, Debug)]
+pub(crate) struct TraceSettings {
+    /// Has the scheme `http`, a port and a path.
+    pub(crate) endpoint: Uri,
+    /// One of so many requests is traced.
+    pub(crate) one_in: NonZeroU64,
+}

@@ -1,0 +1,50 @@
+//! What reports tell about the requests of this port.
+
+use crate::kv::data::{KeyRange, Op};
+use crate::kv::protocol::{RequestBody, ResponseBody};
+use crate::kv::timing::note_key;
+
+/// The name of a request that reads or writes keys. Others are not timed: they wait for their own reasons.
+pub(super) const fn method(body: &RequestBody) -> Option<&'static str> {
+    if let RequestBody::Range { .. } = body {
+        return Some("Range");
+    }
+    let RequestBody::Command(command) = body else { return None };
+    Some(match command.op {
+        Op::Put(_) => "Put",
+        Op::DeleteRange(_) => "DeleteRange",
+        Op::Txn(_) => "Txn",
+        Op::Compact(_) => "Compact",
+        Op::OpenSession => "OpenSession",
+        Op::ChangeSessionLimits(_) => "ChangeSessionLimits",
+    })
+}
+
+/// Why a response is no result.
+pub(super) fn failure(response: &ResponseBody) -> Option<String> {
+    if let ResponseBody::Refused(refusal) = response {
+        Some(refusal.to_string())
+    } else if let ResponseBody::Failed { reason } = response {
+        Some(reason.clone())
+    } else {
+        matches!(response, ResponseBody::Unknown { .. })
+            .then(|| "its outcome is unknown".to_owned())
+    }
+}
+
+pub(super) fn note_range(range: &KeyRange) {
+    let (KeyRange::Key(first)
+    | KeyRange::Prefix(first)
+    | KeyRange::Span { start: first, .. }
+    | KeyRange::From(first)) = range;
+    note_key(first);
+}
+
+pub(super) fn note_op(op: &Op) {
+    match op {
+        Op::Put(put) => note_key(&put.key),
+        Op::DeleteRange(delete) => note_range(&delete.range),
+        Op::Txn(txn) => txn.compare.iter().take(1).for_each(|compare| note_key(&compare.key)),
+        Op::Compact(_) | Op::OpenSession | Op::ChangeSessionLimits(_) => {}
+    }
+}

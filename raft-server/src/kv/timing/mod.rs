@@ -1,0 +1,18 @@
+//! Where the time of requests goes: reports about slow requests, and about those that are traced.
+//!
+//! A port times a request as a whole. The code that serves it names each [`Stage`] that it enters, without a
+//! parameter for that: while a timed request is polled, its thread knows it. The time in the log is divided
+//! afterwards, by the [times of its entry](crate::NodeHandle::entry_times).
+
+mod report;
+mod reporter;
+mod stages;
+mod trace_parent;
+
+pub use report::{MemberTimes, RequestReport, StageTime};
+pub use reporter::RequestReporter;
+pub use stages::Stage;
+pub use trace_parent::TraceParent;
+
+pub(in crate::kv) use reporter::{TimedRequest, timed};
+pub(in crate::kv) use stages::{enter, note_entry, note_key};

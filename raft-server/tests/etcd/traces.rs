@@ -1,0 +1,175 @@
+//! Slow requests in the log, and traces at a collector.
+
+use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{Ipv4Addr, TcpListener};
+use std::time::Instant;
+
+use raft_server::kv::state_machine::Put;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::nodes::{Nodes, PLAIN, bytes};
+use crate::process::cluster::Cluster;
+use crate::process::http::get_from;
+use crate::process::poll::{PATIENCE, until_blocking};
+use crate::runtime::block_on;
+
+const CLIENT_SPAN: &str = "00000000000000aa";
+
+/// A collector that keeps the spans that it has received, each with its node as `instance`.
+struct Collector {
+    listener: TcpListener,
+    spans: Vec<Value>,
+}
+
+impl Collector {
+    fn new() -> Self {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        listener.set_nonblocking(true).unwrap();
+        Self { listener, spans: Vec::new() }
+    }
+
+    fn setting(&self) -> String {
+        format!("trace_endpoint = \"http://{}\"\n", self.listener.local_addr().unwrap())
+    }
+
+    /// Serves one request.
+    fn receive(&mut self, status: &str) {
+        let (mut stream, _) =
+            until_blocking(|| self.listener.accept().ok(), || "no trace".to_owned());
+        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        let mut reader = BufReader::new(&stream);
+        let head = reader.by_ref().lines().map(Result::unwrap).take_while(|line| !line.is_empty());
+        let head: Vec<_> = head.collect();
+        assert_eq!(head[0], "POST /v1/traces HTTP/1.1");
+        let length = head.iter().find_map(|line| line.strip_prefix("content-length: ")).unwrap();
+        let body: Value = serde_json::from_reader(reader.take(length.parse().unwrap())).unwrap();
+        write!(stream, "HTTP/1.1 {status}\r\nContent-Length: 2\r\n\r\n{{}}").unwrap();
+        for resource in body["resourceSpans"].as_array().unwrap() {
+            for mut span in resource["scopeSpans"][0]["spans"].as_array().unwrap().clone() {
+                span["instance"] =
+                    resource["resource"]["attributes"][2]["value"]["stringValue"].clone();
+                self.spans.push(span);
+            }
+        }
+    }
+
+    /// Waits for a span, and returns all spans of its trace.
+    fn trace_with(&mut self, wanted: impl Fn(&Value) -> bool) -> Vec<Value> {
+        let began = Instant::now();
+        loop {
+            assert!(began.elapsed() < PATIENCE, "{:?}", names(&self.spans));
+            if let Some(found) = self.spans.iter().find(|span| wanted(span)) {
+                let trace = self.spans.iter().filter(|span| span["traceId"] == found["traceId"]);
+                return trace.cloned().collect();
+            }
+            self.receive("200 OK");
+        }
+    }
+}
+
+fn started(count: usize, settings: &str) -> (Nodes, u64) {
+    let mut nodes = Nodes::new(count, &format!("{PLAIN}{settings}"));
+    nodes.cluster.ids().for_each(|node| nodes.cluster.start(node));
+    nodes.cluster.ids().for_each(|node| nodes.wait_until_ready(node));
+    let leader = block_on(async { nodes.cluster.leader(&nodes.cluster.client()).await });
+    (nodes, leader)
+}
+
+fn names(trace: &[Value]) -> Vec<&str> {
+    trace.iter().map(|span| span["name"].as_str().unwrap()).collect()
+}
+
+/// The fields of the lines about slow requests.
+fn slow_lines(cluster: &Cluster, node: u64) -> Vec<Value> {
+    let log = cluster.log(node);
+    let lines = log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+    let slow = lines.filter(|line| line["target"] == "raft_server::slow_requests");
+    slow.map(|line| line["fields"].clone()).collect()
+}
+
+/// Waits until each slow request has a line, or is counted in one.
+fn until_all_are_logged(cluster: &Cluster, node: u64) {
+    let is_complete = || {
+        let lines = slow_lines(cluster, node);
+        let logged: u64 = lines.iter().map(|line| 1 + line["suppressed"].as_u64().unwrap()).sum();
+        let metric = format!("raft_slow_requests_total {logged}\n");
+        get_from(cluster, node, "/metrics").contains(&metric).then_some(())
+    };
+    until_blocking(is_complete, || cluster.log(node));
+}
+
+#[test]
+fn the_trace_of_a_client_continues_through_every_node() {
+    let mut collector = Collector::new();
+    let (nodes, leader) = started(3, &collector.setting());
+    let follower = leader % 3 + 1;
+    let is_write = |span: &&Value| span["name"].as_str().unwrap().ends_with("write log");
+    let mut ids = (1..).map(|id: u128| format!("{id:032x}"));
+    // A node that the machine delays is left out.
+    let complete_trace = || {
+        let id = ids.next()?;
+        let head = format!("POST /v3/kv/put HTTP/1.0\r\ntraceparent: 00-{id}-{CLIENT_SPAN}-01");
+        let put = json!({ "key": bytes("secret"), "value": bytes("secret") });
+        assert_eq!(nodes.send(follower, &head, &put.to_string()).status(), 200);
+        let trace = collector.trace_with(|span| span["traceId"] == id);
+        let writers = trace.iter().filter(is_write).map(|span| span["instance"].to_string());
+        (writers.collect::<BTreeSet<_>>().len() == 3).then_some(trace)
+    };
+    let trace = until_blocking(complete_trace, || "no trace has spans of every node".to_owned());
+
+    let root = trace.iter().find(|span| span["parentSpanId"] == CLIENT_SPAN).unwrap();
+    assert_eq!([&root["name"], &root["instance"]], ["Put", &format!("node-{follower}")]);
+    let children = trace.iter().filter(|span| span["parentSpanId"] == root["spanId"]);
+    assert_eq!(children.count(), trace.len() - 1);
+    for stage in ["admit", "append", "commit", "apply", "respond"] {
+        assert!(names(&trace).contains(&stage), "{stage}: {trace:?}");
+    }
+    let time = |span: &Value, key: &str| span[key].as_str().unwrap().parse::<u64>().unwrap();
+    for span in trace.iter().filter(is_write) {
+        assert!(time(root, "startTimeUnixNano") < time(span, "startTimeUnixNano"), "{trace:?}");
+    }
+    assert!(!json!(trace).to_string().contains("secret"));
+}
+
+#[test]
+fn requests_of_the_client_port_are_traced_and_a_collector_that_fails_is_logged() {
+    let mut collector = Collector::new();
+    let (nodes, _) = started(1, &format!("trace_one_in = 1\n{}", collector.setting()));
+    collector.receive("503 Service Unavailable");
+    let put = Put { key: "a".into(), value: "1".into(), prev_kv: false };
+    block_on(async { nodes.cluster.client().put(put).await.unwrap() });
+    let put = collector.trace_with(|span| span["name"] == "Put");
+    let stages = ["admit", "append", "commit", "apply", "respond"];
+    assert_eq!(names(&put)[1..], [&stages[..], &["node 1: write log", "node 1: apply"]].concat());
+    let read = collector.trace_with(|span| span["name"] == "read");
+    assert_eq!(names(&read)[..2], ["Range", "admit"]);
+    let log = || nodes.cluster.log(1);
+    until_blocking(|| log().contains("accepts traces again").then_some(()), log);
+    assert!(log().contains("it responds with 503"), "{}", log());
+}
+
+#[test]
+fn a_slow_write_is_logged_with_the_stage_that_it_waited_in() {
+    let settings = "log_format = \"json\"\nslow_request_time = \"20ms\"\ncheck_quorum = false\n";
+    let (mut nodes, leader) = started(3, settings);
+    until_all_are_logged(&nodes.cluster, leader);
+    let followers: Vec<_> = nodes.cluster.ids().filter(|node| *node != leader).collect();
+    followers.iter().for_each(|node| nodes.cluster.signal(*node, Signal::STOP));
+    let mut put = nodes.call(leader, "", "kv/put", &json!({ "key": bytes("held\n") }));
+    let explanation = || get_from(&nodes.cluster, leader, "/explain");
+    until_blocking(|| explanation().contains("not committed").then_some(()), explanation);
+    let held = Instant::now();
+    until_blocking(|| (held.elapsed().as_millis() > 50).then_some(()), String::new);
+    followers.iter().for_each(|node| nodes.cluster.signal(*node, Signal::CONT));
+    assert_eq!(put.status(), 200);
+
+    until_all_are_logged(&nodes.cluster, leader);
+    let line = slow_lines(&nodes.cluster, leader).pop().unwrap();
+    assert_eq!([&line["key"], &line["client"]], ["held\n", "address 127.0.0.1"]);
+    let millis = |name: &str| line[format!("{name}_ms")].as_f64().unwrap();
+    assert!(millis("commit") >= 50.0, "{line}");
+    let sum: f64 = ["admit", "append", "commit", "apply", "respond"].map(millis).iter().sum();
+    assert!((sum - millis("total")).abs() < 1.0, "{line}");
+}
