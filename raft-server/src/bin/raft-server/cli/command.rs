@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use super::config_args::ConfigArgs;
-use super::{check, config, dev, import, log, recover, serve, snapshot, variables, verbs};
+use super::{cert, check, config, dev, import, log, recover, serve, snapshot, variables, verbs};
 use crate::exit::{self, Failure};
 use crate::stderr::note;
 
@@ -27,6 +27,9 @@ enum Command {
     Dev(dev::DevArgs),
     /// Validate a configuration and the files that it names
     Check(Box<ConfigArgs>),
+    /// Issue, renew, revoke and show certificates
+    #[command(subcommand)]
+    Cert(cert::CertCommand),
     /// Print the reference of all settings
     #[command(subcommand)]
     Config(config::ConfigCommand),
@@ -67,6 +70,7 @@ fn outcome(command: Command, variables: &[String]) -> Result<ExitCode, Failure> 
         Command::Serve(args) => serve::run(*args)?,
         Command::Dev(args) => dev::run(&args)?,
         Command::Check(args) => check::run(*args, variables)?,
+        Command::Cert(command) => cert::run(command)?,
         Command::Config(command) => config::run(&command)?,
         Command::Log(command) => log::run(&command)?,
         Command::Snapshot(command) => return snapshot::run(command),

@@ -1,5 +1,6 @@
 //! The command line: one module a command.
 
+mod cert;
 mod check;
 mod client_file;
 mod command;
@@ -9,6 +10,7 @@ mod data_dir_args;
 mod dev;
 mod import;
 mod log;
+mod new_files;
 mod output;
 mod recover;
 mod serve;

@@ -1,0 +1,289 @@
+//! An authority in a directory: `ca.pem`, `ca.key`, its revocation list, and a copy of each certificate that it
+//! has issued.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use raft_core::ClusterId;
+use raft_transport_quic::tls::PeerIdentity;
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType,
+};
+use ring::rand::{SecureRandom, SystemRandom};
+use rustls_pki_types::PrivateKeyDer;
+use rustls_pki_types::pem::PemObject;
+
+use super::certificate::Certificate;
+use super::host::Host;
+use super::lifetime::{self, Lifetime};
+use super::pem;
+use super::revocations::Revocations;
+use crate::cli::new_files::{NewFiles, PRIVATE, PUBLIC};
+use crate::exit::{Exit, Failure};
+use crate::stderr::lines;
+
+/// The file of an authority's certificate.
+pub(crate) const AUTHORITY_FILE: &str = "ca.pem";
+/// The file of its revocation list.
+pub(crate) const REVOKED_FILE: &str = "revoked.pem";
+const KEY_FILE: &str = "ca.key";
+const ISSUED_DIRECTORY: &str = "issued";
+/// What precedes the cluster id in the organizational unit of an authority.
+const CLUSTER_UNIT: &str = "cluster ";
+
+/// An authority with its private key.
+pub(crate) struct Authority {
+    directory: PathBuf,
+    certificate: Certificate,
+    issuer: Issuer<'static, KeyPair>,
+}
+
+/// What a certificate is to state.
+pub(crate) struct Request {
+    pub(crate) holder: PeerIdentity,
+    pub(crate) hosts: Vec<Host>,
+    pub(crate) lifetime: Lifetime,
+}
+
+impl Authority {
+    /// Makes an authority, and adds its files to `files`.
+    pub(crate) fn create(
+        directory: &Path,
+        (name, cluster): (&str, ClusterId),
+        lifetime: Lifetime,
+        files: &mut NewFiles,
+    ) -> Result<Self, Failure> {
+        let key = KeyPair::generate().map_err(not_made)?;
+        // Revocation lists name their authority, so that no two may have the same name.
+        let name = format!("{name} {:08x}", u32::from_be_bytes(random()?));
+        let mut params = params(&name, lifetime)?;
+        params
+            .distinguished_name
+            .push(DnType::OrganizationalUnitName, format!("{CLUSTER_UNIT}{cluster}"));
+        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let der = params.self_signed(&key).map_err(not_made)?.der().to_vec();
+        let certificate = Certificate::parse(directory, der)?;
+        files.add(directory.join(KEY_FILE), key.serialize_pem(), PRIVATE);
+        files.add(directory.join(AUTHORITY_FILE), certificate.pem(), PUBLIC);
+        let authority =
+            Self { directory: directory.to_owned(), certificate, issuer: Issuer::new(params, key) };
+        files.add(authority.revoked_path(), authority.empty_revocation_list()?, PUBLIC);
+        Ok(authority)
+    }
+
+    /// Reads an authority. Its `ca.pem` may contain further certificates.
+    pub(super) fn open(directory: &Path) -> Result<Self, Failure> {
+        let (path, key_path) = (directory.join(AUTHORITY_FILE), directory.join(KEY_FILE));
+        if matches!(key_path.try_exists(), Ok(false)) {
+            let remedy = "name the directory with ca.pem and ca.key with --authority";
+            return Err(pem::unusable(&key_path, format_args!("does not exist: {remedy}")));
+        }
+        let key = read_key(&key_path)?;
+        let has_key = |certificate: &Certificate| {
+            *certificate.fields().public_key().subject_public_key.data == *key.public_key_raw()
+        };
+        let certificate =
+            Certificate::read_all(&path)?.into_iter().find(has_key).ok_or_else(|| {
+                pem::unusable(&key_path, format_args!("is not the key of {}", path.display()))
+            })?;
+        let fields = certificate.fields();
+        if fields.version().0 > 0 && !fields.is_ca() {
+            return Err(pem::unusable(&path, "is not the certificate of an authority"));
+        }
+        // rcgen panics at an empty part of a name.
+        if fields.subject().iter().any(|part| part.iter().next().is_none()) {
+            return Err(pem::unusable(&path, "has a malformed subject"));
+        }
+        drop(fields);
+        let issuer = Issuer::from_ca_cert_der(&certificate.der().into(), key)
+            .map_err(|error| pem::unusable(&path, format_args!("cannot be used: {error}")))?;
+        Ok(Self { directory: directory.to_owned(), certificate, issuer })
+    }
+
+    /// Waits until no other process renews or revokes with this authority. The lock lasts as long as the file.
+    pub(super) fn lock(&self) -> Result<File, Failure> {
+        let path = self.directory.join(KEY_FILE);
+        let locked = File::open(&path).and_then(|file| file.lock().map(|()| file));
+        locked.map_err(|error| {
+            Failure::new(Exit::Failure, format!("cannot lock {}: {error}", path.display()))
+        })
+    }
+
+    pub(super) const fn certificate(&self) -> &Certificate {
+        &self.certificate
+    }
+
+    /// What nodes and clients trust, in PEM form.
+    pub(crate) fn certificate_pem(&self) -> String {
+        self.certificate.pem()
+    }
+
+    /// A list without certificates, in PEM form.
+    pub(crate) fn empty_revocation_list(&self) -> Result<String, Failure> {
+        Revocations::default().signed_by(self)
+    }
+
+    pub(super) const fn issuer(&self) -> &Issuer<'static, KeyPair> {
+        &self.issuer
+    }
+
+    pub(super) fn revoked_path(&self) -> PathBuf {
+        self.directory.join(REVOKED_FILE)
+    }
+
+    /// The cluster for which it was made, unless another program has made it.
+    pub(super) fn cluster(&self) -> Option<ClusterId> {
+        let fields = self.certificate.fields();
+        let mut units = fields.subject().iter_organizational_unit();
+        units.find_map(|unit| cluster_id(unit.as_str().ok()?.strip_prefix(CLUSTER_UNIT)?).ok())
+    }
+
+    /// Issues a certificate with a new key, and adds `STEM.pem` and `STEM.key` to `files`.
+    pub(crate) fn issue(
+        &self,
+        request: &Request,
+        stem: &Path,
+        files: &mut NewFiles,
+    ) -> Result<Certificate, Failure> {
+        let key = KeyPair::generate().map_err(not_made)?;
+        let certificate = self.certify(request, &key)?;
+        files.add(stem.with_extension("key"), key.serialize_pem(), PRIVATE);
+        files.add(stem.with_extension("pem"), self.chain_pem(&certificate), PUBLIC);
+        self.record(&certificate, files);
+        Ok(certificate)
+    }
+
+    /// Signs a certificate for a key.
+    pub(super) fn certify(
+        &self,
+        request: &Request,
+        key: &impl PublicKeyData,
+    ) -> Result<Certificate, Failure> {
+        use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+
+        let (name, usages) = match &request.holder {
+            // A node accepts connections and dials.
+            PeerIdentity::Node { node, .. } => {
+                (format!("node {node}"), vec![ServerAuth, ClientAuth])
+            }
+            PeerIdentity::Client { name, .. } => (name.clone(), vec![ClientAuth]),
+        };
+        let mut params = params(&name, request.lifetime)?;
+        params.subject_alt_names = alternative_names(request).map_err(not_made)?;
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = usages;
+        params.use_authority_key_identifier_extension = true;
+        let der = params.signed_by(key, &self.issuer).map_err(not_made)?.der().to_vec();
+        let certificate = Certificate::parse(&self.directory, der)?;
+        if !certificate.is_issued_by(&self.certificate) {
+            let fault = "has a subject that this program cannot reproduce: issue with the authority's own tools";
+            return Err(pem::unusable(&self.directory.join(AUTHORITY_FILE), fault));
+        }
+        Ok(certificate)
+    }
+
+    /// Warns if the authority expires before a certificate of it.
+    pub(super) fn warn_if_outlasted(&self, certificate: &Certificate) {
+        if self.certificate.expires() < certificate.expires() {
+            let end = lifetime::expiry(self.certificate.expires());
+            lines(format_args!("warning: the authority is valid only until {end}: replace it"));
+        }
+    }
+
+    /// A certificate, followed by that of this authority if it is an intermediate one.
+    pub(super) fn chain_pem(&self, certificate: &Certificate) -> String {
+        let fields = self.certificate.fields();
+        let is_root = fields.subject().as_raw() == fields.issuer().as_raw();
+        if is_root { certificate.pem() } else { certificate.pem() + &self.certificate.pem() }
+    }
+
+    /// Adds the copy of a certificate to `files`, unless there is one: it can then be revoked without its file.
+    pub(super) fn record(&self, certificate: &Certificate, files: &mut NewFiles) {
+        let path =
+            self.directory.join(ISSUED_DIRECTORY).join(format!("{}.pem", certificate.serial()));
+        if !path.exists() {
+            files.add(path, certificate.pem(), PUBLIC);
+        }
+    }
+
+    /// The certificates of which it has copies.
+    pub(super) fn issued(&self) -> Result<Vec<Certificate>, Failure> {
+        let directory = self.directory.join(ISSUED_DIRECTORY);
+        if !directory.exists() {
+            return Ok(Vec::new());
+        }
+        let unreadable = |error| pem::unusable(&directory, format_args!("cannot be read: {error}"));
+        let mut found = Vec::new();
+        for entry in std::fs::read_dir(&directory).map_err(unreadable)? {
+            let path = entry.map_err(unreadable)?.path();
+            if path.extension().is_some_and(|extension| extension == "pem") {
+                found.push(Certificate::read(&path)?);
+            }
+        }
+        found.retain(|certificate| certificate.is_issued_by(&self.certificate));
+        found.sort_by_cached_key(Certificate::expires);
+        Ok(found)
+    }
+}
+
+/// A random cluster id.
+pub(crate) fn new_cluster_id() -> Result<ClusterId, Failure> {
+    Ok(ClusterId(u128::from_be_bytes(random()?)))
+}
+
+/// Parses a cluster id as a configuration has it.
+pub(super) fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {
+    let is_complete = text.len() == 32 && text.chars().all(|c| c.is_ascii_hexdigit());
+    text.parse().ok().filter(|_| is_complete).ok_or("write 32 hexadecimal digits")
+}
+
+/// The failure of the library that signs.
+#[allow(clippy::needless_pass_by_value, reason = "used with map_err")]
+pub(super) fn not_made(error: rcgen::Error) -> Failure {
+    Failure::new(Exit::Failure, format!("cannot make the certificate or revocation list: {error}"))
+}
+
+fn read_key(path: &Path) -> Result<KeyPair, Failure> {
+    let bytes = std::fs::read(path)
+        .map_err(|error| pem::unusable(path, format_args!("cannot be read: {error}")))?;
+    let key = PrivateKeyDer::from_pem_slice(&bytes).ok();
+    key.and_then(|key| KeyPair::try_from(&key).ok()).ok_or_else(|| {
+        let fault = "is no unencrypted PKCS #8 key of P-256, P-384, Ed25519 or RSA; \
+                     `openssl pkcs8 -topk8 -nocrypt` converts other forms";
+        pem::unusable(path, fault)
+    })
+}
+
+fn params(name: &str, lifetime: Lifetime) -> Result<CertificateParams, Failure> {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, name);
+    (params.not_before, params.not_after) = lifetime.validity();
+    // By default it would follow from the key, which a renewal keeps. It is positive and has no leading zero.
+    let mut serial: [u8; 16] = random()?;
+    serial[0] = serial[0] & 0x3f | 0x40;
+    params.serial_number = Some(serial.to_vec().into());
+    Ok(params)
+}
+
+fn alternative_names(request: &Request) -> Result<Vec<SanType>, rcgen::Error> {
+    let mut names = vec![SanType::URI(request.holder.to_string().try_into()?)];
+    for host in &request.hosts {
+        names.push(match host {
+            Host::Address(address) => SanType::IpAddress(*address),
+            Host::Name(name) => SanType::DnsName(name.as_str().try_into()?),
+        });
+    }
+    Ok(names)
+}
+
+fn random<const BYTES: usize>() -> Result<[u8; BYTES], Failure> {
+    let mut bytes = [0; BYTES];
+    let filled = SystemRandom::new().fill(&mut bytes);
+    filled
+        .map(|()| bytes)
+        .map_err(|_| Failure::new(Exit::Failure, "the system provides no random numbers"))
+}

@@ -1,0 +1,105 @@
+//! A certificate that was read from a file.
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use raft_transport_quic::tls::PeerIdentity;
+use time::OffsetDateTime;
+use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
+
+use super::host::Host;
+use super::pem;
+use crate::exit::Failure;
+
+/// A certificate that can be parsed, in DER form.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Certificate(Vec<u8>);
+
+impl Certificate {
+    /// `path` is for the message.
+    pub(super) fn parse(path: &Path, der: Vec<u8>) -> Result<Self, Failure> {
+        match X509Certificate::from_der(&der) {
+            Ok(_) => Ok(Self(der)),
+            Err(error) => {
+                Err(pem::unusable(path, format_args!("has a malformed certificate: {error}")))
+            }
+        }
+    }
+
+    /// All certificates of a file: at least one.
+    pub(crate) fn read_all(path: &Path) -> Result<Vec<Self>, Failure> {
+        let blocks = pem::read(path)?.into_iter().filter(|block| block.label == pem::CERTIFICATE);
+        let found: Vec<Self> =
+            blocks.map(|block| Self::parse(path, block.contents)).collect::<Result<_, _>>()?;
+        if found.is_empty() {
+            Err(pem::unusable(path, "contains no certificate"))
+        } else {
+            Ok(found)
+        }
+    }
+
+    /// The first certificate of a file: that of the holder.
+    pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
+        Ok(Self::read_all(path)?.swap_remove(0))
+    }
+
+    pub(super) fn der(&self) -> &[u8] {
+        &self.0
+    }
+
+    pub(super) fn pem(&self) -> String {
+        pem::encode(pem::CERTIFICATE, &self.0)
+    }
+
+    pub(super) fn fields(&self) -> X509Certificate<'_> {
+        X509Certificate::from_der(&self.0).expect("it was parsed before").1
+    }
+
+    /// The node or client that it names.
+    pub(super) fn holder(&self) -> Option<PeerIdentity> {
+        PeerIdentity::from_certificate(&self.0).ok()
+    }
+
+    /// The holder, or else the subject.
+    pub(super) fn name(&self) -> String {
+        self.holder().map_or_else(|| self.fields().subject().to_string(), |it| it.to_string())
+    }
+
+    /// The serial number, in hexadecimal digits.
+    pub(super) fn serial(&self) -> String {
+        self.fields().serial.to_str_radix(16)
+    }
+
+    pub(super) fn expires(&self) -> OffsetDateTime {
+        self.fields().validity().not_after.to_datetime()
+    }
+
+    /// The host names and addresses for which it is valid.
+    pub(crate) fn hosts(&self) -> Vec<Host> {
+        let fields = self.fields();
+        let Ok(Some(names)) = fields.subject_alternative_name() else { return Vec::new() };
+        let host = |name: &GeneralName<'_>| {
+            if let GeneralName::DNSName(name) = name {
+                return Some(Host::Name(name.to_ascii_lowercase()));
+            }
+            let GeneralName::IPAddress(bytes) = name else { return None };
+            let short = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
+            short
+                .or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from))
+                .ok()
+                .map(Host::Address)
+        };
+        names.value.general_names.iter().filter_map(host).collect()
+    }
+
+    /// Whether the holder of `authority` has signed it.
+    pub(super) fn is_issued_by(&self, authority: &Self) -> bool {
+        let (own, authority) = (self.fields(), authority.fields());
+        own.issuer().as_raw() == authority.subject().as_raw()
+            && own.verify_signature(Some(authority.public_key())).is_ok()
+    }
+
+    pub(super) fn has_key_of(&self, other: &Self) -> bool {
+        self.fields().public_key().raw == other.fields().public_key().raw
+    }
+}

@@ -1,0 +1,95 @@
+//! Writes certificates, keys and configurations, so that no existing file is lost or left incomplete.
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
+use std::path::{Path, PathBuf};
+
+use crate::exit::{Exit, Failure};
+
+/// The mode of a file that everybody may read.
+pub(super) const PUBLIC: u32 = 0o644;
+/// The mode of a private key.
+pub(super) const PRIVATE: u32 = 0o600;
+/// The mode of a script.
+pub(super) const EXECUTABLE: u32 = 0o755;
+
+/// Files that are written together, or not at all.
+#[derive(Default)]
+pub(super) struct NewFiles(Vec<(PathBuf, Vec<u8>, u32)>);
+
+impl NewFiles {
+    pub(super) fn add(&mut self, path: PathBuf, content: impl Into<Vec<u8>>, mode: u32) {
+        self.0.push((path, content.into(), mode));
+    }
+
+    /// Fails if one of the files exists.
+    fn check_absent(&self) -> Result<(), Failure> {
+        let Some((path, ..)) = self.0.iter().find(|(path, ..)| path.symlink_metadata().is_ok())
+        else {
+            return Ok(());
+        };
+        let remedy = "nothing was written: choose another directory with --out";
+        Err(Failure::new(Exit::Failure, format!("{} exists already, and {remedy}", path.display())))
+    }
+
+    /// Creates the files, and their directories with mode 0700. Fails if one of the files exists.
+    pub(super) fn write(&self) -> Result<(), Failure> {
+        self.check_absent()?;
+        for (done, (path, content, mode)) in self.0.iter().enumerate() {
+            let directory =
+                DirBuilder::new().recursive(true).mode(0o700).create(directory_of(path));
+            if let Err(error) = directory.and_then(|()| create(path, content, *mode)) {
+                for (written, ..) in &self.0[..done] {
+                    let _ = fs::remove_file(written);
+                }
+                return Err(unwritable(path, &error));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Replaces a file atomically by one with the same owner and mode, or creates it. A symbolic link keeps leading
+/// to it.
+pub(super) fn replace(path: &Path, content: &str) -> Result<(), Failure> {
+    let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+    let mut temporary = target.clone().into_os_string();
+    temporary.push(format!(".{:08x}.new", fastrand::u32(..)));
+    let temporary = PathBuf::from(temporary);
+    let file =
+        create(&temporary, content.as_bytes(), PUBLIC).map_err(|it| unwritable(path, &it))?;
+    let replaced = adopt_owner(&file, &target)
+        .and_then(|()| fs::rename(&temporary, &target))
+        .and_then(|()| File::open(directory_of(&target))?.sync_all());
+    replaced.map_err(|error| {
+        let _ = fs::remove_file(&temporary);
+        unwritable(path, &error)
+    })
+}
+
+/// Otherwise a node could not read what root has renewed.
+fn adopt_owner(file: &File, earlier: &Path) -> io::Result<()> {
+    let Ok(earlier) = fs::metadata(earlier) else { return Ok(()) };
+    let own = file.metadata()?;
+    if (own.uid(), own.gid()) != (earlier.uid(), earlier.gid()) {
+        fchown(file, Some(earlier.uid()), Some(earlier.gid()))?;
+    }
+    file.set_permissions(earlier.permissions())
+}
+
+fn create(path: &Path, content: &[u8], mode: u32) -> io::Result<File> {
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
+    file.write_all(content).and_then(|()| file.sync_all()).inspect_err(|_| {
+        let _ = fs::remove_file(path);
+    })?;
+    Ok(file)
+}
+
+fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."))
+}
+
+fn unwritable(path: &Path, error: &io::Error) -> Failure {
+    Failure::new(Exit::Failure, format!("cannot write {}: {error}", path.display()))
+}
