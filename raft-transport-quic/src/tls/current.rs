@@ -118,7 +118,7 @@ impl ServerCertVerifier for Current {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.loaded().of_dialled.verify(end_entity, intermediates, now)?;
+        self.loaded().verify_dialled(end_entity, intermediates, now)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -157,7 +157,7 @@ impl ClientCertVerifier for Current {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.loaded().of_dialling.verify(end_entity, intermediates, now)?;
+        self.loaded().verify_dialling(end_entity, intermediates, now)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -209,10 +209,11 @@ mod tests {
             certificate: certificate.pem().into_bytes(),
             key: key.serialize_pem().into_bytes(),
             revocation_lists: None,
+            client_ca: None,
         };
         let [ca, certificate, key] = ["ca", "certificate", "key"].map(Into::into);
         let files = TlsFiles { ca, certificate, key };
-        Loaded::new(&Sources { files, revocation_lists: None }, &contents).unwrap()
+        Loaded::new(&Sources::of(files), &contents).unwrap()
     }
 
     #[tokio::test(start_paused = true)]

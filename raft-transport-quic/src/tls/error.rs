@@ -77,7 +77,7 @@ pub enum TlsError {
     },
     /// Two trusted authorities have the same name, and there are revocation lists.
     #[error(
-        "{path} has two authorities with the name {subject} and different keys, and revocation \
+        "{path} has one of two authorities with the name {subject} and different keys, and revocation \
          lists contain only the name: give the new authority another one"
     )]
     SameName {

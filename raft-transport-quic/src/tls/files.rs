@@ -42,11 +42,13 @@ impl TlsFiles {
     }
 }
 
-/// The files of a certificate, and that of the revocation lists if there is one.
+/// The files of a certificate, and those of the revocation lists and of the authorities of clients if there
+/// are any.
 #[derive(Clone, Debug)]
 pub(super) struct Sources {
     pub(super) files: TlsFiles,
     pub(super) revocation_lists: Option<PathBuf>,
+    pub(super) client_ca: Option<PathBuf>,
 }
 
 /// What the files contain, in PEM form.
@@ -56,17 +58,25 @@ pub(super) struct Contents {
     pub(super) certificate: Vec<u8>,
     pub(super) key: Vec<u8>,
     pub(super) revocation_lists: Option<Vec<u8>>,
+    pub(super) client_ca: Option<Vec<u8>>,
 }
 
 impl Sources {
+    /// The three files alone.
+    pub(super) const fn of(files: TlsFiles) -> Self {
+        Self { files, revocation_lists: None, client_ca: None }
+    }
+
     pub(super) fn read(&self) -> Result<Contents, TlsError> {
         let TlsFiles { ca, certificate, key } = &self.files;
         let lists = self.revocation_lists.as_deref();
+        let client_ca = self.client_ca.as_deref();
         Ok(Contents {
             ca: read("the CA file", ca)?,
             certificate: read("the certificate", certificate)?,
             key: read("the private key", key)?,
             revocation_lists: lists.map(|path| read("the revocation lists", path)).transpose()?,
+            client_ca: client_ca.map(|path| read("the CA file for clients", path)).transpose()?,
         })
     }
 }

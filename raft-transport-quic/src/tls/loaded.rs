@@ -14,6 +14,7 @@ use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys, RootCertStore};
 use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 
+use super::client_authorities::ClientAuthorities;
 use super::crypto::provider;
 use super::error::TlsError;
 use super::files::{Contents, Sources, TlsFiles};
@@ -28,22 +29,26 @@ pub(super) struct Loaded {
     pub(super) identity: PeerIdentity,
     pub(super) certified_key: Arc<CertifiedKey>,
     /// For nodes that this side dials.
-    pub(super) of_dialled: ServerVerifier,
-    /// For nodes and clients that dial this side.
-    pub(super) of_dialling: ClientVerifier,
+    of_dialled: ServerVerifier,
+    /// For nodes that dial this side, and for clients unless they have authorities of their own.
+    of_dialling: ClientVerifier,
+    of_clients: Option<ClientAuthorities>,
     /// Why the trusted authorities do not accept the own certificate, if so. A revocation does not count.
     pub(super) own_refusal: Option<String>,
     /// The file of the certificate.
     path: PathBuf,
     not_before: SystemTime,
     pub(super) not_after: SystemTime,
+    /// The earliest of the trusted authorities and of the own intermediate certificates.
+    pub(super) authority_not_after: SystemTime,
 }
 
 impl Loaded {
     /// Checks that the parts belong together and are valid now. Errors name the files in `sources`.
     pub(super) fn new(sources: &Sources, contents: &Contents) -> Result<Self, TlsError> {
         let files = &sources.files;
-        let roots = Arc::new(roots(&files.ca, &contents.ca)?);
+        let mut authorities = certificates("CA certificate", &files.ca, &contents.ca)?;
+        let roots = trusted(&files.ca, &authorities)?;
         let chain = certificates("certificate", &files.certificate, &contents.certificate)?;
         let certified_key = Arc::new(certified_key(files, chain, &contents.key)?);
         let chain = &certified_key.cert;
@@ -59,10 +64,26 @@ impl Loaded {
         let revocation =
             RevocationLists::parse(&lists).map_err(|e| unusable_lists(e.to_string()))?;
         if !lists.is_empty() {
-            check_names(&files.ca, &contents.ca, &roots)?;
+            check_names(&files.ca, &authorities, &roots, &roots)?;
         }
+        let mut of_clients = None;
+        if let Some((path, pem)) = sources.client_ca.as_ref().zip(contents.client_ca.as_ref()) {
+            let found = certificates("CA certificate", path, pem)?;
+            let client_roots = trusted(path, &found)?;
+            if !lists.is_empty() {
+                check_names(path, &found, &client_roots, &client_roots)?;
+                check_names(path, &found, &client_roots, &roots)?;
+            }
+            let verifier =
+                ClientVerifier::new(Arc::clone(&client_roots), provider(), lists.clone())?;
+            of_clients = Some(ClientAuthorities::new(verifier, &client_roots, &roots));
+            authorities.extend(found);
+        }
+        let ends = authorities.iter().chain(&chain[1..]).filter_map(self::not_after);
+        let authority_not_after = ends.min().unwrap_or(not_after);
+        let intermediates = ClientAuthorities::for_node(of_clients.as_ref(), &chain[1..]);
         let without_lists = ClientVerifier::new(Arc::clone(&roots), provider(), Vec::new())?;
-        let accepted = without_lists.verify(&chain[0], &chain[1..], UnixTime::now());
+        let accepted = without_lists.verify(&chain[0], &intermediates, UnixTime::now());
         let of_dialling = ClientVerifier::new(Arc::clone(&roots), provider(), lists)?;
         let own = of_dialling.verify(&chain[0], &chain[1..], UnixTime::now());
         if let Err(Error::InvalidCertRevocationList(problem)) = own {
@@ -73,10 +94,12 @@ impl Loaded {
             identity,
             of_dialled: ServerVerifier::new(roots, provider(), revocation),
             of_dialling,
+            of_clients,
             own_refusal: accepted.err().map(|error| reason(&error)),
             path: files.certificate.clone(),
             not_before,
             not_after,
+            authority_not_after,
             certified_key,
         })
     }
@@ -92,10 +115,38 @@ impl Loaded {
             return Err("the other side presented no certificate".to_owned());
         };
         let verified = match side {
-            Side::Client => self.of_dialled.verify(certificate, intermediates, now),
-            Side::Server => self.of_dialling.verify(certificate, intermediates, now),
+            Side::Client => self.verify_dialled(certificate, intermediates, now),
+            Side::Server => self.verify_dialling(certificate, intermediates, now),
         };
         verified.map_err(|error| reason(&error))
+    }
+
+    /// Verifies the chain of a node that this side dials.
+    pub(super) fn verify_dialled(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let intermediates = ClientAuthorities::for_node(self.of_clients.as_ref(), intermediates);
+        self.of_dialled.verify(certificate, &intermediates, now)
+    }
+
+    /// Verifies the chain of a node or client that dials this side, at any port. The identity that the
+    /// certificate claims selects the authorities.
+    pub(super) fn verify_dialling(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        if let Some(authorities) = &self.of_clients
+            && let Ok(PeerIdentity::Client { .. }) = PeerIdentity::from_certificate(certificate)
+        {
+            return authorities.verifier.verify(certificate, intermediates, now);
+        }
+        let intermediates = ClientAuthorities::for_node(self.of_clients.as_ref(), intermediates);
+        self.of_dialling.verify(certificate, &intermediates, now)
     }
 
     /// A warning for operators if the certificate does not permit what its holder does with it.
@@ -174,27 +225,35 @@ fn certificates(
     if found.is_empty() { Err(not_pem("nothing found".to_owned())) } else { Ok(found) }
 }
 
-fn roots(path: &Path, pem: &[u8]) -> Result<RootCertStore, TlsError> {
+fn trusted(
+    path: &Path,
+    authorities: &[CertificateDer<'_>],
+) -> Result<Arc<RootCertStore>, TlsError> {
     let mut roots = RootCertStore::empty();
-    for authority in certificates("CA certificate", path, pem)? {
-        roots.add(authority).map_err(|error| TlsError::NotPem {
+    for authority in authorities {
+        roots.add(authority.clone()).map_err(|error| TlsError::NotPem {
             what: "usable CA certificate",
             path: path.to_owned(),
             detail: error.to_string(),
         })?;
     }
-    Ok(roots)
+    Ok(Arc::new(roots))
 }
 
 /// Refuses authorities with the same name and different keys. A certificate is looked up in the first list
 /// with the name of its authority, and refused if another key has signed that list.
-fn check_names(path: &Path, pem: &[u8], roots: &RootCertStore) -> Result<(), TlsError> {
-    for (certificate, root) in certificates("CA certificate", path, pem)?.iter().zip(&roots.roots) {
+fn check_names(
+    path: &Path,
+    authorities: &[CertificateDer<'_>],
+    roots: &RootCertStore,
+    others: &RootCertStore,
+) -> Result<(), TlsError> {
+    for (certificate, root) in authorities.iter().zip(&roots.roots) {
         let is_other = |other: &TrustAnchor<'_>| {
             other.subject == root.subject
                 && other.subject_public_key_info != root.subject_public_key_info
         };
-        if roots.roots.iter().any(is_other) {
+        if others.roots.iter().any(is_other) {
             let Holder { subject, .. } = Holder::of(certificate);
             return Err(TlsError::SameName { path: path.to_owned(), subject });
         }
@@ -236,8 +295,15 @@ fn check_dates(path: &Path, der: &[u8]) -> Result<(SystemTime, SystemTime), TlsE
     if now < validity.not_before.timestamp() {
         return Err(TlsError::NotYetValid { path: path.to_owned(), subject, not_before });
     }
-    let time = |timestamp: i64| {
-        SystemTime::UNIX_EPOCH + Duration::from_secs(u64::try_from(timestamp).unwrap_or(0))
-    };
     Ok((time(validity.not_before.timestamp()), time(validity.not_after.timestamp())))
+}
+
+/// The end of the validity of a certificate.
+pub(super) fn not_after(der: &CertificateDer<'_>) -> Option<SystemTime> {
+    let (_, certificate) = X509Certificate::from_der(der).ok()?;
+    Some(time(certificate.validity().not_after.timestamp()))
+}
+
+fn time(timestamp: i64) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_secs(u64::try_from(timestamp).unwrap_or(0))
 }

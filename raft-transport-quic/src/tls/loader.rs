@@ -32,7 +32,20 @@ impl TlsLoader {
     /// # Errors
     /// As [`TlsIdentity::load`].
     pub fn load(files: TlsFiles, revocation_lists: Option<PathBuf>) -> Result<Self, TlsError> {
-        let sources = Sources { files, revocation_lists };
+        Self::load_with_client_ca(files, revocation_lists, None)
+    }
+
+    /// As [`TlsLoader::load`], with a file of the authorities of clients if there is one. Then a certificate that
+    /// names a client must be of one of these, and one that names a node of an authority in [`TlsFiles::ca`].
+    ///
+    /// # Errors
+    /// As [`TlsIdentity::load`].
+    pub fn load_with_client_ca(
+        files: TlsFiles,
+        revocation_lists: Option<PathBuf>,
+        client_ca: Option<PathBuf>,
+    ) -> Result<Self, TlsError> {
+        let sources = Sources { files, revocation_lists, client_ca };
         let found = sources.read();
         let used = Fingerprint::of(&found);
         let identity = TlsIdentity::new(&sources, &found?)?;

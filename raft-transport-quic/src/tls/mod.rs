@@ -1,7 +1,8 @@
 //! Mutual TLS: certificates, keys, and the identities that they prove.
 //!
 //! All nodes and clients of a cluster have certificates of a common authority. Several authorities
-//! may be trusted at a time, so that one can be replaced by another. Each certificate contains the
+//! may be trusted at a time, so that one can be replaced by another, and clients may have authorities
+//! of their own ([`TlsLoader::load_with_client_ca`]). Each certificate contains the
 //! [`PeerIdentity`] of its holder as a URI. TLS proves that the certificate is genuine;
 //! [`accepted_identity`] and [`dialled_identity`] then check that the holder is the expected one,
 //! before any application data is read.
@@ -10,6 +11,7 @@
 //! ends when the certificate of the other side is refused ([`TlsIdentity::until_refused`]).
 
 mod check;
+mod client_authorities;
 mod config;
 mod crypto;
 mod current;
@@ -32,7 +34,7 @@ pub use error::TlsError;
 pub use files::TlsFiles;
 pub use identity::{IdentityError, PeerIdentity};
 pub use loader::TlsLoader;
-pub use negotiated::{negotiated_protocol, peer_identity};
+pub use negotiated::{negotiated_protocol, peer_identity, peer_not_after};
 pub use own::TlsIdentity;
 pub use protocol::Protocol;
 pub use tcp::{ClientCertificates, tcp_server_config};

@@ -1,10 +1,13 @@
 //! What the TLS handshake of an established connection has negotiated and proved.
 
+use std::time::SystemTime;
+
 use quinn::Connection;
 use quinn::crypto::rustls::HandshakeData;
 use rustls::pki_types::CertificateDer;
 
 use super::identity::{IdentityError, PeerIdentity};
+use super::loaded::not_after;
 use super::protocol::Protocol;
 
 /// The identity in the certificate of the other side of an established connection.
@@ -17,6 +20,12 @@ pub fn peer_identity(connection: &Connection) -> Result<PeerIdentity, IdentityEr
         Some(certificate) => PeerIdentity::from_certificate(certificate),
         None => Err(IdentityError::Unreadable("the other side presented none".to_owned())),
     }
+}
+
+/// The end of the validity of the certificate that the other side of an established connection has presented.
+#[must_use]
+pub fn peer_not_after(connection: &Connection) -> Option<SystemTime> {
+    not_after(peer_chain(connection)?.first()?)
 }
 
 /// The certificate of the other side, followed by any intermediate ones.

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use quinn::Connection;
+use quinn::{Connection, Side};
 use rustls::pki_types::UnixTime;
 
 use super::current::Current;
@@ -31,7 +31,7 @@ impl TlsIdentity {
     /// # Errors
     /// The first problem, with the file that has it.
     pub fn load(files: &TlsFiles) -> Result<Self, TlsError> {
-        let sources = Sources { files: files.clone(), revocation_lists: None };
+        let sources = Sources::of(files.clone());
         let loaded = Self::new(&sources, &sources.read()?)?;
         loaded.log_warnings(files);
         Ok(loaded)
@@ -53,8 +53,9 @@ impl TlsIdentity {
             certificate: certificate.to_vec(),
             key: key.to_vec(),
             revocation_lists: None,
+            client_ca: None,
         };
-        Self::new(&Sources { files: files.clone(), revocation_lists: None }, &contents)
+        Self::new(&Sources::of(files.clone()), &contents)
     }
 
     pub(super) fn new(sources: &Sources, contents: &Contents) -> Result<Self, TlsError> {
@@ -72,6 +73,26 @@ impl TlsIdentity {
     #[must_use]
     pub fn not_after(&self) -> SystemTime {
         self.current.loaded().not_after
+    }
+
+    /// The earliest end of the validity of a trusted authority or of an intermediate certificate of the own chain.
+    #[must_use]
+    pub fn authority_not_after(&self) -> SystemTime {
+        self.current.loaded().authority_not_after
+    }
+
+    /// Why the holder of this certificate would now refuse that of `other`, in a connection that either of them
+    /// may open. Only the chain is verified, not the identity in it.
+    #[must_use]
+    pub fn refusal_of(&self, other: &Self) -> Option<String> {
+        let (own, others) = (self.current.loaded(), other.current.loaded());
+        // Only nodes are dialled.
+        let sides = [
+            self.identity.node().map(|_| Side::Server),
+            other.identity.node().map(|_| Side::Client),
+        ];
+        let refusal = |side| own.verify(&others.certified_key.cert, side, UnixTime::now()).err();
+        sides.into_iter().flatten().find_map(refusal)
     }
 
     /// Replaces the certificate, the key, the authorities and the revocation lists by renewed ones. New

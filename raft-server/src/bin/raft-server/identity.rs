@@ -31,7 +31,11 @@ pub(crate) enum IdentityError {
 
 /// Reads and checks the certificate, its key and the authorities.
 pub(crate) fn load(config: &Config) -> Result<TlsLoader, IdentityError> {
-    let loader = TlsLoader::load(config.tls.clone(), config.revocation_lists.clone())?;
+    let loader = TlsLoader::load_with_client_ca(
+        config.tls.clone(),
+        config.revocation_lists.clone(),
+        config.client_ca.clone(),
+    )?;
     let expected = PeerIdentity::Node { cluster: config.cluster, node: config.node };
     let holder = loader.identity().identity();
     if *holder == expected {

@@ -200,6 +200,15 @@ impl Client {
         Ok(*report)
     }
 
+    /// When the certificate expires that the node at an endpoint has presented; `None` while there is no
+    /// connection to it. A connection keeps the certificate with which it was opened.
+    #[must_use]
+    pub fn certificate_expiry_of(&self, endpoint: &str) -> Option<std::time::SystemTime> {
+        let nodes = self.caller.nodes();
+        let connection = nodes.established(nodes.index_of(endpoint))?;
+        raft_transport_quic::tls::peer_not_after(connection.quic())
+    }
+
     /// What the node at one of the endpoints waits for, and why.
     ///
     /// # Errors

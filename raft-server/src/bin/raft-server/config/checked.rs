@@ -41,6 +41,8 @@ pub(crate) struct Config {
     pub(crate) tls: TlsFiles,
     /// The file of the certificate revocation lists.
     pub(crate) revocation_lists: Option<PathBuf>,
+    /// The file of the authorities of clients, if they are not those of nodes.
+    pub(crate) client_ca: Option<PathBuf>,
     /// What clients may do.
     pub(crate) access: Access,
     /// Timing, policies and limits of the algorithm.

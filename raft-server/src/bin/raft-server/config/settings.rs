@@ -140,8 +140,12 @@ settings! {
         etcd_name: String, "RAFT_SERVER_ETCD_NAME", Name, text("`node-` and its id"), "-";
     }
     "Certificates" {
-        /// The certificates of the authorities that issue certificates for nodes and clients (PEM).
+        /// The certificates of the authorities that issue certificates for nodes, and without `tls_client_ca` also
+        /// for clients (PEM).
         tls_ca: PathBuf, "RAFT_SERVER_TLS_CA", File, required, "-";
+        /// The certificates of the authorities that issue certificates for clients (PEM). Then only these count
+        /// for clients, and only those of `tls_ca` for nodes.
+        tls_client_ca: PathBuf, "RAFT_SERVER_TLS_CLIENT_CA", File, text("those of `tls_ca`"), "-";
         /// The certificate chain of this node (PEM).
         tls_certificate: PathBuf, "RAFT_SERVER_TLS_CERTIFICATE", File, required, "-";
         /// The private key of this node's certificate (PEM).
@@ -389,6 +393,7 @@ impl Settings {
         let paths = [
             &mut self.data_dir,
             &mut self.tls_ca,
+            &mut self.tls_client_ca,
             &mut self.tls_certificate,
             &mut self.tls_key,
             &mut self.tls_crl,

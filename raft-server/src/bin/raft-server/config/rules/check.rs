@@ -61,6 +61,7 @@ pub(in crate::config) fn check(
         services,
         tls,
         revocation_lists: settings.tls_crl,
+        client_ca: settings.tls_client_ca,
         access,
         raft,
         storage_reserve_bytes: settings
