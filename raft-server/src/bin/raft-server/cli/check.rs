@@ -2,19 +2,49 @@
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use clap::Args;
 use raft_storage::data_directory::wait_until_unlocked;
 
+use super::check_files;
 use super::config_args::ConfigArgs;
 use crate::config::Config;
 use crate::exit::{Exit, Failure};
 use crate::stderr::lines;
 use crate::{identity, server, start_conditions};
 
+/// The configuration of this machine, or the files of several.
+#[derive(Args, Debug)]
+pub(super) struct CheckArgs {
+    /// Configurations to compare, or directories with node.toml and client.toml in them or one level below, as
+    /// `init` writes them. The disk and the ports of this machine are not checked then
+    #[arg(value_name = "PATH", conflicts_with = "config")]
+    paths: Vec<PathBuf>,
+    #[command(flatten)]
+    of_one: ConfigArgs,
+}
+
+/// Checks one node or compares several. `variables` are those that have values for settings.
+pub(super) fn run(args: CheckArgs, variables: &[String]) -> Result<(), Failure> {
+    let verdict = if args.paths.is_empty() {
+        check_node(args.of_one)?
+    } else {
+        check_files::run(&args.paths, &args.of_one.settings)?
+    };
+    if !variables.is_empty() {
+        lines(format_args!(
+            "values of the environment override the file: {}",
+            variables.join(", ")
+        ));
+    }
+    lines(verdict);
+    Ok(())
+}
+
 /// Checks settings, certificates and the data directory, and prints the warnings that a start would log.
-/// `variables` are those that have values for settings.
-pub(super) fn run(args: ConfigArgs, variables: &[String]) -> Result<(), Failure> {
+fn check_node(args: ConfigArgs) -> Result<String, Failure> {
     let (config, warnings) = args.load()?;
     for warning in &warnings {
         lines(format_args!("warning: {warning}"));
@@ -28,27 +58,21 @@ pub(super) fn run(args: ConfigArgs, variables: &[String]) -> Result<(), Failure>
     let loader = identity::load(&config).map_err(|error| Failure::new(Exit::Config, error))?;
     let certificate = loader.identity();
     let expiry = certificate.expiry_warning(SystemTime::now());
-    for warning in [certificate.usage_warning(), expiry].into_iter().flatten() {
+    let host = check_files::etcd_host_warning(&config);
+    for warning in [certificate.usage_warning(), expiry, host].into_iter().flatten() {
         lines(format_args!("warning: {warning}"));
     }
     server::check_data(&config)?;
     for warning in port_warnings(&config) {
         lines(format_args!("warning: {warning}"));
     }
-    if !variables.is_empty() {
-        lines(format_args!(
-            "values of the environment override the file: {}",
-            variables.join(", ")
-        ));
-    }
-    lines(format_args!(
+    Ok(format!(
         "the configuration of node {} of cluster {} is valid: {} members, data in {}",
         config.node,
         config.cluster,
         config.members.len(),
         config.data_dir.display()
-    ));
-    Ok(())
+    ))
 }
 
 /// The ports that cannot be bound now. No error: the configuration may be one of another machine.

@@ -5,8 +5,9 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use super::config_args::ConfigArgs;
-use super::{cert, check, config, dev, import, log, recover, serve, snapshot, variables, verbs};
+use super::{
+    cert, check, config, dev, import, init, log, recover, serve, snapshot, variables, verbs,
+};
 use crate::exit::{self, Failure};
 use crate::stderr::note;
 
@@ -25,8 +26,10 @@ enum Command {
     Serve(Box<serve::ServeArgs>),
     /// Run a cluster of nodes on this machine, for development
     Dev(dev::DevArgs),
-    /// Validate a configuration and the files that it names
-    Check(Box<ConfigArgs>),
+    /// Write the configurations, certificates and units of a new cluster, one directory for each machine
+    Init(init::InitArgs),
+    /// Validate a configuration and the files that it names, or compare those of several nodes
+    Check(Box<check::CheckArgs>),
     /// Issue, renew, revoke and show certificates
     #[command(subcommand)]
     Cert(cert::CertCommand),
@@ -69,6 +72,7 @@ fn outcome(command: Command, variables: &[String]) -> Result<ExitCode, Failure> 
     match command {
         Command::Serve(args) => serve::run(*args)?,
         Command::Dev(args) => dev::run(&args)?,
+        Command::Init(args) => init::run(args)?,
         Command::Check(args) => check::run(*args, variables)?,
         Command::Cert(command) => cert::run(command)?,
         Command::Config(command) => config::run(&command)?,

@@ -14,7 +14,7 @@ pub(crate) struct ConfigArgs {
     #[arg(long, short, value_name = "FILE", env = "RAFT_SERVER_CONFIG")]
     config: Option<PathBuf>,
     #[command(flatten)]
-    settings: Settings,
+    pub(super) settings: Settings,
 }
 
 impl ConfigArgs {

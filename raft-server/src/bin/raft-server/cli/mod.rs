@@ -2,6 +2,7 @@
 
 mod cert;
 mod check;
+mod check_files;
 mod client_file;
 mod command;
 mod config;
@@ -9,6 +10,7 @@ mod config_args;
 mod data_dir_args;
 mod dev;
 mod import;
+mod init;
 mod log;
 mod new_files;
 mod output;

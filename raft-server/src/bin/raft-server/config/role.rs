@@ -1,5 +1,6 @@
 //! The roles of clients, as they are written in a configuration.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use serde::Deserialize;
@@ -28,6 +29,21 @@ pub(super) const ROLE_KEYS: [&str; 4] = ["clients", "read", "write", "administer
 #[derive(Clone, PartialEq, Eq, Default, Debug, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Roles(pub(super) Vec<RoleSetting>);
+
+impl Roles {
+    /// Each right of each client, such as `web read "app/"`.
+    pub(crate) fn rights(&self) -> BTreeSet<String> {
+        let mut rights = BTreeSet::new();
+        for role in &self.0 {
+            for client in &role.clients {
+                rights.extend(role.read.iter().map(|prefix| format!("{client} read {prefix:?}")));
+                rights.extend(role.write.iter().map(|prefix| format!("{client} write {prefix:?}")));
+                rights.extend(role.administer.then(|| format!("{client} administer")));
+            }
+        }
+        rights
+    }
+}
 
 /// A text that is no list of roles.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

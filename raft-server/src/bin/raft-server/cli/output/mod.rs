@@ -2,6 +2,7 @@
 //! texts and the version.
 
 mod coordination;
+mod expiries;
 mod explanation;
 mod json;
 mod log_level;
@@ -10,5 +11,6 @@ mod settings;
 mod stdout;
 mod text;
 
+pub(super) use expiries::Expiries;
 pub(super) use printer::{Format, Printer};
 pub(super) use stdout::{print_json, print_text, show, written};

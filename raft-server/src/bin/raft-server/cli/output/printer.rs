@@ -15,6 +15,7 @@ use raft_server::kv::state_machine::{
 };
 use serde_json::{Value, json};
 
+use super::expiries::Expiries;
 use super::stdout::{json_line, write};
 use super::{explanation, json as values, settings, text};
 use crate::printable::printable;
@@ -203,18 +204,26 @@ impl Printer {
     pub(crate) fn status(
         self,
         reports: &[(String, Result<StatusReport, String>)],
+        expiries: &Expiries,
     ) -> io::Result<()> {
         write(&match self.format {
             Format::Table | Format::Raw => text::status_table(reports).into_bytes(),
             Format::Json => {
                 let value =
                     |(endpoint, report): &(String, Result<StatusReport, String>)| match report {
-                        Ok(report) => values::status(endpoint, report),
+                        Ok(report) => {
+                            expiries.added_to(values::status(endpoint, report), report.node)
+                        }
                         Err(error) => json!({ "endpoint": endpoint, "error": error }),
                     };
                 json_line(&Value::Array(reports.iter().map(value).collect()))
             }
-        })
+        })?;
+        // Scripts count the rows and the columns of stdout.
+        if let Some(line) = expiries.line().filter(|_| self.format == Format::Table) {
+            crate::stderr::lines(line);
+        }
+        Ok(())
     }
 
     /// Prints what each endpoint waits for, whether it responds or not.

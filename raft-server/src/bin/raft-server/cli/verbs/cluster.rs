@@ -1,5 +1,7 @@
 //! `compact`, `compact-log`, `status`, `explain` and `transfer`.
 
+use std::cell::RefCell;
+
 use clap::Args;
 use raft_core::NodeId;
 use raft_server::kv::state_machine::Revision;
@@ -7,7 +9,7 @@ use raft_server::kv::state_machine::Revision;
 use super::cluster_args::ClusterArgs;
 use super::each_node::{Responses, at_each_node};
 use super::outcome::{Ended, VerbError};
-use crate::cli::output::Printer;
+use crate::cli::output::{Expiries, Printer};
 
 #[derive(Args, Debug)]
 pub(crate) struct CompactArgs {
@@ -50,9 +52,14 @@ pub(crate) async fn compact_log(args: ClusterArgs) -> Result<Ended, VerbError> {
 }
 
 pub(crate) async fn status(args: ClusterArgs) -> Result<Ended, VerbError> {
-    let reports =
-        at_each_node(&args, async |client, address| client.status_of(address).await).await?;
-    Printer::new(args.output).status(&reports).map_err(VerbError::Print)?;
+    let expiries = RefCell::new(Expiries::default());
+    let reports = at_each_node(&args, async |client, address| {
+        let report = client.status_of(address).await?;
+        expiries.borrow_mut().record(report.node, client.certificate_expiry_of(address));
+        Ok(report)
+    })
+    .await?;
+    Printer::new(args.output).status(&reports, &expiries.into_inner()).map_err(VerbError::Print)?;
     led(&reports, |report| report.leader)
 }
 

@@ -14,10 +14,11 @@ use raft_server::kv::services::ServicesStatus;
 use raft_server::space::SpaceReport;
 use raft_transport_quic::{AcceptCounts, PeerCounts, PeerStatus};
 
+use super::certificates::Expiries;
 use super::encode::Page;
 use super::process::Process;
 use super::{services, snapshots};
-use crate::http::watched::{Watched, unix_seconds};
+use crate::http::watched::Watched;
 
 /// The media type of the page.
 pub(crate) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -31,7 +32,7 @@ pub(crate) async fn page(watched: &Watched) -> Result<String, fmt::Error> {
         space: watched.space.report(),
         clients: watched.clients.status(),
         services: watched.services.status(),
-        certificate_expires: unix_seconds(watched.about.certificate.not_after()),
+        expiries: Expiries::of(&watched.about.certificate),
         process: Process::read(),
     };
     scrape.text()
@@ -57,7 +58,7 @@ struct Scrape {
     clients: ClientApiStatus,
     /// `None` at the end of a shutdown.
     services: Option<ServicesStatus>,
-    certificate_expires: u64,
+    expiries: Expiries,
     process: Process,
 }
 
@@ -66,6 +67,7 @@ impl Collector for Scrape {
         let mut page = Page { encoder: &mut encoder };
         self.server(&mut page)?;
         self.node(&mut page)?;
+        self.expiries.write(&mut page)?;
         self.node_counters(&mut page)?;
         snapshots::write(&mut page, &self.status, &self.peers)?;
         self.space(&mut page)?;
@@ -166,11 +168,6 @@ impl Scrape {
                 "raft_inbox_messages",
                 "Messages from peers that wait to be processed",
                 queues.inbox as u64,
-            ),
-            (
-                "raft_tls_certificate_expiry_timestamp_seconds",
-                "Expiry of this node's certificate, in seconds since 1970",
-                self.certificate_expires,
             ),
         ] {
             page.gauge(name, help, value)?;
@@ -409,7 +406,7 @@ an index of the log. A test compares this document with the code.
             },
             clients: ClientApiStatus::default(),
             services: Some(services),
-            certificate_expires: 0,
+            expiries: Expiries::default(),
             process: Process {
                 cpu: Some(std::time::Duration::ZERO),
                 resident_bytes: Some(0),
@@ -459,6 +456,8 @@ an index of the log. A test compares this document with the code.
             "milliseconds"
         } else if name.ends_with("_seconds") {
             "seconds"
+        } else if name.ends_with("_days_left") {
+            "days"
         } else if help.starts_with("1 if") {
             "0 or 1"
         } else {

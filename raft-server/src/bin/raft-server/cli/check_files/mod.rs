@@ -1,0 +1,8 @@
+//! `raft-server check PATH...`: checks the files of several nodes and compares them, on any machine.
+
+mod compare;
+mod read;
+mod report;
+
+pub(super) use read::etcd_host_warning;
+pub(super) use report::run;

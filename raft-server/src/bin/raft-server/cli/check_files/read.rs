@@ -1,0 +1,145 @@
+//! Finds and reads the files of nodes and clients.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use raft_transport_quic::tls::{TlsIdentity, TlsLoader};
+
+use super::report::Findings;
+use crate::cli::cert::{Certificate, Host};
+use crate::cli::client_file::ClientFile;
+use crate::config::{self, Config, Settings};
+use crate::exit::{Exit, Failure};
+use crate::identity;
+use crate::printable::one_line;
+
+const NODE_FILE: &str = "node.toml";
+const CLIENT_FILE: &str = "client.toml";
+
+/// A configuration that is valid by itself.
+pub(super) struct Node {
+    pub(super) path: PathBuf,
+    pub(super) config: Config,
+    /// Each right that its roles grant.
+    pub(super) rights: BTreeSet<String>,
+}
+
+/// The certificate that the file of a node or of a client names.
+pub(super) struct Holder {
+    pub(super) path: PathBuf,
+    pub(super) tls: TlsIdentity,
+}
+
+/// What could be read.
+#[derive(Default)]
+pub(super) struct Files {
+    pub(super) nodes: Vec<Node>,
+    pub(super) holders: Vec<Holder>,
+}
+
+impl Files {
+    /// Reads the files that the paths name. `above` overrides each configuration.
+    pub(super) fn read(
+        paths: &[PathBuf],
+        above: &Settings,
+        findings: &mut Findings,
+    ) -> Result<Self, Failure> {
+        let mut files = Self::default();
+        let mut seen = BTreeSet::new();
+        for named in paths {
+            for path in expanded(named)? {
+                if !seen.insert(std::path::absolute(&path).unwrap_or_else(|_| path.clone())) {
+                    continue;
+                }
+                let read = if path.ends_with(CLIENT_FILE) {
+                    files.read_client(&path, findings)
+                } else {
+                    files.read_node(&path, above, findings)
+                };
+                if let Err(problem) = read {
+                    let (path, problem) =
+                        (path.display().to_string(), problem.replace('\n', "\n  "));
+                    findings.problems.push(if problem.contains(&path) {
+                        problem
+                    } else {
+                        format!("{path}: {problem}")
+                    });
+                }
+            }
+        }
+        Ok(files)
+    }
+
+    fn read_node(
+        &mut self,
+        path: &Path,
+        above: &Settings,
+        findings: &mut Findings,
+    ) -> Result<(), String> {
+        let settings =
+            above.clone().or(config::read_file(path).map_err(|error| error.to_string())?);
+        let rights = settings.roles.as_ref().map(|roles| roles.rights()).unwrap_or_default();
+        let (config, warnings) = config::load(settings, None).map_err(|error| error.to_string())?;
+        findings.warn(warnings.iter().map(ToString::to_string));
+        findings.warn(config.tls.key_warning().into_iter().chain(etcd_host_warning(&config)));
+        let loaded = identity::load(&config);
+        self.nodes.push(Node { path: path.to_owned(), config, rights });
+        self.add_holder(path, &loaded.map_err(|error| error.to_string())?, findings);
+        Ok(())
+    }
+
+    fn read_client(&mut self, path: &Path, findings: &mut Findings) -> Result<(), String> {
+        let file = ClientFile::read(path).map_err(|error| error.to_string())?;
+        findings.warn(file.tls_files().key_warning());
+        self.add_holder(
+            path,
+            &TlsLoader::load(file.tls_files(), file.crl).map_err(one_line)?,
+            findings,
+        );
+        Ok(())
+    }
+
+    fn add_holder(&mut self, path: &Path, loader: &TlsLoader, findings: &mut Findings) {
+        let tls = loader.identity().clone();
+        findings.warn(tls.usage_warning().into_iter().chain(tls.expiry_warning(SystemTime::now())));
+        self.holders.push(Holder { path: path.to_owned(), tls });
+    }
+}
+
+/// A file itself, or the files of nodes and clients in a directory and in those directly below it.
+fn expanded(path: &Path) -> Result<Vec<PathBuf>, Failure> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let unreadable =
+        |error| Failure::new(Exit::Config, format!("cannot read {}: {error}", path.display()));
+    let entries = path.read_dir().map_err(unreadable)?.map(|entry| Ok(entry?.path()));
+    let mut directories: Vec<PathBuf> = entries.collect::<Result<_, _>>().map_err(unreadable)?;
+    directories.retain(|entry| entry.is_dir());
+    directories.push(path.to_owned());
+    directories.sort();
+    let named = |name| directories.iter().map(move |directory| directory.join(name));
+    let found: Vec<_> =
+        named(NODE_FILE).chain(named(CLIENT_FILE)).filter(|file| file.exists()).collect();
+    if found.is_empty() {
+        let text = format!(
+            "{} has no {NODE_FILE}, nor has a directory in it: name the files",
+            path.display()
+        );
+        return Err(Failure::new(Exit::Config, text));
+    }
+    Ok(found)
+}
+
+/// A warning if the certificate of a node lacks the host at which clients of etcd reach it with TLS.
+pub(crate) fn etcd_host_warning(config: &Config) -> Option<String> {
+    let address = config.services.client_urls.first()?.strip_prefix("https://")?;
+    let host: Host = address.rsplit_once(':')?.0.parse().ok()?;
+    let path = &config.tls.certificate;
+    let is_named = Certificate::read(path).ok()?.hosts().iter().any(|name| name.covers(&host));
+    (!is_named).then(|| {
+        let path = path.display();
+        format!("{path} does not name {host}, so that clients of etcd refuse it there: `raft-server cert renew {path} --host {host}`")
+    })
+}

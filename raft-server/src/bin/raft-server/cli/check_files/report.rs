@@ -1,0 +1,60 @@
+//! Runs the comparison and reports what it finds.
+
+use std::path::PathBuf;
+
+use super::compare::compare;
+use super::read::Files;
+use crate::config::Settings;
+use crate::exit::{Exit, Failure};
+use crate::stderr::lines;
+
+/// Everything that is wrong with the files.
+#[derive(Default)]
+pub(super) struct Findings {
+    /// With one of these the check fails.
+    pub(super) problems: Vec<String>,
+    warnings: Vec<String>,
+}
+
+impl Findings {
+    /// Adds the warnings that are new: most hold for all nodes.
+    pub(super) fn warn(&mut self, warnings: impl IntoIterator<Item = String>) {
+        for warning in warnings {
+            if !self.warnings.contains(&warning) {
+                self.warnings.push(warning);
+            }
+        }
+    }
+}
+
+/// Checks and compares the files. Disks, data and ports are not looked at: they are those of other machines.
+pub(crate) fn run(paths: &[PathBuf], above: &Settings) -> Result<String, Failure> {
+    let mut findings = Findings::default();
+    let files = Files::read(paths, above, &mut findings)?;
+    compare(&files, &mut findings);
+    for warning in &findings.warnings {
+        lines(format_args!("warning: {warning}"));
+    }
+    if !findings.problems.is_empty() {
+        let list: String =
+            findings.problems.iter().map(|problem| format!("\n  - {problem}")).collect();
+        return Err(Failure::new(
+            Exit::Config,
+            format!("these files do not make a cluster:{list}"),
+        ));
+    }
+    let Some(first) = files.nodes.first() else {
+        return Err(Failure::new(
+            Exit::Config,
+            "none of these files is the configuration of a node",
+        ));
+    };
+    let counted =
+        |count: usize, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
+    Ok(format!(
+        "the files of {} and {} of cluster {} are valid and agree",
+        counted(files.nodes.len(), "node"),
+        counted(files.holders.len() - files.nodes.len(), "client"),
+        first.config.cluster
+    ))
+}

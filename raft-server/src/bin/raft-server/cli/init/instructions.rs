@@ -1,0 +1,67 @@
+//! What `init` has written, and the next steps.
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use raft_core::ClusterId;
+
+use super::args::{Http, InitArgs};
+use crate::cli::cert::Host;
+
+/// The text that `init` prints.
+pub(super) fn instructions(args: &InitArgs, cluster: ClusterId) -> String {
+    let mut text = format!("Cluster {cluster} is in {}:\n", args.out.display());
+    let mut entry = |name: &str, content: &str| text += &format!("  {name:<18} {content}\n");
+    for (id, host) in args.members() {
+        entry(&format!("node-{id}/"), &format!("for {host}"));
+    }
+    entry("admin/", "the client file and the certificate of the administrator");
+    entry("authority/", "issues and renews certificates: back it up, and keep it off the nodes");
+    if args.client_authority {
+        entry("client-authority/", "the same for the certificates of clients");
+    }
+    text += &format!(
+        "\n1. Install raft-server on each machine, and open UDP {} and {}",
+        args.peer_port, args.client_port
+    );
+    text.extend(args.etcd_port.map(|port| format!(", and TCP {port}")));
+    text += ".\n\n2. Copy each directory to its machine and start the node. The first leader needs all of them.\n";
+    for (id, host) in args.members() {
+        let directory = quoted(&args.out.join(format!("node-{id}")));
+        let target = if matches!(host, Host::Address(IpAddr::V6(_))) {
+            format!("'[{host}]:'")
+        } else {
+            format!("{host}:")
+        };
+        text += &format!(
+            "     scp -rp {directory} {target} && ssh -t {host} sudo node-{id}/install.sh --bootstrap\n"
+        );
+    }
+    let client = args.out.join("admin/client.toml");
+    let client = quoted(&std::path::absolute(&client).unwrap_or(client));
+    text += &format!(
+        "\n3. Look at the cluster.\n     export RAFT_CLIENT={client}\n     raft-server status"
+    );
+    text.extend(args.nodes.first().and_then(|host| dashboard(args.http, host)));
+    text
+}
+
+/// The step that opens the HTTP port of a node.
+fn dashboard(http: Http, host: &Host) -> Option<String> {
+    let port = http.port()?;
+    Some(match http {
+        Http::Address(address) if address.ip().is_loopback() => format!(
+            "\n\n4. Open the dashboard at http://localhost:{port}/, through a tunnel.\n     ssh -N -L {port}:{address} {host}"
+        ),
+        Http::Off | Http::Port(_) | Http::Address(_) => {
+            format!("\n\n4. Open the dashboard at http://{}/", host.with_port(port))
+        }
+    })
+}
+
+/// A path as one word of a shell.
+fn quoted(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c));
+    if is_plain { text } else { format!("'{}'", text.replace('\'', "'\\''")) }
+}

@@ -1,0 +1,56 @@
+//! Metrics of the node's certificate and of the authorities.
+
+use std::fmt;
+use std::time::SystemTime;
+
+use raft_transport_quic::tls::TlsIdentity;
+
+use super::encode::Page;
+use crate::http::watched::unix_seconds;
+
+/// The ends of the validities and the present time, in seconds since 1970.
+#[derive(Clone, Copy, Default, Debug)]
+pub(super) struct Expiries {
+    certificate: u64,
+    authority: u64,
+    now: u64,
+}
+
+impl Expiries {
+    pub(super) fn of(identity: &TlsIdentity) -> Self {
+        Self {
+            certificate: unix_seconds(identity.not_after()),
+            authority: unix_seconds(identity.authority_not_after()),
+            now: unix_seconds(SystemTime::now()),
+        }
+    }
+
+    pub(super) fn write(self, page: &mut Page<'_, '_>) -> fmt::Result {
+        let days_left = |expiry: u64| expiry.saturating_sub(self.now) / (24 * 3600);
+        for (name, help, value) in [
+            (
+                "raft_tls_certificate_expiry_timestamp_seconds",
+                "Expiry of this node's certificate, in seconds since 1970",
+                self.certificate,
+            ),
+            (
+                "raft_tls_certificate_days_left",
+                "Whole days until this node's certificate expires, 0 once it has",
+                days_left(self.certificate),
+            ),
+            (
+                "raft_tls_authority_expiry_timestamp_seconds",
+                "Earliest expiry of an authority of nodes or clients, in seconds since 1970",
+                self.authority,
+            ),
+            (
+                "raft_tls_authority_days_left",
+                "Whole days until the first of these authorities expires, 0 once it has",
+                days_left(self.authority),
+            ),
+        ] {
+            page.gauge(name, help, value)?;
+        }
+        Ok(())
+    }
+}
