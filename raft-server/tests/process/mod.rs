@@ -26,6 +26,7 @@ mod recover;
 mod removed_node;
 mod repeated_recovery;
 mod settings;
+mod setup;
 mod shutdown;
 mod small_logs;
 mod snapshots;

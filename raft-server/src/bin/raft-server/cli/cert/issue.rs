@@ -17,6 +17,10 @@ use crate::cli::client_file::ClientFile;
 use crate::cli::new_files::{NewFiles, PUBLIC};
 use crate::cli::output::print_text;
 use crate::exit::{Exit, Failure};
+use crate::stderr::lines;
+
+/// Where `init` puts the authority of clients, beside that of nodes.
+pub(crate) const CLIENT_AUTHORITY_DIRECTORY: &str = "client-authority";
 
 #[derive(Args, Debug)]
 pub(crate) struct AuthorityArgs {
@@ -117,6 +121,14 @@ pub(super) fn client(args: ClientArgs) -> Result<(), Failure> {
     let holder = PeerIdentity::Client { cluster, name: args.name };
     let request = Request { holder, hosts: Vec::new(), lifetime: args.issue.valid_for };
     write(&authority, &request, &out.join("client"), files)?;
+    let of_clients = args.issue.authority.path.with_file_name(CLIENT_AUTHORITY_DIRECTORY);
+    if of_clients != args.issue.authority.path && of_clients.is_dir() {
+        lines(format_args!(
+            "warning: nodes with tls_client_ca refuse this certificate, unless that file has its authority; \
+             did you mean --authority {}?",
+            of_clients.display()
+        ));
+    }
     if args.like.is_some() {
         print_text(&format!("use it with --client {}", out.join("client.toml").display()))?;
     }

@@ -16,4 +16,5 @@ pub(super) use authority::{AUTHORITY_FILE, Authority, REVOKED_FILE, Request, new
 pub(super) use certificate::Certificate;
 pub(super) use command::{CertCommand, run};
 pub(super) use host::Host;
+pub(super) use issue::CLIENT_AUTHORITY_DIRECTORY;
 pub(super) use lifetime::{Lifetime, days_left};

@@ -10,7 +10,8 @@ use super::instructions::instructions;
 use super::plan::{CLIENT_AUTHORITY_FILE, check_out};
 use super::questions::Questions;
 use crate::cli::cert::{
-    AUTHORITY_FILE, Authority, Lifetime, REVOKED_FILE, Request, new_cluster_id,
+    AUTHORITY_FILE, Authority, CLIENT_AUTHORITY_DIRECTORY, Lifetime, REVOKED_FILE, Request,
+    new_cluster_id,
 };
 use crate::cli::client_file::ClientFile;
 use crate::cli::new_files::{EXECUTABLE, NewFiles, PUBLIC};
@@ -56,7 +57,7 @@ fn files(args: &InitArgs, cluster: ClusterId) -> Result<NewFiles, Failure> {
     let authority = create("authority", "raft authority")?;
     let of_clients = args
         .client_authority
-        .then(|| create("client-authority", "raft client authority"))
+        .then(|| create(CLIENT_AUTHORITY_DIRECTORY, "raft client authority"))
         .transpose()?;
     let mut revoked = authority.empty_revocation_list()?;
     if let Some(of_clients) = &of_clients {

@@ -1,0 +1,85 @@
+//! Clients with an authority of their own.
+
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+
+use super::directory::Directory;
+
+const UNTRUSTED: &str = "not a trusted authority";
+
+fn status_as(stem: &str) -> String {
+    format!("status --cert {stem}.pem --key {stem}.key")
+}
+
+#[test]
+fn authority_of_clients_makes_no_node_at_any_port() {
+    let mut directory = Directory::init("--nodes 127.0.0.1,127.0.0.2 --client-authority");
+    directory
+        .succeed("cert renew node-2/node.pem --authority client-authority --issued-by authority");
+    directory.write(
+        "node-2/ca.pem",
+        &(directory.read("authority/ca.pem") + &directory.read("client-authority/ca.pem")),
+    );
+    assert!(directory.run("cert client web").2.contains("--authority client-authority"));
+    (1..=2).for_each(|node| directory.start(node));
+    // Each node dials the other: one has refused the certificate, and the other was told so.
+    directory.until_logged(1, UNTRUSTED);
+    directory.until_logged(2, UNTRUSTED);
+    let endpoint = directory.read("admin/client.toml").split('"').nth(1).unwrap().to_owned();
+    let at_first = |stem| format!("{} --endpoints {endpoint}", status_as(stem));
+    for refused in ["node-2/node", "client-web/client"] {
+        directory.fail(&at_first(refused), UNTRUSTED);
+        assert_eq!(directory.metrics_for(refused), "", "{refused}");
+    }
+    for accepted in ["node-1/node", "admin/client"] {
+        directory.fail(&at_first(accepted), "no node leads");
+        assert!(directory.metrics_for(accepted).contains("raft_tls_"), "{accepted}");
+    }
+}
+
+#[test]
+fn running_node_loads_a_renewal_a_revocation_and_a_further_authority_of_clients() {
+    let mut directory = Directory::init("--nodes 127.0.0.1 --client-authority");
+    directory.start(1);
+    directory.succeed("put a 1 --timeout 20");
+    let cluster = directory.json("status")[0]["cluster"].as_str().unwrap().to_owned();
+    directory.succeed(&format!("cert ca --out next --cluster-id {cluster} --valid-for 84h"));
+    directory.succeed("cert client web --authority next --like admin/client.toml");
+    directory.fail("get a --client client-web/client.toml", UNTRUSTED);
+    directory.succeed("cert revoke --client admin --authority client-authority");
+    directory.succeed("cert renew node-1/node.pem --valid-for 36h");
+    let joined = |one, other| directory.read(one) + &directory.read(other);
+    directory.write("node-1/client-ca.pem", &joined("client-authority/ca.pem", "next/ca.pem"));
+    directory.write(
+        "node-1/revoked.pem",
+        &joined("authority/revoked.pem", "client-authority/revoked.pem"),
+    );
+    let is_refused = || directory.run("get a").2.contains("is revoked").then_some(());
+    crate::process::poll::until_blocking(is_refused, || directory.read("node-1.log"));
+    directory.succeed("get a --client client-web/client.toml");
+    let metrics = directory.metrics_for("client-web/client");
+    for line in ["raft_tls_certificate_days_left 1\n", "raft_tls_authority_days_left 3\n"] {
+        assert!(metrics.contains(line), "no {line} in {metrics}");
+    }
+}
+
+/// Its chain leads to the authority of the nodes.
+#[test]
+fn authority_of_clients_makes_no_node_although_that_of_nodes_has_certified_it() {
+    let directory = Directory::init("--nodes a,b --client-authority");
+    let authority = |name: &str| {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, name);
+        (params, KeyPair::generate().unwrap())
+    };
+    let ((root, root_key), (below, below_key)) = (authority("root"), authority("clients"));
+    let root_pem = root.self_signed(&root_key).unwrap().pem();
+    let below_pem = below.signed_by(&below_key, &Issuer::new(root, root_key)).unwrap().pem();
+    directory.write("root.pem", &root_pem);
+    directory.write("ca.pem", &below_pem);
+    directory.write("ca.key", &below_key.serialize_pem());
+    directory
+        .succeed("cert renew node-1/node.pem node-2/node.pem --authority . --issued-by authority");
+    directory.succeed("check node-1 node-2 --tls-ca root.pem");
+    directory.fail("check node-1 node-2 --tls-ca root.pem --tls-client-ca ca.pem", UNTRUSTED);
+}

@@ -1,0 +1,75 @@
+//! `init`, and `check` of what it has written.
+
+use std::os::unix::fs::PermissionsExt;
+
+use super::directory::Directory;
+
+/// Scripts read the table of `status`, which therefore has no line and no column about certificates.
+#[test]
+fn nodes_of_init_make_a_cluster_whose_status_shows_the_days_left() {
+    let mut directory = Directory::init("--nodes 127.0.0.1,127.0.0.2 --valid-for 252h");
+    directory.succeed("cert renew node-2/node.pem --valid-for 492h");
+    (1..=2).for_each(|node| directory.start(node));
+    directory.succeed("put greeting hello --timeout 20");
+    let (_, table, note) = directory.run("status");
+    assert_eq!(table.lines().count(), 3, "{table}");
+    assert_eq!(note, "certificates expire in 10 days (node 1), 20 days (node 2)\n");
+    assert_eq!(directory.json("status")[1]["certificate_days_left"], 20);
+}
+
+#[test]
+fn init_keeps_keys_private_and_overwrites_nothing() {
+    let directory = Directory::init("--nodes a.example,fd00::2,10.0.0.3");
+    let mode = |name| directory.path(name).metadata().unwrap().permissions().mode() & 0o777;
+    assert_eq!(["authority/ca.key", "node-3/node.key", "admin/client.key"].map(mode), [0o600; 3]);
+    assert_eq!(mode("node-1/install.sh") & 0o700, 0o700);
+    assert_eq!(directory.json("cert show node-2/node.pem")[0]["hosts"][0], "fd00::2");
+    let key = directory.read("authority/ca.key");
+    directory.fail("init --nodes a --out authority", "is no empty directory");
+    directory.fail("cert ca", "authority/ca.key exists already");
+    assert_eq!(directory.read("authority/ca.key"), key);
+    directory.fail("init", "--nodes");
+}
+
+#[test]
+fn check_finds_what_differs_between_the_files_of_nodes() {
+    let directory = Directory::init("--nodes a.example,fd00::2,10.0.0.3");
+    let (code, _, text) = directory.run("check .");
+    assert_eq!((code, text.lines().count()), (Some(0), 1), "{text}");
+    assert!(text.contains("3 nodes and 1 client"), "{text}");
+    directory.succeed("init --nodes a,b --out other");
+    directory.fail("check node-1 other/node-2", "cluster_id is");
+    directory.fail("check node-1 other/admin", "of another cluster");
+    let original = directory.read("node-2/node.toml");
+    let own = "node_id = 2\n";
+    for (from, to, code, finding) in [
+        (own, "node_id = 3\n", 78, "both have node_id 3"),
+        ("10.0.0.3:", "10.0.0.4:", 78, "members is"),
+        (own, "node_id = 2\nlease = true\n", 78, "lease is false"),
+        (
+            own,
+            "node_id = 2\nroles = [{clients = ['a'], administer = true}]\n",
+            78,
+            "lets a administer",
+        ),
+        (
+            "\"ca.pem",
+            "\"../other/authority/ca.pem",
+            78,
+            "node-1/node.toml is refused by ./node-2/node.toml",
+        ),
+        (
+            own,
+            "node_id = 2\ntls_client_ca = '../other/authority/ca.pem'\n",
+            78,
+            "admin/client.toml is refused",
+        ),
+        (own, "node_id = 2\nelection_timeout = '9s'\n", 0, "but 9s in ./node-2/node.toml"),
+        ("tls_crl", "# tls_crl", 0, "different revocation lists"),
+        (own, "node_id = 2\netcd_url = 'https://b.example:1'\n", 0, "does not name b.example"),
+    ] {
+        directory.write("node-2/node.toml", &original.replace(from, to));
+        let (found, _, text) = directory.run("check node-1 ./node-2 node-3/node.toml admin");
+        assert!(found == Some(code) && text.contains(finding), "{to}: {found:?}: {text}");
+    }
+}

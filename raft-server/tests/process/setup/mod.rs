@@ -1,0 +1,6 @@
+//! Clusters that `init` and `cert` have set up, and `check` compares.
+
+mod authorities;
+mod cert;
+mod directory;
+mod init;
