@@ -11,6 +11,7 @@ mod data_dir_args;
 mod dev;
 mod import;
 mod init;
+mod lifetime;
 mod log;
 mod new_files;
 mod output;

@@ -16,9 +16,9 @@ use rustls_pki_types::pem::PemObject;
 
 use super::certificate::Certificate;
 use super::host::Host;
-use super::lifetime::{self, Lifetime};
 use super::pem;
 use super::revocations::Revocations;
+use crate::cli::lifetime::{self, Lifetime};
 use crate::cli::new_files::{NewFiles, PRIVATE, PUBLIC};
 use crate::exit::{Exit, Failure};
 use crate::stderr::lines;
@@ -122,11 +122,12 @@ impl Authority {
 
     /// A list without certificates, in PEM form.
     pub(crate) fn empty_revocation_list(&self) -> Result<String, Failure> {
-        Revocations::default().signed_by(self)
+        self.sign(&Revocations::default())
     }
 
-    pub(super) const fn issuer(&self) -> &Issuer<'static, KeyPair> {
-        &self.issuer
+    /// The text of the file with its next revocation list.
+    pub(super) fn sign(&self, revocations: &Revocations) -> Result<String, Failure> {
+        revocations.signed_by(&self.certificate, &self.issuer).map_err(not_made)
     }
 
     pub(super) fn revoked_path(&self) -> PathBuf {
@@ -242,7 +243,7 @@ pub(super) fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {
 
 /// The failure of the library that signs.
 #[allow(clippy::needless_pass_by_value, reason = "used with map_err")]
-pub(super) fn not_made(error: rcgen::Error) -> Failure {
+fn not_made(error: rcgen::Error) -> Failure {
     Failure::new(Exit::Failure, format!("cannot make the certificate or revocation list: {error}"))
 }
 

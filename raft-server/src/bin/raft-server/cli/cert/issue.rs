@@ -11,9 +11,9 @@ use super::authority::{
 };
 use super::certificate::Certificate;
 use super::host::Host;
-use super::lifetime::{self, Lifetime};
 use super::pem;
 use crate::cli::client_file::ClientFile;
+use crate::cli::lifetime::{self, Lifetime};
 use crate::cli::new_files::{NewFiles, PUBLIC};
 use crate::cli::output::print_text;
 use crate::exit::{Exit, Failure};

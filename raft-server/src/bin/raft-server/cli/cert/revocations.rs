@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rcgen::{CertificateRevocationListParams, KeyIdMethod, RevokedCertParams};
+use rcgen::{CertificateRevocationListParams, Issuer, KeyIdMethod, KeyPair, RevokedCertParams};
 use time::OffsetDateTime;
 use x509_parser::num_bigint::BigUint;
 use x509_parser::prelude::{CertificateRevocationList, FromDer, ParsedExtension};
 
-use super::authority::{Authority, not_made};
 use super::certificate::Certificate;
-use super::lifetime::{self, Lifetime};
 use super::pem;
+use crate::cli::lifetime::{self, Lifetime};
 use crate::exit::Failure;
 
 /// What an authority has revoked.
@@ -64,7 +63,11 @@ impl Revocations {
     }
 
     /// The text of the file, with the next list of the authority in place of its earlier ones.
-    pub(super) fn signed_by(&self, authority: &Authority) -> Result<String, Failure> {
+    pub(super) fn signed_by(
+        &self,
+        authority: &Certificate,
+        issuer: &Issuer<'_, KeyPair>,
+    ) -> Result<String, rcgen::Error> {
         let entry = |(serial, time): (&BigUint, &OffsetDateTime)| RevokedCertParams {
             serial_number: serial.to_bytes_be().into(),
             revocation_time: *time,
@@ -78,9 +81,9 @@ impl Revocations {
             crl_number: (&self.number + 1_u8).to_bytes_be().into(),
             issuing_distribution_point: None,
             revoked_certs: self.revoked.iter().map(entry).collect(),
-            key_identifier_method: key_identifier(authority.certificate()),
+            key_identifier_method: key_identifier(authority),
         };
-        let list = params.signed_by(authority.issuer()).map_err(not_made)?;
+        let list = params.signed_by(issuer)?;
         Ok(pem::encode(pem::REVOCATION_LIST, list.der()) + &self.others)
     }
 }

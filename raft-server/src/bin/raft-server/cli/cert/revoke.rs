@@ -47,7 +47,7 @@ pub(super) fn run(args: &RevokeArgs) -> Result<(), Failure> {
         );
         revocations.add(&certificate);
     }
-    new_files::replace(&path, &revocations.signed_by(&authority)?)?;
+    new_files::replace(&path, &authority.sign(&revocations)?)?;
     print_text(&format!(
         "{text}this takes effect when {} is in the tls_crl file of every node",
         path.display()

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
 use super::certificate::Certificate;
-use super::lifetime::{self, days_left};
 use super::pem;
+use crate::cli::lifetime::{self, days_left};
 use crate::cli::output::{Format, print_json, print_text};
 use crate::exit::Failure;
 use crate::printable::printable;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use super::findings::Findings;
 use super::read::{Files, Holder, Node};
-use super::report::Findings;
 use crate::cli::cert::Certificate;
 use crate::config::{Config, Span};
 use crate::printable::one_line;

@@ -1,6 +1,7 @@
 //! `raft-server check PATH...`: checks the files of several nodes and compares them, on any machine.
 
 mod compare;
+mod findings;
 mod read;
 mod report;
 

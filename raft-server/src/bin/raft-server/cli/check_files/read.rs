@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use raft_transport_quic::tls::{TlsIdentity, TlsLoader};
 
-use super::report::Findings;
+use super::findings::Findings;
 use crate::cli::cert::{Certificate, Host};
 use crate::cli::client_file::ClientFile;
 use crate::config::{self, Config, Settings};

@@ -3,29 +3,11 @@
 use std::path::PathBuf;
 
 use super::compare::compare;
+use super::findings::Findings;
 use super::read::Files;
 use crate::config::Settings;
 use crate::exit::{Exit, Failure};
 use crate::stderr::lines;
-
-/// Everything that is wrong with the files.
-#[derive(Default)]
-pub(super) struct Findings {
-    /// With one of these the check fails.
-    pub(super) problems: Vec<String>,
-    warnings: Vec<String>,
-}
-
-impl Findings {
-    /// Adds the warnings that are new: most hold for all nodes.
-    pub(super) fn warn(&mut self, warnings: impl IntoIterator<Item = String>) {
-        for warning in warnings {
-            if !self.warnings.contains(&warning) {
-                self.warnings.push(warning);
-            }
-        }
-    }
-}
 
 /// Checks and compares the files. Disks, data and ports are not looked at: they are those of other machines.
 pub(crate) fn run(paths: &[PathBuf], above: &Settings) -> Result<String, Failure> {

@@ -7,7 +7,8 @@ use std::str::FromStr;
 
 use clap::Args;
 
-use crate::cli::cert::{Host, Lifetime};
+use crate::cli::cert::Host;
+use crate::cli::lifetime::Lifetime;
 
 /// The flags of `init`.
 #[derive(Args, Debug)]

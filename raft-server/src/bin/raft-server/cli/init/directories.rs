@@ -10,10 +10,10 @@ use super::instructions::instructions;
 use super::plan::{CLIENT_AUTHORITY_FILE, check_out};
 use super::questions::Questions;
 use crate::cli::cert::{
-    AUTHORITY_FILE, Authority, CLIENT_AUTHORITY_DIRECTORY, Lifetime, REVOKED_FILE, Request,
-    new_cluster_id,
+    AUTHORITY_FILE, Authority, CLIENT_AUTHORITY_DIRECTORY, REVOKED_FILE, Request, new_cluster_id,
 };
 use crate::cli::client_file::ClientFile;
+use crate::cli::lifetime::Lifetime;
 use crate::cli::new_files::{EXECUTABLE, NewFiles, PUBLIC};
 use crate::cli::output::print_text;
 use crate::config::{self, Settings};

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use raft_core::NodeId;
 use serde_json::Value;
 
-use crate::cli::cert::days_left;
+use crate::cli::lifetime::days_left;
 
 /// When the certificate of each node expires, in seconds since 1970.
 #[derive(Default, Debug)]

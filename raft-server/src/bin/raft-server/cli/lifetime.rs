@@ -19,7 +19,7 @@ impl Lifetime {
     pub(crate) const OF_AUTHORITY: Self = Self(Duration::from_secs(3650 * DAY_SECONDS));
 
     /// The beginning and the end of a validity from now.
-    pub(super) fn validity(self) -> (OffsetDateTime, OffsetDateTime) {
+    pub(crate) fn validity(self) -> (OffsetDateTime, OffsetDateTime) {
         let now = now();
         (now - BACKDATED, now + self.0)
     }
@@ -40,7 +40,7 @@ impl FromStr for Lifetime {
 }
 
 /// The present time, in whole seconds.
-pub(super) fn now() -> OffsetDateTime {
+pub(crate) fn now() -> OffsetDateTime {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     OffsetDateTime::UNIX_EPOCH + Duration::from_secs(since.as_secs())
 }
@@ -51,12 +51,12 @@ pub(crate) fn days_left(expires_unix: i64) -> i64 {
 }
 
 /// A time for people.
-pub(super) fn date(time: OffsetDateTime) -> String {
+pub(crate) fn date(time: OffsetDateTime) -> String {
     format!("{} {:02}:{:02}:{:02} UTC", time.date(), time.hour(), time.minute(), time.second())
 }
 
 /// The end of a validity for people, with the days that are left.
-pub(super) fn expiry(time: OffsetDateTime) -> String {
+pub(crate) fn expiry(time: OffsetDateTime) -> String {
     let left = match days_left(time.unix_timestamp()) {
         ..0 => "expired".to_owned(),
         0 => "less than a day left".to_owned(),
