@@ -23,7 +23,7 @@ SERVER := $(TARGET_DIR)/release/raft-server
 .DEFAULT_GOAL := help
 .PHONY: help prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-peers etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
-.PHONY: etcd-compare etcd-clients etcd-migration kubernetes patroni
+.PHONY: etcd-compare etcd-clients etcd-migration kubernetes patroni alerts runbooks
 
 help: ## What can be made
 	@echo "usage: make TARGET"
@@ -155,6 +155,14 @@ kubernetes: prerequisites ## Run the control plane of Kubernetes on three nodes;
 patroni: prerequisites ## Run Patroni and PostgreSQL on three nodes; kill the leader, then the primary
 	$(CARGO) build --release --workspace --bin raft-server
 	@scripts/etcd/patroni.py "$(SERVER)"
+
+alerts: prerequisites ## Provoke a fault for each alert rule, with Prometheus and six nodes; needs root
+	$(CARGO) build --release --workspace --bin raft-server
+	@scripts/operations/alerts.py "$(SERVER)"
+
+runbooks: prerequisites ## Carry out each runbook as it is written; needs root, and the program RELEASE_0_1_0
+	$(CARGO) build --release --workspace --bin raft-server
+	@scripts/operations/runbooks.py "$(SERVER)" "$(RELEASE_0_1_0)"
 
 swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS seeds
 	$(CARGO) build --release --workspace --bin raft-testkit

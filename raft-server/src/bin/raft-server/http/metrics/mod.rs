@@ -5,9 +5,12 @@
 
 mod certificates;
 mod encode;
+#[cfg(test)]
+mod monitoring_files;
 mod process;
 mod scrape;
 mod services;
 mod snapshots;
+mod voters;
 
 pub(crate) use scrape::{CONTENT_TYPE, page};

@@ -17,7 +17,7 @@ use raft_transport_quic::{AcceptCounts, PeerCounts, PeerStatus};
 use super::certificates::Expiries;
 use super::encode::Page;
 use super::process::Process;
-use super::{services, snapshots};
+use super::{services, snapshots, voters};
 use crate::http::watched::Watched;
 
 /// The media type of the page.
@@ -68,6 +68,7 @@ impl Collector for Scrape {
         self.server(&mut page)?;
         self.node(&mut page)?;
         self.expiries.write(&mut page)?;
+        voters::write(&mut page, &self.status, &self.peers)?;
         self.node_counters(&mut page)?;
         snapshots::write(&mut page, &self.status, &self.peers)?;
         self.space(&mut page)?;
@@ -366,6 +367,9 @@ impl Scrape {
 }
 
 #[cfg(test)]
+pub(super) use tests::page as sample_page;
+
+#[cfg(test)]
 mod tests {
     use raft_core::NodeId;
     use raft_server::kv::messages::Code;
@@ -386,7 +390,7 @@ an index of the log. A test compares this document with the code.
 | --- | --- | --- | --- |
 ";
 
-    fn page() -> String {
+    pub(in crate::http::metrics) fn page() -> String {
         page_of(sample::healthy_node())
     }
 

@@ -1,0 +1,80 @@
+//! Metrics of the voters: how many there are, and how many this node reaches.
+
+use std::fmt;
+
+use raft_core::ports::PeerRefusal;
+use raft_core::{NodeId, Participation, Status};
+use raft_server::NodeStatus;
+use raft_transport_quic::PeerStatus;
+
+use super::encode::Page;
+
+/// Writes the metrics from which a monitor derives how many further failures the cluster tolerates.
+pub(super) fn write(
+    page: &mut Page<'_, '_>,
+    status: &NodeStatus,
+    peers: &[PeerStatus],
+) -> fmt::Result {
+    let raft = &status.raft;
+    let voters = raft.membership.voters.len() as u64;
+    page.gauge("raft_voters", "Voters in the membership in force", voters)?;
+    page.gauge(
+        "raft_voters_connected",
+        "Voters that this node is connected to, itself included if it is one",
+        connected(raft, peers),
+    )?;
+    page.gauge(
+        "raft_not_admitted",
+        "1 if this node has a new data directory that the cluster has not admitted",
+        u64::from(is_not_admitted(status)),
+    )
+}
+
+fn connected(raft: &Status, peers: &[PeerStatus]) -> u64 {
+    let is_connected = |voter: &&NodeId| {
+        **voter == raft.node || peers.iter().any(|peer| peer.node == **voter && peer.connected)
+    };
+    raft.membership.voters.iter().filter(is_connected).count() as u64
+}
+
+/// A node without data knows no membership, and learns this only from the refusals of its peers. Once
+/// it has a leader, a refusal may be older than its admission.
+fn is_not_admitted(status: &NodeStatus) -> bool {
+    let is_refused =
+        status.refused_by.values().any(|by| by.refusal == PeerRefusal::WrongIncarnation);
+    matches!(status.raft.participation, Participation::NotAdmitted { .. })
+        || (is_refused && status.raft.leader.is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_server::RefusedBy;
+
+    use super::*;
+    use crate::http::sample;
+
+    /// A connected learner must not hide that a voter is missing.
+    #[test]
+    fn only_connected_voters_count() {
+        let peers = [(2, true), (3, false), (4, true)].map(|(node, connected)| {
+            let mut peer = PeerStatus::new(NodeId(node), String::new());
+            peer.connected = connected;
+            peer
+        });
+        assert_eq!(connected(&sample::healthy_node().raft, &peers), 2);
+    }
+
+    #[test]
+    fn node_is_not_admitted_while_it_has_no_leader_and_its_incarnation_is_refused() {
+        for (refusal, leader, expected) in [
+            (PeerRefusal::WrongIncarnation, None, true),
+            (PeerRefusal::WrongIncarnation, Some(NodeId(2)), false),
+            (PeerRefusal::NotAPeer, None, false),
+        ] {
+            let mut status = sample::healthy_node();
+            status.raft.leader = leader;
+            status.refused_by.insert(NodeId(3), RefusedBy { refusal, reason: String::new() });
+            assert_eq!(is_not_admitted(&status), expected, "{refusal:?} {leader:?}");
+        }
+    }
+}

@@ -1,0 +1,272 @@
+#!/usr/bin/env python3
+"""Provokes a fault for each alert rule, and sends the queries of the dashboard to Prometheus.
+
+usage: alerts.py PATH_OF_RAFT_SERVER [FAULT...]
+
+The example configuration is used as it is, except that all durations are divided by SPEED. The faults
+happen in the cluster `production`. No alert may fire for `staging`.
+"""
+
+import base64
+import json
+import os
+import re
+import sys
+import threading
+import time
+from urllib.parse import urlencode
+
+sys.dont_write_bytecode = True
+from machines import DATA, DISK_MIB, FAULTS, REPOSITORY, Cluster, fetch, run
+
+FILES = REPOSITORY / "raft-server" / "monitoring"
+PROMETHEUS = "127.0.0.1:9090"
+SPEED = 30
+WAIT_MAX = 150
+# Small budgets, so that a little load exhausts them, and a short absence needs a snapshot.
+# The load uses the JSON form of etcd's API.
+SETTINGS = """listen_etcd = "0.0.0.0:2379"
+etcd_security = "plain"
+limit_command_bytes = "32KiB"
+limit_unapplied_bytes = "64KiB"
+compaction_kept_bytes = "1KiB"
+compaction_follower_bytes = "1KiB"
+"""
+
+
+def scaled(text):
+    """A file with its durations divided by SPEED: ranges, offsets, intervals and the time of a prediction."""
+    seconds = {"s": 1, "m": 60, "h": 3600}
+    text = re.sub(r"(\[|offset |for: |_interval: )(\d+)([smh])\b",
+                  lambda found: f"{found[1]}{int(found[2]) * seconds[found[3]] * 1000 // SPEED}ms", text)
+    return re.sub(r"(predict_linear\(.*, )(\d+)\)", lambda found: f"{found[1]}{int(found[2]) // SPEED})", text)
+
+
+def query(expression):
+    body = urlencode({"query": expression}).encode()
+    return json.loads(fetch(f"http://{PROMETHEUS}/api/v1/query", body))["data"]["result"]
+
+
+def alerts():
+    """The alerts that are pending or fire."""
+    return json.loads(fetch(f"http://{PROMETHEUS}/api/v1/alerts"))["data"]["alerts"]
+
+
+class Load:
+    """Clients that write to one node until `end`."""
+
+    def __init__(self, machine, clients=1, value_bytes=10):
+        self.ended = threading.Event()
+        body = json.dumps({"key": "bG9hZA==", "value": base64.b64encode(bytes(value_bytes)).decode()})
+        for _ in range(clients):
+            threading.Thread(target=self.write, args=(machine, body.encode()), daemon=True).start()
+
+    def write(self, machine, body):
+        while not self.ended.wait(0.2):
+            try:
+                fetch(f"http://{machine.address}:2379/v3/kv/put", body)
+            except FAULTS:
+                pass  # The faults make writes fail.
+
+    def end(self):
+        self.ended.set()
+
+
+class Faults:
+    """Each method of NAMES begins and ends with a healthy cluster, which node 1 leads."""
+
+    NAMES = ["crashes", "partition", "certificate", "authority", "file_descriptors", "slow_disk", "stalled_disk",
+             "failing_snapshots", "lost_disk", "old_copy", "elections", "full_disk"]
+
+    def __init__(self, trial, cluster):
+        self.trial, self.cluster, self.nodes = trial, cluster, cluster.nodes
+        self.fired = set()
+
+    def provoke(self, name):
+        self.cluster.lead(1)
+        before = set(self.fired)
+        getattr(self, name)()
+        self.cluster.await_ready()
+        self.await_end(*(self.fired - before))
+
+    def fires(self, name, node=None):
+        """Waits for an alert, which must be about this node only, or about the whole cluster."""
+        found = self.trial.until(name, WAIT_MAX, lambda: [
+            alert for alert in alerts() if alert["labels"]["alertname"] == name and alert["state"] == "firing"], 0.3)
+        about = [(alert["labels"]["cluster"], alert["labels"].get("instance")) for alert in found]
+        expected = [("production", node and f"{self.nodes[node].address}:8080")]
+        self.trial.check(f"{name} fires", about == expected, [alert["annotations"]["summary"] for alert in found])
+        self.fired.add(name)
+
+    def await_end(self, *names):
+        self.trial.until(f"the end of {names}", WAIT_MAX, lambda: not any(
+            alert["labels"]["alertname"] in names for alert in alerts()), 0.3)
+
+    def crashes(self):
+        self.nodes[3].crash()
+        self.fires("RaftNodeDown", 3)
+        self.fires("RaftQuorumAtRisk")
+        self.nodes[2].crash()
+        self.fires("RaftNoLeader")
+        self.nodes[2].shell("systemctl start raft-server")
+        self.await_end("RaftNoLeader")
+        self.nodes[1].crash()
+        self.nodes[2].crash()
+        self.fires("RaftNoLeader")
+        for machine in self.nodes.values():
+            machine.shell("systemctl start raft-server")
+
+    def partition(self):
+        self.nodes[3].shell("ip route add blackhole 10.0.0.0/30")
+        self.fires("RaftNodeCutOff", 3)
+        self.fires("RaftFollowerLagging", 3)
+        self.fires("RaftQuorumAtRisk")
+        self.nodes[3].shell("ip route delete blackhole 10.0.0.0/30")
+
+    def certificate(self):
+        self.cluster.expire(2, 10 * 86400)
+        self.fires("RaftCertificateExpiring", 2)
+        self.cluster.expire(2, 86400)
+        self.fires("RaftCertificateAlmostExpired", 2)
+        self.cluster.expire(2, 365 * 86400)
+
+    def authority(self):
+        self.nodes[2].shell("raft-server cert ca --valid-for 30d --out short; cp /etc/raft-server/ca.pem .; "
+                            "cat short/ca.pem >>/etc/raft-server/ca.pem")
+        self.fires("RaftAuthorityExpiring")
+        self.nodes[2].shell("cp ca.pem /etc/raft-server/ca.pem")
+
+    def file_descriptors(self):
+        pid = self.nodes[2].pid()
+        limit = len(os.listdir(f"/proc/{pid}/fd")) + 4
+        prlimit = f"setpriv --reuid raft --regid raft --clear-groups prlimit --pid {pid}"
+        self.nodes[2].shell(f"{prlimit} --nofile={limit}:")
+        self.fires("RaftFileDescriptorsLow", 2)
+        self.nodes[2].shell(f"{prlimit} --nofile=1024:")
+
+    def slow_disk(self):
+        self.nodes[1].delay_syncs(300)
+        load = Load(self.nodes[1], clients=8, value_bytes=20_000)
+        self.fires("RaftDiskSlow", 1)
+        self.fires("RaftOverloaded", 1)
+        load.end()
+        self.nodes[1].end_delay()
+
+    def stalled_disk(self):
+        # A leader steps down, and counts that. A follower only waits.
+        for node in (1, 2):
+            self.cluster.lead(1)
+            self.nodes[node].delay_syncs(600_000)
+            self.fires("RaftDiskStalled", node)
+            self.nodes[node].end_delay()
+            self.await_end("RaftDiskStalled")
+
+    def failing_snapshots(self):
+        self.nodes[3].crash()
+        self.nodes[1].shell(f"chmod 500 {DATA}/snapshots")
+
+        def needs_snapshot():
+            self.cluster.operator.shell("raft-server compact-log --endpoints 10.0.0.1:7001")
+            status = self.nodes[1].status()
+            return status["log"]["first_index"] > status["progress"]["3"]["match_index"] + 10
+        self.trial.until("a log without the entries that node 3 lacks", 60, needs_snapshot, 1)
+        self.nodes[3].shell("systemctl start raft-server")
+        self.fires("RaftSnapshotsFailing", 1)
+        self.nodes[1].shell(f"chmod 700 {DATA}/snapshots")
+
+    def lost_disk(self):
+        self.nodes[3].crash()
+        self.start_empty(3)
+        self.fires("RaftDataDirectoryLost", 3)
+        self.admit(3)
+
+    def old_copy(self):
+        self.nodes[3].shell(f"systemctl stop raft-server; cp -a {DATA} copy; systemctl start raft-server")
+        self.cluster.operator.shell("raft-server put lost write")
+        written = self.nodes[1].status()["log"]["last_index"]
+        self.trial.until("an acknowledgement", 60,
+                         lambda: self.nodes[1].status()["progress"]["3"]["match_index"] >= written)
+        self.nodes[3].shell(f"systemctl stop raft-server; rm -r {DATA}/*; cp -a copy/. {DATA}; "
+                            "systemctl start raft-server")
+        self.fires("RaftEntriesLost")
+        self.nodes[3].crash()
+        self.start_empty(3)
+        self.admit(3)
+
+    def start_empty(self, node):
+        self.nodes[node].new_disk()
+        self.nodes[node].shell("systemctl start raft-server")
+
+    def admit(self, node):
+        incarnation = self.nodes[node].status()["incarnation"]
+        self.cluster.operator.shell(f"raft-server members replace {node} --incarnation {incarnation}; "
+                                    f"raft-server members promote {node}")
+
+    def elections(self):
+        for turn in range(1, 11):
+            self.cluster.lead(turn % 3 + 1)
+            time.sleep(30 / SPEED)  # Two scrapes, so that each term is seen.
+        self.fires("RaftFrequentElections")
+
+    def full_disk(self):
+        self.nodes[2].leave_free(1500)
+        self.fires("RaftDiskLow", 2)
+        self.fires("RaftDiskFillingUp", 2)
+        self.nodes[2].leave_free(400)
+        self.fires("RaftDiskFull", 2)
+        self.nodes[2].leave_free(DISK_MIB)
+
+
+def check_dashboard(trial):
+    dashboard = json.loads((FILES / "grafana.json").read_text())
+    selector, label = re.fullmatch(r"label_values\((.*), (\w+)\)", dashboard["templating"]["list"][1]["query"]).groups()
+    clusters = sorted({series["metric"][label] for series in query(selector)})
+    trial.check("the dashboard offers both clusters", clusters == ["production", "staging"], clusters)
+    queries = [target["expr"] for panel in dashboard["panels"] for target in panel.get("targets", [])]
+    empty = []
+    for expression in queries:
+        result = query(expression.replace("$cluster", "production").replace("$__rate_interval", "10s"))
+        if not result or any(series["value"][1] == "NaN" for series in result):
+            empty.append(expression)
+    trial.check("every query of the dashboard returns data", not empty, empty or f"{len(queries)} queries")
+
+
+def ever_fired(trial, selector):
+    series = query(f'count_over_time(ALERTS{{alertstate="firing", {selector}}}[{trial.age():.0f}s])')
+    return sorted({one["metric"]["alertname"] for one in series})
+
+
+def steps(trial):
+    rules = re.findall(r"- alert: (\w+)", (FILES / "alerts.yml").read_text())
+    trial.output(["promtool", "check", "config", FILES / "prometheus.yml"])
+    verdict = trial.output(["promtool", "check", "rules", "--lint-fatal", FILES / "alerts.yml"])
+    trial.check("promtool accepts the files", True, verdict.splitlines()[-1].strip())
+    production, staging = (Cluster(trial, SERVER, offset, SETTINGS) for offset in (0, 10))
+    for cluster in (production, staging):
+        Load(cluster.nodes[1])
+    for name in ("prometheus.yml", "alerts.yml"):
+        (trial.directory / name).write_text(scaled((FILES / name).read_text()))
+    trial.start("prometheus", ["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=series",
+                               f"--web.listen-address={PROMETHEUS}"])
+    # Longer than any rule waits before it fires.
+    trial.until("20 minutes of samples", WAIT_MAX, lambda: query("min(count_over_time(up[1h])) > 80"), 1)
+    fired = ever_fired(trial, 'cluster!=""')
+    trial.check("no alert fires for healthy clusters", not fired, fired)
+    check_dashboard(trial)
+
+    faults = Faults(trial, production)
+    for name in CHOSEN or Faults.NAMES:
+        faults.provoke(name)
+    faults.await_end(*rules)
+    trial.check("all alerts end after the repairs", True, "")
+    fired = ever_fired(trial, 'cluster!="production"')
+    trial.check("no alert has fired for the other cluster", not fired, fired)
+    if not CHOSEN:
+        trial.check("every rule was provoked", faults.fired == set(rules), set(rules) - faults.fired or len(rules))
+
+
+if __name__ == "__main__":
+    if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(Faults.NAMES):
+        sys.exit(f"usage: {sys.argv[0]} PATH_OF_RAFT_SERVER [{'|'.join(Faults.NAMES)}]...")
+    SERVER, CHOSEN = os.path.abspath(sys.argv[1]), sys.argv[2:]
+    run(["prometheus", "promtool", "prlimit"], steps)
