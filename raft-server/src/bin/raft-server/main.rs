@@ -19,6 +19,7 @@ mod server;
 mod signals;
 mod start_conditions;
 mod stderr;
+mod supervisor;
 mod telemetry;
 
 use std::process::ExitCode;

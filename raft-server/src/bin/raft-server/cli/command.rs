@@ -8,6 +8,8 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use super::{
     cert, check, config, dev, import, init, log, recover, serve, snapshot, variables, verbs,
 };
+use super::completions::{self, CompletionsArgs};
+use super::manual_pages::{self, ManualPagesArgs};
 use crate::exit::{self, Failure};
 use crate::stderr::note;
 
@@ -48,6 +50,10 @@ enum Command {
     Recover(Box<recover::RecoverArgs>),
     #[command(flatten)]
     Verb(verbs::Verb),
+    /// Print the script with which a shell completes commands and flags
+    Completions(CompletionsArgs),
+    /// Write a manual page for each command to a directory
+    ManualPages(ManualPagesArgs),
 }
 
 /// Runs the command of this process's arguments.
@@ -81,6 +87,8 @@ fn outcome(command: Command, variables: &[String]) -> Result<ExitCode, Failure> 
         Command::Import(args) => import::run(*args)?,
         Command::Recover(args) => recover::run(&args)?,
         Command::Verb(verb) => return verb.run(),
+        Command::Completions(args) => completions::run(&args, Cli::command())?,
+        Command::ManualPages(args) => manual_pages::run(&args, Cli::command())?,
     }
     Ok(ExitCode::SUCCESS)
 }

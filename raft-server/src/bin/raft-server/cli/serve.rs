@@ -9,7 +9,7 @@ use super::config_args::ConfigArgs;
 use crate::exit::{Exit, Failure};
 use crate::ownership::KeptOwner;
 use crate::signals::Signals;
-use crate::{server, start_conditions, telemetry};
+use crate::{server, start_conditions, supervisor, telemetry};
 
 /// The arguments of `serve`.
 #[derive(Args, Debug)]
@@ -55,7 +55,7 @@ pub(super) fn run(args: ServeArgs) -> Result<(), Failure> {
         let mut signals = Signals::install().map_err(|error| {
             Failure::new(Exit::Failure, format!("cannot handle signals: {error}"))
         })?;
-        match server::start(config, log_level, &mut signals).await? {
+        match supervisor::while_starting(server::start(config, log_level, &mut signals)).await? {
             Some(server) => server.run(signals).await,
             None => Ok(()),
         }

@@ -15,6 +15,7 @@ use super::membership_watch;
 use crate::exit::{Exit, Failure};
 use crate::http::Watched;
 use crate::signals::Signals;
+use crate::supervisor;
 
 /// A running node with its ports.
 #[derive(Debug)]
@@ -47,9 +48,11 @@ impl Server {
         tokio::select! {
             reason = node.stopped() => Err(stop_failure(&reason)),
             failure = membership_watch::watch(node.clone(), self.identity) => Err(failure),
+            never = supervisor::report_running(&node, self.identity.node) => match never {},
             signal = signals.next() => {
                 tracing::info!(signal, grace = ?self.grace, "shutting down; a second signal exits at once");
                 signals.exit_at_next();
+                supervisor::report_stopping(self.grace);
                 self.shut_down().await
             }
         }

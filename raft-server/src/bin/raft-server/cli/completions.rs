@@ -1,0 +1,30 @@
+//! `raft-server completions`: the script with which a shell completes commands and flags.
+
+use clap::{Args, Command};
+use clap_complete::Shell;
+
+use super::output::print_text;
+use crate::exit::Failure;
+
+const EXAMPLES: &str = "\
+The Debian package installs these scripts. Without it:
+  bash  raft-server completions bash > ~/.local/share/bash-completion/completions/raft-server
+  zsh   raft-server completions zsh > \"${fpath[1]}/_raft-server\"
+  fish  raft-server completions fish > ~/.config/fish/completions/raft-server.fish";
+
+/// The arguments of `completions`.
+#[derive(Args, Debug)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct CompletionsArgs {
+    /// The shell that reads the script
+    shell: Shell,
+}
+
+/// Prints the script for the command line of `program`.
+pub(super) fn run(args: &CompletionsArgs, mut program: Command) -> Result<(), Failure> {
+    let name = program.get_name().to_owned();
+    // The generator panics if it cannot write, as to a pipe that is closed.
+    let mut script = Vec::new();
+    clap_complete::generate(args.shell, &mut program, name, &mut script);
+    print_text(String::from_utf8_lossy(&script).trim_end())
+}

@@ -1,0 +1,79 @@
+//! `raft-server manual-pages`: a page for `man` of each command, made from the definition of the command line.
+
+use std::fs;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use clap::{Arg, Args, Command};
+use clap_mangen::Man;
+use clap_mangen::roff::{Roff, roman};
+
+use crate::exit::{Exit, Failure};
+use crate::stderr::lines;
+
+const SOURCE: &str = concat!("raft-server ", env!("CARGO_PKG_VERSION"));
+const SEE_ALSO: &str = "raft-server(1). The packages have the manual in share/doc/raft-server, below /usr or \
+                        /usr/local: begin with docs/operating.md.";
+
+/// The arguments of `manual-pages`.
+#[derive(Args, Debug)]
+pub(super) struct ManualPagesArgs {
+    /// Where to write them, such as /usr/local/share/man/man1; earlier pages are replaced
+    directory: PathBuf,
+}
+
+/// Writes the pages of `program` and of all its commands.
+pub(super) fn run(args: &ManualPagesArgs, program: Command) -> Result<(), Failure> {
+    let mut program = with_variables(program).disable_help_subcommand(true);
+    program.build();
+    let directory = args.directory.display();
+    let count = fs::create_dir_all(&args.directory)
+        .and_then(|()| write_all(&program, &args.directory))
+        .map_err(|error| {
+            Failure::new(Exit::Failure, format!("cannot write pages to {directory}: {error}"))
+        })?;
+    lines(format_args!("{count} manual pages written to {directory}"));
+    Ok(())
+}
+
+/// Names the variable of each flag in its text: the generator leaves them out.
+fn with_variables(command: Command) -> Command {
+    let describe = |arg: Arg| {
+        let Some(variable) = arg.get_env() else { return arg };
+        let help = arg.get_long_help().or_else(|| arg.get_help());
+        let help = help.map(ToString::to_string).unwrap_or_default();
+        let help = format!("{help} [env: {}]", variable.display());
+        arg.long_help(help)
+    };
+    command.mut_args(describe).mut_subcommands(with_variables)
+}
+
+/// Returns the number of pages.
+fn write_all(command: &Command, directory: &Path) -> io::Result<usize> {
+    let page = Man::new(command.clone()).source(SOURCE).manual("raft-server manual");
+    // An empty date would move the other fields of the title.
+    let page = page.date("\"\"");
+    let mut text = Vec::new();
+    render(&page, command, &mut text)?;
+    fs::write(directory.join(page.get_filename()), text)?;
+    let shown = command.get_subcommands().filter(|command| !command.is_hide_set());
+    shown.map(|command| write_all(command, directory)).chain([Ok(1)]).sum()
+}
+
+fn render(page: &Man, command: &Command, text: &mut impl Write) -> io::Result<()> {
+    page.render_title(text)?;
+    page.render_name_section(text)?;
+    page.render_synopsis_section(text)?;
+    page.render_description_section(text)?;
+    page.render_options_section(text)?;
+    if command.has_subcommands() {
+        page.render_subcommands_section(text)?;
+    }
+    let mut end = Roff::new();
+    if let Some(notes) = command.get_after_long_help().or_else(|| command.get_after_help()) {
+        // These are tables and examples, whose lines must not be joined.
+        end.control("SH", ["NOTES"]).control("nf", []);
+        end.text([roman(notes.to_string())]).control("fi", []);
+    }
+    end.control("SH", ["SEE ALSO"]).text([roman(SEE_ALSO)]).to_writer(text)
+}
