@@ -24,6 +24,7 @@ SERVER := $(TARGET_DIR)/release/raft-server
 .PHONY: help prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-peers etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-clients etcd-migration kubernetes patroni alerts runbooks
+.PHONY: package package-test ten-minutes
 
 help: ## What can be made
 	@echo "usage: make TARGET"
@@ -40,6 +41,20 @@ install: prerequisites ## Build the program raft-server and copy it to PREFIX/bi
 	$(CARGO) build --release --locked --workspace --bin raft-server
 	mkdir -p "$(PREFIX)/bin"
 	install "$(SERVER)" "$(PREFIX)/bin"
+
+package: prerequisites ## Build a Debian package, a static tarball and the files of a container image, in package/ of the target directory
+	@command -v cargo-deb >/dev/null || $(CARGO) install --locked cargo-deb@3.8.0
+	@# The static program is a second result of the last link step, which therefore has to run.
+	@[ "$(SERVER)-static" -nt "$(SERVER)" ] || touch raft-server/src/bin/raft-server/main.rs
+	PATH="$(CURDIR)/scripts/package/static:$$PATH" STATIC_PROGRAM="$(SERVER)-static" \
+		$(CARGO) build --release --locked --workspace --bin raft-server
+	@scripts/package/build.sh "$(SERVER)" "$(TARGET_DIR)/package"
+
+package-test: package ## Install, start, upgrade and remove the packages in a clean Debian with systemd; needs root
+	@scripts/package/test.sh "$(TARGET_DIR)/package"
+
+ten-minutes: package ## Set up a cluster on three clean machines as the manual says; KEEP=1 leaves them running; needs root
+	@scripts/package/ten_minutes.sh "$(TARGET_DIR)/package"
 
 demo: prerequisites ## Start three nodes, kill the leader, show that no write is lost
 	$(CARGO) build --release --workspace --bin raft-server
