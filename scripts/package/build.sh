@@ -67,6 +67,10 @@ tarball() {
     echo "$out/container"
 }
 
+if [ -e "$program-static" ] && [ "$program" -nt "$program-static" ]; then
+    echo "$program-static is of an earlier build: run make package again" >&2
+    exit 1
+fi
 mkdir -p "$out"
 stage_share
 debian_package
