@@ -49,7 +49,7 @@ operate() {
     done 3<<<"$1"
     step 'curl --silent --fail --retry 10 --retry-connrefused http://localhost:8080/readyz'
     step 'ssh 10.0.0.2 systemctl status raft-server --lines 0'
-    [ "$(raft-server get greeting)" = hello ]
+    [ "$(raft-server get greeting --output raw)" = hello ]
     for line in 1 2 3; do ssh "10.0.0.$line" curl --silent --fail --output /dev/null 127.0.0.1:8080/readyz; done
     printf '\nThree nodes are ready after %d s.\n' "$SECONDS"
     [ "$SECONDS" -lt 600 ]

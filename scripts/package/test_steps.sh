@@ -29,6 +29,10 @@ eventually() {
     return 1
 }
 
+value_of() {
+    raft-server get "$1" --output raw
+}
+
 property() {
     systemctl show raft-server --value --property "$1"
 }
@@ -88,7 +92,7 @@ first_start_makes_a_cluster() {
     equal "$(property ActiveState) $(property UnitFileState)" "active enabled"
     equal "$(property FragmentPath | sed 's|^/usr||')" /lib/systemd/system/raft-server.service
     raft-server put greeting hello
-    equal "$(raft-server get greeting)" hello
+    equal "$(value_of greeting)" hello
     eventually has StatusText "node 1 leads in term *"
     raft-server snapshot save saved.snapshot
     [ ! -e /run/raft-server.first-start ]
@@ -115,7 +119,7 @@ killed_node_is_restarted() {
     kill -KILL "$(property MainPID)"
     eventually has NRestarts 1
     eventually has ActiveState active
-    equal "$(raft-server get greeting)" hello
+    equal "$(value_of greeting)" hello
 }
 
 upgrade_restarts_nothing() {
@@ -129,12 +133,12 @@ upgrade_restarts_nothing() {
     equal "$(readlink "/proc/$pid/exe" | grep -c deleted)" 1
     systemctl restart raft-server
     equal "$(readlink "/proc/$(property MainPID)/exe")" /usr/bin/raft-server
-    equal "$(raft-server get greeting)" hello
+    equal "$(value_of greeting)" hello
 }
 
 node_starts_at_boot() {
     equal "$(property ActiveState)" active
-    equal "$(raft-server get greeting)" hello
+    equal "$(value_of greeting)" hello
 }
 
 removal_keeps_data_and_keys() {
@@ -146,7 +150,7 @@ removal_keeps_data_and_keys() {
     journalctl --boot --unit raft-server | grep "shut down"
     apt-get install -y ./raft-server_*.deb
     systemctl start raft-server
-    equal "$(raft-server get greeting) $(property UnitFileState)" "hello enabled"
+    equal "$(value_of greeting) $(property UnitFileState)" "hello enabled"
 }
 
 purge_keeps_data_and_keys() {
@@ -158,7 +162,7 @@ purge_keeps_data_and_keys() {
     equal "$(find /etc/systemd /usr -name '*raft-server*')" ""
     apt-get install -y ./raft-server_*.deb
     systemctl start raft-server
-    equal "$(raft-server get greeting)" hello
+    equal "$(value_of greeting)" hello
 }
 
 # With the flag of the first start, this node would elect itself and serve an empty store.
@@ -178,9 +182,9 @@ recorded_data_of_the_first_release_is_served() {
     cp --recursive leader/. "$data"
     chown --recursive raft: "$data"
     example/node-1/install.sh
-    for number in 0 1 2 3 4 5; do equal "$(raft-server get "key $number")" value; done
+    for number in 0 1 2 3 4 5; do equal "$(value_of "key $number")" value; done
     raft-server put "key 0" later
-    equal "$(raft-server get "key 0")" later
+    equal "$(value_of "key 0")" later
 }
 
 data_of_the_released_program_is_served() {
@@ -191,7 +195,7 @@ data_of_the_released_program_is_served() {
     for number in $(seq 20); do /opt/released put "key $number" "value $number"; done
     systemctl stop released
     systemctl start raft-server
-    for number in $(seq 20); do equal "$(raft-server get "key $number")" "value $number"; done
+    for number in $(seq 20); do equal "$(value_of "key $number")" "value $number"; done
 }
 
 # With a host name, for the resolver of the static program, and with the data on another volume.
@@ -206,7 +210,7 @@ tarball_runs_without_the_package() {
     RAFT_CLIENT=$PWD/named/admin/client.toml
     raft-server put greeting static
     systemctl restart raft-server
-    equal "$(raft-server get greeting)" static
+    equal "$(value_of greeting)" static
     equal "$(stat -c %U "/srv/raft data/IDENTITY")" raft
     man raft-server-serve | grep -e --bootstrap
 }
@@ -214,7 +218,7 @@ tarball_runs_without_the_package() {
 static_program_needs_no_other_file() {
     mkdir empty
     cp /usr/local/bin/raft-server named/admin/* empty
-    equal "$(chroot empty /raft-server get greeting --client client.toml --endpoints 10.0.0.1:7001)" static
+    equal "$(chroot empty /raft-server get greeting --output raw --client client.toml --endpoints 10.0.0.1:7001)" static
 }
 
 exec 3>&1

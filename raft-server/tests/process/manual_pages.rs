@@ -43,7 +43,12 @@ fn directory_that_cannot_be_written_is_named() {
 
 #[test]
 fn bash_completes_commands_and_flags() {
-    for (words, expected) in [("snapshot sa", "save\n"), ("serve --boot", "--bootstrap\n")] {
+    let cases = [
+        ("snapshot sa", "save\n"),
+        ("serve --boot", "--bootstrap\n"),
+        ("compact-log --endp", "--endpoints\n"),
+    ];
+    for (words, expected) in cases {
         let script = format!(
             "source <(\"$0\" completions bash); COMP_WORDS=(raft-server {words}); COMP_CWORD=2
              function=$(complete -p raft-server | sed 's/.*-F \\([^ ]*\\).*/\\1/')

@@ -26,5 +26,7 @@ pub(super) fn run(args: &CompletionsArgs, mut program: Command) -> Result<(), Fa
     // The generator panics if it cannot write, as to a pipe that is closed.
     let mut script = Vec::new();
     clap_complete::generate(args.shell, &mut program, name, &mut script);
-    print_text(String::from_utf8_lossy(&script).trim_end())
+    // For bash it spells a program with a hyphen in two ways, so that no case of the script matches.
+    let script = String::from_utf8_lossy(&script).replace("raft__subcmd__server", "raft__server");
+    print_text(script.trim_end())
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use clap::{Arg, Args, Command};
+use clap::{Args, Command};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
 
@@ -24,7 +24,7 @@ pub(super) struct ManualPagesArgs {
 
 /// Writes the pages of `program` and of all its commands.
 pub(super) fn run(args: &ManualPagesArgs, program: Command) -> Result<(), Failure> {
-    let mut program = with_variables(program).disable_help_subcommand(true);
+    let mut program = program.disable_help_subcommand(true);
     program.build();
     let directory = args.directory.display();
     let count = fs::create_dir_all(&args.directory)
@@ -34,18 +34,6 @@ pub(super) fn run(args: &ManualPagesArgs, program: Command) -> Result<(), Failur
         })?;
     lines(format_args!("{count} manual pages written to {directory}"));
     Ok(())
-}
-
-/// Names the variable of each flag in its text: the generator leaves them out.
-fn with_variables(command: Command) -> Command {
-    let describe = |arg: Arg| {
-        let Some(variable) = arg.get_env() else { return arg };
-        let help = arg.get_long_help().or_else(|| arg.get_help());
-        let help = help.map(ToString::to_string).unwrap_or_default();
-        let help = format!("{help} [env: {}]", variable.display());
-        arg.long_help(help)
-    };
-    command.mut_args(describe).mut_subcommands(with_variables)
 }
 
 /// Returns the number of pages.
