@@ -11,6 +11,7 @@ out="$(realpath -m "$2")"
 cd "$(dirname "$0")/../.."
 packaging=raft-server/packaging
 version="$("$program" --version | cut -d ' ' -f 2)"
+revision="${PACKAGE_REVISION:-1}"
 export SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
 stage="$(mktemp -d)"
 trap 'rm -rf "$stage"' EXIT
@@ -35,9 +36,14 @@ stage_share() {
 
 debian_package() {
     strip -o "$stage/release/raft-server" "$program"
+    {
+        printf 'raft-server (%s-%s) unstable; urgency=medium\n\n  * See changelog.gz.\n\n' "$version" "$revision"
+        printf ' -- %s  %s\n' "$(sed -n 's/^maintainer = "\(.*\)"/\1/p' raft-server/Cargo.toml)" \
+            "$(date --utc --rfc-email --date "@$SOURCE_DATE_EPOCH")"
+    } | gzip -9n >"$share/doc/raft-server/changelog.Debian.gz"
     rm -f "$out"/raft-server_*.deb
     CARGO_TARGET_DIR="$stage" "${CARGO:-cargo}" deb --package raft-server --no-build --no-strip \
-        --deb-revision "${PACKAGE_REVISION:-1}" --compress-type gzip --compress-system --output "$out/"
+        --deb-revision "$revision" --compress-type gzip --compress-system --output "$out/"
 }
 
 # Its directories are those of /usr/local.
@@ -52,6 +58,7 @@ tarball() {
         exit 1
     fi
     cp --recursive "$share" "$root"
+    rm "$root/share/doc/raft-server/changelog.Debian.gz"
     mv "$root/share/zsh/vendor-completions" "$root/share/zsh/site-functions"
     cp "$packaging"/{raft-server.service,node.example.toml} "$root/share/raft-server"
     cp LICENSE-APACHE "$packaging/copyright" "$root/share/doc/raft-server"

@@ -32,6 +32,12 @@ operate() {
         printf '\n[%d:%02d] $ %s\n' $((SECONDS / 60)) $((SECONDS % 60)) "$1"
         eval "$1" 2>&1
     }
+    # The first election takes less time than a person needs to type, and more than this script.
+    await_nodes() {
+        for n in 1 2 3; do
+            ssh "10.0.0.$n" curl --silent --fail --retry 30 --retry-delay 1 --output /dev/null 127.0.0.1:8080/readyz
+        done
+    }
     local text='' line
     trap 'jobs -p | xargs --no-run-if-empty kill' EXIT
     SECONDS=0
@@ -45,12 +51,13 @@ operate() {
         # A person leaves a tunnel open in another terminal.
         if [[ $text == "ssh -N"* ]]; then text+=' &'; fi
         step "$text"
+        if [[ $text == *install.sh* ]]; then await_nodes; fi
         text=''
     done 3<<<"$1"
     step 'curl --silent --fail --retry 10 --retry-connrefused http://localhost:8080/readyz'
     step 'ssh 10.0.0.2 systemctl status raft-server --lines 0'
     [ "$(raft-server get greeting --output raw)" = hello ]
-    for line in 1 2 3; do ssh "10.0.0.$line" curl --silent --fail --output /dev/null 127.0.0.1:8080/readyz; done
+    await_nodes
     printf '\nThree nodes are ready after %d s.\n' "$SECONDS"
     [ "$SECONDS" -lt 600 ]
 }

@@ -26,5 +26,5 @@ run installation_starts_nothing start_without_configuration_is_not_repeated \
 "${machines[@]}" reboot 1
 run node_starts_at_boot removal_keeps_data_and_keys purge_keeps_data_and_keys lost_disk_makes_no_new_cluster \
     recorded_data_of_the_first_release_is_served ${released:+data_of_the_released_program_is_served} \
-    tarball_runs_without_the_package static_program_needs_no_other_file
+    tarball_runs_without_the_package static_program_needs_no_library
 echo "all steps passed"

@@ -215,8 +215,12 @@ tarball_runs_without_the_package() {
     man raft-server-serve | grep -e --bootstrap
 }
 
-static_program_needs_no_other_file() {
-    mkdir empty
+static_program_needs_no_library() {
+    mkdir -p empty/dev
+    for device in random urandom; do
+        touch "empty/dev/$device"
+        mount --bind "/dev/$device" "empty/dev/$device"
+    done
     cp /usr/local/bin/raft-server named/admin/* empty
     equal "$(chroot empty /raft-server get greeting --output raw --client client.toml --endpoints 10.0.0.1:7001)" static
 }
