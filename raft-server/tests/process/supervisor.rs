@@ -1,6 +1,7 @@
 //! A node as a service: what it tells systemd, and what it makes of the limits that it is given.
 
 use std::fs;
+use std::net::UdpSocket;
 use std::os::unix::net::UnixDatagram;
 use std::process::{Child, Command, Stdio};
 
@@ -55,7 +56,7 @@ fn node_is_ready_without_a_leader_and_reports_its_leader_and_its_shutdown() {
     let mut service = Service::start(&cluster);
     let ready = service.until(&["READY=1"]);
     assert_eq!(ready, "READY=1\nSTATUS=node 1 knows no leader in term 0\n");
-    assert!(cluster.log(1).contains("started"), "the ports are open: {}", cluster.log(1));
+    assert!(UdpSocket::bind(cluster.ports(1).client).is_err(), "the node has bound its port");
 
     cluster.start(2);
     service.until(&["STATUS=node 1 leads in term", "STATUS=node 1 follows node 2 in term"]);
@@ -68,7 +69,7 @@ fn node_is_ready_without_a_leader_and_reports_its_leader_and_its_shutdown() {
 #[test]
 fn node_whose_port_is_in_use_is_never_ready() {
     let cluster = Cluster::new(1);
-    let _taken = std::net::UdpSocket::bind(cluster.ports(1).client).unwrap();
+    let _taken = UdpSocket::bind(cluster.ports(1).client).unwrap();
     let mut service = Service::start(&cluster);
     assert_eq!(poll::ended(&mut service.process).code(), Some(69));
     service.socket.set_nonblocking(true).unwrap();
