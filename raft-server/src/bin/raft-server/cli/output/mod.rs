@@ -7,10 +7,12 @@ mod explanation;
 mod json;
 mod log_level;
 mod printer;
+mod screen;
 mod settings;
 mod stdout;
 mod text;
 
 pub(super) use expiries::Expiries;
 pub(super) use printer::{Format, Printer};
+pub(super) use screen::Screen;
 pub(super) use stdout::{print_json, print_text, show, written};
