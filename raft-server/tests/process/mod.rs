@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "tests, and what they print")]
 
 mod addresses;
+mod bench;
 mod certificates;
 pub(crate) mod cluster;
 mod command_ends;
@@ -26,6 +27,7 @@ pub(crate) mod poll;
 mod recover;
 mod removed_node;
 mod repeated_recovery;
+mod running;
 mod settings;
 mod setup;
 mod shutdown;
@@ -33,3 +35,4 @@ mod small_logs;
 mod snapshots;
 mod start;
 mod supervisor;
+mod status_watch;

@@ -27,6 +27,10 @@ pub(crate) enum Reached {
     Bytes(u64, Option<u64>),
     /// So many entries of the log, of so many.
     Entries(u64, u64),
+    /// So many keys, of so many.
+    Keys(u64, u64),
+    /// So many milliseconds of a load, of so many; its current rate, and its errors so far.
+    Load { milliseconds: u64, of: u64, per_second: u64, errors: u64 },
 }
 
 impl Progress {
@@ -99,6 +103,10 @@ fn line(what: &str, reached: Reached, elapsed: Duration) -> String {
         }
         Reached::Entries(entries, of) => {
             format!("{what}: {}entry {entries} of {of}", bar(entries, of))
+        }
+        Reached::Keys(keys, of) => format!("{what}: {}{keys} of {of} keys", bar(keys, of)),
+        Reached::Load { milliseconds, of, per_second, errors } => {
+            format!("{what}: {}{per_second} requests/s, {errors} errors", bar(milliseconds, of))
         }
     }
 }

@@ -54,6 +54,8 @@ enum Command {
     Completions(CompletionsArgs),
     /// Write a manual page for each command to a directory
     ManualPages(ManualPagesArgs),
+    /// Check whether a cluster keeps up with a load, or measure it under a load of your own
+    Bench(Box<verbs::BenchArgs>),
 }
 
 /// Runs the command of this process's arguments.
@@ -89,6 +91,7 @@ fn outcome(command: Command, variables: &[String]) -> Result<ExitCode, Failure> 
         Command::Verb(verb) => return verb.run(),
         Command::Completions(args) => completions::run(&args, Cli::command())?,
         Command::ManualPages(args) => manual_pages::run(&args, Cli::command())?,
+        Command::Bench(args) => return verbs::bench(&args),
     }
     Ok(ExitCode::SUCCESS)
 }

@@ -25,7 +25,7 @@ pub(crate) use file::read as read_file;
 pub(crate) use load::load;
 pub(crate) use log::{LogFilter, LogFormat, LogSettings};
 pub(crate) use member::{Member, MemberError, Members, check_advertised};
-pub(crate) use quantity::Span;
+pub(crate) use quantity::{Size, Span};
 pub(crate) use reference::reference;
 pub(crate) use replicated::{Written, is_of_node, replicated_name, replicated_value};
 pub(crate) use requests::{RequestSettings, TraceSettings};

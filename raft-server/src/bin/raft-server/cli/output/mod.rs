@@ -9,6 +9,7 @@ mod log_level;
 mod printer;
 mod screen;
 mod settings;
+mod status_watch;
 mod stdout;
 mod text;
 
@@ -16,3 +17,4 @@ pub(super) use expiries::Expiries;
 pub(super) use printer::{Format, Printer};
 pub(super) use screen::Screen;
 pub(super) use stdout::{print_json, print_text, show, written};
+pub(super) use text::{size, table};

@@ -167,7 +167,7 @@ fn transfer_line(node: NodeId, transfer: &TransferReport) -> String {
 }
 
 /// A number of bytes in the largest unit of which there is at least one.
-fn size(bytes: u64) -> String {
+pub(crate) fn size(bytes: u64) -> String {
     const UNITS: [(&str, u64); 4] =
         [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
     match UNITS.iter().find(|(_, unit)| bytes >= *unit) {
@@ -208,7 +208,7 @@ pub(super) fn membership(report: &MembershipReport) -> String {
 
 /// Columns as wide as their widest cell, with two blanks between them and none at a line's end. The cells
 /// may contain text of others.
-pub(super) fn table(head: &[&str], rows: Vec<Vec<String>>) -> String {
+pub(crate) fn table(head: &[&str], rows: Vec<Vec<String>>) -> String {
     let mut all = vec![head.iter().map(|&cell| cell.to_owned()).collect::<Vec<_>>()];
     let shown = |cell: String| printable(&cell).into_owned();
     all.extend(rows.into_iter().map(|row| row.into_iter().map(shown).collect::<Vec<_>>()));

@@ -43,11 +43,12 @@ pub(super) async fn at_each_node<T>(
 }
 
 /// What is known of a node.
-struct Node<T> {
-    address: String,
-    id: Option<NodeId>,
-    membership: Option<MembershipReport>,
-    response: Result<T, String>,
+#[derive(Clone, Debug)]
+pub(super) struct Node<T> {
+    pub(super) address: String,
+    pub(super) id: Option<NodeId>,
+    pub(super) membership: Option<MembershipReport>,
+    pub(super) response: Result<T, String>,
 }
 
 async fn request_from<T>(
@@ -68,7 +69,7 @@ async fn request_from<T>(
 
 /// The endpoints in their order, then the other members of the newest membership in theirs. A node that has
 /// responded under several names is there once.
-fn in_order<T>(endpoints: &[String], mut nodes: Vec<Node<T>>) -> Responses<T> {
+pub(super) fn in_order<T>(endpoints: &[String], mut nodes: Vec<Node<T>>) -> Responses<T> {
     let newest = nodes.iter().filter_map(|node| node.membership.as_ref());
     let newest = newest.max_by_key(|report| report.version);
     let members: Vec<(String, NodeId)> = newest.map_or_else(Vec::new, |report| {

@@ -71,7 +71,7 @@ pub(super) async fn run_while_held(
 }
 
 /// Whether this process runs under `nohup`. A handler would undo that, also for the program.
-fn ignores_hangups() -> bool {
+pub(super) fn ignores_hangups() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     let mask = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());

@@ -1,5 +1,6 @@
 //! The commands that send requests to a cluster.
 
+mod bench;
 mod clients;
 mod cluster;
 mod cluster_args;
@@ -16,11 +17,14 @@ mod outcome;
 mod repeat;
 mod settings;
 mod snapshot;
+mod status_watch;
+mod statuses;
 mod stdin;
 mod txn;
 mod verb;
 mod watch;
 
+pub(super) use bench::{BenchArgs, bench};
 pub(super) use outcome::EXIT_CODES;
 pub(super) use snapshot::{SaveArgs, save};
 pub(super) use verb::{Verb, exit_code};

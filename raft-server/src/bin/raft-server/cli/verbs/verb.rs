@@ -7,7 +7,9 @@ use clap::Subcommand;
 use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{EXIT_CODES, Ended, VerbError};
-use super::{cluster, keys, leases, lock, log_level, members, settings, snapshot, txn, watch};
+use super::{
+    cluster, keys, leases, lock, log_level, members, settings, snapshot, status_watch, txn, watch,
+};
 use crate::exit::Failure;
 
 /// A command that sends requests to a cluster.
@@ -51,7 +53,7 @@ pub(crate) enum Verb {
     Backup(snapshot::BackupArgs),
     /// Show the status of each member, or of the nodes that --endpoints names
     #[command(after_help = EXIT_CODES)]
-    Status(ClusterArgs),
+    Status(status_watch::StatusArgs),
     /// Show what each member waits for, and why: no leader, no commit, slow followers
     #[command(after_help = EXIT_CODES)]
     Explain(ClusterArgs),
@@ -89,7 +91,10 @@ impl Verb {
             Self::Compact(args) => cluster::compact(args).await,
             Self::CompactLog(args) => cluster::compact_log(args).await,
             Self::Backup(args) => snapshot::backup(args).await,
-            Self::Status(args) => cluster::status(args).await,
+            Self::Status(args) => match args.watch {
+                Some(interval) => status_watch::run(args.cluster, interval).await,
+                None => cluster::status(args.cluster).await,
+            },
             Self::Explain(args) => cluster::explain(args).await,
             Self::LogLevel(args) => log_level::run(args).await,
             Self::Members(args) => members::run(*args).await,

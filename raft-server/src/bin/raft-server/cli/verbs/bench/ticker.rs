@@ -1,0 +1,67 @@
+//! The progress of a load on stderr: a bar on a terminal, and otherwise a line from time to time.
+
+use std::time::{Duration, Instant};
+
+use super::generator::Generator;
+use crate::progress::{Progress, Reached};
+use crate::stderr::note;
+
+const TICK: Duration = Duration::from_millis(100);
+/// The times over which the rate is taken, for a bar and for a line.
+const WINDOW_OF_BAR: Duration = Duration::from_secs(1);
+const WINDOW_OF_LINE: Duration = Duration::from_secs(5);
+
+/// Shows how far a load is, and notices when this process does not get to run.
+#[derive(Debug)]
+pub(super) struct Ticker {
+    progress: Progress,
+    duration: Duration,
+    /// The time from the start at which the current window began, and the successful requests until then.
+    window: (Duration, u64),
+    /// The rate of the last window.
+    per_second: Option<u64>,
+    delay_max: Duration,
+}
+
+impl Ticker {
+    pub(super) fn new(duration: Duration) -> Self {
+        let (progress, window) = (Progress::new("load"), (Duration::ZERO, 0));
+        Self { progress, duration, window, per_second: None, delay_max: Duration::ZERO }
+    }
+
+    /// Waits until the next update is due.
+    pub(super) async fn tick(&mut self) {
+        let start = Instant::now();
+        tokio::time::sleep(TICK).await;
+        self.delay_max = self.delay_max.max(start.elapsed().saturating_sub(TICK));
+    }
+
+    pub(super) fn show(&mut self, generator: &Generator) {
+        let (elapsed, (succeeded, errors)) = (generator.elapsed(), generator.counts());
+        let length = elapsed.saturating_sub(self.window.0);
+        let current = (succeeded - self.window.1) * 1000 / whole_milliseconds(length).max(1);
+        let is_bar = self.progress.is_shown();
+        if length >= if is_bar { WINDOW_OF_BAR } else { WINDOW_OF_LINE } {
+            (self.window, self.per_second) = ((elapsed, succeeded), Some(current));
+            if !is_bar {
+                let (seconds, of) = (elapsed.as_secs(), self.duration.as_secs());
+                note(format_args!("{seconds} of {of} s: {current} requests/s, {errors} errors"));
+            }
+        }
+        self.progress.update(Reached::Load {
+            milliseconds: whole_milliseconds(elapsed),
+            of: whole_milliseconds(self.duration),
+            per_second: self.per_second.unwrap_or(current),
+            errors,
+        });
+    }
+
+    /// Removes the bar. Returns the longest time by which a tick was late.
+    pub(super) fn finish(self) -> Duration {
+        self.delay_max
+    }
+}
+
+fn whole_milliseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
