@@ -51,6 +51,8 @@ pub(in crate::node) struct PendingRequests {
 struct Charged {
     request: Pending,
     bytes: u64,
+    /// The time of the cycle that admitted it.
+    admitted: Timestamp,
 }
 
 #[derive(Debug)]
@@ -232,7 +234,7 @@ impl PendingRequests {
     /// may be submitted to the state machine now.
     pub(in crate::node) fn respond(&mut self, response: Response) -> Option<Bytes> {
         let Response { id, outcome: result } = response;
-        let Charged { request, bytes } = self.remove(id)?;
+        let Charged { request, bytes, admitted } = self.remove(id)?;
         match request {
             Pending::Proposal(outcome) => {
                 self.count_refused_proposal(&result);
@@ -248,7 +250,7 @@ impl PendingRequests {
             Pending::Unconfirmed { query, outcome } => match freshness(result) {
                 Ok(Freshness { staleness, .. }) => {
                     let request = Pending::Query { staleness: Some(staleness), outcome };
-                    self.put(id, Charged { request, bytes });
+                    self.put(id, Charged { request, bytes, admitted });
                     return Some(query);
                 }
                 Err(error) => {
@@ -260,7 +262,7 @@ impl PendingRequests {
             Pending::MembershipChange(outcome) => drop(outcome.send(membership_changed(result))),
             Pending::Ended => {}
             // The core has responded to it before; the result of the query is still missing.
-            request @ Pending::Query { .. } => self.put(id, Charged { request, bytes }),
+            request @ Pending::Query { .. } => self.put(id, Charged { request, bytes, admitted }),
         }
         None
     }
@@ -336,7 +338,9 @@ impl PendingRequests {
     }
 
     fn complete_proposal(&mut self, id: RequestId, result: Result<AppliedCommand, ProposeError>) {
-        if let Some(Charged { request: Pending::Proposal(outcome), .. }) = self.remove(id) {
+        if let Some(Charged { request: Pending::Proposal(outcome), admitted, .. }) = self.remove(id)
+        {
+            self.counters.proposal_time.record(self.now.since(admitted));
             let _ = outcome.send(result);
         }
     }
@@ -364,7 +368,7 @@ impl PendingRequests {
         self.last += 1;
         let id = RequestId(self.last);
         self.ages.on_request(id, self.now);
-        self.put(id, Charged { request, bytes: REQUEST_BYTES + query_bytes });
+        self.put(id, Charged { request, bytes: REQUEST_BYTES + query_bytes, admitted: self.now });
         id
     }
 

@@ -20,6 +20,10 @@ pub struct NodeCounters {
     pub proposals_redirected: u64,
     /// The other failed proposals.
     pub proposals_failed_otherwise: u64,
+    /// Times from when the driver took a proposal until the state machine had applied it.
+    pub proposal_time: DurationHistogram,
+    /// The last bucket of `proposal_time`, in parts.
+    pub long_proposals: LongDurations,
     /// Reads that the driver took from its queue, local ones included.
     pub reads: u64,
     /// Reads among them without a result: refused, failed or cancelled.
@@ -85,6 +89,7 @@ pub(in crate::node) struct Counters {
     pub(in crate::node) proposals_busy: Count,
     pub(in crate::node) proposals_redirected: Count,
     pub(in crate::node) proposals_failed_otherwise: Count,
+    pub(in crate::node) proposal_time: DurationRecorder,
     pub(in crate::node) reads: Count,
     pub(in crate::node) reads_failed: Count,
     pub(in crate::node) persists: Count,
@@ -127,6 +132,7 @@ impl Counters {
 
     pub(in crate::node) fn values(&self) -> NodeCounters {
         let (persist_time, long_persists) = self.persist_time.values();
+        let (proposal_time, long_proposals) = self.proposal_time.values();
         let proposals_busy = self.proposals_busy.get();
         let proposals_redirected = self.proposals_redirected.get();
         let proposals_failed_otherwise = self.proposals_failed_otherwise.get();
@@ -136,6 +142,8 @@ impl Counters {
             proposals_busy,
             proposals_redirected,
             proposals_failed_otherwise,
+            proposal_time,
+            long_proposals,
             reads: self.reads.get(),
             reads_failed: self.reads_failed.get(),
             persist_batches: persist_time.count,
