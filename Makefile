@@ -24,7 +24,7 @@ SERVER := $(TARGET_DIR)/release/raft-server
 .PHONY: help prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-peers etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-clients etcd-migration kubernetes patroni alerts runbooks
-.PHONY: package package-test ten-minutes
+.PHONY: package package-test ten-minutes dashboard-pictures
 
 help: ## What can be made
 	@echo "usage: make TARGET"
@@ -178,6 +178,10 @@ alerts: prerequisites ## Provoke a fault for each alert rule, with Prometheus an
 runbooks: prerequisites ## Carry out each runbook as it is written; needs root, and the program RELEASE_0_1_0
 	$(CARGO) build --release --workspace --bin raft-server
 	@scripts/operations/runbooks.py "$(SERVER)" "$(RELEASE_0_1_0)"
+
+dashboard-pictures: prerequisites ## Take pictures of the dashboard of real nodes; needs Chromium and Python 3.11
+	$(CARGO) build --release --workspace --bin raft-server
+	@scripts/dashboard_pictures.py "$(SERVER)" "$(TARGET_DIR)/dashboard"
 
 swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS seeds
 	$(CARGO) build --release --workspace --bin raft-testkit

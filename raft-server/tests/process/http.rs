@@ -10,7 +10,7 @@ use super::poll::{self, PATIENCE};
 use crate::runtime::runtime;
 
 /// Sends a request to node 1 and returns the whole response.
-fn send(cluster: &Cluster, request: &str) -> String {
+pub(super) fn send(cluster: &Cluster, request: &str) -> String {
     send_to(cluster, 1, request)
 }
 

@@ -4,12 +4,14 @@
 
 mod addresses;
 mod bench;
+mod browser;
 mod certificates;
 pub(crate) mod cluster;
 mod command_ends;
 mod commands;
 mod coordination;
 mod crash_loop;
+mod dashboard;
 mod dev;
 mod forwarding;
 mod full_disk;
@@ -34,5 +36,5 @@ mod shutdown;
 mod small_logs;
 mod snapshots;
 mod start;
-mod supervisor;
 mod status_watch;
+mod supervisor;

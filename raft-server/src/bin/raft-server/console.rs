@@ -6,7 +6,7 @@ use futures_util::future::BoxFuture;
 use raft_server::kv::client_api::Console;
 use raft_server::kv::protocol::{LogLevelChange, LogLevelReport};
 
-use crate::http::Watched;
+use crate::http::{Watched, node_overview};
 use crate::telemetry::LogLevel;
 
 /// The console of a node.
@@ -28,7 +28,7 @@ impl Console for NodeConsole {
     fn overview(&self) -> BoxFuture<'_, Option<String>> {
         Box::pin(async {
             let started = self.watched.upgrade()?;
-            serde_json::to_string(&started.get()?.node.explain().await).ok()
+            serde_json::to_string(&node_overview(started.get()?).await).ok()
         })
     }
 

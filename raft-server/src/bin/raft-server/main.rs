@@ -11,6 +11,7 @@ mod http;
 mod identity;
 mod node_log;
 mod node_record;
+mod overview;
 mod ownership;
 mod printable;
 mod progress;

@@ -5,11 +5,11 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use super::completions::{self, CompletionsArgs};
+use super::manual_pages::{self, ManualPagesArgs};
 use super::{
     cert, check, config, dev, import, init, log, recover, serve, snapshot, variables, verbs,
 };
-use super::completions::{self, CompletionsArgs};
-use super::manual_pages::{self, ManualPagesArgs};
 use crate::exit::{self, Failure};
 use crate::stderr::note;
 

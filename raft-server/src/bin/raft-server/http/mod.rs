@@ -1,11 +1,13 @@
-//! The node's HTTP port, read-only: probes, metrics and status.
+//! The node's HTTP port, read-only: probes, metrics, status and the dashboard.
 //!
 //! No request changes state, and none is authenticated. The configuration therefore recommends a
 //! loopback address and warns of any other. Connections, header sizes and times are bounded. On a
 //! loopback address a request must name that address or `localhost` as its host: a web page of
 //! another origin cannot read the status through a DNS name that resolves to this address.
 
+mod dashboard;
 mod metrics;
+mod node_overview;
 mod pages;
 mod probe;
 #[cfg(test)]
@@ -15,5 +17,6 @@ mod status;
 mod watched;
 
 pub(crate) use metrics::{CONTENT_TYPE as METRICS_CONTENT_TYPE, page as metrics_page};
+pub(crate) use node_overview::node_overview;
 pub(crate) use serve::HttpPort;
 pub(crate) use watched::{About, Watched};

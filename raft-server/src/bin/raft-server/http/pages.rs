@@ -4,13 +4,13 @@ use std::sync::{Arc, OnceLock};
 
 use axum::Router;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use serde::Serialize;
 
 use super::watched::Watched;
-use super::{metrics, probe, status};
+use super::{dashboard, metrics, probe, status};
 use crate::printable::{printable, printable_json, printable_lines};
 
 /// The node that the pages describe; empty until it has started.
@@ -26,10 +26,12 @@ pub(super) fn router(started: StartedNode) -> Router {
         .route("/v1/status", get(status_page))
         .route("/explain", get(explain_page))
         .route("/v1/explain", get(explain_json))
+        .merge(dashboard::router(Arc::clone(&started)))
         .fallback(|| async {
             (
                 StatusCode::NOT_FOUND,
-                "no such page; the pages are /livez /readyz /metrics /explain /v1/status /v1/explain\n",
+                "no such page; the pages are /dashboard /livez /readyz /metrics /explain /v1/status /v1/explain \
+                 /v1/overview\n",
             )
         })
         .with_state(started)
@@ -44,8 +46,17 @@ pub(super) fn probes(started: StartedNode) -> Router {
         .with_state(started)
 }
 
-async fn index() -> &'static str {
-    "raft-server\n/livez\n/readyz\n/metrics\n/explain\n/v1/status\n/v1/explain\n"
+/// A list of pages for programs. Browsers are led to the dashboard.
+async fn index(headers: HeaderMap) -> impl IntoResponse {
+    let accepted = headers.get(header::ACCEPT).and_then(|types| types.to_str().ok());
+    let response = if accepted.is_some_and(|types| types.contains("text/html")) {
+        // Relative, because a proxy may serve the port under a path.
+        Redirect::to("dashboard").into_response()
+    } else {
+        "raft-server\n/livez\n/readyz\n/metrics\n/explain\n/v1/status\n/v1/explain\n"
+            .into_response()
+    };
+    ([(header::VARY, "accept")], response)
 }
 
 /// A node that recovers its data is live.
@@ -119,4 +130,4 @@ fn json_response(value: &impl Serialize) -> Response {
 
 const OCCUPIED: &str = "too many HTTP connections are open: until some are closed, this port serves only /livez and \
                         /readyz";
-const STARTING: &str = "starting: the data is being opened and recovered";
+pub(super) const STARTING: &str = "starting: the data is being opened and recovered";

@@ -12,6 +12,7 @@ use raft_transport_quic::QuicTransport;
 use raft_transport_quic::tls::TlsIdentity;
 
 use crate::config::Member;
+use crate::overview::EventRing;
 
 /// The parts of a running node that the pages describe.
 #[derive(Debug)]
@@ -26,6 +27,8 @@ pub(crate) struct Watched {
     pub(crate) clients: ClientApiMonitor,
     /// The monitor of watches, leases and the port for clients of etcd.
     pub(crate) services: ServicesMonitor,
+    /// The last events of the node.
+    pub(crate) events: EventRing,
     /// The constant facts.
     pub(crate) about: About,
 }

@@ -26,6 +26,7 @@ use crate::console::NodeConsole;
 use crate::exit::{Exit, Failure};
 use crate::http::{About, HttpPort, Watched};
 use crate::identity;
+use crate::overview::EventRing;
 use crate::signals::Signals;
 use crate::telemetry::{LogLevel, RequestReports};
 
@@ -88,6 +89,7 @@ async fn bring_up(
     let reader = opened.store.reader();
     let recorded = opened.record.addresses.clone();
     let (node, transport) = start_node(config, opened, &tls).await?;
+    let events = EventRing::follow(&node, config.node);
     let space = space_monitor(config);
     insights::add(&node, &transport, &space);
     if has_joined {
@@ -126,6 +128,7 @@ async fn bring_up(
         space: Arc::clone(&space),
         clients: clients.monitor(),
         services: clients.services().monitor(),
+        events,
         about,
     });
     let space_watch = tokio::spawn(space.watch());

@@ -41,12 +41,16 @@ pub(super) fn next_commands(cluster: &DevCluster, leader: u64) -> String {
     let program = quote(cluster.program());
     let client = quote(&directory.client_file());
     let http = directory.node(leader).map_or_else(String::new, |node| node.http.to_string());
+    // The commands below crash the leader, and the dashboard is to show that.
+    let follower = directory.nodes().iter().find(|node| node.id != leader);
+    let http_of_follower = follower.map_or_else(|| http.clone(), |node| node.http.to_string());
     let pid = cluster.pid(leader).unwrap_or_default();
     let endpoints: Vec<_> =
         directory.nodes().iter().map(|node| format!("http://{}", node.etcd())).collect();
     let endpoints = endpoints.join(",");
     format!(
-        "In another terminal:\n\n  \
+        "Dashboard: http://{http_of_follower}/dashboard\n\n\
+         In another terminal:\n\n  \
            export RAFT_CLIENT={client}\n  \
            {program} put greeting hello\n  \
            {program} get greeting\n  \

@@ -20,6 +20,7 @@ mod snapshot;
 mod status_watch;
 mod statuses;
 mod stdin;
+mod top;
 mod txn;
 mod verb;
 mod watch;

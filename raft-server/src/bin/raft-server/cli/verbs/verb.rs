@@ -8,7 +8,8 @@ use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{EXIT_CODES, Ended, VerbError};
 use super::{
-    cluster, keys, leases, lock, log_level, members, settings, snapshot, status_watch, txn, watch,
+    cluster, keys, leases, lock, log_level, members, settings, snapshot, status_watch, top, txn,
+    watch,
 };
 use crate::exit::Failure;
 
@@ -54,6 +55,9 @@ pub(crate) enum Verb {
     /// Show the status of each member, or of the nodes that --endpoints names
     #[command(after_help = EXIT_CODES)]
     Status(status_watch::StatusArgs),
+    /// Show the figures of the dashboard, refreshed: roles, throughput, latency, lag, disks, events
+    #[command(after_help = EXIT_CODES)]
+    Top(top::TopArgs),
     /// Show what each member waits for, and why: no leader, no commit, slow followers
     #[command(after_help = EXIT_CODES)]
     Explain(ClusterArgs),
@@ -95,6 +99,7 @@ impl Verb {
                 Some(interval) => status_watch::run(args.cluster, interval).await,
                 None => cluster::status(args.cluster).await,
             },
+            Self::Top(args) => top::run(args).await,
             Self::Explain(args) => cluster::explain(args).await,
             Self::LogLevel(args) => log_level::run(args).await,
             Self::Members(args) => members::run(*args).await,

@@ -1,0 +1,7 @@
+//! The dashboard: one page, and the overview of the cluster that it shows.
+
+mod page;
+mod routes;
+mod surveyor;
+
+pub(super) use routes::router;

@@ -1,0 +1,85 @@
+//! Takes surveys of the cluster for all browsers together, and only while one of them asks.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_server::kv::client::{Client, ClientConfig};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout};
+
+use crate::http::node_overview;
+use crate::http::pages::{STARTING, StartedNode};
+use crate::http::watched::Watched;
+use crate::overview::Survey;
+use crate::printable::{one_line, printable_json};
+
+/// How long the result of a survey is served. A page asks once a second.
+const AGE_MAX: Duration = Duration::from_millis(800);
+/// The time without a request after which the connections to the other members are closed.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// Where the overview is to go, as JSON, or why there is none.
+type Request = oneshot::Sender<Result<Bytes, String>>;
+
+/// The handle of the task that takes the surveys. The task ends with the last handle.
+#[derive(Clone, Debug)]
+pub(super) struct Surveyor(mpsc::Sender<Request>);
+
+impl Surveyor {
+    pub(super) fn start(started: StartedNode) -> Self {
+        let (sender, requests) = mpsc::channel(1);
+        tokio::spawn(run(started, requests));
+        Self(sender)
+    }
+
+    /// A recent overview of the cluster as JSON, or why there is none.
+    pub(super) async fn overview(&self) -> Result<Bytes, String> {
+        let (request, response) = oneshot::channel();
+        // A request that is not sent is dropped, which ends the wait for its response.
+        let _ = self.0.send(request).await;
+        response.await.unwrap_or_else(|_| Err("the node shuts down".to_owned()))
+    }
+}
+
+async fn run(started: StartedNode, mut requests: mpsc::Receiver<Request>) {
+    while let Some(first) = requests.recv().await {
+        let Some(watched) = started.get() else {
+            let _ = first.send(Err(STARTING.to_owned()));
+            continue;
+        };
+        // The client needs an endpoint. The addresses that it is used with come from the membership.
+        let endpoints = watched.about.members.iter().map(|member| member.client.clone()).collect();
+        match Client::new(ClientConfig::new(endpoints, watched.about.certificate.clone())) {
+            Ok(client) => {
+                serve_until_idle(watched, client.clone(), first, &mut requests).await;
+                client.close().await;
+            }
+            Err(error) => drop(first.send(Err(one_line(error)))),
+        }
+    }
+}
+
+async fn serve_until_idle(
+    watched: &Watched,
+    client: Client,
+    first: Request,
+    requests: &mut mpsc::Receiver<Request>,
+) {
+    let mut survey = Survey::new(client, Vec::new(), AGE_MAX);
+    let mut latest: Option<(Instant, Result<Bytes, String>)> = None;
+    let mut next = Some(first);
+    while let Some(request) = next {
+        let (at, json) = match latest.filter(|(at, _)| at.elapsed() < AGE_MAX) {
+            Some(recent) => recent,
+            None => {
+                let overview = survey.take(Some(node_overview(watched).await)).await;
+                let json = serde_json::to_string(&overview).map_err(one_line);
+                (Instant::now(), json.map(|json| printable_json(&json).into_owned().into()))
+            }
+        };
+        // The browser may be gone.
+        let _ = request.send(json.clone());
+        latest = Some((at, json));
+        next = timeout(IDLE_TIME_MAX, requests.recv()).await.ok().flatten();
+    }
+}

@@ -1,0 +1,133 @@
+//! Requests the overviews of all members, again and again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, SystemTime};
+
+use raft_server::kv::client::Client;
+use tokio::task::JoinHandle;
+
+use super::cluster::ClusterOverview;
+use super::node::{ListedMember, NodeOverview, unix_microseconds};
+use super::request::{Response, request};
+use super::source::Source;
+
+/// The address under which the overview of this process is kept. No node has it.
+const OWN: &str = "this process";
+/// How much longer than planned the time between two surveys may be. After that the earlier responses are too old
+/// for rates.
+const DELAY_MAX: Duration = Duration::from_secs(5);
+
+/// Follows the members of a cluster.
+///
+/// A member that does not respond delays one survey. From then on its requests run in the background, one at a time.
+#[derive(Debug)]
+pub(crate) struct Survey {
+    client: Client,
+    /// The addresses to begin with.
+    endpoints: Vec<String>,
+    /// The longest time between two responses that gives rates.
+    interval_max: Duration,
+    /// The newest membership that a node has reported.
+    members: Vec<ListedMember>,
+    sources: BTreeMap<String, Source>,
+    requests: BTreeMap<String, JoinHandle<Response>>,
+}
+
+impl Survey {
+    /// A survey that begins at these addresses and is taken once in an interval.
+    pub(crate) fn new(client: Client, endpoints: Vec<String>, interval: Duration) -> Self {
+        let (sources, requests) = (BTreeMap::new(), BTreeMap::new());
+        let interval_max = interval.saturating_add(DELAY_MAX);
+        Self { client, endpoints, interval_max, members: Vec::new(), sources, requests }
+    }
+
+    /// The present state. A node passes its own overview, and asks only the others.
+    pub(crate) async fn take(&mut self, own: Option<NodeOverview>) -> ClusterOverview {
+        let seen_from = own.as_ref().map(|own| own.node);
+        if let Some(own) = own {
+            let source = self.sources.entry(OWN.to_owned()).or_default();
+            source.on_response(Response::own(own), self.interval_max);
+            self.update_members();
+        }
+        let mut asked = BTreeSet::from([OWN.to_owned()]);
+        // The second round asks the members that the first one has named.
+        for _ in 0..2 {
+            let further: Vec<_> = self.addresses().difference(&asked).cloned().collect();
+            self.ask(&further).await;
+            asked.extend(further);
+            self.update_members();
+        }
+        let wanted = self.addresses();
+        self.sources.retain(|address, _| wanted.contains(address));
+        self.requests.retain(|address, _| wanted.contains(address));
+
+        let (mut members, mut events, unknown) = (Vec::new(), Vec::new(), Source::default());
+        for listed in &self.members {
+            let source = self.sources.get(self.address_of(listed)).unwrap_or(&unknown);
+            members.push(source.member(listed.clone()));
+            events.extend(source.events(listed.node));
+        }
+        ClusterOverview::new(seen_from, unix_microseconds(SystemTime::now()), members, events)
+    }
+
+    /// The addresses at which the last request failed, and why.
+    pub(crate) fn failures(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.sources.iter().filter_map(|(address, source)| Some((&**address, source.error()?)))
+    }
+
+    async fn ask(&mut self, addresses: &[String]) {
+        for address in addresses {
+            let send = || tokio::spawn(request(self.client.clone(), address.clone()));
+            self.requests.entry(address.clone()).or_insert_with(send);
+        }
+        for address in addresses {
+            let source = self.sources.entry(address.clone()).or_default();
+            let Some(pending) = self.requests.get_mut(address) else { continue };
+            if source.error().is_some() && !pending.is_finished() {
+                continue;
+            }
+            let ended = pending.await;
+            self.requests.remove(address);
+            // A request does not panic, and is aborted only when the process ends.
+            let Ok(mut response) = ended else { continue };
+            // It may have arrived in the background, long before this survey.
+            if response.overview.is_ok() && response.received.elapsed() > DELAY_MAX {
+                response = request(self.client.clone(), address.clone()).await;
+            }
+            source.on_response(response, self.interval_max);
+        }
+    }
+
+    /// Takes the newest membership. The node of this process is shown even if that does not contain it.
+    fn update_members(&mut self) {
+        let responding = self.sources.values().filter(|source| source.error().is_none());
+        let known = responding.filter_map(Source::last).filter(|it| !it.members.is_empty());
+        if let Some(newest) = known.max_by_key(|overview| overview.membership_version) {
+            self.members.clone_from(&newest.members);
+        }
+        if let Some(own) = self.sources.get(OWN).and_then(Source::last)
+            && self.members.iter().all(|member| member.node != own.node)
+        {
+            let (part, address) = ("not a member".to_owned(), String::new());
+            self.members.push(ListedMember { node: own.node, part, address });
+        }
+    }
+
+    /// The addresses of the members, or the endpoints while no member is known.
+    fn addresses(&self) -> BTreeSet<String> {
+        if self.members.is_empty() {
+            return self.endpoints.iter().cloned().collect();
+        }
+        self.members.iter().map(|member| self.address_of(member).to_owned()).collect()
+    }
+
+    /// An endpoint at which the member has responded is preferred: its own address may be in another network.
+    fn address_of<'a>(&'a self, member: &'a ListedMember) -> &'a str {
+        let is_member = |address: &&str| {
+            let last = self.sources.get(*address).and_then(Source::last);
+            last.is_some_and(|overview| overview.node == member.node)
+        };
+        let endpoints = self.endpoints.iter().map(String::as_str);
+        [OWN].into_iter().chain(endpoints).find(is_member).unwrap_or(&member.address)
+    }
+}

@@ -1,0 +1,170 @@
+//! The state of a cluster in one line.
+
+use serde::Serialize;
+
+use super::member::MemberOverview;
+
+/// The lag from which a member counts as behind, as for `/readyz`.
+const LAG_ENTRIES_MAX: u64 = 10_000;
+
+/// Whether the cluster works, and the most urgent reason if it needs attention.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub(crate) struct Verdict {
+    pub(crate) level: Level,
+    pub(crate) text: String,
+}
+
+/// How urgent a verdict is.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Level {
+    /// Nothing is to be done.
+    Healthy,
+    /// The cluster accepts writes, and a member needs attention or time.
+    Degraded,
+    /// The cluster accepts no writes.
+    Unavailable,
+}
+
+impl Level {
+    /// The name, as the first word of a line.
+    pub(crate) const fn title(self) -> &'static str {
+        match self {
+            Self::Healthy => "Healthy",
+            Self::Degraded => "Degraded",
+            Self::Unavailable => "Unavailable",
+        }
+    }
+}
+
+impl Verdict {
+    pub(super) fn of(members: &[MemberOverview], leader: Option<u64>) -> Self {
+        let voters = || members.iter().filter(|member| member.listed.part == "voter");
+        let responding = voters().filter(|member| member.overview.is_some()).count();
+        let (all, needed) = (voters().count(), voters().count() / 2 + 1);
+        let quorum = format!("voters that respond: {responding} of {all}, needed: {needed}");
+        let verdict = |level, text| Self { level, text };
+        if members.iter().all(|member| member.overview.is_none()) {
+            return verdict(Level::Unavailable, "no node responds".to_owned());
+        }
+        let Some(leader) = leader else {
+            let why = if all == 0 { "the nodes that respond wait to be added" } else { &quorum };
+            return verdict(Level::Unavailable, format!("no leader; {why}"));
+        };
+        let leading = members.iter().find(|member| member.listed.node == leader);
+        if leading.and_then(|member| member.overview.as_ref()?.disk).is_some_and(|it| it.is_low) {
+            let text = format!("the leader, node {leader}, refuses writes: its disk is full");
+            return verdict(Level::Unavailable, text);
+        }
+        if let Some(silent) = silent(members) {
+            let text = match responding.checked_sub(needed) {
+                Some(0) => format!("{silent}; the failure of another voter stops the cluster"),
+                Some(_) | None => format!("{silent}; {quorum}"),
+            };
+            return verdict(Level::Degraded, text);
+        }
+        let mut troubles = members.iter().filter_map(trouble);
+        if let Some(first) = troubles.next() {
+            let text = match troubles.count() {
+                0 => first,
+                1 => format!("{first}; 1 more member needs attention"),
+                more => format!("{first}; {more} more members need attention"),
+            };
+            return verdict(Level::Degraded, text);
+        }
+        let spare = match all.saturating_sub(needed) {
+            0 => "no voter may fail".to_owned(),
+            spare => format!("{spare} of {all} voters may fail"),
+        };
+        verdict(Level::Healthy, format!("node {leader} leads and every member responds; {spare}"))
+    }
+}
+
+/// Names the members that do not respond, if there are any.
+fn silent(members: &[MemberOverview]) -> Option<String> {
+    let silent = members.iter().filter(|member| member.overview.is_none());
+    let nodes: Vec<_> = silent.map(|member| member.listed.node.to_string()).collect();
+    Some(match nodes.split_last()? {
+        (only, []) => format!("node {only} does not respond"),
+        (last, others) => format!("nodes {} and {last} do not respond", others.join(", ")),
+    })
+}
+
+/// The most urgent trouble of a member that responds.
+fn trouble(member: &MemberOverview) -> Option<String> {
+    let (node, overview) = (member.listed.node, member.overview.as_ref()?);
+    Some(if let Some(transfer) = member.transfer {
+        format!("node {node} catches up from a snapshot: {} % received", transfer.percent())
+    } else if member.needs_snapshot {
+        format!("node {node} catches up from a snapshot")
+    } else if overview.disk.is_some_and(|disk| disk.is_low) {
+        format!("the disk of node {node} is nearly full")
+    } else if let Some(problem) = &overview.problem {
+        format!("node {node}: {problem}")
+    } else if let Some(lag) = member.lag_entries.filter(|&lag| lag > LAG_ENTRIES_MAX) {
+        format!("node {node} is {lag} entries behind")
+    } else if overview.certificate_expires_soon {
+        format!("the certificate of node {node} must be renewed")
+    } else {
+        return None;
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::node::{Disk, NodeOverview, Transfer};
+    use super::super::sample::{cluster_of, healthy_members};
+
+    /// The verdict on a healthy cluster after a change of the overviews.
+    fn verdict(count: u64, down: &[usize], change: impl Fn(&mut NodeOverview)) -> String {
+        let mut members = healthy_members(count);
+        members.iter_mut().filter_map(|member| member.overview.as_mut()).for_each(change);
+        down.iter().for_each(|node| members[node - 1].overview = None);
+        let verdict = cluster_of(members).verdict;
+        format!("{}: {}", verdict.level.title(), verdict.text)
+    }
+
+    #[test]
+    fn verdict_says_how_many_voters_may_still_fail() {
+        let found = [
+            verdict(1, &[], |_| ()),
+            verdict(5, &[], |_| ()),
+            verdict(3, &[3], |_| ()),
+            verdict(9, &[2, 4, 9], |_| ()),
+            verdict(3, &[1, 2], |node| node.leader = None),
+        ];
+        let expected = [
+            "Healthy: node 1 leads and every member responds; no voter may fail",
+            "Healthy: node 1 leads and every member responds; 2 of 5 voters may fail",
+            "Degraded: node 3 does not respond; the failure of another voter stops the cluster",
+            "Degraded: nodes 2, 4 and 9 do not respond; voters that respond: 6 of 9, needed: 5",
+            "Unavailable: no leader; voters that respond: 1 of 3, needed: 2",
+        ];
+        assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn verdict_names_the_trouble_of_a_member() {
+        let full = |id| {
+            move |node: &mut NodeOverview| {
+                node.disk = Some(Disk { is_low: node.node == id, ..Disk::default() });
+            }
+        };
+        let transfer = Transfer { from: 1, to: 3, bytes: 45, size_bytes: 100 };
+        let found = [
+            verdict(3, &[], full(1)),
+            verdict(3, &[], full(2)),
+            verdict(3, &[], |node| node.transfers = vec![transfer]),
+            verdict(2, &[], |node| node.log.last_index = 20_100),
+            verdict(3, &[], |node| node.certificate_expires_soon = true),
+        ];
+        let expected = [
+            "Unavailable: the leader, node 1, refuses writes: its disk is full",
+            "Degraded: the disk of node 2 is nearly full",
+            "Degraded: node 3 catches up from a snapshot: 45 % received",
+            "Degraded: node 2 is 20000 entries behind",
+            "Degraded: the certificate of node 1 must be renewed; 2 more members need attention",
+        ];
+        assert_eq!(found, expected);
+    }
+}

@@ -1,0 +1,138 @@
+//! The dashboard and `top`, with real nodes.
+
+use std::io::Write as _;
+use std::process::Command;
+
+use bytes::Bytes;
+use raft_core::NodeId;
+use raft_server::kv::state_machine::Put;
+use serde_json::{Value, json};
+
+use super::browser::Browser;
+use super::cluster::{BINARY, Cluster};
+use super::http::{get, get_from, send};
+use super::poll;
+use crate::runtime::runtime;
+
+/// Waits until the overview that a node serves meets a condition.
+fn overview_with(cluster: &Cluster, node: u64, condition: impl Fn(&Value) -> bool) -> Value {
+    let page = || get_from(cluster, node, "/v1/overview");
+    poll::until_blocking(
+        || serde_json::from_str(page().split_once("\r\n\r\n")?.1).ok().filter(&condition),
+        || format!("the overview is not as expected: {}", page()),
+    )
+}
+
+/// The exit code and the output of `top`, which has no terminal.
+fn top(cluster: &Cluster, arguments: &[&str]) -> (Option<i32>, String) {
+    let mut command = Command::new(BINARY);
+    command.args(["top", "--interval=0.1", "--client"]).arg(cluster.path("client.toml"));
+    let output = command.args(arguments).output().unwrap();
+    (output.status.code(), String::from_utf8(output.stdout).unwrap())
+}
+
+#[test]
+fn follower_shows_the_whole_cluster_with_its_election_and_a_member_that_is_down() {
+    let mut cluster = Cluster::started(3);
+    let (runtime, client) = (runtime(), cluster.client());
+    let leader = runtime.block_on(cluster.leader(&client)) % 3 + 1;
+    let (follower, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    runtime.block_on(client.transfer(Some(NodeId(leader)))).unwrap();
+    let secret = Bytes::from_static(b"secret");
+    runtime
+        .block_on(client.put(Put { key: secret.clone(), value: secret, prev_kv: false }))
+        .unwrap();
+
+    let member = |overview: &Value, node: u64| {
+        overview["members"][usize::try_from(node - 1).unwrap()].clone()
+    };
+    let overview = overview_with(&cluster, follower, |it| it["verdict"]["level"] == "healthy");
+    assert_eq!((&overview["seen_from"], &overview["leader"]), (&json!(follower), &json!(leader)));
+    let writes = member(&overview, leader)["overview"]["write_times"]["counts"].take();
+    assert!(writes.as_array().unwrap().iter().any(|count| count != 0), "{overview}");
+    assert!(!overview.to_string().contains("secret"));
+    let is_vote = |event: &Value| {
+        event["kind"] == "vote" && event["sent_to"] == leader && event["term"] == overview["term"]
+    };
+    assert!(overview["events"].as_array().unwrap().iter().any(is_vote), "{overview}");
+
+    let endpoint = format!("--endpoints={}", cluster.ports(follower).client);
+    let (code, text) = top(&cluster, &[&endpoint]);
+    assert_eq!(code, Some(0));
+    assert!(text.contains(&format!("\n{leader}     leader ")), "one endpoint names all: {text}");
+
+    cluster.kill(other);
+    let overview = overview_with(&cluster, follower, |it| member(it, other)["error"].is_string());
+    let verdict = overview["verdict"]["text"].as_str().unwrap();
+    assert!(verdict.starts_with(&format!("node {other} does not respond")), "{overview}");
+    assert_eq!(member(&overview, other)["overview"], Value::Null);
+}
+
+#[test]
+fn browsers_are_led_to_a_page_that_may_load_nothing_and_share_one_survey() {
+    let cluster = Cluster::started(1);
+    let browser =
+        "GET / HTTP/1.1\r\nHost: localhost\r\nAccept: text/html,*/*\r\nConnection: close\r\n\r\n";
+    let led = send(&cluster, browser);
+    assert!(led.starts_with("HTTP/1.1 303") && led.contains("location: dashboard\r\n"), "{led}");
+    assert!(get(&cluster, "/").contains("\r\n\r\nraft-server\n/livez\n"));
+    let page = get(&cluster, "/dashboard");
+    assert!(page.contains("content-security-policy: default-src 'none'; script-src 'sha256-"));
+    for path in ["/dashboard", "/v1/overview"] {
+        let post = format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+        assert!(send(&cluster, &post).starts_with("HTTP/1.1 405"));
+        let foreign = post.replace("POST", "GET").replace("localhost", "other.example");
+        assert!(send(&cluster, &foreign).starts_with("HTTP/1.1 403"));
+    }
+    let taken = || overview_with(&cluster, 1, |_| true)["unix_microseconds"].take();
+    poll::until_blocking(
+        || (taken() == taken()).then_some(()),
+        || "each request takes a survey of its own".to_owned(),
+    );
+}
+
+/// Shows the last overview again, with markup in every text of a node.
+const SHOW_MARKUP: &str = r#"{
+  const cluster = structuredClone(shown.cluster), markup = "<img id=injected src=x>";
+  const [member] = cluster.members;
+  cluster.cluster = cluster.verdict.text = member.address = member.overview.release = markup;
+  member.overview.findings = [{ topic: markup, text: markup }];
+  cluster.events = [{ ...cluster.events[0], kind: markup, role: markup, text: markup }];
+  show(cluster);
+  [document.querySelectorAll("img").length, document.body.innerText.split(markup).length - 1];
+}"#;
+
+#[test]
+fn page_shows_a_node_in_a_browser_until_the_node_ends() {
+    let mut cluster = Cluster::started(1);
+    let Some(mut browser) = Browser::start() else {
+        // Written to standard error itself, because the test harness captures `eprintln!`.
+        let _ = std::io::stderr()
+            .write_all(b"skipped the dashboard in a browser: chromium is not installed\n");
+        return;
+    };
+    overview_with(&cluster, 1, |overview| overview["verdict"]["level"] == "healthy");
+    let narrow = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
+    browser.call("Emulation.setDeviceMetricsOverride", &narrow);
+    browser.call("Page.navigate", &json!({ "url": format!("http://{}/", cluster.ports(1).http) }));
+    for text in ["Healthy Node 1 leads", "Throughput", "Responding 1 of 1", "Node 1: started"] {
+        browser.wait_for(text);
+    }
+    assert_eq!(browser.evaluate("document.documentElement.scrollWidth <= innerWidth"), true);
+    let loaded = "[...new Set(performance.getEntriesByType('resource').map((it) => new URL(it.name).pathname))]";
+    assert_eq!(browser.evaluate(loaded), json!(["/v1/overview"]));
+
+    let ground = "getComputedStyle(document.body).backgroundColor";
+    let before = browser.evaluate(ground);
+    browser.press("t");
+    assert_ne!(browser.evaluate(ground), before);
+
+    browser.press("p");
+    browser.wait_for("Paused");
+    assert_eq!(browser.evaluate(SHOW_MARKUP), json!([0, 7]), "markup is shown as text");
+    cluster.kill(1);
+    let refreshed = browser.evaluate("refresh().then(() => byId('verdict-title').textContent)");
+    assert_eq!(refreshed, "Healthy", "a paused page does not change");
+    browser.press("p");
+    browser.wait_for("No contact Node 1, which serves this page, does not respond");
+}
