@@ -102,6 +102,18 @@ impl Shared {
         }
     }
 
+    /// Returns the contradiction if it is with a leader that was not published before.
+    pub(super) fn publish_contradiction(
+        &self,
+        found: Option<Contradiction>,
+    ) -> Option<Contradiction> {
+        let changed = self.contradiction.send_if_modified(|known| {
+            let before = std::mem::replace(known, found);
+            before.map(|before| before.term) != found.map(|found| found.term)
+        });
+        found.filter(|_| changed)
+    }
+
     /// `None` in a node that has no snapshot store, or has stopped.
     pub(super) fn snapshots(&self) -> Option<Arc<Snapshots>> {
         self.snapshots.lock().unwrap_or_else(PoisonError::into_inner).clone()

@@ -22,6 +22,7 @@ mod listener;
 mod members;
 mod monitor;
 mod pings;
+mod refusals;
 mod response_size;
 mod saves;
 mod service;

@@ -12,7 +12,8 @@ use super::config::{ClientApiConfig, MemberAddresses};
 use super::disk_reads::{DiskReads, unreadable};
 use super::disk_space::DiskSpace;
 use super::explain::explain;
-use super::members::{Members, change_of, refusal_of};
+use super::members::{Members, change_of};
+use super::refusals::{for_client, whole_millis};
 use super::response_size::{output_bytes_max, range_bytes_max, response_bytes};
 use super::saves::{PART_BYTES, Saves};
 use super::settings;
@@ -422,30 +423,7 @@ impl Service {
     }
 
     fn refusal(&self, refusal: raft_core::Refusal) -> Refusal {
-        match refusal {
-            raft_core::Refusal::NotLeader { leader } => {
-                Refusal::NotLeader { leader: self.hint(leader) }
-            }
-            raft_core::Refusal::NoLeader => Refusal::NoLeader,
-            // The leader accepts commands again, or the target leads: the client retries either way.
-            raft_core::Refusal::NotReady
-            | raft_core::Refusal::NoReadIndex
-            | raft_core::Refusal::TransferInProgress { .. } => Refusal::NotReady,
-            raft_core::Refusal::TooStale { staleness } => {
-                Refusal::TooStale { staleness_ms: staleness.map(whole_millis) }
-            }
-            raft_core::Refusal::Busy { budget, retry_after } => {
-                let pause = u32::try_from(whole_millis(retry_after)).unwrap_or(u32::MAX);
-                let retry_after_ms = fastrand::u32(pause..=pause.saturating_mul(2));
-                Refusal::Busy { retry_after_ms, reason: budget.to_string() }
-            }
-            raft_core::Refusal::TooLarge { .. } => Refusal::Invalid { reason: refusal.to_string() },
-            raft_core::Refusal::Membership(refusal) => refusal_of(refusal),
-            raft_core::Refusal::InvalidTarget { .. } | raft_core::Refusal::NoTarget => {
-                Refusal::NotTransferred { reason: refusal.to_string() }
-            }
-            raft_core::Refusal::Stopped => Refusal::Stopped,
-        }
+        for_client(refusal, |leader| self.hint(leader))
     }
 
     fn hint(&self, node: NodeId) -> LeaderHint {
@@ -461,23 +439,6 @@ fn corrected(response: ResponseBody, mut charge: Option<Charge<'_>>) -> ChargedR
     (response, charge)
 }
 
-/// A duration in milliseconds, rounded up.
-fn whole_millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
-}
-
 fn invalid(reason: &dyn std::fmt::Display) -> ResponseBody {
     ResponseBody::Refused(Refusal::Invalid { reason: reason.to_string() })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ages_are_rounded_up_to_milliseconds() {
-        let ages = [0, 1, 1_000, 2_001].map(|micros| whole_millis(Duration::from_micros(micros)));
-        assert_eq!(ages, [0, 1, 1, 3]);
-        assert_eq!(whole_millis(Duration::MAX), u64::MAX);
-    }
 }

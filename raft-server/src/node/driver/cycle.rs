@@ -376,7 +376,9 @@ impl Driver {
             self.snapshots.on_role(leadership.role, &*self.transport);
             self.shared.leadership.send_replace(leadership);
         }
-        self.publish_contradiction();
+        if let Some(found) = self.shared.publish_contradiction(self.core.contradiction()) {
+            tracing::error!(target: TARGET, "{found}");
+        }
         self.snapshots.finish_cycle();
         self.peers.observe(&self.core, self.now);
         if !arrivals.status_requests.is_empty() {
@@ -384,17 +386,6 @@ impl Driver {
         }
         for waiting in arrivals.status_requests.drain(..).chain(self.taken_commands.drain(..)) {
             let _ = waiting.send(());
-        }
-    }
-
-    fn publish_contradiction(&self) {
-        let found = self.core.contradiction();
-        let changed = self.shared.contradiction.send_if_modified(|known| {
-            let before = mem::replace(known, found);
-            before.map(|before| before.term) != found.map(|found| found.term)
-        });
-        if let (true, Some(found)) = (changed, found) {
-            tracing::error!(target: TARGET, "{found}");
         }
     }
 

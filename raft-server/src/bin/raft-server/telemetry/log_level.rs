@@ -127,7 +127,8 @@ fn checked(text: &str) -> Result<LogFilter, String> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::sleep;
+    use tokio::task::yield_now;
+    use tokio::time::advance;
 
     use super::*;
 
@@ -148,10 +149,12 @@ mod tests {
         let (level, applied) = level();
         level.change("ops", set("debug", 10)).unwrap();
         level.change("ops", set("info,quinn=trace", 60)).unwrap();
-        sleep(Duration::from_secs(20)).await;
+        advance(Duration::from_secs(20)).await;
+        yield_now().await;
         let report = level.report();
         assert_eq!((&*report.filter, report.seconds_left), ("info,quinn=trace", Some(40)));
-        sleep(Duration::from_secs(41)).await;
+        advance(Duration::from_secs(41)).await;
+        yield_now().await;
         assert_eq!(level.report().seconds_left, None);
         assert_eq!(*applied.lock().unwrap(), ["debug", "info,quinn=trace", "info"]);
     }
