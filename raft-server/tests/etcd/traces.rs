@@ -12,9 +12,11 @@ use serde_json::{Value, json};
 use super::nodes::{Nodes, PLAIN, bytes};
 use crate::process::cluster::Cluster;
 use crate::process::http::get_from;
+use crate::process::membership::run;
 use crate::process::poll::{PATIENCE, until_blocking};
 use crate::runtime::block_on;
 
+const ROLES: &str = "roles = [{ clients = [\"*\"], read = [\"\"], write = [\"a\"] }]\n";
 const CLIENT_SPAN: &str = "00000000000000aa";
 
 /// A collector that keeps the spans that it has received, each with its node as `instance`.
@@ -136,16 +138,25 @@ fn the_trace_of_a_client_continues_through_every_node() {
 #[test]
 fn requests_of_the_client_port_are_traced_and_a_collector_that_fails_is_logged() {
     let mut collector = Collector::new();
-    let (nodes, _) = started(1, &format!("trace_one_in = 1\n{}", collector.setting()));
+    let cluster =
+        Cluster::started_with(1, &format!("trace_one_in = 1\n{ROLES}{}", collector.setting()));
+    block_on(cluster.leader(&cluster.client()));
+    run(&cluster, &["get", "a"]);
     collector.receive("503 Service Unavailable");
     let put = Put { key: "a".into(), value: "1".into(), prev_kv: false };
-    block_on(async { nodes.cluster.client().put(put).await.unwrap() });
+    block_on(async { cluster.client().put(put).await.unwrap() });
     let put = collector.trace_with(|span| span["name"] == "Put");
     let stages = ["admit", "append", "commit", "apply", "respond"];
     assert_eq!(names(&put)[1..], [&stages[..], &["node 1: write log", "node 1: apply"]].concat());
+    assert!(run(&cluster, &["get", "a"]).status.success());
     let read = collector.trace_with(|span| span["name"] == "read");
     assert_eq!(names(&read)[..2], ["Range", "admit"]);
-    let log = || nodes.cluster.log(1);
+    assert!(!run(&cluster, &["put", "secret", "1"]).status.success());
+    let refused = collector.trace_with(|span| span["name"] == "Put" && span["status"]["code"] == 2);
+    assert!(!json!(refused).to_string().contains("secret"), "{refused:?}");
+    assert!(run(&cluster, &["lease", "grant", "60"]).status.success());
+    assert!(names(&collector.trace_with(|span| span["name"] == "LeaseGrant")).contains(&"commit"));
+    let log = || cluster.log(1);
     until_blocking(|| log().contains("accepts traces again").then_some(()), log);
     assert!(log().contains("it responds with 503"), "{}", log());
 }

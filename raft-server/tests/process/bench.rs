@@ -79,15 +79,15 @@ fn load_outlasts_its_leader_and_is_deleted_after_a_signal() {
     assert_eq!(key_count(&cluster), "0");
 }
 
-/// The 50 clients send a third of the requests into the pause. The others wait for a client, which counts too.
+/// The 50 clients send a ninth of the requests into the pause. The others wait for a client, which counts too.
 #[test]
 fn check_fails_if_the_cluster_pauses_and_counts_every_delayed_request() {
     let mut cluster = led(1, "");
-    let mut bench = Running::start(&cluster, "bench --duration 1s");
+    let mut bench = Running::start(&cluster, "bench --duration 3s");
     bench.until_printed(BEGUN);
     cluster.signal(1, Signal::STOP);
     // The pause lasts until this has failed.
-    assert!(!run(&cluster, &["status", "--timeout", "1"]).status.success());
+    assert!(!run(&cluster, &["status", "--timeout", "3"]).status.success());
     cluster.signal(1, Signal::CONT);
     bench.ends_with(3);
     let text = bench.stdout();
@@ -97,8 +97,8 @@ fn check_fails_if_the_cluster_pauses_and_counts_every_delayed_request() {
     assert!(text.ends_with("\nFAIL\n"), "{text}");
     let row = text.lines().find(|line| line.starts_with("writes")).unwrap();
     let row: Vec<&str> = row.split_whitespace().collect();
-    assert_eq!(row[1], "150", "{text}");
-    assert!(row[2].parse::<f64>().unwrap() > 400.0, "the median is too low: {text}");
+    assert_eq!(row[1], "450", "{text}");
+    assert!(row[2].parse::<f64>().unwrap() > 700.0, "the median is too low: {text}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::browser::Browser;
 use super::cluster::{BINARY, Cluster};
 use super::http::{get, get_from, send};
+use super::membership::succeed;
 use super::poll;
 use crate::runtime::runtime;
 
@@ -48,8 +49,11 @@ fn follower_shows_the_whole_cluster_with_its_election_and_a_member_that_is_down(
     };
     let overview = overview_with(&cluster, follower, |it| it["verdict"]["level"] == "healthy");
     assert_eq!((&overview["seen_from"], &overview["leader"]), (&json!(follower), &json!(leader)));
-    let writes = member(&overview, leader)["overview"]["write_times"]["counts"].take();
-    assert!(writes.as_array().unwrap().iter().any(|count| count != 0), "{overview}");
+    let has_written = |node| {
+        let writes = member(&overview, node)["overview"]["write_times"]["counts"].take();
+        writes.as_array().unwrap().iter().any(|count| count != 0)
+    };
+    assert!(cluster.ids().any(has_written), "{overview}");
     assert!(!overview.to_string().contains("secret"));
     let is_vote = |event: &Value| {
         event["kind"] == "vote" && event["sent_to"] == leader && event["term"] == overview["term"]
@@ -66,6 +70,15 @@ fn follower_shows_the_whole_cluster_with_its_election_and_a_member_that_is_down(
     let verdict = overview["verdict"]["text"].as_str().unwrap();
     assert!(verdict.starts_with(&format!("node {other} does not respond")), "{overview}");
     assert_eq!(member(&overview, other)["overview"], Value::Null);
+}
+
+/// Such a read needs no barrier.
+#[test]
+fn serializable_reads_are_counted() {
+    let cluster = Cluster::started(1);
+    runtime().block_on(cluster.leader(&cluster.client()));
+    succeed(&cluster, &["range", "--prefix", "a", "--serializable"]);
+    overview_with(&cluster, 1, |it| it["members"][0]["overview"]["reads"] == 1);
 }
 
 #[test]

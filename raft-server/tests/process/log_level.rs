@@ -15,6 +15,8 @@ fn the_level_changes_until_it_is_reset() {
     assert!(changed.contains("debug for 3") && changed.contains("then info"), "{changed}");
     let reset = succeed(&cluster, &["log-level", "--reset"]);
     assert!(reset.ends_with("  info\n"), "{reset}");
+    // A new connection has detailed lines.
+    succeed(&cluster, &["status"]);
     cluster.stop();
     let log = cluster.log(1);
     let (before, after) = log.split_once("in force again").unwrap();

@@ -23,7 +23,7 @@ use crate::runtime::{block_on, runtime};
 const WRITERS: usize = 4;
 
 /// Runs a command of the client and returns its output.
-pub(super) fn run(cluster: &Cluster, arguments: &[&str]) -> Output {
+pub(crate) fn run(cluster: &Cluster, arguments: &[&str]) -> Output {
     let mut command = Command::new(BINARY);
     command.args(arguments).env("RAFT_CLIENT", cluster.path("client.toml")).stdin(Stdio::null());
     command.output().unwrap()

@@ -130,7 +130,11 @@ impl Service {
                 other => other,
             },
             RequestBody::Range { request, consistency } => {
-                self.range(request, consistency, certificate, budget).await
+                let served = self.range(request, consistency, certificate, budget).await;
+                if matches!(served.0, ResponseBody::Range { .. }) {
+                    self.services.count_read();
+                }
+                served
             }
             RequestBody::Status => (
                 ResponseBody::Status(Box::new(

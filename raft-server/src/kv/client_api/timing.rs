@@ -1,7 +1,7 @@
 //! What reports tell about the requests of this port.
 
 use crate::kv::data::{KeyRange, Op};
-use crate::kv::protocol::{RequestBody, ResponseBody};
+use crate::kv::protocol::{Call, Reply, RequestBody, ResponseBody};
 use crate::kv::timing::note_key;
 
 /// The name of a request that reads or writes keys. Others are not timed: they wait for their own reasons.
@@ -30,6 +30,30 @@ pub(super) fn failure(response: &ResponseBody) -> Option<String> {
         matches!(response, ResponseBody::Unknown { .. })
             .then(|| "its outcome is unknown".to_owned())
     }
+}
+
+/// The name of a call that proposes a command.
+pub(super) const fn method_of_call(call: &Call) -> Option<&'static str> {
+    match call {
+        Call::Put(..) => Some("Put"),
+        Call::Grant { .. } => Some("LeaseGrant"),
+        Call::Revoke(_) => Some("LeaseRevoke"),
+        Call::Watch(_)
+        | Call::Renew(_)
+        | Call::TimeLeft(_)
+        | Call::Leases
+        | Call::Overview
+        | Call::LogLevel(_) => None,
+    }
+}
+
+/// Why a reply is no result.
+pub(super) fn failure_of_call(reply: &Reply) -> Option<String> {
+    let (Reply::Invalid(reason) | Reply::Unavailable(reason) | Reply::Unknown(reason)) = reply
+    else {
+        return None;
+    };
+    Some(reason.clone())
 }
 
 pub(super) fn note_range(range: &KeyRange) {

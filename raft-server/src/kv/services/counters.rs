@@ -13,6 +13,7 @@ pub(super) struct Counters {
     /// Without a bound. Each watch has a share of the first, and each stream one of the second.
     pub(super) watches: Arc<Budget>,
     pub(super) watch_streams: Arc<Budget>,
+    pub(super) reads: AtomicU64,
     pub(super) events_sent: AtomicU64,
     pub(super) leases_expired: AtomicU64,
     /// By the numbers of their codes.
@@ -29,8 +30,8 @@ pub(in crate::kv) struct CountedRequest<'a> {
 impl Counters {
     pub(super) fn new() -> Self {
         let [watches, watch_streams] = [usize::MAX; 2].map(Budget::new);
-        let (events_sent, leases_expired, requests) = Default::default();
-        Self { watches, watch_streams, events_sent, leases_expired, requests }
+        let (reads, events_sent, leases_expired, requests) = Default::default();
+        Self { watches, watch_streams, reads, events_sent, leases_expired, requests }
     }
 
     pub(super) fn add_events(&self, events: usize) {

@@ -48,6 +48,7 @@ impl Services {
             Some(response) => (response, None),
             None => self.range_on_disk(request).await?,
         };
+        self.count_read();
         response.header = self.header_at(response.header.unwrap_or_default().revision);
         let parts = |rest: RangeRest| RangeParts {
             services: self.clone(),
@@ -94,6 +95,7 @@ impl Services {
         self.permit(caller, |grants| grants.permit_txn(&request)).await?;
         let txn =
             self.read(ReadKind::Range, move |reader, _| reader.read_only_txn(&request)).await?;
+        self.count_read();
         Ok(TxnResponse { header: self.header_at(txn.header.unwrap_or_default().revision), ..txn })
     }
 

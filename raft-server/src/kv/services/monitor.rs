@@ -31,6 +31,8 @@ pub struct ServicesStatus {
     pub requests: Vec<(Code, u64)>,
     /// Slow requests at both ports, if they are [reported](super::ServiceOptions::reporter).
     pub slow_requests: u64,
+    /// Ranges and transactions without writes that were served, at both ports.
+    pub reads: u64,
 }
 
 impl Services {
@@ -38,6 +40,11 @@ impl Services {
     #[must_use]
     pub fn monitor(&self) -> ServicesMonitor {
         ServicesMonitor(Arc::downgrade(&self.0))
+    }
+
+    /// Counts a read that has a result. The node counts barriers, which reads share or do not need.
+    pub(in crate::kv) fn count_read(&self) {
+        self.0.counters.reads.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts a request to the port when the result is dropped.
@@ -57,6 +64,7 @@ impl ServicesMonitor {
             watches: watches as u64,
             slow_watches: watches.saturating_sub(current) as u64,
             watch_streams: counters.watch_streams.used() as u64,
+            reads: read(&counters.reads),
             events_sent: read(&counters.events_sent),
             leases: state.reader.tables(|tables| tables.leases.len()) as u64,
             leases_expired: read(&counters.leases_expired),

@@ -9,6 +9,7 @@ use raft_server::{
     DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations, NodeStatus,
     TransferDirection, TransferProgress,
 };
+use raft_transport_quic::PeerStatus;
 
 use super::probe;
 use super::watched::Watched;
@@ -23,7 +24,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
     let Watched { node, about, .. } = watched;
     let (status, explanation) = tokio::join!(node.status(), node.explain());
     let (raft, counters, now) = (&status.raft, &status.counters, SystemTime::now());
-    let services = watched.services.status();
+    let (services, peers) = (watched.services.status(), watched.transport.status());
     let SpaceReport { free_bytes, reserve_bytes, level, .. } = watched.space.report();
     let contradiction = node.contradiction().map(|found| found.to_string());
     let finding = |(topic, text): (&str, String)| Finding { topic: topic.to_owned(), text };
@@ -43,8 +44,8 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
         members: members(&raft.membership, &about.members),
         log: log(&status),
         transfers: status.transfers.iter().map(|it| transfer(raft.node, it)).collect(),
-        followers: raft.progress.iter().map(follower).collect(),
-        reads: Some(counters.reads.saturating_sub(counters.reads_failed)),
+        followers: raft.progress.iter().map(|it| follower(it, &peers)).collect(),
+        reads: services.as_ref().map(|services| services.reads),
         write_times: Some(histogram(&counters.proposal_time, &counters.long_proposals)),
         sync_times: Some(histogram(&counters.persist_time, &counters.long_persists)),
         services: services.map(|services| Services {
@@ -109,11 +110,12 @@ const fn transfer(own: NodeId, progress: &TransferProgress) -> Transfer {
     Transfer { from: from.get(), to: to.get(), bytes, size_bytes }
 }
 
-fn follower((node, progress): (&NodeId, &ProgressStatus)) -> Follower {
+fn follower((node, progress): (&NodeId, &ProgressStatus), peers: &[PeerStatus]) -> Follower {
     Follower {
         node: node.get(),
         match_index: progress.match_index.get(),
         needs_snapshot: progress.snapshot.is_some(),
+        is_disconnected: !peers.iter().any(|peer| peer.node == *node && peer.connected),
     }
 }
 

@@ -92,6 +92,8 @@ pub(crate) struct Follower {
     pub(crate) match_index: u64,
     /// Whether it needs a snapshot before further entries.
     pub(crate) needs_snapshot: bool,
+    /// Whether the leader is known to have no connection to it.
+    pub(crate) is_disconnected: bool,
 }
 
 /// Durations since the start of the node.

@@ -97,6 +97,7 @@ fn from_status(status: StatusReport) -> NodeOverview {
     let follower = |follower: &FollowerReport| Follower {
         node: follower.node.get(),
         match_index: follower.match_index.get(),
+        is_disconnected: false,
         needs_snapshot: false,
     };
     NodeOverview {

@@ -7,7 +7,7 @@ use super::node::{Follower, ListedMember, Log, NodeOverview};
 /// Voters with 100 entries each. Node 1 leads in term 2.
 pub(crate) fn healthy_members(count: u64) -> Vec<MemberOverview> {
     let member = |node| {
-        let follower = |node| Follower { node, match_index: 100, needs_snapshot: false };
+        let follower = |node| Follower { node, match_index: 100, ..Follower::default() };
         let (last_index, commit_index, applied_index) = (100, 100, 100);
         let overview = NodeOverview {
             node,

@@ -58,7 +58,8 @@ impl Survey {
             self.update_members();
         }
         let wanted = self.addresses();
-        self.sources.retain(|address, _| wanted.contains(address));
+        self.sources
+            .retain(|address, _| wanted.contains(address) || self.endpoints.contains(address));
         self.requests.retain(|address, _| wanted.contains(address));
 
         let (mut members, mut events, unknown) = (Vec::new(), Vec::new(), Source::default());
@@ -91,7 +92,7 @@ impl Survey {
             // A request does not panic, and is aborted only when the process ends.
             let Ok(mut response) = ended else { continue };
             // It may have arrived in the background, long before this survey.
-            if response.overview.is_ok() && response.received.elapsed() > DELAY_MAX {
+            if response.received.elapsed() > DELAY_MAX {
                 response = request(self.client.clone(), address.clone()).await;
             }
             source.on_response(response, self.interval_max);
@@ -113,12 +114,15 @@ impl Survey {
         }
     }
 
-    /// The addresses of the members, or the endpoints while no member is known.
+    /// The addresses of the members, and the endpoints that have not named their node yet.
     fn addresses(&self) -> BTreeSet<String> {
         if self.members.is_empty() {
             return self.endpoints.iter().cloned().collect();
         }
-        self.members.iter().map(|member| self.address_of(member).to_owned()).collect()
+        let is_unknown =
+            |endpoint: &&String| self.sources.get(*endpoint).and_then(Source::last).is_none();
+        let members = self.members.iter().map(|member| self.address_of(member).to_owned());
+        members.chain(self.endpoints.iter().filter(is_unknown).cloned()).collect()
     }
 
     /// An endpoint at which the member has responded is preferred: its own address may be in another network.

@@ -56,6 +56,17 @@ impl Verdict {
             let text = format!("the leader, node {leader}, refuses writes: its disk is full");
             return verdict(Level::Unavailable, text);
         }
+        // A leader without `check_quorum` stays one. Members that do not respond here may still respond to it.
+        let followers =
+            leading.and_then(|it| it.overview.as_ref()).map_or(&[][..], |it| &it.followers);
+        let is_lost = |node| followers.iter().any(|it| it.node == node && it.is_disconnected);
+        let reached = voters().filter(|voter| !is_lost(voter.listed.node)).count();
+        if all > 0 && reached < needed {
+            let text = format!(
+                "the leader, node {leader}, reaches {reached} of {all} voters, and needs {needed}"
+            );
+            return verdict(Level::Unavailable, text);
+        }
         if let Some(silent) = silent(members) {
             let text = match responding.checked_sub(needed) {
                 Some(0) => format!("{silent}; the failure of another voter stops the cluster"),
@@ -132,6 +143,9 @@ mod tests {
             verdict(3, &[3], |_| ()),
             verdict(9, &[2, 4, 9], |_| ()),
             verdict(3, &[1, 2], |node| node.leader = None),
+            verdict(3, &[2, 3], |node| {
+                node.followers.iter_mut().for_each(|it| it.is_disconnected = true)
+            }),
         ];
         let expected = [
             "Healthy: node 1 leads and every member responds; no voter may fail",
@@ -139,6 +153,7 @@ mod tests {
             "Degraded: node 3 does not respond; the failure of another voter stops the cluster",
             "Degraded: nodes 2, 4 and 9 do not respond; voters that respond: 6 of 9, needed: 5",
             "Unavailable: no leader; voters that respond: 1 of 3, needed: 2",
+            "Unavailable: the leader, node 1, reaches 1 of 3 voters, and needs 2",
         ];
         assert_eq!(found, expected);
     }

@@ -64,8 +64,9 @@ impl Trace {
         ];
         attributes.extend(report.entry.map(|entry| number("raft.index", entry.get())));
         root["attributes"] = attributes.into();
-        if let Some(failure) = &report.failure {
-            root["status"] = json!({ "code": STATUS_ERROR, "message": failure });
+        // The reason may name a key.
+        if report.failure.is_some() {
+            root["status"] = json!({ "code": STATUS_ERROR });
         }
         let (mut spans, mut began) = (vec![root], report.began);
         for stage in &report.stages {

@@ -10,10 +10,12 @@ use tokio::time::timeout;
 use super::super::budget::{ConnectionBudget, ReservedSpace};
 use super::super::context::Context;
 use super::super::error::{ConnectionError, REQUEST_TIMEOUT};
+use super::super::timing;
 use super::replies::Replies;
 use super::{console, leases, watch};
 use crate::kv::protocol::{Call, FrameError, REQUEST_BYTES_MAX, Reply, WatchRequest, read_message};
 use crate::kv::services::{Budget, Caller};
+use crate::kv::timing::{TimedRequest, timed};
 
 /// The space that a call takes at least while it is served.
 const CALL_BYTES_MIN: usize = 8 << 10;
@@ -84,7 +86,11 @@ impl<'a> Calls<'a> {
         } else if let Call::LogLevel(change) = call {
             console::log_level(context, caller, change)
         } else {
-            leases::serve(context.service.services(), caller, &context.config.limits, call).await
+            let (services, client) = (context.service.services(), || caller.identity(None));
+            let request = |method| TimedRequest { method, client: &client, parent: None };
+            let reporter = services.reporter().zip(timing::method_of_call(&call).map(request));
+            let serve = || leases::serve(services, caller, &context.config.limits, call);
+            timed(reporter, services.node(), serve, timing::failure_of_call).await
         }
     }
 

@@ -33,6 +33,11 @@ pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Re
         status.leases_expired,
     )?;
     page.counter(
+        "raft_client_reads",
+        "Reads of clients that have a result, at both ports",
+        status.reads,
+    )?;
+    page.counter(
         "raft_slow_requests",
         "Reads and writes at both ports that have taken slow_request_time or longer",
         status.slow_requests,

@@ -79,6 +79,11 @@ impl Generator {
         Ok(())
     }
 
+    /// Lets no further request begin.
+    pub(super) fn stop(&self) {
+        self.shared.stop();
+    }
+
     /// Sends no further requests, and waits for those in flight: none may follow the deletion of the keys.
     pub(super) async fn finish(mut self) -> Measurements {
         self.shared.stop();

@@ -169,6 +169,7 @@ impl Bench {
                 () = ticker.tick() => ticker.show(generator),
             }
         };
+        generator.stop();
         (ticker.finish(), ended)
     }
 

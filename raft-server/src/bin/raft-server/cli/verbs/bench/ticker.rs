@@ -1,5 +1,7 @@
 //! The progress of a load on stderr: a bar on a terminal, and otherwise a line from time to time.
 
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::generator::Generator;
@@ -14,7 +16,10 @@ const WINDOW_OF_LINE: Duration = Duration::from_secs(5);
 /// Shows how far a load is, and notices when this process does not get to run.
 #[derive(Debug)]
 pub(super) struct Ticker {
-    progress: Progress,
+    /// A thread writes them: while stderr blocks, the load must still stop for a signal or a full disk.
+    updates: SyncSender<Update>,
+    writer: JoinHandle<()>,
+    is_bar: bool,
     duration: Duration,
     /// The time from the start at which the current window began, and the successful requests until then.
     window: (Duration, u64),
@@ -23,10 +28,26 @@ pub(super) struct Ticker {
     delay_max: Duration,
 }
 
+#[derive(Debug)]
+enum Update {
+    Bar(Reached),
+    Line(String),
+}
+
 impl Ticker {
     pub(super) fn new(duration: Duration) -> Self {
         let (progress, window) = (Progress::new("load"), (Duration::ZERO, 0));
-        Self { progress, duration, window, per_second: None, delay_max: Duration::ZERO }
+        let ((updates, received), is_bar) = (sync_channel(2), progress.is_shown());
+        let writer = std::thread::spawn(move || write_all(&received, progress));
+        Self {
+            updates,
+            writer,
+            is_bar,
+            duration,
+            window,
+            per_second: None,
+            delay_max: Duration::ZERO,
+        }
     }
 
     /// Waits until the next update is due.
@@ -40,25 +61,37 @@ impl Ticker {
         let (elapsed, (succeeded, errors)) = (generator.elapsed(), generator.counts());
         let length = elapsed.saturating_sub(self.window.0);
         let current = (succeeded - self.window.1) * 1000 / whole_milliseconds(length).max(1);
-        let is_bar = self.progress.is_shown();
+        let is_bar = self.is_bar;
         if length >= if is_bar { WINDOW_OF_BAR } else { WINDOW_OF_LINE } {
             (self.window, self.per_second) = ((elapsed, succeeded), Some(current));
             if !is_bar {
                 let (seconds, of) = (elapsed.as_secs(), self.duration.as_secs());
-                note(format_args!("{seconds} of {of} s: {current} requests/s, {errors} errors"));
+                let line = format!("{seconds} of {of} s: {current} requests/s, {errors} errors");
+                let _ = self.updates.try_send(Update::Line(line));
             }
         }
-        self.progress.update(Reached::Load {
+        let _ = self.updates.try_send(Update::Bar(Reached::Load {
             milliseconds: whole_milliseconds(elapsed),
             of: whole_milliseconds(self.duration),
             per_second: self.per_second.unwrap_or(current),
             errors,
-        });
+        }));
     }
 
-    /// Removes the bar. Returns the longest time by which a tick was late.
+    /// Removes the bar, which waits for stderr. Returns the longest time by which a tick was late.
     pub(super) fn finish(self) -> Duration {
+        drop(self.updates);
+        let _ = self.writer.join();
         self.delay_max
+    }
+}
+
+fn write_all(updates: &Receiver<Update>, mut progress: Progress) {
+    for update in updates {
+        match update {
+            Update::Bar(reached) => progress.update(reached),
+            Update::Line(line) => note(line),
+        }
     }
 }
 
