@@ -24,6 +24,7 @@ mod log_level;
 mod lost_disks;
 mod manual_pages;
 pub(crate) mod membership;
+mod mistaken_changes;
 pub(crate) mod operations;
 pub(crate) mod poll;
 mod recover;

@@ -136,8 +136,14 @@ pub(crate) fn problem(data_dir: &Path) -> Option<String> {
     // What cannot be read ends the search, and is the finding.
     let _ = visit(CWD, data_dir.as_os_str(), &data_dir, &mut check);
     let (path, owner) = found?;
+    // An operator who has forgotten sudo must not take the data away from a service.
+    let unless = if process.is_root() || path != data_dir {
+        String::new()
+    } else {
+        format!("if the node runs as user {owner}, repeat this command with sudo; otherwise ")
+    };
     Some(format!(
-        "{} belongs to user {owner}, and a node that runs as user {node} cannot open it: run: chown -R {node} {}",
+        "{} belongs to user {owner}, and a node that runs as user {node} cannot open it: {unless}run: chown -R {node} {}",
         path.display(),
         data_dir.display()
     ))

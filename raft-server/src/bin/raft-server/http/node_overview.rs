@@ -33,13 +33,18 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
     NodeOverview {
         cluster: about.identity.cluster.to_string(),
         node: raft.node.get(),
+        incarnation: Some(about.identity.incarnation.get()),
         release: env!("CARGO_PKG_VERSION").to_owned(),
         unix_microseconds: Some(unix_microseconds(now)),
         uptime_seconds: Some(about.started.elapsed().as_secs()),
         role: raft.role.to_string(),
         term: raft.term.get(),
         leader: node.leader_in_contact().map(NodeId::get),
-        problem: contradiction.or_else(|| probe::ready(&status).err()),
+        problem: contradiction.or_else(|| {
+            probe::ready(&status)
+                .and_then(|()| probe::certified(about.certificate.not_after(), now))
+                .err()
+        }),
         membership_version: raft.membership_version.get(),
         members: members(&raft.membership, &about.members),
         log: log(&status),

@@ -1,6 +1,7 @@
 //! The pages and their responses.
 
 use std::sync::{Arc, OnceLock};
+use std::time::SystemTime;
 
 use axum::Router;
 use axum::extract::State;
@@ -71,7 +72,8 @@ async fn readyz(State(started): State<StartedNode>) -> Response {
     verdict_response(match started.get() {
         Some(watched) => match watched.node.contradiction() {
             Some(found) => Err(found.to_string()),
-            None => probe::ready(&watched.node.status().await),
+            None => probe::certified(watched.about.certificate.not_after(), SystemTime::now())
+                .and(probe::ready(&watched.node.status().await)),
         },
         None => Err(STARTING.to_owned()),
     })

@@ -1,6 +1,6 @@
 //! Liveness and readiness of a node, with the reason where one is missing.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use raft_core::{LogIndex, Participation};
 use raft_server::NodeStatus;
@@ -17,6 +17,17 @@ pub(super) fn live(status: &NodeStatus) -> Result<(), String> {
         None => Ok(()),
         Some(reason) => Err(format!("the node has stopped: {reason}")),
     }
+}
+
+/// Nobody can connect to a node whose certificate has expired, although open connections may last.
+pub(super) fn certified(expiry: SystemTime, now: SystemTime) -> Result<(), String> {
+    if now > expiry {
+        return Err(
+            "the certificate of this node has expired: renew it with `raft-server cert renew`"
+                .to_owned(),
+        );
+    }
+    Ok(())
 }
 
 /// A node is ready if it is live and responds, knows a leader, has applied an entry, and lags at
@@ -73,6 +84,13 @@ mod tests {
     use raft_server::{RefusedBy, StopReason};
 
     use super::*;
+
+    #[test]
+    fn a_node_is_not_ready_after_its_certificate_has_expired() {
+        let (expiry, second) = (SystemTime::now(), Duration::from_secs(1));
+        assert_eq!(certified(expiry, expiry - second), Ok(()));
+        assert!(certified(expiry, expiry + second).unwrap_err().contains("expired"));
+    }
     use crate::http::sample::healthy_node as healthy;
 
     #[test]

@@ -23,4 +23,5 @@ pub(crate) use node::{
     Disk, Finding, Follower, Histogram, ListedMember, Log, NodeOverview, ProtocolEvent, Services,
     Transfer, unix_microseconds,
 };
+pub(crate) use request::overview_at;
 pub(crate) use survey::Survey;

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct NodeOverview {
     pub(crate) cluster: String,
     pub(crate) node: u64,
+    pub(crate) incarnation: Option<u64>,
     pub(crate) release: String,
     /// The moment, by the clock of the node.
     pub(crate) unix_microseconds: Option<i64>,

@@ -39,6 +39,11 @@ impl Response {
     }
 }
 
+/// The overview of a node, if it responds soon.
+pub(crate) async fn overview_at(client: &Client, address: &str) -> Option<NodeOverview> {
+    request(client.clone(), address.to_owned()).await.overview.ok()
+}
+
 /// Requests the overview of a node, or its status if it has none.
 pub(super) async fn request(client: Client, address: String) -> Response {
     let sent = unix_microseconds(SystemTime::now());

@@ -10,6 +10,7 @@ use raft_transport_quic::tls::{TlsError, TlsLoader};
 
 use crate::cli::client_file::{ClientFile, ClientFileError};
 use crate::cli::sourced::Sourced;
+use crate::config::Span;
 use crate::printable::one_line;
 
 /// The client file that `raft-server dev` writes by default.
@@ -23,7 +24,7 @@ pub(crate) type ConnectionArgs = Sourced<ConnectionValues>;
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Connection")]
 pub(crate) struct ConnectionValues {
-    /// Client file, as written by `raft-server dev` [default: raft-dev/client.toml]
+    /// Client file, as written by `raft-server init` or `dev` [default: raft-dev/client.toml]
     #[arg(long = "client", value_name = "FILE", env = "RAFT_CLIENT")]
     client_file: Option<PathBuf>,
     /// Client addresses of the nodes, HOST:PORT, separated by commas
@@ -42,7 +43,7 @@ pub(crate) struct ConnectionValues {
     #[arg(long, value_name = "FILE", env = "RAFT_CRL")]
     crl: Option<PathBuf>,
     /// Time limit of the command, in seconds [default: 5; 600 for `compact-log` and backups]
-    #[arg(long, value_name = "SECONDS", env = "RAFT_TIMEOUT")]
+    #[arg(long, value_name = "SECONDS", env = "RAFT_TIMEOUT", value_parser = seconds)]
     timeout: Option<f64>,
 }
 
@@ -51,7 +52,7 @@ pub(crate) struct ConnectionValues {
 pub(crate) enum ConnectionError {
     #[error(
         "no cluster is given: start one with `raft-server dev` in this directory, name a client \
-         file with --client FILE, or set --endpoints, --cacert, --cert and --key"
+         file with --client FILE or RAFT_CLIENT, such as admin/client.toml of `raft-server init`, or set --endpoints, --cacert, --cert and --key"
     )]
     NoFile,
     #[error(transparent)]
@@ -67,6 +68,14 @@ pub(crate) enum ConnectionError {
     Timeout(f64),
     #[error("{}", one_line(.0))]
     Tls(#[from] TlsError),
+}
+
+/// A number of seconds, or a duration with a unit.
+fn seconds(text: &str) -> Result<f64, String> {
+    let of_span = |_| text.parse().map(|Span(time)| time.as_secs_f64());
+    text.parse()
+        .or_else(of_span)
+        .map_err(|_| "write seconds, or a duration such as 500ms".to_owned())
 }
 
 impl ConnectionArgs {

@@ -9,6 +9,7 @@ use raft_server::kv::protocol::MemberChange;
 use tokio::time::Instant;
 
 use super::cluster_args::ClusterArgs;
+use super::member_checks::objection;
 use super::outcome::{Ended, VerbError};
 use crate::config::{Member, MemberError, check_advertised};
 use crate::printable::one_line;
@@ -55,6 +56,16 @@ struct ChangeArgs {
     cluster: ClusterArgs,
 }
 
+/// The arguments of a change that takes the vote of a member.
+#[derive(Args, Debug)]
+struct CheckedArgs {
+    /// Make the change even if the other voters are no quorum, or the node runs as another incarnation
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    change: ChangeArgs,
+}
+
 /// Whether a learner becomes a voter, and how long to wait for it.
 #[derive(Args, Debug)]
 struct WaitArgs {
@@ -94,7 +105,7 @@ struct NodeArgs {
     /// The member
     node: u64,
     #[command(flatten)]
-    change: ChangeArgs,
+    change: CheckedArgs,
 }
 
 #[derive(Args, Debug)]
@@ -105,7 +116,7 @@ struct ReplaceArgs {
     #[arg(long, value_name = "N")]
     incarnation: u64,
     #[command(flatten)]
-    change: ChangeArgs,
+    change: CheckedArgs,
 }
 
 #[derive(Args, Debug)]
@@ -128,14 +139,14 @@ pub(crate) async fn run(args: MembersArgs) -> Result<Ended, VerbError> {
         Some(MembersCommand::Add(args)) => add(args).await,
         Some(MembersCommand::Promote(args)) => promote(args).await,
         Some(MembersCommand::Demote(args)) => {
-            change(&args.change, MemberChange::Demote { node: node(args.node) }).await
+            checked_change(&args.change, MemberChange::Demote { node: node(args.node) }).await
         }
         Some(MembersCommand::Remove(args)) => {
-            change(&args.change, MemberChange::Remove { node: node(args.node) }).await
+            checked_change(&args.change, MemberChange::Remove { node: node(args.node) }).await
         }
         Some(MembersCommand::Replace(args)) => {
             let (node, incarnation) = (node(args.node), Incarnation(args.incarnation));
-            change(&args.change, MemberChange::Replace { node, incarnation }).await
+            checked_change(&args.change, MemberChange::Replace { node, incarnation }).await
         }
         Some(MembersCommand::Update(args)) => {
             change(&args.change, update(&args.member, args.priority)?).await
@@ -180,6 +191,19 @@ async fn list(cluster: &ClusterArgs) -> Result<Ended, VerbError> {
 async fn change(args: &ChangeArgs, change: MemberChange) -> Result<Ended, VerbError> {
     let (client, printer) = args.cluster.client()?;
     let version = client.change_membership(change, args.if_version.map(LogIndex)).await?;
+    printer.membership_changed(version).map_err(VerbError::Print)?;
+    Ok(Ended::Done)
+}
+
+async fn checked_change(args: &CheckedArgs, wanted: MemberChange) -> Result<Ended, VerbError> {
+    let (client, printer) = args.change.cluster.client()?;
+    if !args.force
+        && let Some(reason) = objection(&client, &wanted).await?
+    {
+        let reason = format!("{reason}; --force makes the change anyway");
+        return Err(Error::MembershipNotChanged { reason }.into());
+    }
+    let version = client.change_membership(wanted, args.change.if_version.map(LogIndex)).await?;
     printer.membership_changed(version).map_err(VerbError::Print)?;
     Ok(Ended::Done)
 }

@@ -12,6 +12,7 @@ mod keys;
 mod leases;
 mod lock;
 mod log_level;
+mod member_checks;
 mod members;
 mod outcome;
 mod repeat;
