@@ -8,12 +8,13 @@ units=/etc/systemd/system
 
 usage() {
     cat <<'TEXT'
-usage: sudo ./install.sh [--bootstrap] [--replace]
+usage: sudo ./install.sh [--bootstrap] [--replace] [--behind-nat]
 
 Copies node.toml and the certificates to /etc/raft-server, starts raft-server.service, and enables it.
 
-  --bootstrap  the first start of a new cluster; without it a new node waits until it is added
-  --replace    replace files in /etc/raft-server that differ; each is kept as NAME.~N~
+  --bootstrap   the first start of a new cluster; without it a new node waits until it is added
+  --replace     replace files in /etc/raft-server that differ, unless they are newer; each is kept as NAME.~N~
+  --behind-nat  the other nodes reach this machine at an address that it does not have itself
 TEXT
 }
 
@@ -26,6 +27,64 @@ fail() {
     exit 1
 }
 
+# The serial numbers that the lists in a file revoke, one a line.
+revoked_in() {
+    "$program" cert show --output json "$1" 2>/dev/null | grep -o '"revoked":\[[^]]*' | cut -d '[' -f 2 |
+        tr -d '"' | tr , '\n' | grep . || true
+}
+
+# When the certificates in a file were issued, the earliest first.
+issued_in() {
+    "$program" cert show --output json "$1" 2>/dev/null | grep -o '"valid_from_unix":[0-9]*' | cut -d : -f 2 | sort -n
+}
+
+# Whether a file would undo a revocation, a renewal or a change of authorities in the installed one.
+is_older() {
+    case $1 in *.pem) ;; *) return 1 ;; esac
+    if revoked_in "$configuration/$1" | grep -qvxF -e "$(revoked_in "$1")"; then return 0; fi
+    for end in head tail; do
+        own=$(issued_in "$1" | "$end" -n 1)
+        installed=$(issued_in "$configuration/$1" | "$end" -n 1)
+        if [ -n "$own" ] && [ -n "$installed" ] && [ "$own" -lt "$installed" ]; then return 0; fi
+    done
+    return 1
+}
+
+cluster_in() {
+    grep -s '^ *cluster_id' "$1" | grep -oE '[0-9a-fA-F]{32}' || true
+}
+
+check_installed_files() {
+    differing=
+    older=
+    for file in node.toml *.pem *.key; do
+        if [ ! -f "$file" ] || [ ! -e "$configuration/$file" ] || cmp -s "$file" "$configuration/$file"; then
+            continue
+        fi
+        differing="$differing $file"
+        say "$configuration/$file exists and differs"
+        # The files of another cluster are neither older nor newer.
+        if [ "$(cluster_in node.toml)" = "$(cluster_in "$configuration/node.toml")" ] && is_older "$file"; then
+            older="$older $file"
+        fi
+    done
+    [ -z "$older" ] || fail "nothing was installed: these files are older than the installed ones, and would undo" \
+        "a revocation or a renewal:$older. Copy them from $configuration to $PWD, with node.key if that differs;" \
+        "to go back on purpose, move them out of $configuration"
+    [ -z "$differing" ] || [ "$replace" = yes ] ||
+        fail "nothing was installed: if this is the right machine, add --replace to replace$differing"
+}
+
+# The flag has no effect on a node that has started before.
+check_first_start() {
+    if [ "$bootstrap" = yes ] && grep -qsx 'bootstrap none' "$data/IDENTITY"; then
+        fail "nothing was installed: this node has started without --bootstrap, and waits to be added to a cluster." \
+            "If that cluster exists, leave out the flag and use \`raft-server members add\` or \`members replace\`." \
+            "For a new cluster, run \`systemctl stop raft-server\`, move everything out of $data," \
+            "and run this script again"
+    fi
+}
+
 # Finds whatever stands in the way before anything is changed.
 check() {
     [ "$(id -u)" = 0 ] || fail "this needs root: run it with sudo"
@@ -36,12 +95,7 @@ check() {
     [ -x "$program" ] || program=/usr/local/bin/raft-server
     [ -x "$program" ] || fail "raft-server is neither in /usr/bin nor in /usr/local/bin: install it first"
 
-    for file in node.toml *.pem *.key; do
-        if [ -f "$file" ] && [ -e "$configuration/$file" ] && [ "$replace" = no ] &&
-            ! cmp -s "$file" "$configuration/$file"; then
-            fail "$configuration/$file exists and differs: if this is the right machine, add --replace"
-        fi
-    done
+    check_installed_files
 
     # The service has none of the variables of this shell.
     if ! findings=$(env -i "$program" check --config node.toml 2>&1); then
@@ -51,12 +105,17 @@ check() {
     printf '%s\n' "$findings" >&2
     case $findings in
     *"cannot be bound"*) fail "nothing was installed: is this the machine of this node, and are its ports free?" ;;
+    *"is no address of this machine"*)
+        [ "$behind_nat" = yes ] ||
+            fail "nothing was installed: is this the machine of this node? If so, add --behind-nat"
+        ;;
     esac
     data=$(printf '%s\n' "$findings" | sed -n 's/.* is valid: .* data in //p')
     case $data in
     "$PWD"/* | [!/]* | "") fail "data_dir in node.toml must be an absolute path outside of this directory" ;;
     /home/* | /root/* | /tmp/* | /var/tmp/*) fail "the service cannot see $data: choose another data_dir" ;;
     esac
+    check_first_start
 }
 
 add_user() {
@@ -126,10 +185,12 @@ start() {
 
 bootstrap=no
 replace=no
+behind_nat=no
 for argument in "$@"; do
     case $argument in
     --bootstrap) bootstrap=yes ;;
     --replace) replace=yes ;;
+    --behind-nat) behind_nat=yes ;;
     -h | --help) usage && exit 0 ;;
     *) say "unknown argument: $argument" && usage >&2 && exit 2 ;;
     esac

@@ -100,6 +100,11 @@ impl Failure {
         }
     }
 
+    /// The message, for a command that goes on.
+    pub(crate) fn into_message(self) -> String {
+        self.message
+    }
+
     /// Prints the message to stderr and returns the exit code. Names the `variables` that the command has
     /// values from if one of them may be the cause: nothing else shows that they override a file.
     pub(crate) fn report(&self, variables: &[String]) -> ExitCode {

@@ -10,11 +10,18 @@ fn status_as(stem: &str) -> String {
     format!("status --cert {stem}.pem --key {stem}.key")
 }
 
+/// Replaces the certificate and the key of a node.
+fn reissue(directory: &Directory, node: u64, flags: &str) {
+    for file in ["node.pem", "node.key"] {
+        std::fs::remove_file(directory.path(&format!("node-{node}/{file}"))).unwrap();
+    }
+    directory.succeed(&format!("cert node {node} --host 127.0.0.{node} {flags}"));
+}
+
 #[test]
 fn authority_of_clients_makes_no_node_at_any_port() {
     let mut directory = Directory::init("--nodes 127.0.0.1,127.0.0.2 --client-authority");
-    directory
-        .succeed("cert renew node-2/node.pem --authority client-authority --issued-by authority");
+    reissue(&directory, 2, "--authority client-authority");
     directory.write(
         "node-2/ca.pem",
         &(directory.read("authority/ca.pem") + &directory.read("client-authority/ca.pem")),
@@ -49,10 +56,6 @@ fn running_node_loads_a_renewal_a_revocation_and_a_further_authority_of_clients(
     directory.succeed("cert renew node-1/node.pem --valid-for 36h");
     let joined = |one, other| directory.read(one) + &directory.read(other);
     directory.write("node-1/client-ca.pem", &joined("client-authority/ca.pem", "next/ca.pem"));
-    directory.write(
-        "node-1/revoked.pem",
-        &joined("authority/revoked.pem", "client-authority/revoked.pem"),
-    );
     let is_refused = || directory.run("get a").2.contains("is revoked").then_some(());
     crate::process::poll::until_blocking(is_refused, || directory.read("node-1.log"));
     directory.succeed("get a --client client-web/client.toml");
@@ -82,4 +85,39 @@ fn authority_of_clients_makes_no_node_although_that_of_nodes_has_certified_it() 
         .succeed("cert renew node-1/node.pem node-2/node.pem --authority . --issued-by authority");
     directory.succeed("check node-1 node-2 --tls-ca root.pem");
     directory.fail("check node-1 node-2 --tls-ca root.pem --tls-client-ca ca.pem", UNTRUSTED);
+}
+
+/// Clients do not know the authority of clients, and so cannot refuse a chain that has it.
+#[test]
+fn authority_of_clients_that_is_no_root_is_warned_about() {
+    let mut directory = Directory::init("--nodes 127.0.0.1 --client-authority");
+    let key = KeyPair::from_pem(&directory.read("authority/ca.key")).unwrap();
+    let root = Issuer::from_ca_cert_pem(&directory.read("authority/ca.pem"), key).unwrap();
+    let mut below = CertificateParams::default();
+    below.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let below = below.signed_by(&KeyPair::generate().unwrap(), &root).unwrap();
+    let warning = "no independent root";
+    assert!(!directory.run("check node-1").2.contains(warning));
+    directory.write("node-1/client-ca.pem", &below.pem());
+    for check in ["check node-1", "check --config node-1/node.toml"] {
+        assert!(directory.run(check).2.contains(warning), "{check}");
+    }
+    directory.start(1);
+    directory.until_logged(1, warning);
+}
+
+#[test]
+fn renewal_keeps_nodes_and_clients_with_their_authorities() {
+    let directory = Directory::init("--nodes a --client-authority");
+    directory.succeed("cert renew node-1/node.pem admin/client.pem");
+    directory.fail("cert renew admin/client.pem --issued-by client-authority", "names a client");
+    directory.succeed("cert node 2 --authority client-authority");
+    for line in [
+        "node-2/node.pem",
+        "node-2/node.pem --issued-by client-authority",
+        "node-1/node.pem --authority client-authority --issued-by authority",
+    ] {
+        directory.fail(&format!("cert renew {line}"), "makes no nodes");
+    }
+    directory.succeed("check .");
 }

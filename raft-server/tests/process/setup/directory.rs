@@ -87,7 +87,11 @@ impl Directory {
 
     /// Starts a node for the first time.
     pub(super) fn start(&mut self, node: u64) {
-        let mut serve = self.command(&format!("serve --bootstrap --config node-{node}/node.toml"));
+        self.serve(node, "--bootstrap");
+    }
+
+    pub(super) fn serve(&mut self, node: u64, flags: &str) {
+        let mut serve = self.command(&format!("serve {flags} --config node-{node}/node.toml"));
         let log = capture(&self.path(&format!("node-{node}.log")));
         self.nodes.push(serve.stderr(log).spawn().unwrap());
     }

@@ -1,8 +1,10 @@
 //! `init`, and `check` of what it has written.
 
 use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
 
 use super::directory::Directory;
+use crate::process::cluster::BINARY;
 
 /// Scripts read the table of `status`, which therefore has no line and no column about certificates.
 #[test]
@@ -29,6 +31,26 @@ fn init_keeps_keys_private_and_overwrites_nothing() {
     directory.fail("cert ca", "authority/ca.key exists already");
     assert_eq!(directory.read("authority/ca.key"), key);
     directory.fail("init", "--nodes");
+}
+
+#[test]
+fn init_can_be_repeated_after_a_failed_write() {
+    let directory = Directory::init("--nodes a");
+    // The certificates fit into this limit, and the script does not.
+    let limited = "trap '' XFSZ; ulimit -f 4; exec \"$0\" init --nodes a --out again/cluster";
+    let mut shell = Command::new("sh");
+    let output =
+        shell.args(["-c", limited, BINARY]).current_dir(directory.path("")).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("cannot write"), "{output:?}");
+    assert!(!directory.path("again").exists());
+    directory.succeed("init --nodes a --out again/cluster");
+}
+
+#[test]
+fn advice_about_a_missing_host_keeps_the_other_hosts() {
+    let directory = Directory::init("--nodes a.example");
+    let text = directory.run("check node-1 --etcd-url https://b.example:1").2;
+    assert!(text.contains("--host a.example,b.example`"), "{text}");
 }
 
 #[test]

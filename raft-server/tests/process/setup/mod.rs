@@ -4,3 +4,5 @@ mod authorities;
 mod cert;
 mod directory;
 mod init;
+mod install_script;
+mod revocations;

@@ -1,13 +1,14 @@
 //! `raft-server check`: finds what a start would refuse, and starts nothing.
 
 use std::io::ErrorKind;
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::{SocketAddr, TcpListener, ToSocketAddrs, UdpSocket};
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use raft_storage::data_directory::wait_until_unlocked;
 
+use super::cert::TrustFiles;
 use super::check_files;
 use super::config_args::ConfigArgs;
 use crate::config::Config;
@@ -62,8 +63,11 @@ fn check_node(args: ConfigArgs) -> Result<String, Failure> {
     for warning in [certificate.usage_warning(), expiry, host].into_iter().flatten() {
         lines(format_args!("warning: {warning}"));
     }
+    for warning in TrustFiles::of(&config).read().dependent_authorities() {
+        lines(format_args!("warning: {warning}"));
+    }
     server::check_data(&config)?;
-    for warning in port_warnings(&config) {
+    for warning in port_warnings(&config).into_iter().chain(host_warning(&config)) {
         lines(format_args!("warning: {warning}"));
     }
     Ok(format!(
@@ -72,6 +76,24 @@ fn check_node(args: ConfigArgs) -> Result<String, Failure> {
         config.cluster,
         config.members.len(),
         config.data_dir.display()
+    ))
+}
+
+/// A warning if the other nodes look for this one on another machine. A node that binds all addresses starts there.
+fn host_warning(config: &Config) -> Option<String> {
+    let peer = &config.members.iter().find(|member| member.id == config.node.get())?.peer;
+    let is_local = |address: SocketAddr| {
+        // `port_warnings` covers the address that the node binds.
+        address.ip() == config.listen.peer.ip() || UdpSocket::bind((address.ip(), 0)).is_ok()
+    };
+    let reason = match peer.to_socket_addrs().map(|mut addresses| addresses.any(is_local)) {
+        Ok(true) => return None,
+        Ok(false) => "which is right only behind NAT".to_owned(),
+        Err(error) => format!("as far as it is known here: {error}"),
+    };
+    Some(format!(
+        "the peer address {peer} of node {} is no address of this machine, {reason}",
+        config.node
     ))
 }
 

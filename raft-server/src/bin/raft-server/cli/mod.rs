@@ -24,4 +24,5 @@ mod sourced;
 mod variables;
 mod verbs;
 
+pub(crate) use cert::{Trust, TrustFiles};
 pub(crate) use command::run;

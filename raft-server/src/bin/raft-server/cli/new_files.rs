@@ -36,12 +36,15 @@ impl NewFiles {
     /// Creates the files, and their directories with mode 0700. Fails if one of the files exists.
     pub(super) fn write(&self) -> Result<(), Failure> {
         self.check_absent()?;
-        for (done, (path, content, mode)) in self.0.iter().enumerate() {
-            let directory =
-                DirBuilder::new().recursive(true).mode(0o700).create(directory_of(path));
-            if let Err(error) = directory.and_then(|()| create(path, content, *mode)) {
-                for (written, ..) in &self.0[..done] {
-                    let _ = fs::remove_file(written);
+        let mut created = Vec::new();
+        for (path, content, mode) in &self.0 {
+            let written = create_directories(directory_of(path), &mut created)
+                .and_then(|()| publish(path, content, *mode))
+                .inspect(|()| created.push(path.clone()))
+                .and_then(|()| sync_directory_of(path));
+            if let Err(error) = written {
+                for path in created.iter().rev() {
+                    let _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
                 }
                 return Err(unwritable(path, &error));
             }
@@ -50,18 +53,52 @@ impl NewFiles {
     }
 }
 
+/// Creates a directory and those above it, and adds the new ones to `created`.
+fn create_directories(directory: &Path, created: &mut Vec<PathBuf>) -> io::Result<()> {
+    let missing = directory.ancestors().take_while(|it| !it.as_os_str().is_empty() && !it.exists());
+    for directory in missing.collect::<Vec<_>>().into_iter().rev() {
+        match DirBuilder::new().mode(0o700).create(directory) {
+            Ok(()) => created.push(directory.to_owned()),
+            Err(_) if directory.is_dir() => {}
+            Err(error) => return Err(error),
+        }
+        sync_directory_of(directory)?;
+    }
+    Ok(())
+}
+
+/// Creates a file that is complete from the moment at which it has its name.
+fn publish(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
+    let temporary = temporary_for(path);
+    create(&temporary, content, mode)?;
+    // A link overwrites nothing, but some file systems have none.
+    let published = fs::hard_link(&temporary, path).or_else(|error| {
+        if path.symlink_metadata().is_ok() { Err(error) } else { fs::rename(&temporary, path) }
+    });
+    let _ = fs::remove_file(&temporary);
+    published
+}
+
+fn temporary_for(path: &Path) -> PathBuf {
+    let mut temporary = path.as_os_str().to_owned();
+    temporary.push(format!(".{:08x}.new", fastrand::u32(..)));
+    temporary.into()
+}
+
+fn sync_directory_of(path: &Path) -> io::Result<()> {
+    File::open(directory_of(path))?.sync_all()
+}
+
 /// Replaces a file atomically by one with the same owner and mode, or creates it. A symbolic link keeps leading
 /// to it.
 pub(super) fn replace(path: &Path, content: &str) -> Result<(), Failure> {
     let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
-    let mut temporary = target.clone().into_os_string();
-    temporary.push(format!(".{:08x}.new", fastrand::u32(..)));
-    let temporary = PathBuf::from(temporary);
+    let temporary = temporary_for(&target);
     let file =
         create(&temporary, content.as_bytes(), PUBLIC).map_err(|it| unwritable(path, &it))?;
     let replaced = adopt_owner(&file, &target)
         .and_then(|()| fs::rename(&temporary, &target))
-        .and_then(|()| File::open(directory_of(&target))?.sync_all());
+        .and_then(|()| sync_directory_of(&target));
     replaced.map_err(|error| {
         let _ = fs::remove_file(&temporary);
         unwritable(path, &error)

@@ -6,13 +6,24 @@ use raft_transport_quic::tls::TlsLoader;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
+use crate::cli::{Trust, TrustFiles};
+
 /// The time between two looks at the files.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time after which the same warning is logged again.
 const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// Renews the certificate of the node whenever its files have changed.
-pub(super) async fn renew(mut loader: TlsLoader) {
+pub(super) fn renew(loader: TlsLoader, files: TrustFiles) -> impl Future<Output = ()> {
+    // Now, and not when the task first runs: this is what the loader has read.
+    let trust = files.read();
+    for warning in trust.dependent_authorities() {
+        tracing::warn!("{warning}");
+    }
+    watch(loader, files, trust)
+}
+
+async fn watch(mut loader: TlsLoader, files: TrustFiles, mut trust: Trust) {
     let mut looks = interval(LOOK_INTERVAL);
     // Two looks are to find the same files a second apart, also after a pause of the process.
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -20,15 +31,24 @@ pub(super) async fn renew(mut loader: TlsLoader) {
     loop {
         looks.tick().await;
         // A file on a network may take its time.
+        let files = files.clone();
         let looked = spawn_blocking(move || {
-            let renewed = loader.look();
+            let renewed = loader.look().map(|loaded| loaded.map(|()| files.read()));
             (loader, renewed)
         });
         // It does not panic, and is aborted only when the process ends.
         let Ok((same, renewed)) = looked.await else { return };
         loader = same;
         match renewed {
-            Some(Ok(())) => tracing::info!("loaded the renewed certificates"),
+            Some(Ok(loaded)) => {
+                for warning in
+                    loaded.lost_lists(&trust).into_iter().chain(loaded.dependent_authorities())
+                {
+                    tracing::warn!("{warning}");
+                }
+                trust = loaded;
+                tracing::info!("loaded the renewed certificates");
+            }
             Some(Err(error)) => tracing::error!(
                 "the changed files of the certificates cannot be used, and the earlier ones stay in use: \
                  {error}"

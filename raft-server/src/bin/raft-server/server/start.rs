@@ -21,6 +21,7 @@ use super::moved_members::MovedMembers;
 use super::open::Opened;
 use super::run::{Http, Server};
 use super::{certificates, cluster_mark, etcd_port, insights, snapshots};
+use crate::cli::TrustFiles;
 use crate::config::{Config, Member};
 use crate::console::NodeConsole;
 use crate::exit::{Exit, Failure};
@@ -38,7 +39,7 @@ pub(crate) async fn start(
 ) -> Result<Option<Server>, Failure> {
     let loader = identity::load(&config).map_err(|error| Failure::new(Exit::Config, error))?;
     let tls = loader.identity().clone();
-    tokio::spawn(certificates::renew(loader));
+    tokio::spawn(certificates::renew(loader, TrustFiles::of(&config)));
     let watched = Arc::<OnceLock<Watched>>::default();
     let http = match config.listen.http {
         Some(address) => {

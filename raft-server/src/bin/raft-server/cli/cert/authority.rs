@@ -15,6 +15,7 @@ use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject;
 
 use super::certificate::Certificate;
+use super::cluster_directory::ClusterDirectory;
 use super::host::Host;
 use super::pem;
 use super::revocations::Revocations;
@@ -30,7 +31,7 @@ pub(crate) const REVOKED_FILE: &str = "revoked.pem";
 const KEY_FILE: &str = "ca.key";
 const ISSUED_DIRECTORY: &str = "issued";
 /// What precedes the cluster id in the organizational unit of an authority.
-const CLUSTER_UNIT: &str = "cluster ";
+pub(super) const CLUSTER_UNIT: &str = "cluster ";
 
 /// An authority with its private key.
 pub(crate) struct Authority {
@@ -47,7 +48,7 @@ pub(crate) struct Request {
 }
 
 impl Authority {
-    /// Makes an authority, and adds its files to `files`.
+    /// Makes an authority, and adds its certificate and key to `files`. The caller adds the revocation lists.
     pub(crate) fn create(
         directory: &Path,
         (name, cluster): (&str, ClusterId),
@@ -67,10 +68,7 @@ impl Authority {
         let certificate = Certificate::parse(directory, der)?;
         files.add(directory.join(KEY_FILE), key.serialize_pem(), PRIVATE);
         files.add(directory.join(AUTHORITY_FILE), certificate.pem(), PUBLIC);
-        let authority =
-            Self { directory: directory.to_owned(), certificate, issuer: Issuer::new(params, key) };
-        files.add(authority.revoked_path(), authority.empty_revocation_list()?, PUBLIC);
-        Ok(authority)
+        Ok(Self { directory: directory.to_owned(), certificate, issuer: Issuer::new(params, key) })
     }
 
     /// Reads an authority. Its `ca.pem` may contain further certificates.
@@ -130,15 +128,17 @@ impl Authority {
         revocations.signed_by(&self.certificate, &self.issuer).map_err(not_made)
     }
 
-    pub(super) fn revoked_path(&self) -> PathBuf {
+    pub(crate) fn revoked_path(&self) -> PathBuf {
         self.directory.join(REVOKED_FILE)
     }
 
-    /// The cluster for which it was made, unless another program has made it.
-    pub(super) fn cluster(&self) -> Option<ClusterId> {
-        let fields = self.certificate.fields();
-        let mut units = fields.subject().iter_organizational_unit();
-        units.find_map(|unit| cluster_id(unit.as_str().ok()?.strip_prefix(CLUSTER_UNIT)?).ok())
+    pub(super) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// The other authorities of its cluster, and the nodes and clients beside it.
+    pub(super) fn surroundings(&self) -> ClusterDirectory {
+        ClusterDirectory::around(&self.directory, self.certificate.cluster())
     }
 
     /// Issues a certificate with a new key, and adds `STEM.pem` and `STEM.key` to `files`.
@@ -150,9 +150,10 @@ impl Authority {
     ) -> Result<Certificate, Failure> {
         let key = KeyPair::generate().map_err(not_made)?;
         let certificate = self.certify(request, &key)?;
+        // The copy comes first, so that a crash leaves no certificate that `revoke` does not find.
+        self.record(&certificate, files);
         files.add(stem.with_extension("key"), key.serialize_pem(), PRIVATE);
         files.add(stem.with_extension("pem"), self.chain_pem(&certificate), PUBLIC);
-        self.record(&certificate, files);
         Ok(certificate)
     }
 
@@ -196,8 +197,7 @@ impl Authority {
 
     /// A certificate, followed by that of this authority if it is an intermediate one.
     pub(super) fn chain_pem(&self, certificate: &Certificate) -> String {
-        let fields = self.certificate.fields();
-        let is_root = fields.subject().as_raw() == fields.issuer().as_raw();
+        let is_root = self.certificate.is_root();
         if is_root { certificate.pem() } else { certificate.pem() + &self.certificate.pem() }
     }
 
@@ -210,24 +210,36 @@ impl Authority {
         }
     }
 
-    /// The certificates of which it has copies.
+    /// The certificates that it has issued, as far as it has copies.
     pub(super) fn issued(&self) -> Result<Vec<Certificate>, Failure> {
-        let directory = self.directory.join(ISSUED_DIRECTORY);
-        if !directory.exists() {
-            return Ok(Vec::new());
-        }
-        let unreadable = |error| pem::unusable(&directory, format_args!("cannot be read: {error}"));
-        let mut found = Vec::new();
-        for entry in std::fs::read_dir(&directory).map_err(unreadable)? {
-            let path = entry.map_err(unreadable)?.path();
-            if path.extension().is_some_and(|extension| extension == "pem") {
-                found.push(Certificate::read(&path)?);
-            }
-        }
+        let mut found = copies(&self.directory)?;
         found.retain(|certificate| certificate.is_issued_by(&self.certificate));
-        found.sort_by_cached_key(Certificate::expires);
         Ok(found)
     }
+}
+
+/// Whether a directory is that of an authority, whose key may have been taken away.
+pub(super) fn is_authority_directory(directory: &Path) -> bool {
+    directory.join(KEY_FILE).exists() || directory.join(ISSUED_DIRECTORY).is_dir()
+}
+
+/// The copies in the directory of an authority: what it has issued, and what it has renewed of other authorities.
+pub(super) fn copies(authority: &Path) -> Result<Vec<Certificate>, Failure> {
+    let directory = authority.join(ISSUED_DIRECTORY);
+    if !directory.exists() {
+        return Ok(Vec::new());
+    }
+    let unreadable = |error| pem::unusable(&directory, format_args!("cannot be read: {error}"));
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(&directory).map_err(unreadable)? {
+        let path = entry.map_err(unreadable)?.path();
+        let is_empty = path.metadata().is_ok_and(|file| file.len() == 0);
+        if path.extension().is_some_and(|extension| extension == "pem") && !is_empty {
+            found.push(Certificate::read(&path)?);
+        }
+    }
+    found.sort_by_cached_key(Certificate::expires);
+    Ok(found)
 }
 
 /// A random cluster id.

@@ -3,10 +3,12 @@
 use std::net::IpAddr;
 use std::path::Path;
 
+use raft_core::ClusterId;
 use raft_transport_quic::tls::PeerIdentity;
 use time::OffsetDateTime;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
+use super::authority::{CLUSTER_UNIT, cluster_id};
 use super::host::Host;
 use super::pem;
 use crate::exit::Failure;
@@ -97,6 +99,19 @@ impl Certificate {
         let (own, authority) = (self.fields(), authority.fields());
         own.issuer().as_raw() == authority.subject().as_raw()
             && own.verify_signature(Some(authority.public_key())).is_ok()
+    }
+
+    /// Whether it is its own issuer.
+    pub(super) fn is_root(&self) -> bool {
+        let fields = self.fields();
+        fields.subject().as_raw() == fields.issuer().as_raw()
+    }
+
+    /// The cluster for which an authority was made, unless another program has made it.
+    pub(super) fn cluster(&self) -> Option<ClusterId> {
+        let fields = self.fields();
+        let mut units = fields.subject().iter_organizational_unit();
+        units.find_map(|unit| cluster_id(unit.as_str().ok()?.strip_prefix(CLUSTER_UNIT)?).ok())
     }
 
     pub(super) fn has_key_of(&self, other: &Self) -> bool {

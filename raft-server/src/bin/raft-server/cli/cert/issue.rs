@@ -10,7 +10,9 @@ use super::authority::{
     AUTHORITY_FILE, Authority, REVOKED_FILE, Request, cluster_id, new_cluster_id,
 };
 use super::certificate::Certificate;
+use super::cluster_directory::CLIENT_AUTHORITY_DIRECTORY;
 use super::host::Host;
+use super::lists::Lists;
 use super::pem;
 use crate::cli::client_file::ClientFile;
 use crate::cli::lifetime::{self, Lifetime};
@@ -18,9 +20,6 @@ use crate::cli::new_files::{NewFiles, PUBLIC};
 use crate::cli::output::print_text;
 use crate::exit::{Exit, Failure};
 use crate::stderr::lines;
-
-/// Where `init` puts the authority of clients, beside that of nodes.
-pub(crate) const CLIENT_AUTHORITY_DIRECTORY: &str = "client-authority";
 
 #[derive(Args, Debug)]
 pub(crate) struct AuthorityArgs {
@@ -94,6 +93,9 @@ pub(super) fn authority(args: AuthorityArgs) -> Result<(), Failure> {
     let mut files = NewFiles::default();
     let authority =
         Authority::create(&args.out, (&args.name, cluster), args.valid_for, &mut files)?;
+    let lists =
+        authority.empty_revocation_list()? + &authority.surroundings().current_lists().pem();
+    files.add(authority.revoked_path(), lists, PUBLIC);
     files.write()?;
     print_text(&format!(
         "{}: an authority for cluster {cluster}, valid until {}\n\
@@ -116,7 +118,7 @@ pub(super) fn client(args: ClientArgs) -> Result<(), Failure> {
     let out = args.out.unwrap_or_else(|| format!("client-{}", args.name).into());
     let mut files = NewFiles::default();
     if let Some(like) = &args.like {
-        copy_client_file(like, &out, &mut files)?;
+        copy_client_file(like, &authority, &out, &mut files)?;
     }
     let holder = PeerIdentity::Client { cluster, name: args.name };
     let request = Request { holder, hosts: Vec::new(), lifetime: args.issue.valid_for };
@@ -138,10 +140,11 @@ pub(super) fn client(args: ClientArgs) -> Result<(), Failure> {
 impl IssueArgs {
     fn open(&self) -> Result<(Authority, ClusterId), Failure> {
         let authority = Authority::open(&self.authority.path)?;
-        let cluster = self.cluster_id.or_else(|| authority.cluster()).ok_or_else(|| {
-            let remedy = "names no cluster: add --cluster-id with the cluster_id of the nodes";
-            pem::unusable(&self.authority.path.join(AUTHORITY_FILE), remedy)
-        })?;
+        let cluster =
+            self.cluster_id.or_else(|| authority.certificate().cluster()).ok_or_else(|| {
+                let remedy = "names no cluster: add --cluster-id with the cluster_id of the nodes";
+                pem::unusable(&self.authority.path.join(AUTHORITY_FILE), remedy)
+            })?;
         Ok((authority, cluster))
     }
 }
@@ -164,16 +167,20 @@ fn write(
     ))
 }
 
-fn copy_client_file(like: &Path, out: &Path, files: &mut NewFiles) -> Result<(), Failure> {
+fn copy_client_file(
+    like: &Path,
+    authority: &Authority,
+    out: &Path,
+    files: &mut NewFiles,
+) -> Result<(), Failure> {
     let like = ClientFile::read(like).map_err(|error| Failure::new(Exit::Config, error))?;
     let authorities: String =
         Certificate::read_all(&like.ca)?.iter().map(Certificate::pem).collect();
     files.add(out.join(AUTHORITY_FILE), authorities, PUBLIC);
     if let Some(path) = &like.crl {
-        let lists =
-            pem::read(path)?.into_iter().filter(|block| block.label == pem::REVOCATION_LIST);
-        let lists: String = lists.map(|block| pem::encode(&block.label, &block.contents)).collect();
-        files.add(out.join(REVOKED_FILE), lists, PUBLIC);
+        let mut lists = Lists::read(path)?;
+        lists.add_all(&authority.surroundings().current_lists());
+        files.add(out.join(REVOKED_FILE), lists.pem(), PUBLIC);
     }
     let file = ClientFile {
         endpoints: like.endpoints,

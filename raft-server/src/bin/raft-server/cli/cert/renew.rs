@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use rcgen::SubjectPublicKeyInfo;
 
-use super::authority::{AUTHORITY_FILE, Authority, REVOKED_FILE, Request};
+use super::authority::{AUTHORITY_FILE, Authority, REVOKED_FILE, Request, copies};
 use super::certificate::Certificate;
+use super::cluster_directory::ClusterDirectory;
 use super::host::Host;
 use super::issue::AuthorityDirectory;
 use super::pem;
@@ -44,46 +45,52 @@ pub(super) fn run(args: &RenewArgs) -> Result<(), Failure> {
         ));
     }
     let authority = Authority::open(&args.authority.path)?;
-    let _lock = authority.lock()?;
-    let issuers = Issuers::read(args, &authority)?;
+    let around = authority.surroundings();
+    let _locks = (around.lock(), authority.lock()?);
+    let issuers = Issuers::read(args, &authority, around)?;
     let mut renewals = Vec::new();
     for path in &args.files {
-        let earlier = issuers.renewable(path)?;
-        renewals.push((path, renewed(path, &earlier, &authority, args)?, earlier));
+        let (earlier, signer) = issuers.renewable(path)?;
+        let signer = Authority::open(signer)?;
+        renewals.push((path, renewed(path, &earlier, &signer, args)?, earlier, signer));
     }
-    for (path, renewed, earlier) in renewals {
+    for (path, renewed, earlier, signer) in renewals {
         let mut copies = NewFiles::default();
-        authority.record(&renewed, &mut copies);
-        if earlier.is_issued_by(authority.certificate()) {
-            authority.record(&earlier, &mut copies);
-        }
+        signer.record(&renewed, &mut copies);
+        signer.record(&earlier, &mut copies);
         copies.write()?;
-        new_files::replace(path, &authority.chain_pem(&renewed))?;
-        authority.warn_if_outlasted(&renewed);
-        let end = lifetime::expiry(renewed.expires());
-        print_text(&format!("{}: {}, valid until {end}", path.display(), renewed.name()))?;
+        new_files::replace(path, &signer.chain_pem(&renewed))?;
+        signer.warn_if_outlasted(&renewed);
+        let (end, by) = (lifetime::expiry(renewed.expires()), signer.directory().display());
+        let (path, name) = (path.display(), renewed.name());
+        print_text(&format!("{path}: {name}, valid until {end}, issued by {by}"))?;
     }
     Ok(())
 }
 
-/// The authorities whose certificates may be renewed, each with what it has revoked.
-struct Issuers(Vec<(Certificate, Revocations)>);
+/// The authorities whose certificates may be renewed.
+struct Issuers {
+    /// That of `--authority`, and then those of `--issued-by`, each with its directory.
+    named: Vec<(PathBuf, Certificate)>,
+    around: ClusterDirectory,
+}
 
 impl Issuers {
-    fn read(args: &RenewArgs, authority: &Authority) -> Result<Self, Failure> {
-        let own = authority.certificate();
-        let mut found = vec![(own.clone(), Revocations::read(&authority.revoked_path(), own)?)];
+    fn read(
+        args: &RenewArgs,
+        authority: &Authority,
+        around: ClusterDirectory,
+    ) -> Result<Self, Failure> {
+        let mut named = vec![(authority.directory().to_owned(), authority.certificate().clone())];
         if let Some(directory) = &args.issued_by {
-            for other in Certificate::read_all(&directory.join(AUTHORITY_FILE))? {
-                let revocations = Revocations::read(&directory.join(REVOKED_FILE), &other)?;
-                found.push((other, revocations));
-            }
+            let others = Certificate::read_all(&directory.join(AUTHORITY_FILE))?;
+            named.extend(others.into_iter().map(|other| (directory.clone(), other)));
         }
-        Ok(Self(found))
+        Ok(Self { named, around })
     }
 
-    /// The certificate in a file, if one of these authorities has issued it and not revoked it.
-    fn renewable(&self, path: &Path) -> Result<Certificate, Failure> {
+    /// The certificate in a file, and the directory of the authority that is to renew it.
+    fn renewable(&self, path: &Path) -> Result<(Certificate, &Path), Failure> {
         let certificate = Certificate::read(path)?;
         if pem::read(path)?.iter().any(|block| block.label != pem::CERTIFICATE) {
             return Err(pem::unusable(
@@ -91,21 +98,68 @@ impl Issuers {
                 "also contains a key or other data: move that to a file of its own",
             ));
         }
-        match self.0.iter().find(|(issuer, _)| certificate.is_issued_by(issuer)) {
-            None => Err(pem::unusable(
+        let chosen = &self.named[0];
+        let is_of_clients = |authority: &Certificate| self.around.is_of_clients(authority);
+        let has_issued = |(_, it): &&(PathBuf, Certificate)| certificate.is_issued_by(it);
+        // The authorities of nodes and of clients stand in for each other. A successor does so only on request.
+        let counterpart = self.around.authorities.iter().find(has_issued);
+        let counterpart =
+            counterpart.filter(|(_, it)| is_of_clients(it) != is_of_clients(&chosen.1));
+        let named = self.named.iter().find(has_issued).map(|issuer| (issuer, chosen));
+        let Some((issuer, signer)) = named.or_else(|| counterpart.map(|it| (it, it))) else {
+            return Err(pem::unusable(
                 path,
                 format_args!(
-                    "is of another authority ({}): name that one with --authority, or with --issued-by to move \
-                     the certificate to this one",
+                    "is of another authority ({}): name that one with --authority; --issued-by is for \
+                     replacing an authority",
                     certificate.fields().issuer()
                 ),
-            )),
-            Some((_, revocations)) if revocations.contains(&certificate) => Err(pem::unusable(
-                path,
-                "is revoked, and a renewal would keep its key: issue a new one with `cert node` or `cert client`",
-            )),
-            Some(_) => Ok(certificate),
+            ));
+        };
+        let is_node = certificate.holder().is_some_and(|holder| holder.node().is_some());
+        if is_node && (is_of_clients(&issuer.1) || is_of_clients(&signer.1)) {
+            let fault = "names a node, and an authority of clients makes no nodes: renew or issue it with \
+                         the authority of the nodes alone";
+            return Err(pem::unusable(path, fault));
         }
+        if !is_node && issuer.1 != signer.1 && self.around.is_of_nodes(&signer.1) {
+            let fault = format_args!(
+                "names a client, and the nodes refuse clients of {}: leave out --issued-by, or name an \
+                 authority of clients with --authority",
+                signer.0.display()
+            );
+            return Err(pem::unusable(path, fault));
+        }
+        self.check_key(path, &certificate, [issuer, signer])?;
+        Ok((certificate, &signer.0))
+    }
+
+    /// Refuses a key for which any of the authorities has revoked a certificate.
+    fn check_key(
+        &self,
+        path: &Path,
+        certificate: &Certificate,
+        involved: [&(PathBuf, Certificate); 2],
+    ) -> Result<(), Failure> {
+        for entry in self.named.iter().chain(&self.around.authorities) {
+            let (directory, authority) = entry;
+            let mut of_key = copies(directory)?;
+            of_key.push(certificate.clone());
+            of_key.retain(|it| it.has_key_of(certificate) && it.is_issued_by(authority));
+            if of_key.is_empty() && !involved.contains(&entry) {
+                continue;
+            }
+            let revocations = Revocations::read(&directory.join(REVOKED_FILE), authority)?;
+            if of_key.iter().any(|it| revocations.contains(it)) {
+                let fault = format_args!(
+                    "has a key that is revoked in {}, and a renewal would keep it: issue a new one with \
+                     `cert node` or `cert client`",
+                    directory.display()
+                );
+                return Err(pem::unusable(path, fault));
+            }
+        }
+        Ok(())
     }
 }
 

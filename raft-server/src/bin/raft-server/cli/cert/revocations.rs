@@ -25,19 +25,41 @@ pub(super) struct Revocations {
 }
 
 impl Revocations {
-    /// Reads all lists of an authority in a file, which need not exist.
+    /// Reads all lists of an authority in a file. Only the authority of another program may have none yet.
     pub(super) fn read(path: &Path, authority: &Certificate) -> Result<Self, Failure> {
         let mut found = Self::default();
-        if matches!(path.try_exists(), Ok(false)) {
-            return Ok(found);
+        if !matches!(path.try_exists(), Ok(false)) {
+            found.include(path, authority)?;
         }
+        if found.number == BigUint::default() && authority.cluster().is_some() {
+            let fault = "is missing or lacks the list of its authority, so that what is revoked is unknown: \
+                         restore it from a backup, or from the tls_crl file of a node";
+            return Err(pem::unusable(path, fault));
+        }
+        Ok(found)
+    }
+
+    /// Adds the lists of the authority in a copy of the file, which may be ahead of a restored one.
+    pub(super) fn include_copy(
+        &mut self,
+        path: &Path,
+        authority: &Certificate,
+    ) -> Result<(), Failure> {
+        let mut copy = Self::default();
+        copy.include(path, authority)?;
+        self.revoked.extend(copy.revoked);
+        self.number = copy.number.max(self.number.clone());
+        Ok(())
+    }
+
+    fn include(&mut self, path: &Path, authority: &Certificate) -> Result<(), Failure> {
         let own = authority.fields();
         for block in pem::read(path)? {
             let (_, list) = CertificateRevocationList::from_der(&block.contents).map_err(|_| {
                 pem::unusable(path, "contains something else than revocation lists")
             })?;
             if list.issuer().as_raw() != own.subject().as_raw() {
-                found.others += &pem::encode(&block.label, &block.contents);
+                self.others += &pem::encode(&block.label, &block.contents);
                 continue;
             }
             if list.verify_signature(own.public_key()).is_err() {
@@ -46,12 +68,12 @@ impl Revocations {
                     "has a list in the name of this authority that it has not signed",
                 ));
             }
-            found.number = found.number.max(list.crl_number().cloned().unwrap_or_default());
+            self.number = self.number.clone().max(list.crl_number().cloned().unwrap_or_default());
             for entry in list.iter_revoked_certificates() {
-                found.revoked.insert(entry.serial().clone(), entry.revocation_date.to_datetime());
+                self.revoked.insert(entry.serial().clone(), entry.revocation_date.to_datetime());
             }
         }
-        Ok(found)
+        Ok(())
     }
 
     pub(super) fn contains(&self, certificate: &Certificate) -> bool {

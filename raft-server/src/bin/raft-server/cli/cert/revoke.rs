@@ -5,14 +5,18 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args};
 use raft_transport_quic::tls::PeerIdentity;
 
-use super::authority::Authority;
+use super::authority::{Authority, copies};
 use super::certificate::Certificate;
+use super::cluster_directory::ClusterDirectory;
 use super::issue::AuthorityDirectory;
+use super::lists::Lists;
 use super::pem;
 use super::revocations::Revocations;
 use crate::cli::new_files;
 use crate::cli::output::print_text;
 use crate::exit::Failure;
+use crate::printable::one_line;
+use crate::stderr::lines;
 
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("revoked").required(true).multiple(true)))]
@@ -30,28 +34,83 @@ pub(crate) struct RevokeArgs {
     authority: AuthorityDirectory,
 }
 
-/// Extends `revoked.pem` in the directory of the authority, or writes it.
+/// Extends `revoked.pem` in the directory of the authority, and gives the current lists of all authorities of the
+/// cluster to that file and to its copies: whichever of them goes to a node, no revocation is lost.
 pub(super) fn run(args: &RevokeArgs) -> Result<(), Failure> {
     let authority = Authority::open(&args.authority.path)?;
-    let _lock = authority.lock()?;
+    let around = authority.surroundings();
+    let _locks = (around.lock(), authority.lock()?);
     let path = authority.revoked_path();
     let mut revocations = Revocations::read(&path, authority.certificate())?;
+    for (copy, _) in around.list_files() {
+        if let Err(failure) = revocations.include_copy(&copy, authority.certificate()) {
+            warn(failure);
+        }
+    }
     let mut text = String::new();
-    for certificate in selected(args, &authority)? {
+    let selected = selected(args, &authority)?;
+    for certificate in &selected {
         let state =
-            if revocations.contains(&certificate) { "was revoked before" } else { "is revoked" };
+            if revocations.contains(certificate) { "was revoked before" } else { "is revoked" };
         text += &format!(
             "{} with the serial number {} {state}\n",
             certificate.name(),
             certificate.serial()
         );
-        revocations.add(&certificate);
+        revocations.add(certificate);
     }
     new_files::replace(&path, &authority.sign(&revocations)?)?;
+    let mut current = Lists::read(&path)?;
+    current.add_all(&around.current_lists());
+    new_files::replace(&path, &current.pem())?;
+    for (copy, earlier) in around.list_files() {
+        let mut lists = earlier.clone();
+        lists.add_all(&current);
+        if lists != earlier
+            && let Err(failure) = new_files::replace(&copy, &lists.pem())
+        {
+            warn(failure);
+        }
+    }
+    warn_of_other_authorities(&authority, &around, &selected, &current);
     print_text(&format!(
-        "{text}this takes effect when {} is in the tls_crl file of every node",
+        "{text}this takes effect when {} is the tls_crl file of every node",
         path.display()
     ))
+}
+
+/// A fault in the files of others does not hold up a revocation.
+fn warn(failure: Failure) {
+    lines(format_args!("warning: {}", failure.into_message()));
+}
+
+/// Names the certificates that other authorities have issued for the revoked keys, and have not revoked.
+fn warn_of_other_authorities(
+    authority: &Authority,
+    around: &ClusterDirectory,
+    revoked: &[Certificate],
+    current: &Lists,
+) {
+    let directories = around.authorities.iter().map(|(directory, _)| directory.as_path());
+    let directories = directories.chain([authority.directory()]);
+    let mut valid: Vec<_> = directories.flat_map(|it| copies(it).map_err(warn)).flatten().collect();
+    valid.retain(|it| revoked.iter().any(|other| other.has_key_of(it)) && !current.contains(it));
+    valid.sort();
+    valid.dedup();
+    for certificate in valid {
+        let issuer = around.authorities.iter().find(|(_, it)| certificate.is_issued_by(it));
+        let remedy = issuer.map_or_else(
+            || "revoke it there too".to_owned(),
+            |(directory, _)| format!("revoke it too, with --authority {}", directory.display()),
+        );
+        let warning = one_line(format_args!(
+            "{} has a certificate for the same key from {}, which nodes accept while they trust that \
+             authority: {remedy}",
+            certificate.name(),
+            certificate.fields().issuer()
+        ));
+        lines(format_args!("warning: {warning}"));
+    }
 }
 
 /// The certificates that the arguments name, each once.
@@ -82,7 +141,7 @@ fn selected(args: &RevokeArgs, authority: &Authority) -> Result<Vec<Certificate>
         let found: Vec<_> = issued.iter().filter(is_wanted).cloned().collect();
         if found.is_empty() {
             let fault = format_args!(
-                "has no copy of a certificate of {wanted}: name the file of the certificate"
+                "has no copy of a certificate of {wanted}: name its authority with --authority, or its file"
             );
             return Err(pem::unusable(&args.authority.path, fault));
         }

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use raft_core::ClusterId;
 use raft_transport_quic::tls::{TlsIdentity, TlsLoader};
 
 use super::findings::Findings;
-use crate::cli::cert::{Certificate, Host};
+use crate::cli::cert::{Certificate, Host, REVOKED_FILE, TrustFiles};
 use crate::cli::client_file::ClientFile;
 use crate::config::{self, Config, Settings};
 use crate::exit::{Exit, Failure};
@@ -84,6 +85,9 @@ impl Files {
         findings.warn(warnings.iter().map(ToString::to_string));
         findings.warn(config.tls.key_warning().into_iter().chain(etcd_host_warning(&config)));
         let loaded = identity::load(&config);
+        let trust = TrustFiles::of(&config);
+        findings.warn(trust.read().dependent_authorities());
+        findings.problems.extend(stale_lists(path, &trust, config.cluster));
         self.nodes.push(Node { path: path.to_owned(), config, rights });
         self.add_holder(path, &loaded.map_err(|error| error.to_string())?, findings);
         Ok(())
@@ -92,11 +96,17 @@ impl Files {
     fn read_client(&mut self, path: &Path, findings: &mut Findings) -> Result<(), String> {
         let file = ClientFile::read(path).map_err(|error| error.to_string())?;
         findings.warn(file.tls_files().key_warning());
-        self.add_holder(
-            path,
-            &TlsLoader::load(file.tls_files(), file.crl).map_err(one_line)?,
-            findings,
-        );
+        let loader = TlsLoader::load(file.tls_files(), file.crl.clone()).map_err(one_line)?;
+        let trust = TrustFiles { ca: file.ca, client_ca: None, lists: file.crl };
+        // A client need not check nodes against a list.
+        if trust.lists.is_some() {
+            findings.problems.extend(stale_lists(
+                path,
+                &trust,
+                loader.identity().identity().cluster(),
+            ));
+        }
+        self.add_holder(path, &loader, findings);
         Ok(())
     }
 
@@ -105,6 +115,16 @@ impl Files {
         findings.warn(tls.usage_warning().into_iter().chain(tls.expiry_warning(SystemTime::now())));
         self.holders.push(Holder { path: path.to_owned(), tls });
     }
+}
+
+/// A problem if an authority beside the directory of a node or client has revoked more than its lists have.
+fn stale_lists(path: &Path, files: &TrustFiles, cluster: ClusterId) -> Option<String> {
+    let current = files.read().ahead(path.parent()?, cluster)?.join(REVOKED_FILE);
+    let (path, current) = (path.display(), current.display());
+    Some(files.lists.as_ref().map_or_else(
+        || format!("{path} has no tls_crl, and accepts what {current} revokes: name a copy of that file"),
+        |lists| format!("{} is stale, and lacks revocations: replace it by {current}", lists.display()),
+    ))
 }
 
 /// A file itself, or the files of nodes and clients in a directory and in those directly below it.
@@ -137,9 +157,13 @@ pub(crate) fn etcd_host_warning(config: &Config) -> Option<String> {
     let address = config.services.client_urls.first()?.strip_prefix("https://")?;
     let host: Host = address.rsplit_once(':')?.0.parse().ok()?;
     let path = &config.tls.certificate;
-    let is_named = Certificate::read(path).ok()?.hosts().iter().any(|name| name.covers(&host));
+    let hosts = Certificate::read(path).ok()?.hosts();
+    let is_named = hosts.iter().any(|name| name.covers(&host));
     (!is_named).then(|| {
         let path = path.display();
-        format!("{path} does not name {host}, so that clients of etcd refuse it there: `raft-server cert renew {path} --host {host}`")
+        let all: Vec<_> = hosts.iter().chain([&host]).map(ToString::to_string).collect();
+        let all = all.join(",");
+        let all = if all.contains('*') { format!("'{all}'") } else { all };
+        format!("{path} does not name {host}, so that clients of etcd refuse it there: `raft-server cert renew {path} --host {all}`")
     })
 }

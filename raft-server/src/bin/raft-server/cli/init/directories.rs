@@ -7,10 +7,11 @@ use raft_transport_quic::tls::PeerIdentity;
 
 use super::args::InitArgs;
 use super::instructions::instructions;
-use super::plan::{CLIENT_AUTHORITY_FILE, check_out};
+use super::plan::check_out;
 use super::questions::Questions;
 use crate::cli::cert::{
-    AUTHORITY_FILE, Authority, CLIENT_AUTHORITY_DIRECTORY, REVOKED_FILE, Request, new_cluster_id,
+    AUTHORITY_FILE, Authority, CLIENT_AUTHORITY_DIRECTORY, CLIENT_AUTHORITY_FILE,
+    CLIENT_AUTHORITY_NAME, REVOKED_FILE, Request, new_cluster_id,
 };
 use crate::cli::client_file::ClientFile;
 use crate::cli::lifetime::Lifetime;
@@ -57,12 +58,14 @@ fn files(args: &InitArgs, cluster: ClusterId) -> Result<NewFiles, Failure> {
     let authority = create("authority", "raft authority")?;
     let of_clients = args
         .client_authority
-        .then(|| create(CLIENT_AUTHORITY_DIRECTORY, "raft client authority"))
+        .then(|| create(CLIENT_AUTHORITY_DIRECTORY, CLIENT_AUTHORITY_NAME))
         .transpose()?;
     let mut revoked = authority.empty_revocation_list()?;
     if let Some(of_clients) = &of_clients {
         revoked += &of_clients.empty_revocation_list()?;
+        files.add(of_clients.revoked_path(), revoked.as_str(), PUBLIC);
     }
+    files.add(authority.revoked_path(), revoked.as_str(), PUBLIC);
     for (id, host) in args.members() {
         let directory = args.out.join(format!("node-{id}"));
         let holder = PeerIdentity::Node { cluster, node: NodeId(id) };

@@ -37,6 +37,10 @@ pub(super) fn instructions(args: &InitArgs, cluster: ClusterId) -> String {
             "     scp -rp {directory} {target} && ssh -t {host} sudo node-{id}/install.sh --bootstrap\n"
         );
     }
+    if args.listen.is_some() {
+        text +=
+            "   Add --behind-nat on a machine that does not itself have the address of its node.\n";
+    }
     let client = args.out.join("admin/client.toml");
     let client = quoted(&std::path::absolute(&client).unwrap_or(client));
     text += &format!(

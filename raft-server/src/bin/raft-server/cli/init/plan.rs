@@ -6,10 +6,7 @@ use std::path::Path;
 use raft_core::{ClusterId, MEMBERS_MAX};
 
 use super::args::{Http, InitArgs};
-use crate::cli::cert::{AUTHORITY_FILE, Host, REVOKED_FILE};
-
-/// The file with the authority of clients, in the directory of a node.
-pub(super) const CLIENT_AUTHORITY_FILE: &str = "client-ca.pem";
+use crate::cli::cert::{AUTHORITY_FILE, CLIENT_AUTHORITY_FILE, Host, REVOKED_FILE};
 
 /// Refuses a list of machines that is no cluster.
 pub(super) fn check_nodes(hosts: &[Host]) -> Result<(), String> {
