@@ -14,24 +14,16 @@ use ring::rand::{SecureRandom, SystemRandom};
 use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject;
 
-use super::certificate::Certificate;
+use super::certificate::{CLUSTER_UNIT, Certificate};
 use super::cluster_directory::ClusterDirectory;
 use super::host::Host;
+use super::layout::{AUTHORITY_FILE, ISSUED_DIRECTORY, KEY_FILE, REVOKED_FILE};
 use super::pem;
 use super::revocations::Revocations;
 use crate::cli::lifetime::{self, Lifetime};
 use crate::cli::new_files::{NewFiles, PRIVATE, PUBLIC};
 use crate::exit::{Exit, Failure};
 use crate::stderr::lines;
-
-/// The file of an authority's certificate.
-pub(crate) const AUTHORITY_FILE: &str = "ca.pem";
-/// The file of its revocation list.
-pub(crate) const REVOKED_FILE: &str = "revoked.pem";
-const KEY_FILE: &str = "ca.key";
-const ISSUED_DIRECTORY: &str = "issued";
-/// What precedes the cluster id in the organizational unit of an authority.
-pub(super) const CLUSTER_UNIT: &str = "cluster ";
 
 /// An authority with its private key.
 pub(crate) struct Authority {
@@ -218,11 +210,6 @@ impl Authority {
     }
 }
 
-/// Whether a directory is that of an authority, whose key may have been taken away.
-pub(super) fn is_authority_directory(directory: &Path) -> bool {
-    directory.join(KEY_FILE).exists() || directory.join(ISSUED_DIRECTORY).is_dir()
-}
-
 /// The copies in the directory of an authority: what it has issued, and what it has renewed of other authorities.
 pub(super) fn copies(authority: &Path) -> Result<Vec<Certificate>, Failure> {
     let directory = authority.join(ISSUED_DIRECTORY);
@@ -245,12 +232,6 @@ pub(super) fn copies(authority: &Path) -> Result<Vec<Certificate>, Failure> {
 /// A random cluster id.
 pub(crate) fn new_cluster_id() -> Result<ClusterId, Failure> {
     Ok(ClusterId(u128::from_be_bytes(random()?)))
-}
-
-/// Parses a cluster id as a configuration has it.
-pub(super) fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {
-    let is_complete = text.len() == 32 && text.chars().all(|c| c.is_ascii_hexdigit());
-    text.parse().ok().filter(|_| is_complete).ok_or("write 32 hexadecimal digits")
 }
 
 /// The failure of the library that signs.

@@ -8,10 +8,12 @@ use raft_transport_quic::tls::PeerIdentity;
 use time::OffsetDateTime;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
-use super::authority::{CLUSTER_UNIT, cluster_id};
 use super::host::Host;
 use super::pem;
 use crate::exit::Failure;
+
+/// What precedes the cluster id in the organizational unit of an authority.
+pub(super) const CLUSTER_UNIT: &str = "cluster ";
 
 /// A certificate that can be parsed, in DER form.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -117,4 +119,10 @@ impl Certificate {
     pub(super) fn has_key_of(&self, other: &Self) -> bool {
         self.fields().public_key().raw == other.fields().public_key().raw
     }
+}
+
+/// Parses a cluster id as a configuration has it.
+pub(super) fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {
+    let is_complete = text.len() == 32 && text.chars().all(|c| c.is_ascii_hexdigit());
+    text.parse().ok().filter(|_| is_complete).ok_or("write 32 hexadecimal digits")
 }

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use raft_core::ClusterId;
 
-use super::authority::{AUTHORITY_FILE, REVOKED_FILE, is_authority_directory};
 use super::certificate::Certificate;
+use super::layout::{AUTHORITY_FILE, REVOKED_FILE, is_authority_directory};
 use super::lists::Lists;
 use super::revocations::Revocations;
 

@@ -6,12 +6,11 @@ use clap::Args;
 use raft_core::{ClusterId, NodeId};
 use raft_transport_quic::tls::PeerIdentity;
 
-use super::authority::{
-    AUTHORITY_FILE, Authority, REVOKED_FILE, Request, cluster_id, new_cluster_id,
-};
-use super::certificate::Certificate;
+use super::authority::{Authority, Request, new_cluster_id};
+use super::certificate::{Certificate, cluster_id};
 use super::cluster_directory::CLIENT_AUTHORITY_DIRECTORY;
 use super::host::Host;
+use super::layout::{AUTHORITY_FILE, REVOKED_FILE};
 use super::lists::Lists;
 use super::pem;
 use crate::cli::client_file::ClientFile;

@@ -6,6 +6,7 @@ mod cluster_directory;
 mod command;
 mod host;
 mod issue;
+mod layout;
 mod lists;
 mod pem;
 mod renew;
@@ -14,11 +15,12 @@ mod revoke;
 mod show;
 mod trust;
 
-pub(super) use authority::{AUTHORITY_FILE, Authority, REVOKED_FILE, Request, new_cluster_id};
+pub(super) use authority::{Authority, Request, new_cluster_id};
 pub(super) use certificate::Certificate;
 pub(super) use cluster_directory::{
     CLIENT_AUTHORITY_DIRECTORY, CLIENT_AUTHORITY_FILE, CLIENT_AUTHORITY_NAME,
 };
 pub(super) use command::{CertCommand, run};
 pub(super) use host::Host;
+pub(super) use layout::{AUTHORITY_FILE, REVOKED_FILE};
 pub(crate) use trust::{Trust, TrustFiles};

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use rcgen::SubjectPublicKeyInfo;
 
-use super::authority::{AUTHORITY_FILE, Authority, REVOKED_FILE, Request, copies};
+use super::authority::{Authority, Request, copies};
 use super::certificate::Certificate;
 use super::cluster_directory::ClusterDirectory;
 use super::host::Host;
 use super::issue::AuthorityDirectory;
+use super::layout::{AUTHORITY_FILE, REVOKED_FILE};
 use super::pem;
 use super::revocations::Revocations;
 use crate::cli::lifetime::{self, Lifetime};
