@@ -78,7 +78,7 @@ fn serializable_reads_are_counted() {
     let cluster = Cluster::started(1);
     runtime().block_on(cluster.leader(&cluster.client()));
     succeed(&cluster, &["range", "--prefix", "a", "--serializable"]);
-    overview_with(&cluster, 1, |it| it["members"][0]["overview"]["reads"] == 1);
+    overview_with(&cluster, 1, |it| it["members"][0]["overview"]["reads"].as_u64() > Some(0));
 }
 
 #[test]

@@ -23,7 +23,10 @@ fn a_change_that_names_the_healthy_node_or_a_wrong_incarnation_is_refused() {
     until_blocking(|| overview().contains("\"is_disconnected\":true").then_some(()), overview);
 
     let incarnation = cluster.identity(lost).incarnation;
+    // The command may reach the wiped node first.
+    let endpoints = [lost, healthy].map(|node| cluster.ports(node).client.to_string()).join(",");
     let members = |command: &str| {
+        let command = format!("{command} --endpoints {endpoints}");
         let output =
             run(&cluster, &["members"].into_iter().chain(command.split(' ')).collect::<Vec<_>>());
         (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())

@@ -6,6 +6,7 @@
 //! another origin cannot read the status through a DNS name that resolves to this address.
 
 mod dashboard;
+mod lasting_findings;
 mod metrics;
 mod node_overview;
 mod pages;

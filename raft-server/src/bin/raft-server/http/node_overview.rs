@@ -11,6 +11,7 @@ use raft_server::{
 };
 use raft_transport_quic::PeerStatus;
 
+use super::lasting_findings::lasting_findings;
 use super::probe;
 use super::watched::Watched;
 use crate::config::Member;
@@ -22,7 +23,7 @@ use crate::overview::{
 /// The present state.
 pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
     let Watched { node, about, .. } = watched;
-    let (status, explanation) = tokio::join!(node.status(), node.explain());
+    let (status, explanation) = lasting_findings(node).await;
     let (raft, counters, now) = (&status.raft, &status.counters, SystemTime::now());
     let (services, peers) = (watched.services.status(), watched.transport.status());
     let SpaceReport { free_bytes, reserve_bytes, level, .. } = watched.space.report();

@@ -72,7 +72,9 @@ impl ClusterOverview {
             }),
             reads_per_second: all_figures()
                 .filter_map(|figures| figures.reads_per_second)
-                .reduce(|sum, reads| sum + reads),
+                .reduce(|sum, reads| sum + reads)
+                // A member of release 0.1.0 may serve most of them.
+                .filter(|_| overviews().all(|overview| overview.reads.is_some())),
             write_time: Percentiles::of(all_figures().flat_map(|figures| &figures.write_times)),
             sync_time: figures.sync_time,
             leases: services().next().map(|services| services.leases),

@@ -117,7 +117,12 @@ impl Certificate {
     }
 
     pub(super) fn has_key_of(&self, other: &Self) -> bool {
-        self.fields().public_key().raw == other.fields().public_key().raw
+        self.public_key() == other.public_key()
+    }
+
+    /// Its key, for comparisons with many others: each call parses the certificate.
+    pub(super) fn public_key(&self) -> Vec<u8> {
+        self.fields().public_key().raw.to_vec()
     }
 }
 

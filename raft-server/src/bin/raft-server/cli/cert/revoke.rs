@@ -1,5 +1,6 @@
 //! `cert revoke`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
@@ -94,7 +95,8 @@ fn warn_of_other_authorities(
     let directories = around.authorities.iter().map(|(directory, _)| directory.as_path());
     let directories = directories.chain([authority.directory()]);
     let mut valid: Vec<_> = directories.flat_map(|it| copies(it).map_err(warn)).flatten().collect();
-    valid.retain(|it| revoked.iter().any(|other| other.has_key_of(it)) && !current.contains(it));
+    let keys: BTreeSet<_> = revoked.iter().map(Certificate::public_key).collect();
+    valid.retain(|it| keys.contains(&it.public_key()) && !current.contains(it));
     valid.sort();
     valid.dedup();
     for certificate in valid {
@@ -129,9 +131,10 @@ fn selected(args: &RevokeArgs, authority: &Authority) -> Result<Vec<Certificate>
                 format_args!("is of another authority ({issuer}): name that one with --authority"),
             ));
         }
-        selected.extend(issued.iter().filter(|other| other.has_key_of(&certificate)).cloned());
         selected.push(certificate);
     }
+    let keys: BTreeSet<_> = selected.iter().map(Certificate::public_key).collect();
+    selected.extend(issued.iter().filter(|other| keys.contains(&other.public_key())).cloned());
     let node = args.node.map(|id| format!("node {id}"));
     let client = args.client.as_ref().map(|name| format!("client {name}"));
     for wanted in node.into_iter().chain(client) {

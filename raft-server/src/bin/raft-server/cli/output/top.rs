@@ -50,7 +50,10 @@ pub(crate) fn top_frame(
         percentiles(cluster.sync_time),
     );
     text += &members(&cluster.members, screen.map_or(usize::MAX, |screen| screen.columns));
-    let notes: Vec<_> = cluster.members.iter().flat_map(notes).collect();
+    // The leader knows most, and the screen may end early.
+    let mut by_interest: Vec<_> = cluster.members.iter().collect();
+    by_interest.sort_by_key(|member| Some(member.listed.node) != cluster.leader);
+    let notes: Vec<_> = by_interest.into_iter().flat_map(notes).collect();
     if !notes.is_empty() {
         text = notes.iter().fold(text + "\n", |text, note| text + &printable(note) + "\n");
     }

@@ -3,15 +3,23 @@
 //! A membership is in force as soon as it is in the log. If its voters are no quorum, no leader can take it back.
 //! Only what a node reports counts as a reason: this machine may not reach every member.
 
+use std::time::Duration;
+
+use futures_util::future::select_ok;
 use raft_core::NodeId;
-use raft_server::kv::client::{Client, Error};
+use raft_server::kv::client::{Client, ClientConfig, Error};
 use raft_server::kv::protocol::{MemberChange, MemberRole, MembershipMember};
+use tokio::time::{sleep, timeout};
 
 use crate::overview::{NodeOverview, overview_at};
+
+/// The pause before a node that knows no leader is asked again.
+const PAUSE: Duration = Duration::from_millis(50);
 
 /// Why the change is probably a mistake, if it is.
 pub(super) async fn objection(
     client: &Client,
+    config: &ClientConfig,
     change: &MemberChange,
 ) -> Result<Option<String>, Error> {
     let (MemberChange::Demote { node }
@@ -20,7 +28,7 @@ pub(super) async fn objection(
     else {
         return Ok(None);
     };
-    let members = client.membership().await?.members;
+    let members = led_members(client, config).await?;
     let overview_of = async |member: Option<&MembershipMember>| {
         let member = member?;
         let overview = overview_at(client, member.client_address.as_ref()?).await;
@@ -40,6 +48,30 @@ pub(super) async fn objection(
     }
     let leader = overview_of(members.iter().find(|it| it.leader)).await;
     Ok(leader.and_then(|leader| lost_quorum(&members, *node, &leader)))
+}
+
+/// The members, from the first node that knows a leader. One that has lost its data knows no members.
+async fn led_members(
+    client: &Client,
+    config: &ClientConfig,
+) -> Result<Vec<MembershipMember>, Error> {
+    let is_led = |members: &[MembershipMember]| members.iter().any(|member| member.leader);
+    let members = client.membership().await?.members;
+    if is_led(&members) {
+        return Ok(members);
+    }
+    let of_endpoint = async |endpoint: &String| loop {
+        let members = client.membership_of(endpoint).await?.members;
+        if is_led(&members) {
+            return Ok(members);
+        }
+        sleep(PAUSE).await;
+    };
+    // A client has at least one endpoint.
+    let first = select_ok(config.endpoints.iter().map(|endpoint| Box::pin(of_endpoint(endpoint))));
+    let no_leader =
+        |_| Error::Unavailable { reason: "no leader is known; try again shortly".to_owned() };
+    timeout(config.timeout, first).await.map_err(no_leader)?.map(|(members, _)| members)
 }
 
 /// Whether the voters that the leader is connected to are no quorum once `leaving` does not vote.

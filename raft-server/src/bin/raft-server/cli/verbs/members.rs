@@ -198,7 +198,8 @@ async fn change(args: &ChangeArgs, change: MemberChange) -> Result<Ended, VerbEr
 async fn checked_change(args: &CheckedArgs, wanted: MemberChange) -> Result<Ended, VerbError> {
     let (client, printer) = args.change.cluster.client()?;
     if !args.force
-        && let Some(reason) = objection(&client, &wanted).await?
+        && let Some(reason) =
+            objection(&client, &args.change.cluster.connection.client_config()?, &wanted).await?
     {
         let reason = format!("{reason}; --force makes the change anyway");
         return Err(Error::MembershipNotChanged { reason }.into());

@@ -33,6 +33,8 @@ async fn overview(surveyor: Surveyor) -> Response {
         (header::CONTENT_TYPE, "application/json"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         (header::CACHE_CONTROL, "no-store"),
+        // Open pages must not occupy the connections that scrapers need.
+        (header::CONNECTION, "close"),
     ];
     match surveyor.overview().await {
         Ok(json) => (headers, json).into_response(),

@@ -89,7 +89,10 @@ fn history(report: &Report) -> String {
 /// What a run has left in the store, and how to remove it.
 pub(super) fn left_behind(prefix: &str, history: &History, are_keys_deleted: bool) -> String {
     let History { versions, bytes, unknown_writes, deleted_keys, revision } = *history;
-    let (prefix, bytes) = (printable(prefix), size(bytes));
+    let (prefix, mut bytes) = (printable(prefix), size(bytes));
+    if unknown_writes > 0 {
+        bytes += &format!(", and up to {unknown_writes} more");
+    }
     if !are_keys_deleted {
         return format!(
             "keys are left, with {versions} versions ({bytes}): run `{}`, and compact the store\n",

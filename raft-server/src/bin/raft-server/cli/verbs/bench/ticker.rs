@@ -65,7 +65,7 @@ impl Ticker {
         if length >= if is_bar { WINDOW_OF_BAR } else { WINDOW_OF_LINE } {
             (self.window, self.per_second) = ((elapsed, succeeded), Some(current));
             if !is_bar {
-                let (seconds, of) = (elapsed.as_secs(), self.duration.as_secs());
+                let (seconds, of) = (elapsed.min(self.duration).as_secs(), self.duration.as_secs());
                 let line = format!("{seconds} of {of} s: {current} requests/s, {errors} errors");
                 let _ = self.updates.try_send(Update::Line(line));
             }
