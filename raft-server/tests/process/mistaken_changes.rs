@@ -41,6 +41,11 @@ fn a_change_that_names_the_healthy_node_or_a_wrong_incarnation_is_refused() {
         assert!(code == Some(4) && message.contains(reason), "{command}: {code:?} {message}");
     }
     assert_eq!(members(&format!("replace {lost} --incarnation {incarnation}")).0, Some(0));
+    block_on(cluster.until(&cluster.client(), lost, |status| {
+        status.leader.is_some() && status.problem.is_none()
+    }));
     assert_eq!(members(&format!("replace {lost} --incarnation {incarnation}0 --force")).0, Some(0));
-    succeed(&cluster, &["put", "a", "1"]);
+    // That has cut the learner off. It still names the leader, and must not keep the client waiting.
+    let learner = cluster.ports(lost).client.to_string();
+    succeed(&cluster, &["put", "a", "1", "--endpoints", &learner, "--timeout", "9"]);
 }

@@ -25,8 +25,8 @@ use crate::kv::state_machine::{
 use crate::kv::timing::{self, Stage};
 use crate::{NodeHandle, ProposeError};
 
-/// How long a command whose outcome is unknown is proposed again. A client with a session can do that
-/// itself, also at another node.
+/// How long a command whose outcome is unknown is proposed again. A client that has or opens a session can
+/// do that itself, also at another node: this one may be a learner that is cut off, and still names the leader.
 const OWN_SESSION_TIME_MAX: Duration = Duration::from_secs(10);
 const CLIENT_SESSION_TIME_MAX: Duration = Duration::from_secs(1);
 /// The range from which the pause before another attempt is drawn, in milliseconds.
@@ -53,8 +53,8 @@ pub(super) struct Commands {
 enum Repeated {
     /// Its session applies it once. The attempts end after this time.
     InSession(Duration),
-    /// It opens a session, and a second one is of no consequence.
-    Opening,
+    /// It opens a session, and a second one is of no consequence. The attempts end after this time.
+    Opening(Duration),
 }
 
 /// Why a command has no output.
@@ -97,7 +97,7 @@ impl Commands {
                 self.until_known(encoded, Repeated::InSession(CLIENT_SESSION_TIME_MAX)).await
             }
             Command { session: None, op: Op::OpenSession } => {
-                self.until_known(encoded, Repeated::Opening).await
+                self.until_known(encoded, Repeated::Opening(CLIENT_SESSION_TIME_MAX)).await
             }
             Command { session: None, op } => self.in_own_session(op, account).await,
         }
@@ -158,7 +158,7 @@ impl Commands {
 
     async fn open_session(&self) -> Result<SessionId, CommandError> {
         let command = Command::without_session(Op::OpenSession).encode();
-        let output = self.until_known(command, Repeated::Opening).await?;
+        let output = self.until_known(command, Repeated::Opening(OWN_SESSION_TIME_MAX)).await?;
         match output.outcome {
             Outcome::SessionOpened { session } => Ok(session),
             Outcome::Put { .. }
@@ -177,10 +177,8 @@ impl Commands {
         encoded: Bytes,
         repeated: Repeated,
     ) -> Result<Output, CommandError> {
-        let time_max = match repeated {
-            Repeated::InSession(time_max) => time_max,
-            Repeated::Opening => OWN_SESSION_TIME_MAX,
-        };
+        let (Repeated::InSession(time_max) | Repeated::Opening(time_max)) = repeated;
+        let opens = matches!(repeated, Repeated::Opening(_));
         let mut deadline = None;
         loop {
             let error = match self.propose_once(encoded.clone()).await {
@@ -203,7 +201,7 @@ impl Commands {
             };
             // As by a leader with a full disk, which would refuse all further attempts too.
             let is_redirected = matches!(error, ProposeError::Refused(Refusal::NotLeader { .. }));
-            if !is_unknown && deadline.is_none() || is_redirected && repeated == Repeated::Opening {
+            if !is_unknown && deadline.is_none() || is_redirected && opens {
                 return Err(error.into());
             }
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + time_max);
