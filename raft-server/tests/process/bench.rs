@@ -4,7 +4,8 @@ use rustix::process::Signal;
 use serde_json::Value;
 
 use super::cluster::Cluster;
-use super::membership::{run, succeed};
+use super::membership::succeed;
+use super::poll::until_blocking;
 use super::running::Running;
 use crate::runtime::runtime;
 
@@ -86,8 +87,9 @@ fn check_fails_if_the_cluster_pauses_and_counts_every_delayed_request() {
     let mut bench = Running::start(&cluster, "bench --duration 3s");
     bench.until_printed(BEGUN);
     cluster.signal(1, Signal::STOP);
-    // The pause lasts until this has failed.
-    assert!(!run(&cluster, &["status", "--timeout", "3"]).status.success());
+    // The length of the pause is the fault: as long as the load.
+    let paused = std::time::Instant::now();
+    until_blocking(|| (paused.elapsed().as_secs() >= 3).then_some(()), String::new);
     cluster.signal(1, Signal::CONT);
     bench.ends_with(3);
     let text = bench.stdout();
