@@ -199,14 +199,22 @@ async fn membership_has_the_addresses_and_the_progress_of_its_members() {
         incarnation: Some(Incarnation(7)),
     };
     let version = within(client.change_membership(added, None)).await.unwrap();
-    let report = within(client.membership_of(&cluster.address(1))).await.unwrap();
+    // The followers can commit the change before the leader's own disk has it.
+    let durable = async {
+        loop {
+            let report = client.membership_of(&cluster.address(1)).await.unwrap();
+            if report.members.iter().any(|it| it.leader && it.match_index == Some(version)) {
+                return report;
+            }
+        }
+    };
+    let report = within(durable).await;
     assert_eq!((report.version, report.last_index, report.is_final), (version, version, true));
     let members: BTreeMap<_, _> = report.members.iter().map(|it| (it.node.get(), it)).collect();
     assert_eq!(members.keys().copied().collect::<Vec<_>>(), [1, 2, 3, 4]);
     let (leader, learner) = (members[&1], members[&4]);
     assert_eq!((leader.role, learner.role), (MemberRole::Voter, MemberRole::Learner));
     assert_eq!([leader, members[&2], learner].map(|it| it.leader), [true, false, false]);
-    assert_eq!(leader.match_index, Some(version));
     assert_eq!(leader.client_address, Some(cluster.address(1)));
     assert_eq!(learner.incarnation, Some(Incarnation(7)));
     let addresses = (learner.peer_address.as_deref(), learner.client_address.as_deref());
