@@ -193,9 +193,9 @@ fn start_does_not_read_kept_outputs() {
 fn failed_flush_in_the_background_is_reported() {
     let mut store = Store::with_options(KvOptions { write_buffer_bytes: 128 << 20, ..OPTIONS });
     fs::remove_dir_all(store.dir.path().join("db")).unwrap();
-    // The thread that writes table files begins after 64 MiB.
+    // The thread that writes table files begins after 56 MiB.
     let value = "v".repeat(1 << 20);
-    for _ in 0..64 {
+    for _ in 0..56 {
         store.run(put("a", &value));
     }
     while store.machine().durable_applied().is_ok() {

@@ -480,9 +480,9 @@ fn durable_index_rises_with_table_files_only() {
     store.close();
     store.open();
     assert_eq!(durable(&mut store), LogIndex(1_001), "after a start");
-    // After 64 MiB it rises without a further call.
+    // After 56 MiB it rises without a further call.
     let value = "v".repeat(1 << 20);
-    for _ in 0..64 {
+    for _ in 0..56 {
         store.run(put("a", &value));
     }
     while durable(&mut store) < LogIndex(1_002) {

@@ -162,7 +162,7 @@ async fn fill_up(mounts: &Path) {
     let mut number = 10;
     while [1, 2].iter().any(|node| cluster.is_running(*node)) {
         assert!(number < 200, "the small disks do not become full");
-        // The key-value store writes to its disk after 64 MiB.
+        // The key-value store writes to its disk after 56 MiB.
         write(&client, number, 512 << 10, &mut history).await;
         number += 1;
     }

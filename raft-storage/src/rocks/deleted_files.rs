@@ -17,7 +17,7 @@ use rustix::process::{Resource, getrlimit};
 
 /// The time between two looks at the directory.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
-/// So much is freed at a time, with this pause: 200 MiB a second, twice what compactions write.
+/// So much is freed at a time, with this pause: 200 MiB a second, more than compactions write.
 const PART_BYTES: u64 = 4 << 20;
 const PAUSE: Duration = Duration::from_millis(20);
 /// Files are left to RocksDB while the disk has less space than this, and freed at once while more than this waits.

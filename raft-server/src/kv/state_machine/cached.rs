@@ -15,8 +15,8 @@ use crate::kv::data::{KeyRange, QueryResult, QueryResultBody, RangeRequest, Revi
 type Cached<'a> = Option<Option<DBPinnableSlice<'a>>>;
 
 impl KvReader {
-    /// Reads the newest version of one key from memory: from the write buffers and the block
-    /// cache. `None` if that would need the disk, or if the request is of another kind: call
+    /// Reads the newest version of one key from memory: from the write buffers and the
+    /// caches. `None` if that would need the disk, or if the request is of another kind: call
     /// [`KvReader::range`] then, on a thread that may wait for the disk.
     ///
     /// # Errors
@@ -36,12 +36,16 @@ impl KvReader {
     pub(super) fn newest_in_memory<T>(
         &self,
         key: &[u8],
-        read: impl Fn(Option<DBPinnableSlice<'_>>) -> Result<T, ReadError>,
+        read: impl Fn(Option<Record<'_>>) -> Result<T, ReadError>,
     ) -> Result<Option<(Revision, T)>, ReadError> {
         let database = self.database();
         let revision = database.revision();
-        let Some(record) = cached_record(&database, key, database.in_memory())? else {
-            return Ok(None);
+        let record = match database.recent().get(key) {
+            Some(record) => Some(Record::Copied(record)),
+            None => match cached_record(&database, key, database.in_memory())? {
+                Some(record) => record.map(Record::Disk),
+                None => return Ok(None),
+            },
         };
         if database.is_still_at(revision) {
             return Ok(Some((revision, read(record)?)));
@@ -54,7 +58,7 @@ impl KvReader {
         let Some(state) = cached_state(&database, &options)? else { return Ok(None) };
         options.set_timestamp(NEWEST);
         let Some(record) = cached_record(&database, key, &options)? else { return Ok(None) };
-        Ok(Some((state.revision, read(record)?)))
+        Ok(Some((state.revision, read(record.map(Record::Disk))?)))
     }
 }
 
@@ -79,9 +83,9 @@ fn cached_state(database: &Database, options: &ReadOptions) -> Result<Option<Sta
 fn result_body(
     request: &RangeRequest,
     key: &[u8],
-    record: Option<DBPinnableSlice<'_>>,
+    record: Option<Record<'_>>,
 ) -> Result<QueryResultBody, ReadError> {
-    match view::one_key(request, key, record.map(Record::Disk)) {
+    match view::one_key(request, key, record) {
         Ok(result) => Ok(QueryResultBody::Range(result)),
         Err(OperationError::Refused(refused)) => Ok(QueryResultBody::Refused(refused)),
         Err(OperationError::Failed(error)) => Err(error),

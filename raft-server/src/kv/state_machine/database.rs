@@ -20,20 +20,28 @@ use super::error::{OpenError, ReadError};
 use super::holds::Holds;
 use super::layout::{self, NEWEST, SESSIONS, STATE_KEY, SWEPT_KEY, State, VERSIONS};
 use super::options::KvOptions;
+use super::recent::RecentVersions;
 use super::record_keys::{self, CHANGES};
+use super::staged::Newest;
 use super::tables::Tables;
 use crate::kv::data::Revision;
 
 const MIB: usize = 1 << 20;
 /// Limits table files that are written in the background. Without it they take whole cores for a
-/// moment, on every node at the same time, and requests wait.
-const BACKGROUND_BYTES_A_SECOND: i64 = 96 << 20;
+/// moment, on every node at the same time, and requests wait. Flushes and compactions share it, so it also
+/// limits the writes of large values: to a third of it.
+const BACKGROUND_BYTES_A_SECOND: i64 = 192 << 20;
 const REFILL_MICROS: i64 = 10_000;
 /// Compactions go before flushes once in so many times; RocksDB's default.
 const FAIRNESS: i32 = 10;
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
 /// Part of a memtable's size that its bloom filter takes.
 const MEMTABLE_BLOOM_RATIO: f64 = 0.05;
+
+/// A batch has its keys in their order, so the search for the place of one in the write buffer begins at the one
+/// before it. RocksDB does that among keys with the same prefix: the empty one here.
+const INSERTION_NEAR_THE_LAST_KEY: &str =
+    "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.0";
 
 /// Table files that a flush has written and that are compacted together. More of them are read for a key
 /// that is in none, but each version is written less often.
@@ -85,6 +93,7 @@ pub(super) struct Database {
     durable_applied: AtomicU64,
     /// Whether a command of version 3 is written.
     is_upgraded: AtomicBool,
+    recent: RecentVersions,
     tables: RwLock<Tables>,
     holds: Holds,
     tallies: Tallies,
@@ -104,7 +113,6 @@ impl Database {
             remove_incomplete_writes(path)?;
         }
         let db = DB::open_cf_descriptors(&database_options(), path, column_families(options))
-            .and_then(|db| cache_flushed_blocks(&db).map(|()| db))
             .map_err(|source| open_error(path, source))?;
         let mut newest = ReadOptions::default();
         newest.set_timestamp(NEWEST);
@@ -126,6 +134,7 @@ impl Database {
             written_applied: AtomicU64::new(0),
             durable_applied: AtomicU64::new(0),
             is_upgraded: AtomicBool::new(false),
+            recent: RecentVersions::new(options.block_cache_bytes / 2),
             tables: RwLock::default(),
             holds: Holds::default(),
             tallies: Tallies::default(),
@@ -213,6 +222,10 @@ impl Database {
         self.is_upgraded.store(true, Ordering::Release);
     }
 
+    pub(super) const fn recent(&self) -> &RecentVersions {
+        &self.recent
+    }
+
     pub(super) const fn holds(&self) -> &Holds {
         &self.holds
     }
@@ -266,11 +279,16 @@ impl Database {
     }
 
     /// Writes a batch that brings the store to `state`: atomic and in order, but in memory until the
-    /// next flush.
-    pub(super) fn write(&self, batch: WriteBatch, state: &State) -> Result<(), rocksdb::Error> {
+    /// next flush. `changes` has the last change of each key in the batch.
+    pub(super) fn write(
+        &self,
+        batch: WriteBatch,
+        changes: &Newest,
+        state: &State,
+    ) -> Result<(), rocksdb::Error> {
         let revision = state.revision.get();
         self.writing.store(revision, Ordering::Release);
-        self.db.write_opt(batch, &self.unlogged)?;
+        self.recent.write(changes, || self.db.write_opt(batch, &self.unlogged))?;
         self.written.store(revision, Ordering::Release);
         self.written_applied.store(state.applied.index.get(), Ordering::Release);
         Ok(())
@@ -428,7 +446,9 @@ fn column_families(options: &KvOptions) -> Vec<ColumnFamilyDescriptor> {
     let versions = {
         let mut table = table_options(&cache);
         table.set_bloom_filter(BLOOM_BITS_PER_KEY, false);
-        let mut family = versions_options();
+        let mut family = versions_options()
+            .get_options_from_string(INSERTION_NEAR_THE_LAST_KEY)
+            .expect("RocksDB has this option");
         family.set_block_based_table_factory(&table);
         family.set_write_buffer_size(options.write_buffer_bytes);
         family.set_compression_type(DBCompressionType::None);
@@ -448,16 +468,10 @@ fn column_families(options: &KvOptions) -> Vec<ColumnFamilyDescriptor> {
     ]
 }
 
-/// Keeps what is written to new table files in the block cache: without it the next reads of recently
-/// written keys would wait for the disk. This option of a table can be set on an open database only.
-fn cache_flushed_blocks(db: &DB) -> Result<(), rocksdb::Error> {
-    let versions =
-        db.cf_handle(VERSIONS).expect("every column family was opened with the database");
-    let option = ("block_based_table_factory", "{prepopulate_block_cache=kFlushOnly;}");
-    db.set_options_cf(versions, &[option])
-}
-
 /// Options whose keys have timestamps of 64 bits.
+///
+/// Blob files must stay off. A compaction clears old timestamps, and RocksDB then finds that the key of such a version
+/// differs from the one in its blob file.
 pub(super) fn versions_options() -> Options {
     Options::default()
         .get_options_from_string("comparator=leveldb.BytewiseComparator.u64ts")

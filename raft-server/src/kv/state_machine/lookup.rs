@@ -1,5 +1,7 @@
 //! Looks up the version that a key had at a revision.
 
+use std::sync::Arc;
+
 use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ErrorKind, ReadOptions};
 
 use super::error::ReadError;
@@ -10,7 +12,7 @@ use crate::kv::data::Revision;
 /// A version, as its record on disk or in memory.
 pub(super) enum Record<'a> {
     Disk(DBPinnableSlice<'a>),
-    Copied(Vec<u8>),
+    Copied(Arc<[u8]>),
     Decoded(Version<'a>),
 }
 
@@ -48,7 +50,7 @@ pub(super) fn version_at<'a>(
     while let Some((found, record)) = versions.item() {
         let written = Written::decode(found, record, None)?;
         if written.at <= revision {
-            return Ok(written.version.map(|_| Record::Copied(record.to_vec())));
+            return Ok(written.version.map(|_| Record::Copied(record.into())));
         }
         versions.next();
     }

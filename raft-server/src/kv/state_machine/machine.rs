@@ -36,7 +36,10 @@ use crate::kv::messages::{self, Error};
 
 /// Written bytes after which a flush to table files is requested. The log retains the commands since
 /// the last one. More bytes mean fewer writes of keys that change often, and a longer recovery.
-const FLUSH_BYTES: usize = 64 << 20;
+///
+/// It is reached before a write buffer of the default size is full. Otherwise RocksDB flushes by itself first, and the
+/// requested flush adds a small file.
+const FLUSH_BYTES: usize = 56 << 20;
 /// The same for commands.
 const FLUSH_COMMANDS: u64 = 150_000;
 
@@ -48,7 +51,7 @@ const FLUSH_COMMANDS: u64 = 150_000;
 /// rest of its log again.
 ///
 /// [`StateMachine::durable_applied`] rises when a background thread has written the batches to table
-/// files, after every 64 MiB or 150,000 commands, and at each capture, restore, compaction and start.
+/// files, after every 56 MiB or 150,000 commands, and at each capture, restore, compaction and start.
 ///
 /// A captured state is a checkpoint of the database: it shares the table files of the database, and
 /// takes up space of its own once the database has replaced them. A restore builds a second

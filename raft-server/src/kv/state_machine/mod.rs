@@ -44,6 +44,7 @@ mod random_work;
 mod range_read;
 mod rank;
 mod reader;
+mod recent;
 mod record_keys;
 mod selection;
 mod session;

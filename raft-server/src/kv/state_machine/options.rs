@@ -4,7 +4,8 @@
 /// [`Rules`](super::Rules) decide that, and they are the same on every node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KvOptions {
-    /// Memory for blocks that were read, in bytes.
+    /// Memory for blocks that were read, in bytes. The newest versions of recently written keys take up to half
+    /// as much again.
     pub block_cache_bytes: usize,
     /// Memory of one column family for what is not yet in a table file, in bytes; up to two such
     /// buffers are full at a time.

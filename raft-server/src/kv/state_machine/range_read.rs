@@ -11,6 +11,7 @@ use super::database::Database;
 use super::error::{CallError, ReadError};
 use super::holds::Hold;
 use super::layout::Version;
+use super::lookup::Record;
 use super::reader::{self, KvReader};
 use super::selection::{Selected, Selection, Selections, Tail};
 use super::work::Work;
@@ -64,7 +65,7 @@ impl KvReader {
             return Ok(None);
         }
         let read = self.newest_in_memory(&request.key, |record| {
-            let version = record.as_deref().map(Version::decode).transpose()?;
+            let version = record.as_ref().map(Record::version).transpose()?;
             let returned = version.filter(|it| !request.count_only && request.passes(it));
             let kv = returned.map(|it| request.returned(&it).message(request.key.clone()));
             Ok((kv, i64::from(version.is_some())))

@@ -177,7 +177,7 @@ impl Store {
         let batch = self.batch();
         self.unreported.bytes += batch.size_in_bytes();
         self.unreported.changes += self.staged.operations().len();
-        self.database.write(batch, &self.state)?;
+        self.database.write(batch, &self.staged.newest, &self.state)?;
         if self.staged.indexes_changes() {
             self.database.set_upgraded();
         }

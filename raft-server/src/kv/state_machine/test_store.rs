@@ -11,6 +11,7 @@ use super::layout::{self, STATE_KEY, State, Version};
 use super::machine::KvStateMachine;
 use super::options::KvOptions;
 use super::reader::KvReader;
+use super::staged::EMPTY;
 use crate::kv::data::{
     Command, DeleteRange, KeyRange, Op, Put, Revision, SessionId, SessionSerial,
 };
@@ -134,6 +135,6 @@ impl TestDatabase {
             ..State::default()
         };
         batch.put(STATE_KEY, state.encode());
-        self.database().write(batch, &state).unwrap();
+        self.database().write(batch, &EMPTY, &state).unwrap();
     }
 }

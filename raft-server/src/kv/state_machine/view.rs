@@ -63,6 +63,9 @@ impl<'a> View<'a> {
             return version_at(db, family, read_options(self.snapshot), key, revision);
         }
         let record = if self.snapshot.is_none() {
+            if let Some(record) = self.database.recent().get(key) {
+                return Ok(Some(Record::Copied(record)));
+            }
             db.get_pinned_cf_opt(family, key, self.database.newest())
         } else {
             let mut options = read_options(self.snapshot);
