@@ -62,6 +62,16 @@ impl FrameReader {
         }
     }
 
+    /// Appends a copy of received bytes. Those in the middle of a frame are copied once, to their place in it.
+    pub fn extend(&mut self, bytes: &[u8]) {
+        match &mut self.partial {
+            Some(partial) if self.chunks.is_empty() && bytes.len() < partial.missing() => {
+                partial.extend(bytes);
+            }
+            Some(_) | None => self.push(Bytes::copy_from_slice(bytes)),
+        }
+    }
+
     /// Returns the content of the next frame; `None` if it has not been received completely.
     ///
     /// # Errors
@@ -100,9 +110,8 @@ impl FrameReader {
                 }
             },
         };
-        let missing = partial.length - partial.bytes.len();
-        partial.bytes.extend_from_slice(&chunk.split_to(missing.min(chunk.len())));
-        if partial.bytes.len() == partial.length {
+        partial.extend(&chunk.split_to(partial.missing().min(chunk.len())));
+        if partial.missing() == 0 {
             return Ok(Some(partial.bytes.freeze()));
         }
         self.partial = Some(partial);
@@ -126,6 +135,24 @@ impl FrameReader {
             return Err(FrameTooLarge { bytes, bytes_max: self.bytes_max });
         }
         Ok(Some(bytes))
+    }
+}
+
+impl Partial {
+    fn missing(&self) -> usize {
+        self.length - self.bytes.len()
+    }
+
+    /// The buffer grows in few steps, each of which copies it, and not beyond the frame.
+    fn extend(&mut self, bytes: &[u8]) {
+        let received = self.bytes.len() + bytes.len();
+        if received > self.bytes.capacity() {
+            let capacity = self.length.min(received.saturating_mul(GROWTH));
+            let mut grown = BytesMut::with_capacity(capacity);
+            grown.extend_from_slice(&self.bytes);
+            self.bytes = grown;
+        }
+        self.bytes.extend_from_slice(bytes);
     }
 }
 
@@ -161,6 +188,8 @@ pub fn write_frame<E: From<FrameTooLarge>>(
 
 /// The most that is reserved at once for a frame that spans chunks.
 const FIRST_CAPACITY_BYTES_MAX: usize = 64 * 1024;
+/// After that, at most so many times the received bytes are reserved.
+const GROWTH: usize = 32;
 
 #[cfg(test)]
 mod tests {
@@ -199,6 +228,13 @@ mod tests {
                 .step_by(size)
                 .map(|start| stream.slice(start..(start + size).min(stream.len())));
             assert_eq!(frames(chunks), contents, "chunks of {size} bytes");
+
+            let (mut reader, mut found) = (FrameReader::new(1 << 20), Vec::new());
+            for read in stream.chunks(3 * size) {
+                read.chunks(size).for_each(|chunk| reader.extend(chunk));
+                found.extend(std::iter::from_fn(|| reader.next_frame().unwrap()));
+            }
+            assert_eq!(found, contents, "copies of {size} bytes");
         }
     }
 
@@ -235,6 +271,19 @@ mod tests {
         reader.push(Bytes::from_static(&[0xff, 0xff, 0xff, 0xff, 1]));
         assert_eq!(reader.next_frame(), Ok(None));
         assert!(reader.partial.unwrap().bytes.capacity() <= FIRST_CAPACITY_BYTES_MAX);
+    }
+
+    #[test]
+    fn memory_of_a_frame_follows_what_was_received_and_ends_at_its_length() {
+        const LENGTH: u32 = (8 << 20) + 1;
+        let mut reader = FrameReader::new(LENGTH as usize);
+        reader.extend(&LENGTH.to_be_bytes());
+        for received in (1..=2048).map(|chunks| chunks * 4096) {
+            reader.extend(&[7; 4096]);
+            assert_eq!(reader.next_frame(), Ok(None));
+            let capacity = reader.partial.as_ref().unwrap().bytes.capacity();
+            assert!(capacity <= (GROWTH * received).min(LENGTH as usize), "at {received}");
+        }
     }
 
     #[test]

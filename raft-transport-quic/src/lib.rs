@@ -30,6 +30,7 @@ mod claims;
 mod close;
 mod config;
 mod connection_context;
+mod datagram_size;
 mod dial;
 mod error;
 mod establish;
@@ -69,6 +70,7 @@ mod violation;
 
 pub use close::{CloseCode, is_withdrawn};
 pub use config::{FRAME_BYTES_MAX_DEFAULT, QuicConfig};
+pub use datagram_size::{endpoint_config, mtu_discovery};
 pub use error::TransportError;
 pub use frame::{FRAME_HEADER_BYTES, FrameReader, FrameTooLarge, write_frame};
 pub use handshake::{Handshake, HandshakeRuntime};

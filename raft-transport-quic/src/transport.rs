@@ -27,7 +27,7 @@ use crate::shared::Shared;
 use crate::stream_kind::StreamKind;
 use crate::tls::{self, PeerIdentity, Protocol};
 use crate::transfers::Transfers;
-use crate::{accept, dial, snapshot_sender, tuning};
+use crate::{accept, datagram_size, dial, snapshot_sender, tuning};
 
 /// A [`Transport`] over QUIC with mutual TLS. It uses one connection for each pair of nodes.
 ///
@@ -64,7 +64,7 @@ impl QuicTransport {
             config.network.start_handshakes(&thread_name).map_err(TransportError::Thread)?;
 
         let bind_error = |source| TransportError::Bind { address: config.listen, source };
-        let endpoint_config = tuning::endpoint_config()?;
+        let endpoint_config = datagram_size::endpoint_config();
         let endpoint = config
             .network
             .server_endpoint(config.listen, endpoint_config, server_config, handshakes.clone())

@@ -7,12 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::congestion::CubicConfig;
-use quinn::{
-    AckFrequencyConfig, EndpointConfig, IdleTimeout, MtuDiscoveryConfig, ServerConfig,
-    TransportConfig, VarInt,
-};
+use quinn::{AckFrequencyConfig, IdleTimeout, ServerConfig, TransportConfig, VarInt};
 
 use crate::config::QuicConfig;
+use crate::datagram_size::mtu_discovery;
 use crate::error::TransportError;
 use crate::tls::{self, Protocol};
 
@@ -60,24 +58,10 @@ pub(crate) fn server_config(
     Ok(server_config)
 }
 
-pub(crate) fn endpoint_config() -> Result<EndpointConfig, TransportError> {
-    let mut endpoint_config = EndpointConfig::default();
-    endpoint_config
-        .max_udp_payload_size(UDP_PAYLOAD_BYTES_MAX)
-        .map_err(|error| TransportError::Setting(error.to_string()))?;
-    Ok(endpoint_config)
-}
-
 fn congestion_control() -> CubicConfig {
     let mut cubic = CubicConfig::default();
     cubic.initial_window(INITIAL_WINDOW_BYTES);
     cubic
-}
-
-fn mtu_discovery() -> MtuDiscoveryConfig {
-    let mut discovery = MtuDiscoveryConfig::default();
-    discovery.upper_bound(UDP_PAYLOAD_BYTES_MAX);
-    discovery
 }
 
 fn ack_frequency() -> AckFrequencyConfig {
@@ -86,14 +70,6 @@ fn ack_frequency() -> AckFrequencyConfig {
     frequency
 }
 
-/// The largest UDP payload that is sent if the path allows it. A full batch of datagrams of that
-/// size must fit in one send: the system refuses a larger batch, and quinn then treats every packet
-/// in it as lost.
-const UDP_PAYLOAD_BYTES_MAX: u16 = SEND_BYTES_MAX / SEND_DATAGRAMS_MAX;
-/// The largest payload of one send on an IPv4 socket, segmentation offload included.
-const SEND_BYTES_MAX: u16 = 65_507;
-/// The most datagrams that quinn passes to the system at a time.
-const SEND_DATAGRAMS_MAX: u16 = 10;
 /// The most incoming connections that wait for a decision, and the most bytes of their packets that
 /// are kept: of one, and of all.
 const INCOMING_MAX: usize = 1024;

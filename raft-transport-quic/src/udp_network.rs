@@ -7,9 +7,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use quinn::{AsyncUdpSocket, Endpoint, EndpointConfig, Runtime, ServerConfig, TokioRuntime};
+use socket2::{Domain, Socket, Type};
 use tokio::runtime::Handle;
 use tokio::task::{self, JoinHandle};
 
+use crate::datagram_size::endpoint_config;
 use crate::handshake::HandshakeRuntime;
 
 /// The requested size of each buffer of a socket that accepts connections. It holds a burst of packets
@@ -125,12 +127,10 @@ impl UdpNetwork {
     /// # Errors
     /// When the socket cannot be bound.
     pub fn client_endpoint(&self, address: SocketAddr) -> io::Result<Endpoint> {
+        let (config, runtime) = (endpoint_config(), Arc::new(TokioRuntime));
         match &self.0 {
-            None => Endpoint::client(address),
-            Some(network) => {
-                let (config, runtime) = (EndpointConfig::default(), Arc::new(TokioRuntime));
-                simulated_endpoint(network.as_ref(), address, config, None, runtime)
-            }
+            None => Endpoint::new(config, None, bind_to_dial(address)?, runtime),
+            Some(network) => simulated_endpoint(network.as_ref(), address, config, None, runtime),
         }
     }
 }
@@ -149,6 +149,16 @@ fn simulated_endpoint(
 ) -> io::Result<Endpoint> {
     config.rng_seed(Some(network.endpoint_seed()));
     Endpoint::new_with_abstract_socket(config, server, network.bind(address)?, runtime)
+}
+
+/// Binds a socket. One of IPv6 also reaches addresses of IPv4, where the system permits that.
+fn bind_to_dial(address: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
+    if address.is_ipv6() {
+        let _ = socket.set_only_v6(false);
+    }
+    socket.bind(&address.into())?;
+    Ok(socket.into())
 }
 
 /// Binds a socket with large buffers: those of the system hold fewer than a hundred packets, and packets

@@ -253,25 +253,22 @@ impl Caller {
     ) -> Attempt<E::Received> {
         let connection = match self.nodes.established(node) {
             Some(connection) => connection,
+            // Futures that few calls need are boxed: every call would take their memory, and the time to move it.
             None => {
-                if progress.is_first_connection() && self.connects_meanwhile(target, deadline).await
+                if progress.is_first_connection()
+                    && Box::pin(self.connects_meanwhile(target, deadline)).await
                 {
                     return Attempt::Superseded;
                 }
-                match self.connect(node, deadline).await {
+                match Box::pin(self.connect(node, deadline)).await {
                     Ok(connection) => connection,
                     Err(reason) => return Attempt::NotSent(reason),
                 }
             }
         };
-        let is_responsive = connection.is_responsive()
-            || tokio::select! {
-                biased;
-                () = connection.responsive() => true,
-                () = self.gives_way(node, &connection) => false,
-                () = sleep_until(deadline) => false,
-            };
-        if !is_responsive {
+        if !connection.is_responsive()
+            && !Box::pin(self.responds_again(node, &connection, deadline)).await
+        {
             return Attempt::NotSent(no_response(&self.nodes.address(node)));
         }
         let mut response = pin!(body.send(&connection));
@@ -283,7 +280,7 @@ impl Caller {
             Err(_) if progress.may_repeat() => tokio::select! {
                 biased;
                 received = timeout_at(deadline, response) => received,
-                () = self.gives_way(node, &connection) => {
+                () = Box::pin(self.gives_way(node, &connection)) => {
                     return Attempt::Lost(no_response(&self.nodes.address(node)));
                 }
             },
@@ -295,6 +292,21 @@ impl Caller {
             Ok(Err(RequestError::Lost(reason))) => Attempt::Lost(reason),
             Ok(Err(RequestError::Frame(error))) => Attempt::TooLarge(error),
             Err(_) => Attempt::Lost("no response arrived in time".to_owned()),
+        }
+    }
+
+    /// Waits for a silent node. Returns false if the request should not be sent to it.
+    async fn responds_again(
+        &self,
+        node: NodeIndex,
+        connection: &NodeConnection,
+        deadline: Instant,
+    ) -> bool {
+        tokio::select! {
+            biased;
+            () = connection.responsive() => true,
+            () = self.gives_way(node, connection) => false,
+            () = sleep_until(deadline) => false,
         }
     }
 

@@ -1,12 +1,12 @@
 //! One connection to one node: many requests in flight on one stream; responses arrive in any
 //! order.
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use quinn::{RecvStream, SendStream};
+use rustc_hash::FxHashMap;
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
 use super::reported_members::ReportedMembers;
@@ -55,7 +55,7 @@ pub(super) struct NodeConnection {
 #[derive(Debug, Default)]
 struct State {
     next_id: u64,
-    waiting: HashMap<u64, oneshot::Sender<Response>>,
+    waiting: FxHashMap<u64, oneshot::Sender<Response>>,
     /// The calls whose next reply is due.
     replies_due: usize,
     outgoing: Vec<u8>,
@@ -294,7 +294,7 @@ async fn write(connection: Arc<NodeConnection>, mut send: SendStream) {
             }
             std::mem::take(&mut state.outgoing)
         };
-        if let Err(error) = send.write_all(&bytes).await {
+        if let Err(error) = send.write_chunk(bytes.into()).await {
             connection.close(&format!("cannot send: {error}"));
             return;
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quinn::{ConnectError, Connection, ConnectionError, IdleTimeout, TransportConfig};
 use raft_transport_quic::tls::{self, Protocol, SERVER_NAME, TlsIdentity};
-use raft_transport_quic::{CloseCode, Names, PortWatch, UdpNetwork};
+use raft_transport_quic::{CloseCode, Names, PortWatch, UdpNetwork, mtu_discovery};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -71,6 +71,7 @@ impl Dialler {
             .datagram_receive_buffer_size(None)
             .max_idle_timeout(Some(idle))
             .initial_rtt(INITIAL_RTT)
+            .mtu_discovery_config(Some(mtu_discovery()))
             .keep_alive_interval(Some(KEEP_ALIVE_INTERVAL));
         client.transport_config(Arc::new(transport));
         let cluster = config.tls.identity().cluster();

@@ -15,6 +15,10 @@ use crate::kv::protocol::{REQUEST_BYTES_MAX, Request, RequestBody, write_frame_w
 
 /// The request id of pings. They are the only requests on their stream.
 const PING_ID: u64 = 0;
+/// The intervals without data after which a node gets a ping, and its port is probed.
+const PROBED_INTERVALS: u32 = 1;
+/// The same if the node has many clients. Its responses take longer, and a ping costs it as much as a request.
+const PROBED_INTERVALS_OF_MANY: u32 = 2;
 /// The intervals without data after which a node counts as silent.
 const SILENT_INTERVALS: u32 = 4;
 /// The intervals without data after which the connection is closed.
@@ -33,10 +37,10 @@ pub(super) async fn watch(
     silence_timeout: Duration,
 ) {
     let interval = silence_timeout / SILENT_INTERVALS;
-    let lost_intervals = if connection.is_one_of_many() {
-        fastrand::u32(LOST_INTERVALS_OF_MANY)
+    let (probed_intervals, lost_intervals) = if connection.is_one_of_many() {
+        (PROBED_INTERVALS_OF_MANY, fastrand::u32(LOST_INTERVALS_OF_MANY))
     } else {
-        fastrand::u32(LOST_INTERVALS)
+        (PROBED_INTERVALS, fastrand::u32(LOST_INTERVALS))
     };
     let mut port = Some(port);
     let mut pings = Pings { connection: &connection, stream: None };
@@ -53,7 +57,9 @@ pub(super) async fn watch(
         let closed = async {
             match &mut port {
                 // Responses of a loaded node take longer than the pause before a probe.
-                Some(port) if silent_intervals > 0 => port.closed(|| connection.received()).await,
+                Some(port) if silent_intervals >= probed_intervals => {
+                    port.closed(|| connection.received()).await
+                }
                 Some(_) | None => pending().await,
             }
         };
@@ -85,7 +91,9 @@ pub(super) async fn watch(
         }
         // QUIC repeats a ping until it arrives. More of them would only fill the buffers of a node that does not
         // run.
-        if silent_intervals == 0 || silent_intervals.is_power_of_two() {
+        if silent_intervals == 0
+            || silent_intervals >= probed_intervals && silent_intervals.is_power_of_two()
+        {
             pings.send();
         }
     }

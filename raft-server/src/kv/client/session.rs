@@ -20,7 +20,7 @@ pub(super) async fn command(caller: &Caller, op: Op) -> Result<Output, Error> {
     let was_idle = taken.is_some();
     let session = match taken {
         Some(session) => session,
-        None => open(caller, deadline).await?,
+        None => Box::pin(open(caller, deadline)).await?,
     };
     let (result, session) = attempt(caller, session, op.clone(), deadline).await;
     match result {
@@ -29,7 +29,7 @@ pub(super) async fn command(caller: &Caller, op: Op) -> Result<Output, Error> {
         Ok((Output { outcome: Outcome::Refused(refusal), .. }, attempts))
             if refusal.ends_session() && was_idle && attempts == Attempts::Single =>
         {
-            let session = open(caller, deadline).await?;
+            let session = Box::pin(open(caller, deadline)).await?;
             let (result, session) = attempt(caller, session, op, deadline).await;
             conclude(caller, result, session)
         }

@@ -5,10 +5,10 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use quinn::{Endpoint, EndpointConfig, IdleTimeout, TransportConfig, VarInt};
+use quinn::{Endpoint, IdleTimeout, TransportConfig, VarInt};
 use raft_core::NodeId;
-use raft_transport_quic::CloseCode;
 use raft_transport_quic::tls::{self, Protocol};
+use raft_transport_quic::{CloseCode, endpoint_config, mtu_discovery};
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tracing::{debug, info};
@@ -77,7 +77,7 @@ impl ClientApi {
         let listen = |source| ClientApiError::Listen { address: config.listen, source };
         let endpoint = config
             .network
-            .server_endpoint(config.listen, EndpointConfig::default(), server, handshakes.clone())
+            .server_endpoint(config.listen, endpoint_config(), server, handshakes.clone())
             .map_err(listen)?;
         let address = endpoint.local_addr().map_err(listen)?;
         let (stopping, stop) = watch::channel(false);
@@ -187,6 +187,7 @@ fn transport_config() -> TransportConfig {
     transport
         .max_concurrent_bidi_streams(VarInt::from_u32(BIDI_STREAMS_MAX))
         .initial_rtt(INITIAL_RTT)
+        .mtu_discovery_config(Some(mtu_discovery()))
         .max_concurrent_uni_streams(VarInt::from_u32(0))
         .datagram_receive_buffer_size(None)
         .max_idle_timeout(Some(IdleTimeout::from(VarInt::from_u32(IDLE_TIMEOUT_MS))));

@@ -57,7 +57,7 @@ impl FrameReader {
 
     /// Appends received bytes.
     pub fn extend(&mut self, bytes: &[u8]) {
-        self.frames.push(Bytes::copy_from_slice(bytes));
+        self.frames.extend(bytes);
     }
 
     /// Returns the content of the next frame; `None` if it has not been received completely.
