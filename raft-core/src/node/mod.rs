@@ -130,6 +130,19 @@ impl Node {
         self.state.snapshots.limit_log(bytes_max);
     }
 
+    /// The host has not run for a while, as in a machine that was paused. The others may have sent messages that it
+    /// has not read yet, or may have paused too. So a follower waits for another election timeout before it
+    /// campaigns, and a leader before it steps down for lack of a quorum. Leases end as they would have.
+    ///
+    /// A host that notices a pause calls this before the next step. A second call has no effect until the node has
+    /// had contact again or the timeout has expired: a node that pauses all the time still notices a failure.
+    pub fn resume(&mut self, now: Timestamp) {
+        self.state.advance_time(now);
+        if !self.halted {
+            self.role.resume(&mut self.state);
+        }
+    }
+
     /// Processes one input and appends its effects to `effects`. Never blocks, never fails. A
     /// `now` before that of an earlier step counts as the same time.
     ///

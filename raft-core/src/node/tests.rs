@@ -123,6 +123,37 @@ fn cluster_of_one_commits_only_durable_entries() {
     assert_eq!(applied, Some(Some(RequestId(1))));
 }
 
+/// After how many pauses of a second, each followed by a tick, a node has left its role.
+fn pauses_until_role_ends(mut node: Node) -> u64 {
+    let role = node.role();
+    let ends_role = |seconds: &u64| {
+        let now = Timestamp(0).after(Duration::from_secs(*seconds));
+        node.resume(now);
+        node.step(now, Input::Tick, &mut Vec::new());
+        node.role() != role
+    };
+    (1..10).find(ends_role).expect("the role ends")
+}
+
+#[test]
+fn follower_without_contact_campaigns_after_its_second_pause() {
+    let node = node_with(config(Settings::default()), Recovered::default(), 3);
+    assert_eq!(pauses_until_role_ends(node), 2);
+}
+
+#[test]
+fn leader_without_a_quorum_steps_down_after_its_second_pause() {
+    let settings = Settings { pre_vote: false, ..Settings::default() };
+    let mut node = node_with(config(settings), Recovered::default(), 3);
+    step(&mut node, Input::Campaign);
+    step(&mut node, Input::Persisted(PersistId(1)));
+    let vote = RequestVoteResponse { granted: true };
+    step(&mut node, message(2, 1, Body::RequestVoteResponse(vote)));
+    step(&mut node, Input::Persisted(PersistId(2)));
+    assert_eq!(node.role(), RoleKind::Leader);
+    assert_eq!(pauses_until_role_ends(node), 2);
+}
+
 fn busy(milliseconds: u64) -> Refusal {
     let retry_after = Duration::from_millis(milliseconds);
     Refusal::Busy { budget: Budget::Unapplied, retry_after }

@@ -219,6 +219,15 @@ impl Role {
         }
     }
 
+    /// The host has not run for a while.
+    pub(crate) fn resume(&mut self, state: &mut NodeState) {
+        match self {
+            Self::Follower(follower) => follower.resume(state),
+            Self::PreCandidate(_) | Self::Candidate(_) => {}
+            Self::Leader(leader) => leader.resume(state),
+        }
+    }
+
     pub(crate) fn on_tick(&mut self, state: &mut NodeState) -> Option<Transition> {
         state.apply.retry_failed(state.now(), &mut state.effects);
         state.transfer.on_tick(state.now(), &state.term, &mut state.effects);

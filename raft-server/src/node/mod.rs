@@ -28,6 +28,7 @@ mod host;
 mod mailbox;
 mod observation;
 mod peers;
+mod running_clock;
 mod shared;
 mod snapshots;
 mod start;

@@ -23,6 +23,7 @@ use super::observation::event_stream::EventSource;
 use super::observation::explanation::HostInsight;
 use super::observation::status::{Leadership, MembershipInForce};
 use super::peers::peer_refusals::PeerRefusals;
+use super::running_clock::RunningClock;
 use super::snapshots::Snapshots;
 
 /// What a node's handles and its driver share.
@@ -38,6 +39,7 @@ pub(super) struct Shared {
     pub(super) events: EventSource,
     /// When recent entries were written and applied.
     pub(super) journal: EntryJournal,
+    pub(super) running_clock: Arc<RunningClock>,
     pub(super) service_messages: Arc<ServiceMessages>,
     /// What explains more than the core knows.
     pub(super) insights: Mutex<Vec<Arc<dyn HostInsight>>>,
@@ -91,6 +93,7 @@ impl Shared {
             last_snapshots: OnceLock::new(),
             events: EventSource::default(),
             journal: EntryJournal::default(),
+            running_clock: Arc::default(),
             service_messages: Arc::default(),
             insights: Mutex::default(),
             leadership: watch::Sender::new(Leadership::of(core)),

@@ -145,6 +145,11 @@ impl FakeConnection {
         }
     }
 
+    /// Whether the client has opened a stream that was not accepted yet.
+    pub(super) fn has_another_stream(&self) -> bool {
+        self.connection.accept_bi().now_or_never().is_some()
+    }
+
     fn reports(&self) -> Vec<MemberReport> {
         let report = |(node, address): &(NodeId, String)| MemberReport {
             node: *node,

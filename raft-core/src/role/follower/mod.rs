@@ -22,6 +22,8 @@ use crate::types::{LogId, NodeId, RequestId, Round, Timestamp};
 #[derive(Clone, Debug)]
 pub(crate) struct Follower {
     election_deadline: Timestamp,
+    /// Whether a pause of the host has postponed that deadline.
+    is_postponed: bool,
     /// When an append of the leader of this term was last received.
     last_contact: Option<Timestamp>,
     /// When the connection to the leader was lost, if nothing was received from it since.
@@ -45,6 +47,7 @@ impl Follower {
     pub(crate) fn new(state: &mut NodeState) -> Self {
         Self {
             election_deadline: state.random.draw_campaign_deadline(state.timing()),
+            is_postponed: false,
             last_contact: None,
             disconnected_at: None,
             declined_at: None,
@@ -103,6 +106,15 @@ impl Follower {
     /// The election timeout begins again.
     pub(crate) fn restart_timer(&mut self, state: &mut NodeState) {
         self.election_deadline = state.random.draw_campaign_deadline(state.timing());
+        self.is_postponed = false;
+    }
+
+    /// The host has not run for a while: the election timeout begins again, once.
+    pub(crate) fn resume(&mut self, state: &mut NodeState) {
+        if !self.is_postponed {
+            self.restart_timer(state);
+            self.is_postponed = true;
+        }
     }
 
     /// Forwards the proposals to the leader, or refuses them.

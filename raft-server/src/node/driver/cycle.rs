@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::forwarding::Forwarding;
+use super::pauses::Pauses;
 use super::pending_requests::{AdmittedRead, PendingRequests};
 use crate::node::clock::{Clock, Timer};
 use crate::node::error::{ProposeError, ReadError, StopReason};
@@ -41,6 +42,7 @@ pub(in crate::node) struct Driver {
     /// The core's time in the current cycle.
     now: Timestamp,
     timer: Timer,
+    pauses: Pauses,
     /// The content of the mailbox; empty between cycles.
     arrivals: Arrivals,
     /// Empty between steps.
@@ -88,6 +90,7 @@ impl Driver {
             leadership: Leadership::of(&core),
             core,
             now: clock.now(),
+            pauses: Pauses::new(clock.now(), Arc::clone(&shared.running_clock)),
             clock,
             timer: Timer::new(),
             arrivals: Arrivals::default(),
@@ -128,11 +131,9 @@ impl Driver {
 
     /// Waits until the mailbox has content or the core's deadline has passed.
     async fn receive(&mut self) {
-        let core_deadline = self.clock.instant(self.core.deadline());
-        let oldest = self.requests.deadline().map(|deadline| self.clock.instant(deadline));
-        let peers = self.peers.deadline().map(|deadline| self.clock.instant(deadline));
-        let others = [self.drain_deadline, oldest, peers].into_iter().flatten();
-        self.timer.set(others.fold(core_deadline, Instant::min));
+        let others = [self.requests.deadline(), self.peers.deadline()].into_iter().flatten();
+        let deadline = self.clock.instant(others.fold(self.pauses.deadline(&self.core), Ord::min));
+        self.timer.set(self.drain_deadline.map_or(deadline, |drain| drain.min(deadline)));
         let Self { shared, arrivals, timer, .. } = self;
         poll_fn(|context| match shared.mailbox.poll_take(context, arrivals) {
             Poll::Ready(()) => Poll::Ready(()),
@@ -156,6 +157,7 @@ impl Driver {
     fn cycle(&mut self) -> ControlFlow<StopReason> {
         let mut arrivals = mem::take(&mut self.arrivals);
         self.now = self.clock.now();
+        self.pauses.on_cycle(self.now, &mut self.core);
         self.requests.end_old(self.now, self.leadership.leader);
         self.step_completions(&mut arrivals);
         self.step_snapshots(&mut arrivals);

@@ -3,6 +3,7 @@
 mod ages;
 mod cycle;
 mod forwarding;
+mod pauses;
 pub(super) mod pending_requests;
 
 pub(super) use cycle::Driver;

@@ -30,7 +30,11 @@ pub(super) struct Cluster {
 impl Cluster {
     /// A client that connects to a node first.
     pub(super) fn client(&self, number: u8, node: NodeId) -> Client {
-        client(&self.network, &self.certificates, &[node], number, Retry::ExactlyOnce)
+        self.client_with(number, node, Retry::ExactlyOnce)
+    }
+
+    pub(super) fn client_with(&self, number: u8, node: NodeId, retry: Retry) -> Client {
+        client(&self.network, &self.certificates, &[node], number, retry)
     }
 
     pub(super) fn follower(&self) -> NodeId {

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use raft_core::{NodeId, Prng};
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use tokio::task::JoinSet;
@@ -34,6 +35,8 @@ enum FaultKind {
     Crash(NodeId),
     /// Nothing arrives from the first address at the second one.
     Cut(Vec<(IpAddr, IpAddr)>),
+    /// These nodes get no processor time.
+    Pause(Vec<NodeId>),
     /// The network treats datagrams in another way, until that changes again.
     Conditions(Conditions),
 }
@@ -48,9 +51,11 @@ impl Fault {
         while begins < time {
             begins += Duration::from_millis(prng.below(PAUSE_MILLIS));
             let node = NodeId(1 + prng.below(NODES));
-            let kind = match prng.below(8) {
+            let kind = match prng.below(9) {
                 0..3 => FaultKind::Crash(node),
                 3..7 => FaultKind::Cut(cuts(prng, node_ip(node))),
+                7 if prng.one_in(2) => FaultKind::Pause(vec![node]),
+                7 => FaultKind::Pause((1..=NODES).map(NodeId).collect()),
                 _ => FaultKind::Conditions(Conditions::random(prng)),
             };
             plan.push(Self { begins, kind, lasts: Duration::from_millis(prng.below(LAST_MILLIS)) });
@@ -118,6 +123,10 @@ impl Faults {
                 for &(from, to) in &links {
                     self.network.heal(from, to);
                 }
+            }
+            FaultKind::Pause(nodes) => {
+                self.shared.count(|count| count.pauses += nodes.len() as u64);
+                join_all(nodes.into_iter().map(|node| self.nodes.pause(node, lasts))).await;
             }
             FaultKind::Conditions(conditions) => self.network.set_conditions(conditions),
         }

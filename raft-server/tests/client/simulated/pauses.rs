@@ -3,15 +3,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::NodeId;
-use raft_server::kv::client::Retry;
+use futures_util::future::join_all;
+use raft_core::{NodeId, Prng};
+use raft_server::kv::client::{Error, Retry};
 use raft_server::kv::protocol::{Refusal, RequestBody};
 use raft_server::kv::state_machine::Revision;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::nodes::{client_address, client_ip};
+use super::coordination::with_cluster;
+use super::nodes::{client_address, client_ip, node_ip};
 use super::virtual_time::{in_virtual_time, pass};
 use crate::client::fake_node::{FakeNode, put_output};
 use crate::client::setup::{client, put, range, range_result};
@@ -135,5 +137,93 @@ fn requests_continue_as_soon_as_one_of_them_has_connected() {
         let between = *ended.iter().max().unwrap() - *ended.iter().min().unwrap();
         assert!(between < Duration::from_millis(200), "{between:?}");
         serving.await.unwrap();
+    });
+}
+
+/// A machine with all nodes pauses, and they do not continue at the same moment. A write without a session would
+/// have an unknown outcome if the leader stepped down.
+#[test]
+fn cluster_that_pauses_keeps_its_leader_and_loses_no_write() {
+    for seed in 0..10 {
+        with_cluster(seed, async |cluster, _| {
+            let (nodes, mut prng) = (&cluster.nodes, Prng::new(seed));
+            let (leader, mut writers) = (nodes.leader(), JoinSet::new());
+            for (number, node) in (1..).zip(nodes.ids()) {
+                let client = cluster.client_with(number, node, Retry::WhenSafe);
+                writers.spawn(async move {
+                    loop {
+                        client.put(put("a")).await?;
+                        pass(Duration::from_millis(5)).await;
+                    }
+                });
+            }
+            for (after_millis, millis) in [(500, 300), (1_000, 450), (150, 1_000)] {
+                pass(Duration::from_millis(after_millis + prng.below(100))).await;
+                let time = |prng: &mut Prng| Duration::from_millis(millis + prng.below(100));
+                join_all(nodes.ids().into_iter().map(|id| nodes.pause(id, time(&mut prng)))).await;
+            }
+            pass(Duration::from_secs(1)).await;
+            let failed: Option<Result<Result<(), Error>, _>> = writers.try_join_next();
+            assert!(failed.is_none(), "seed {seed}: {failed:?}");
+            assert_eq!(nodes.leader(), leader, "seed {seed}");
+        });
+    }
+}
+
+/// Its holder cannot renew it meanwhile, and no election gives it its whole time again.
+#[test]
+fn lease_outlasts_a_pause_of_the_cluster_and_ends_after_it() {
+    with_cluster(0, async |cluster, client| {
+        let (nodes, time_to_live) = (&cluster.nodes, Duration::from_secs(3));
+        let lease = client.grant(time_to_live).await.unwrap().id;
+        pass(Duration::from_secs(1)).await;
+        let leader = nodes.leader();
+        join_all(nodes.ids().into_iter().map(|id| nodes.pause(id, 2 * time_to_live))).await;
+        pass(Duration::from_millis(500)).await;
+        assert_eq!(nodes.leader(), leader);
+        assert_eq!(client.time_left(lease).await.unwrap(), Duration::from_secs(1));
+        pass(Duration::from_secs(2)).await;
+        assert!(matches!(client.time_left(lease).await, Err(Error::NoSuchLease(_))));
+    });
+}
+
+/// Each pause postpones the end of an election timeout, which must not go on for ever.
+#[test]
+fn nodes_that_pause_all_the_time_replace_a_leader_that_is_cut_off() {
+    with_cluster(0, async |cluster, _| {
+        let nodes = &cluster.nodes;
+        let (term, leader) = nodes.leader().unwrap();
+        for other in nodes.ids() {
+            cluster.network.cut(node_ip(leader), node_ip(other));
+            cluster.network.cut(node_ip(other), node_ip(leader));
+        }
+        for _ in 0..20 {
+            let time = Duration::from_millis(210);
+            join_all(nodes.ids().into_iter().map(|node| nodes.pause(node, time))).await;
+            pass(Duration::from_millis(40)).await;
+        }
+        assert!(nodes.leader().is_some_and(|(later, _)| later > term), "{:?}", nodes.leader());
+    });
+}
+
+/// With thousands of clients every response takes a while. A ping for each request would double the work.
+#[test]
+fn node_with_many_clients_gets_no_ping_for_a_response_that_takes_half_the_silence_timeout() {
+    in_virtual_time(async {
+        let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
+        let (issuer, address) = (Issuer::new(), client_address(NodeId(1)));
+        let node = FakeNode::at(&network.at(address.ip()), address, &issuer, 1);
+        let client = client(&issuer, &[&node], Retry::WhenSafe, |config| {
+            config.network = network.at(client_ip(1));
+        });
+        tokio::spawn(async move { range(&client).await });
+        let mut hello = node.hello();
+        hello.in_flight_max = IN_FLIGHT_MAX_OF_MANY;
+        let mut connection = node.accept_with(hello).await;
+        connection.request().await;
+        for (millis, has_pings) in [(170, false), (60, true)] {
+            pass(Duration::from_millis(millis)).await;
+            assert_eq!(connection.has_another_stream(), has_pings, "after {millis} ms more");
+        }
     });
 }

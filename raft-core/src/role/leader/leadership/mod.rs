@@ -42,6 +42,8 @@ pub(crate) struct Leader {
     preference: Preference,
     heartbeat_deadline: Timestamp,
     quorum_check_deadline: Timestamp,
+    /// When a pause of the host has postponed the next check of the quorum.
+    check_postponed_at: Option<Timestamp>,
 }
 
 impl Leader {
@@ -67,6 +69,7 @@ impl Leader {
             preference: Preference::default(),
             heartbeat_deadline: state.now().after(state.config().heartbeat_interval),
             quorum_check_deadline: state.now().after(state.config().election_timeout_min),
+            check_postponed_at: None,
         }
     }
 
@@ -89,6 +92,7 @@ impl Leader {
     pub(crate) fn on_tick(&mut self, state: &mut NodeState) -> Option<Transition> {
         if state.now() >= self.quorum_check_deadline {
             self.quorum_check_deadline = state.now().after(state.config().election_timeout_min);
+            self.check_postponed_at = None;
             if state.config().check_quorum
                 && !self.replication.has_recent_contact_with_quorum(state)
             {
@@ -127,6 +131,15 @@ impl Leader {
         self.heartbeat_deadline = self.heartbeat_deadline.min(heartbeat_deadline);
         self.quorum_check_deadline = state.now().after(state.config().election_timeout_min);
         self.lease.on_settings(state);
+    }
+
+    /// The host has not run for a while: the followers get an election timeout to respond, unless they
+    /// have not used the last one.
+    pub(crate) fn resume(&mut self, state: &NodeState) {
+        if self.check_postponed_at.is_none_or(|at| self.replication.has_quorum_since(state, at)) {
+            self.check_postponed_at = Some(state.now());
+            self.quorum_check_deadline = state.now().after(state.config().election_timeout_min);
+        }
     }
 
     /// Begins a change of the membership, or refuses it.

@@ -1,5 +1,6 @@
 //! Replication of the log to each follower (Raft §5.3).
 
+mod contact;
 mod declined;
 mod members;
 mod urgent;
@@ -81,16 +82,6 @@ impl Replication {
         self.is_quorum(state, |progress| {
             progress.round_acknowledged >= round && progress.match_index >= index
         })
-    }
-
-    /// Whether a quorum has responded within the last election timeout (thesis §6.2).
-    pub(super) fn has_recent_contact_with_quorum(&self, state: &NodeState) -> bool {
-        self.is_quorum(state, |progress| state.is_recent(progress.last_contact))
-    }
-
-    /// Whether this peer has responded within the last election timeout.
-    pub(super) fn has_recent_contact_with(&self, state: &NodeState, peer: NodeId) -> bool {
-        self.progress.get(&peer).is_some_and(|progress| state.is_recent(progress.last_contact))
     }
 
     /// Whether the peer keeps up with the log (thesis §4.2.1).

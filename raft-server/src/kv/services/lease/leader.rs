@@ -104,7 +104,8 @@ impl Services {
         work: impl FnOnce(&mut Deadlines, &LeaseTable, Instant) -> T,
     ) -> Result<T, Error> {
         self.0.reader.tables(|tables| {
-            let now = Instant::now();
+            // No holder can renew its lease while the leader pauses, and a leader may keep its term through that.
+            let now = self.0.node.running_time();
             let deadlines = self.0.clock.at((term, now), &tables.leases, self.election_timeout());
             Ok(work(&mut *deadlines.ok_or(Error::NO_LEADER)?, &tables.leases, now))
         })

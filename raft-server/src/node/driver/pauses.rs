@@ -1,0 +1,39 @@
+//! Notices that the node has not run for a while.
+
+use std::sync::Arc;
+
+use raft_core::{Node, Timestamp};
+
+use crate::node::running_clock::RunningClock;
+
+/// The driver runs a cycle at least so many times in an election timeout.
+const CYCLES_MIN: u32 = 3;
+
+/// The time of the last cycle. The driver wakes up regularly, so a long time without a cycle is a pause: of the
+/// process, or of its machine.
+#[derive(Debug)]
+pub(super) struct Pauses {
+    last_cycle: Timestamp,
+    running_clock: Arc<RunningClock>,
+}
+
+impl Pauses {
+    pub(super) const fn new(now: Timestamp, running_clock: Arc<RunningClock>) -> Self {
+        Self { last_cycle: now, running_clock }
+    }
+
+    /// When the next cycle is due, if nothing arrives.
+    pub(super) fn deadline(&self, core: &Node) -> Timestamp {
+        core.deadline().min(self.last_cycle.after(core.election_timeout_min() / CYCLES_MIN))
+    }
+
+    /// A cycle begins. Tells the core if it is so late that the election timeout may have expired only for that.
+    pub(super) fn on_cycle(&mut self, now: Timestamp, core: &mut Node) {
+        let gap_max = core.election_timeout_min() / CYCLES_MIN * 2;
+        if now.since(self.last_cycle) > gap_max {
+            core.resume(now);
+        }
+        self.last_cycle = now;
+        self.running_clock.on_cycle(gap_max);
+    }
+}
