@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::kv::messages::store::{self, Account};
 use crate::kv::messages::{self, Error};
+use crate::kv::services::Services;
 use crate::kv::state_machine::{
     Command, FormatError, Op, Outcome, Output, SessionId, SessionSerial,
 };
@@ -42,6 +43,7 @@ const OWN_SESSIONS_MAX: usize = 64;
 #[derive(Debug)]
 pub(super) struct Commands {
     node: NodeHandle,
+    services: Services,
     /// Whether commands are proposed again until their outcome is known.
     retries: bool,
     own_sessions: Semaphore,
@@ -70,9 +72,10 @@ pub(super) enum CommandError {
 }
 
 impl Commands {
-    pub(super) const fn new(node: NodeHandle, retries: bool) -> Self {
+    pub(super) fn new(services: Services, retries: bool) -> Self {
         Self {
-            node,
+            node: services.node().clone(),
+            services,
             retries,
             own_sessions: Semaphore::const_new(OWN_SESSIONS_MAX),
             idle_sessions: Mutex::new(Vec::new()),
@@ -99,13 +102,14 @@ impl Commands {
             Command { session: None, op: Op::OpenSession } => {
                 self.until_known(encoded, Repeated::Opening(CLIENT_SESSION_TIME_MAX)).await
             }
-            Command { session: None, op } => self.in_own_session(op, account).await,
+            Command { session: None, op } => Box::pin(self.in_own_session(op, account)).await,
         }
     }
 
     async fn propose_once(&self, encoded: Bytes) -> Result<Bytes, ProposeError> {
         // Forgets the entry of an earlier attempt.
         timing::enter(Stage::Replicate);
+        let _admitted = self.services.admit(&encoded).await?;
         let applied = self.node.propose_entry(encoded).await?;
         timing::note_entry(applied.index);
         Ok(applied.output)
@@ -205,7 +209,7 @@ impl Commands {
                 return Err(error.into());
             }
             let deadline = *deadline.get_or_insert_with(|| Instant::now() + time_max);
-            if !may_succeed || !self.wait_for_leader(deadline).await {
+            if !may_succeed || !Box::pin(self.wait_for_leader(deadline)).await {
                 return Err(self.unknown());
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_core::NodeId;
 
 use super::members::refusal_of;
-use crate::kv::protocol::{LeaderHint, Refusal};
+use crate::kv::protocol::{LeaderHint, Refusal, ResponseBody};
 
 /// `hint` tells where clients reach a leader.
 pub(super) fn for_client(
@@ -34,6 +34,11 @@ pub(super) fn for_client(
         }
         raft_core::Refusal::Stopped => Refusal::Stopped,
     }
+}
+
+/// The response to a request that is refused whenever it is sent.
+pub(super) fn invalid(reason: &dyn std::fmt::Display) -> ResponseBody {
+    ResponseBody::Refused(Refusal::Invalid { reason: reason.to_string() })
 }
 
 /// A duration in milliseconds, rounded up.

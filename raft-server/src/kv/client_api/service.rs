@@ -13,7 +13,7 @@ use super::disk_reads::{DiskReads, unreadable};
 use super::disk_space::DiskSpace;
 use super::explain::explain;
 use super::members::{Members, change_of};
-use super::refusals::{for_client, whole_millis};
+use super::refusals::{for_client, invalid, whole_millis};
 use super::response_size::{output_bytes_max, range_bytes_max, response_bytes};
 use super::saves::{PART_BYTES, Saves};
 use super::settings;
@@ -61,7 +61,7 @@ impl Service {
             members: Members::new(&node, config.members.clone()),
             limits: config.limits,
             disk_space: DiskSpace::new(config.space.clone()),
-            commands: Commands::new(node.clone(), config.retries_commands),
+            commands: Commands::new(services.clone(), config.retries_commands),
             node,
             disk_reads: DiskReads::new(services.read_threads().clone()),
             reader,
@@ -136,36 +136,36 @@ impl Service {
                 }
                 served
             }
-            RequestBody::Status => (
-                ResponseBody::Status(Box::new(
-                    status(self.cluster, &self.node, &self.reader, &self.disk_space).await,
-                )),
-                None,
-            ),
+            RequestBody::Ping => (ResponseBody::Pong, None),
+            // Futures that few requests need are boxed: every request would take their memory, and the time to
+            // move it.
+            RequestBody::Status => {
+                let status = status(self.cluster, &self.node, &self.reader, &self.disk_space);
+                (ResponseBody::Status(Box::new(Box::pin(status).await)), None)
+            }
             RequestBody::Members => {
-                let status = self.node.status().await;
+                let status = Box::pin(self.node.status()).await;
                 (ResponseBody::Members(self.members.reports(&status)), None)
             }
             RequestBody::Membership => {
-                let status = self.node.status().await;
+                let status = Box::pin(self.node.status()).await;
                 (ResponseBody::Membership(self.members.report(&status)), None)
             }
             RequestBody::ChangeMembership { change, if_version } => {
-                (self.change_membership(change, if_version).await, None)
+                (Box::pin(self.change_membership(change, if_version)).await, None)
             }
             RequestBody::Settings => {
-                let report = settings::report(&self.node, &self.disk_reads).await;
+                let report = Box::pin(settings::report(&self.node, &self.disk_reads)).await;
                 (report.map_or_else(ResponseBody::Refused, ResponseBody::Settings), None)
             }
             RequestBody::ChangeSettings { changes, if_version } => {
-                (self.change_settings(&changes, if_version).await, None)
+                (Box::pin(self.change_settings(&changes, if_version)).await, None)
             }
-            RequestBody::Ping => (ResponseBody::Pong, None),
             RequestBody::Transfer { to } => (self.transfer(to).await, None),
             RequestBody::Explain => {
-                (ResponseBody::Explanation(Box::new(explain(&self.node).await)), None)
+                (ResponseBody::Explanation(Box::new(Box::pin(explain(&self.node)).await)), None)
             }
-            RequestBody::Snapshot(request) => self.snapshot(request, budget).await,
+            RequestBody::Snapshot(request) => Box::pin(self.snapshot(request, budget)).await,
         }
     }
 
@@ -181,7 +181,7 @@ impl Service {
             return (invalid(&exceeded), None);
         }
         if command.op.has_ranges()
-            && let Some(refused) = self.refused_for_cost(&command).await
+            && let Some(refused) = Box::pin(self.refused_for_cost(&command)).await
         {
             return (refused, None);
         }
@@ -230,6 +230,15 @@ impl Service {
             Ok(None) => {}
             Err(error) => return (ResponseBody::Refused(unreadable(&error)), None),
         }
+        Box::pin(self.range_from_disk(request, staleness_ms, budget)).await
+    }
+
+    async fn range_from_disk<'b>(
+        &self,
+        request: RangeRequest,
+        staleness_ms: Option<u64>,
+        budget: &'b ConnectionBudget<'_>,
+    ) -> ChargedResponse<'b> {
         enter(Stage::Admit);
         let charge = budget.charge(range_bytes_max(&request, &self.limits)).await;
         enter(Stage::Read);
@@ -441,8 +450,4 @@ fn corrected(response: ResponseBody, mut charge: Option<Charge<'_>>) -> ChargedR
         charge.correct(response_bytes(&response));
     }
     (response, charge)
-}
-
-fn invalid(reason: &dyn std::fmt::Display) -> ResponseBody {
-    ResponseBody::Refused(Refusal::Invalid { reason: reason.to_string() })
 }

@@ -46,7 +46,8 @@ impl Services {
         let in_memory = self.0.reader.etcd_range_in_memory(&request).map_err(CallError::from)?;
         let (mut response, rest) = match in_memory {
             Some(response) => (response, None),
-            None => self.range_on_disk(request).await?,
+            // The future is large, and most reads do not need it.
+            None => Box::pin(self.range_on_disk(request)).await?,
         };
         self.count_read();
         response.header = self.header_at(response.header.unwrap_or_default().revision);

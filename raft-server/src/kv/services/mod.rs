@@ -16,6 +16,7 @@ mod counters;
 mod election;
 mod entry_times;
 mod keys;
+mod large_commands;
 mod lease;
 mod maintenance;
 mod member_changes;

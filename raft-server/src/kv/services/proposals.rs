@@ -7,6 +7,7 @@ use raft_core::ports::NotSent;
 use raft_core::{NodeId, ReadConsistency, Refusal};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use super::large_commands::Admitted;
 use super::state::Services;
 use crate::kv::messages::store::call::Call;
 use crate::kv::messages::store::command::Op;
@@ -39,6 +40,12 @@ impl Services {
         }
         timing::enter(Stage::Replicate);
         Output::from_bytes(&self.attempts(|| self.propose_once(&command, space_use)).await?)
+    }
+
+    /// Waits until a command may be proposed.
+    pub(in crate::kv) async fn admit(&self, command: &Bytes) -> Result<Admitted<'_>, Refusal> {
+        let admitted = self.0.large_commands.admit(command.len()).await;
+        admitted.inspect_err(|_| self.0.node.count_busy_proposal())
     }
 
     /// Waits until this node has applied every write that was acknowledged before.
@@ -102,7 +109,7 @@ impl Services {
             ended => return ended,
         };
         // The leader is short of space and decides about each command, or the nodes forward none.
-        match self.0.peers.call(leader, Call::Propose(command.clone())).await {
+        match Box::pin(self.0.peers.call(leader, Call::Propose(command.clone()))).await {
             Ok(Ok(Reply::Output(output))) => Ok(output),
             Ok(Ok(
                 Reply::Failure(_) | Reply::Version(_) | Reply::Times(_) | Reply::EntryTimes(_),
@@ -118,6 +125,9 @@ impl Services {
     }
 
     async fn propose_here(&self, command: &Bytes, space_use: SpaceUse) -> Result<Bytes, Failed> {
+        // Another attempt could still wait at the deadline of the call, whose outcome would then be unknown.
+        let busy = |_| Failed::Finally(Error::TOO_MANY_REQUESTS);
+        let _admitted = self.admit(command).await.map_err(busy)?;
         let space = self.0.config.space.as_ref().filter(|_| self.leads());
         if let Some(space) = space {
             space.admit(space_use).map_err(|_| match space_use {

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::barriers::Barriers;
 use super::budgets::Budgets;
 use super::counters::Counters;
+use super::large_commands::LargeCommands;
 use super::lease::{LeaseClock, Renewals};
 use super::options::ServicesConfig;
 use super::passwords::Passwords;
@@ -47,6 +48,7 @@ pub(super) struct State {
     pub(super) reader: KvReader,
     pub(super) threads: ReadThreads,
     pub(super) budgets: Budgets,
+    pub(super) large_commands: LargeCommands,
     pub(super) counters: Counters,
     pub(super) peers: PeerCalls,
     pub(super) hub: Hub,
@@ -70,6 +72,7 @@ impl Services {
             ReadThreads::new(reader.clone(), config.network.clone(), config.disk_reads_max);
         let state = State {
             budgets: Budgets::new(&config.options.limits),
+            large_commands: LargeCommands::new(),
             counters: Counters::new(),
             peers: PeerCalls::new(node.clone()),
             hub: Hub::default(),

@@ -35,6 +35,7 @@ mod effects;
 mod faults;
 mod forwarding;
 mod large_revisions;
+mod large_values;
 mod moved_nodes;
 mod nodes;
 mod pauses;
