@@ -22,7 +22,7 @@ SERVER := $(TARGET_DIR)/release/raft-server
 
 .DEFAULT_GOAL := help
 .PHONY: help prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
-.PHONY: bench bench-peers etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
+.PHONY: bench bench-peers etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-clients etcd-migration kubernetes patroni alerts runbooks
 .PHONY: package package-test ten-minutes dashboard-pictures
 
@@ -124,8 +124,11 @@ oversubscribed: build ## Write for MINUTES while four times as many threads comp
 flame-graphs: build ## Draw where the nodes spend CPU time while clients write; needs Linux perf
 	"$(TARGET_DIR)/release/flame-graph" --out docs
 
-limits: build ## Show what a write needs at least on this machine, and what it takes
+limits: build ## Show what a request needs at least on this machine, and what it takes
 	"$(TARGET_DIR)/release/limits"
+
+cores: build ## Show how the writes a second depend on the number of cores
+	"$(TARGET_DIR)/release/cores"
 
 bounded-disk: build ## Write 2,000,000 values; show that log and snapshots stay within their budget
 	"$(TARGET_DIR)/release/bounded-disk"

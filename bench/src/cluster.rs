@@ -18,9 +18,10 @@ use raft_server::loopback_ports::LoopbackPorts;
 use raft_server::loopback_proxy::{LinkConditions, LoopbackProxies};
 use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::task::JoinSet;
 
 use crate::machine_faults::MachineFaults;
-use crate::usage::Usage;
+use crate::usage::{Usage, memory_bytes};
 
 const CLUSTER: ClusterId = ClusterId(0x0b_e9c4);
 /// The time limit of the first write.
@@ -195,7 +196,39 @@ impl Cluster {
 
     /// As [`Cluster::client`], with the most time that a call may take.
     pub fn client_with_timeout(&self, retry: Retry, timeout: Duration) -> anyhow::Result<Client> {
-        let endpoints = self.nodes.iter().map(|node| node.client_address.clone()).collect();
+        self.client_beginning_at(0, retry, timeout)
+    }
+
+    /// Clients with a connection each that is established, to the leader. Those of [`Cluster::client`] may use
+    /// another node for many seconds if they are many, and then begin their handshakes.
+    pub async fn clients_of_leader(
+        &self,
+        count: usize,
+        retry: Retry,
+    ) -> anyhow::Result<Vec<Client>> {
+        /// Clients that connect at a time.
+        const CONNECTING_MAX: usize = 32;
+        let leader = self.leader(&self.client(retry)?).await?;
+        let client = |_| self.client_beginning_at(leader, retry, START_TIME_MAX);
+        let clients = (0..count).map(client).collect::<anyhow::Result<Vec<_>>>()?;
+        for some in clients.chunks(CONNECTING_MAX) {
+            let connect = |client: Client| async move { client.get("connect".into()).await };
+            let connecting: JoinSet<_> = some.iter().cloned().map(connect).collect();
+            for connected in connecting.join_all().await {
+                connected.context("a client cannot connect")?;
+            }
+        }
+        Ok(clients)
+    }
+
+    fn client_beginning_at(
+        &self,
+        place: usize,
+        retry: Retry,
+        timeout: Duration,
+    ) -> anyhow::Result<Client> {
+        let mut endpoints: Vec<_> = self.nodes.iter().map(|it| it.client_address.clone()).collect();
+        endpoints.rotate_left(place);
         let mut config = ClientConfig::new(endpoints, self.tls.clone());
         config.retry = retry;
         config.timeout = timeout;
@@ -218,13 +251,15 @@ impl Cluster {
         running.map(|place| self.memory_bytes(place)).try_fold(0, |most, next| Ok(next?.max(most)))
     }
 
+    /// The most resident memory that a running node has had since its start.
+    pub fn peak_memory_bytes(&self) -> anyhow::Result<u64> {
+        self.process_ids().try_fold(0, |most, id| Ok(memory_bytes(id, "VmHWM:")?.max(most)))
+    }
+
     /// The resident memory of a node.
     pub fn memory_bytes(&self, place: usize) -> anyhow::Result<u64> {
         let process = self.nodes[place].process.as_ref().context("the node does not run")?;
-        let status = fs::read_to_string(format!("/proc/{}/status", process.id()))?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let kib = line.and_then(|line| line.trim().strip_suffix(" kB")).context("no VmRSS")?;
-        Ok(kib.parse::<u64>()? << 10)
+        memory_bytes(process.id(), "VmRSS:")
     }
 
     /// The client address of a node.

@@ -1,5 +1,6 @@
 //! What several benchmarks share.
 
+pub mod background;
 pub mod cluster;
 pub mod disk_use;
 pub mod machine_faults;

@@ -1,4 +1,4 @@
-//! Shows how much of a write is what the machine needs at least: a sync of the disk and two exchanges of
+//! Shows how much of a request is what the machine needs at least: a sync of the disk and two exchanges of
 //! datagrams for the latency; syncs, datagrams and copies to the disk's cache for the CPU time. The rest is
 //! what the programs do: encryption, Raft, the store, and the load generator.
 #![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
@@ -19,6 +19,8 @@ use raft_server::kv::client::Retry;
 
 const NODES: usize = 3;
 const KEYS: usize = 100_000;
+/// Up to so many clients share so many connections; more have one each.
+const SHARING_CLIENTS_MAX: usize = 256;
 const CONNECTIONS: usize = 16;
 /// What a write of 256 bytes takes in a log and in a datagram, roughly.
 const RECORD_BYTES: usize = 400;
@@ -27,15 +29,21 @@ const EXCHANGES: u32 = 10_000;
 const COPY_BYTES: usize = 64 << 10;
 const COPIES: u32 = 10_000;
 
-/// Shows what a write needs at least on this machine, and what it takes.
+/// Shows what a request needs at least on this machine, and what it takes.
 #[derive(Parser, Debug)]
 struct Args {
-    /// Clients that write at the same time
-    #[arg(long, value_delimiter = ',', default_value = "1,64,256")]
+    /// Clients that send requests at the same time
+    #[arg(long, value_delimiter = ',', default_value = "1,64,256,1000")]
     clients: Vec<usize>,
     /// Measured time of each case, in seconds
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Work {
+    Writes,
+    Reads,
 }
 
 /// What the machine needs for an operation.
@@ -57,6 +65,10 @@ struct Costs {
     copy: Cost,
 }
 
+/// As in `load`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let args = Args::parse();
@@ -73,40 +85,59 @@ async fn main() -> Result<()> {
     }
 
     let cluster = Cluster::start(&Setup::of_this_build(directory.path().join("nodes"))?).await?;
-    let time = Duration::from_secs_f64(args.seconds);
     println!();
     println!(
-        "| clients | writes/s | p50 us | limit | CPU us | syncs | datagrams | bytes | limit | programs |"
+        "| work | clients | a second | p50 us | limit | CPU us | syncs | datagrams | bytes | limit | programs | nodes | generator |"
     );
-    println!("| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |");
-    for clients in args.clients {
-        let connections: Vec<_> = (0..CONNECTIONS.min(clients))
-            .map(|_| cluster.client(Retry::WhenSafe))
-            .collect::<Result<_>>()?;
-        let writers = Writers::start(&connections, clients, KEYS)?;
-        writers.measure(time / 5).await;
-        let before = Reading::now(&cluster)?;
-        let figures = writers.measure(time).await;
-        let used = Reading::now(&cluster)?;
-        let writes = figures.per_second * args.seconds;
-        writers.stop().await?;
-
-        let each = |count: u64| count as f64 / writes;
-        let cpu = us(used.machine.busy_since(before.machine)) / writes;
-        let syncs = each(used.syncs - before.syncs);
-        let datagrams = each(used.datagrams - before.datagrams);
-        let bytes = each(used.nodes.since(before.nodes).written_bytes);
-        let least = syncs * us(sync.cpu)
-            + datagrams / 2.0 * us(exchange.cpu)
-            + bytes / COPY_BYTES as f64 * us(copy.cpu);
-        println!(
-            "| {clients} | {:.0} | {:.0} | {:.0} | {cpu:.0} | {syncs:.2} | {datagrams:.2} | {bytes:.0} | {least:.0} | {:.0} |",
-            figures.per_second,
-            figures.p50_ms * 1e3,
-            us(sync.elapsed + 2 * exchange.elapsed),
-            cpu - least,
-        );
+    println!("|{}", " --- |".repeat(13));
+    for work in [Work::Writes, Work::Reads] {
+        for &clients in &args.clients {
+            show_case(&cluster, costs, work, clients, args.seconds).await?;
+        }
     }
+    Ok(())
+}
+
+/// Measures a case, and prints its row. Amounts are those of one request.
+async fn show_case(
+    cluster: &Cluster,
+    Costs { sync, exchange, copy }: Costs,
+    work: Work,
+    clients: usize,
+    seconds: f64,
+) -> Result<()> {
+    let count = if clients <= SHARING_CLIENTS_MAX { CONNECTIONS.min(clients) } else { clients };
+    let connections = cluster.clients_of_leader(count, Retry::WhenSafe).await?;
+    let (name, running, waits_for_disk) = match work {
+        Work::Writes => ("writes", Writers::start(&connections, clients, KEYS)?, sync.elapsed),
+        Work::Reads => ("reads", Writers::reading(&connections, clients, KEYS)?, Duration::ZERO),
+    };
+    let time = Duration::from_secs_f64(seconds);
+    running.measure(time / 5).await;
+    let before = Reading::now(cluster)?;
+    let figures = running.measure(time).await;
+    let used = Reading::now(cluster)?;
+    running.stop().await?;
+
+    let requests = figures.per_second * seconds;
+    let each = |count: u64| count as f64 / requests;
+    let cpu = us(used.machine.busy_since(before.machine)) / requests;
+    let nodes = used.nodes.since(before.nodes);
+    let syncs = each(used.syncs - before.syncs);
+    let datagrams = each(used.datagrams - before.datagrams);
+    let bytes = each(nodes.written_bytes);
+    let least = syncs * us(sync.cpu)
+        + datagrams / 2.0 * us(exchange.cpu)
+        + bytes / COPY_BYTES as f64 * us(copy.cpu);
+    println!(
+        "| {name} | {clients} | {:.0} | {:.0} | {:.0} | {cpu:.0} | {syncs:.2} | {datagrams:.2} | {bytes:.0} | {least:.0} | {:.0} | {:.0} | {:.0} |",
+        figures.per_second,
+        figures.p50_ms * 1e3,
+        us(waits_for_disk + 2 * exchange.elapsed),
+        cpu - least,
+        us(nodes.cpu) / requests,
+        us(used.generator - before.generator) / requests,
+    );
     Ok(())
 }
 
@@ -114,6 +145,7 @@ async fn main() -> Result<()> {
 struct Reading {
     machine: MachineTime,
     nodes: Usage,
+    generator: Duration,
     datagrams: u64,
     syncs: u64,
 }
@@ -123,6 +155,7 @@ impl Reading {
         Ok(Self {
             machine: MachineTime::now()?,
             nodes: cluster.usage()?,
+            generator: bench::process_cpu(),
             datagrams: datagrams_sent()?,
             syncs: syncs()?,
         })

@@ -2,6 +2,7 @@
 #![expect(clippy::missing_errors_doc, reason = "every failure ends the benchmark with its cause")]
 
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -98,6 +99,26 @@ impl std::iter::Sum for Usage {
             context_switches: sum.context_switches + usage.context_switches,
         })
     }
+}
+
+/// The bytes that the device of a directory has written, for all processes; `None` if it has no such count.
+///
+/// [`Usage::written_bytes`] is too high if small writes follow large ones in a file: the kernel keeps it in large
+/// units then, and counts a whole one for each change.
+#[must_use]
+pub fn device_written_bytes(directory: &Path) -> Option<u64> {
+    const SECTORS_WRITTEN: usize = 6;
+    const SECTOR_BYTES: u64 = 512;
+    let device = rustix::fs::stat(directory).ok()?.st_dev;
+    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let counts = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")).ok()?;
+    Some(counts.split_whitespace().nth(SECTORS_WRITTEN)?.parse::<u64>().ok()? * SECTOR_BYTES)
+}
+
+/// An amount of memory in the status of a process, such as `VmRSS:`.
+pub(crate) fn memory_bytes(process: u32, name: &str) -> anyhow::Result<u64> {
+    let status = fs::read_to_string(format!("/proc/{process}/status"))?;
+    Ok(number(&status.replace(" kB", ""), name)? << 10)
 }
 
 /// The number in the line of a file in `/proc` that begins with `name`.

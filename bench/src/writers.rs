@@ -1,4 +1,4 @@
-//! Clients that write all the time, each with one request at a time.
+//! Clients that write all the time, or read what they would write, each with one request at a time.
 #![expect(clippy::missing_errors_doc, reason = "every failure ends the benchmark with its cause")]
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -42,22 +42,39 @@ pub struct Figures {
 impl Writers {
     /// Starts `count` writers on these connections. They write `keys` different keys in turn.
     pub fn start(connections: &[Client], count: usize, keys: usize) -> anyhow::Result<Self> {
+        let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
+        Self::sending(connections, count, keys, Some(value))
+    }
+
+    /// As [`Writers::start`], but they read the keys.
+    pub fn reading(connections: &[Client], count: usize, keys: usize) -> anyhow::Result<Self> {
+        Self::sending(connections, count, keys, None)
+    }
+
+    fn sending(
+        connections: &[Client],
+        count: usize,
+        keys: usize,
+        value: Option<Bytes>,
+    ) -> anyhow::Result<Self> {
         let recording = Recording { begun: Instant::now(), micros: Histogram::new(3)? };
         let recording = Arc::new(Mutex::new(recording));
         let is_stopped = Arc::new(AtomicBool::new(false));
         let mut tasks = JoinSet::new();
         for (first, client) in (0..count).zip(connections.iter().cycle()) {
             let (client, recording) = (client.clone(), Arc::clone(&recording));
-            let is_stopped = Arc::clone(&is_stopped);
+            let (is_stopped, value) = (Arc::clone(&is_stopped), value.clone());
             tasks.spawn(async move {
-                let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
                 for number in (first..).step_by(count) {
                     if is_stopped.load(Ordering::Relaxed) {
                         break;
                     }
                     let key = Bytes::from(format!("key-{:08}", number % keys));
                     let begun = Instant::now();
-                    client.put(Put { key, value: value.clone(), prev_kv: false }).await?;
+                    match value.clone() {
+                        Some(value) => drop(client.put(Put { key, value, prev_kv: false }).await?),
+                        None => drop(client.get(key).await?),
+                    }
                     let micros = u64::try_from(begun.elapsed().as_micros())?;
                     lock(&recording).micros.record(micros)?;
                 }

@@ -15,6 +15,8 @@ use crate::client::Connection;
 use crate::messages::Put;
 
 const NODES: usize = 3;
+/// Large values exceed the default of etcd within a turn.
+const QUOTA_BYTES: u64 = 8 << 30;
 const START_TIME_MAX: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -34,6 +36,17 @@ pub struct Cluster {
 pub struct Node {
     url: String,
     process_id: u32,
+}
+
+/// What the nodes have used since their start.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Usage {
+    /// User and system time.
+    pub cpu: Duration,
+    /// Bytes that their disk has written, for all processes; 0 if it has no such count.
+    pub written_bytes: u64,
+    /// The most resident memory of a node, in MiB.
+    pub peak_memory_mib: u64,
 }
 
 impl Cluster {
@@ -57,6 +70,7 @@ impl Cluster {
                 .args(["--advertise-client-urls", &clients[node]])
                 .args(["--listen-peer-urls", &peers[node]])
                 .args(["--initial-advertise-peer-urls", &peers[node]])
+                .args(["--quota-backend-bytes", &QUOTA_BYTES.to_string()])
                 .args(["--logger", "zap", "--log-level", "error", "--data-dir"])
                 .arg(cluster.directory.path().join(format!("etcd{node}")))
                 .stdin(Stdio::null())
@@ -112,6 +126,23 @@ impl Cluster {
             connections.push(self.leader().connect().await?);
         }
         Ok(connections)
+    }
+
+    /// What the nodes have used so far.
+    pub fn usage(&self) -> anyhow::Result<Usage> {
+        /// The unit of times in `/proc`, the same on every Linux.
+        const TICK: Duration = Duration::from_millis(10);
+        let written_bytes = device_written_bytes(self.directory.path()).unwrap_or(0);
+        let mut usage = Usage { written_bytes, ..Usage::default() };
+        for node in &self.nodes {
+            let stat = fs::read_to_string(format!("/proc/{}/stat", node.process_id))?;
+            let (_, fields) = stat.rsplit_once(')').context("a stat without a name")?;
+            for ticks in fields.split_whitespace().skip(11).take(2) {
+                usage.cpu += TICK * ticks.parse()?;
+            }
+            usage.peak_memory_mib = usage.peak_memory_mib.max(node.peak_memory_mib()?);
+        }
+        Ok(usage)
     }
 
     fn empty(signal: Signal) -> anyhow::Result<Self> {
@@ -175,6 +206,15 @@ impl Node {
         let put = Put::numbered("ready".to_owned(), 0);
         Ok(connection.leads().await? && connection.put(put).await.is_ok())
     }
+}
+
+fn device_written_bytes(directory: &Path) -> Option<u64> {
+    const SECTORS_WRITTEN: usize = 6;
+    const SECTOR_BYTES: u64 = 512;
+    let device = rustix::fs::stat(directory).ok()?.st_dev;
+    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
+    let counts = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")).ok()?;
+    Some(counts.split_whitespace().nth(SECTORS_WRITTEN)?.parse::<u64>().ok()? * SECTOR_BYTES)
 }
 
 /// The nodes that `raft-server dev` has printed; `None` until it has printed all.

@@ -5,3 +5,4 @@ pub mod cluster;
 mod grpc;
 pub mod latencies;
 pub mod messages;
+pub mod pace;

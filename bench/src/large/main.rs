@@ -5,7 +5,6 @@
 //! `large [--gib 8]`: three processes on this machine, with default settings.
 #![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
-mod background;
 mod data;
 mod program;
 mod replacement;
@@ -15,11 +14,11 @@ mod table;
 use std::path::PathBuf;
 
 use anyhow::ensure;
+use bench::background::Background;
 use bench::cluster::{Cluster, Setup};
 use clap::Parser;
 use raft_server::kv::client::Retry;
 
-use self::background::Background;
 use self::data::Data;
 use self::program::Program;
 use self::steps::Steps;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 
-use crate::background::Background;
+use bench::background::Background;
 
 /// The bounds of the writes beside a step.
 const P99_MAX: Duration = Duration::from_millis(100);

@@ -14,10 +14,8 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bench::cluster::{Cluster, Setup};
-use bytes::Bytes;
 use clap::Parser;
-use raft_server::kv::client::{Client, Retry};
-use tokio::task::JoinSet;
+use raft_server::kv::client::Retry;
 
 use idle::IdleConnections;
 use measure::{Case, Kind};
@@ -56,6 +54,9 @@ struct Args {
     /// Measure writes only
     #[arg(long)]
     writes_only: bool,
+    /// Write 200 small values a second beside each case, and show their p99
+    #[arg(long)]
+    beside: bool,
     /// Write in sessions (exactly once) instead of without
     #[arg(long)]
     sessions: bool,
@@ -81,6 +82,10 @@ struct Args {
     #[arg(long)]
     json: Option<PathBuf>,
 }
+
+/// As in the client that measures etcd.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> anyhow::Result<()> {
     let args = Args::parse();
@@ -168,43 +173,13 @@ async fn measure_cases(args: &Args, cluster: &Cluster, report: &mut Report) -> a
                 measured: Duration::from_secs_f64(args.seconds),
                 value_bytes: args.value_bytes,
                 keys: args.keys.max(1),
+                has_writes_beside: args.beside,
             };
-            let shared = connections(cluster, args, case.clients)?;
-            connect(&shared).await?;
+            let retry = if args.sessions { Retry::ExactlyOnce } else { Retry::WhenSafe };
+            let connections = args.connections.clamp(1, case.clients);
+            let shared = cluster.clients_of_leader(connections, retry).await?;
             report.case(measure::run(&case, &shared, cluster).await?);
         }
     }
     Ok(())
-}
-
-/// The clients' connections, at most one for each client.
-fn connections(cluster: &Cluster, args: &Args, clients: usize) -> anyhow::Result<Vec<Client>> {
-    let retry = if args.sessions { Retry::ExactlyOnce } else { Retry::WhenSafe };
-    (0..args.connections.clamp(1, clients)).map(|_| cluster.client(retry)).collect()
-}
-
-/// Connects each client to the leader, so that no handshake is part of a measurement.
-async fn connect(clients: &[Client]) -> anyhow::Result<()> {
-    /// Clients that connect at a time.
-    const CONNECTING_MAX: usize = 32;
-    let mut connecting = JoinSet::new();
-    for client in clients {
-        if connecting.len() >= CONNECTING_MAX {
-            connected(&mut connecting).await?;
-        }
-        let client = client.clone();
-        connecting.spawn(async move { client.get(Bytes::from_static(b"connect")).await.map(drop) });
-    }
-    while !connecting.is_empty() {
-        connected(&mut connecting).await?;
-    }
-    Ok(())
-}
-
-/// Waits for the next client that connects.
-async fn connected(
-    connecting: &mut JoinSet<Result<(), raft_server::kv::client::Error>>,
-) -> anyhow::Result<()> {
-    let connected = connecting.join_next().await.context("no client is connecting")?;
-    connected?.context("a client cannot connect")
 }

@@ -1,12 +1,13 @@
 //! One case: concurrent clients in a closed loop, each with one request at a time.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::Context;
+use bench::background::Background;
 use bench::cluster::Cluster;
-use bench::usage::{MachineTime, Usage};
+use bench::usage::{MachineTime, Usage, device_written_bytes};
 use bytes::Bytes;
 use hdrhistogram::Histogram;
 use raft_server::kv::client::Client;
@@ -32,6 +33,8 @@ pub(crate) struct Case {
     pub(crate) measured: Duration,
     pub(crate) value_bytes: usize,
     pub(crate) keys: u64,
+    /// Whether small values are written meanwhile, at a fixed rate.
+    pub(crate) has_writes_beside: bool,
 }
 
 /// The results of a case.
@@ -43,9 +46,11 @@ pub(crate) struct Figures {
     pub(crate) elapsed: Duration,
     pub(crate) p50: Duration,
     pub(crate) p99: Duration,
+    /// That of the small writes beside the case.
+    pub(crate) beside_p99: Option<Duration>,
     /// What all nodes used together.
     pub(crate) usage: Usage,
-    /// The resident memory of the node that uses most, at the end.
+    /// The most resident memory that a node has had so far.
     pub(crate) memory_bytes: u64,
     /// Processor time that the host of a virtual machine did not give to it.
     pub(crate) stolen_percent: f64,
@@ -60,6 +65,8 @@ struct Shared {
     next: AtomicU64,
     from: Instant,
     until: Instant,
+    /// One for all: a histogram for each client would not fit into the caches of the processor.
+    micros: Mutex<Histogram<u64>>,
 }
 
 /// Runs a case over these connections.
@@ -76,21 +83,30 @@ pub(crate) async fn run(
         next: AtomicU64::new(0),
         from,
         until: from + case.measured,
+        micros: Mutex::new(Histogram::new(3)?),
     });
     let mut clients = JoinSet::new();
     for client in connections.iter().cycle().take(case.clients) {
         clients.spawn(send_requests(client.clone(), Arc::clone(&shared)));
     }
+    let beside = case.has_writes_beside.then(|| Background::start(cluster)).transpose()?;
     tokio::time::sleep_until(from).await;
+    beside.iter().for_each(Background::begin);
     let (before, machine_before) = (cluster.usage()?, MachineTime::now()?);
+    let device = || device_written_bytes(cluster.data_directory(0));
+    let device_before = device();
     tokio::time::sleep_until(shared.until).await;
-    let usage = cluster.usage()?.since(before);
-    let stolen_percent = MachineTime::now()?.stolen_percent_since(machine_before);
-    let memory_bytes = cluster.largest_memory_bytes()?;
-    let mut latencies = Histogram::<u64>::new(3)?;
-    while let Some(recorded) = clients.join_next().await {
-        latencies.add(recorded??)?;
+    let mut usage = cluster.usage()?.since(before);
+    if let Some((before, after)) = device_before.zip(device()) {
+        usage.written_bytes = usage.written_bytes.min(after - before);
     }
+    let stolen_percent = MachineTime::now()?.stolen_percent_since(machine_before);
+    let beside_p99 = beside.map(|beside| beside.latencies().p99);
+    let memory_bytes = cluster.peak_memory_bytes()?;
+    while let Some(ended) = clients.join_next().await {
+        ended??;
+    }
+    let latencies = shared.micros.lock().unwrap_or_else(PoisonError::into_inner);
     let quantile = |quantile| Duration::from_micros(latencies.value_at_quantile(quantile));
     Ok(Figures {
         kind: case.kind,
@@ -99,6 +115,7 @@ pub(crate) async fn run(
         elapsed: case.measured,
         p50: quantile(0.5),
         p99: quantile(0.99),
+        beside_p99,
         usage,
         memory_bytes,
         stolen_percent,
@@ -132,8 +149,7 @@ fn key(number: u64) -> Bytes {
 }
 
 /// Sends requests until the end of the case. Requests that complete in the measured time count.
-async fn send_requests(client: Client, shared: Arc<Shared>) -> anyhow::Result<Histogram<u64>> {
-    let mut latencies = Histogram::new(3)?;
+async fn send_requests(client: Client, shared: Arc<Shared>) -> anyhow::Result<()> {
     loop {
         let key = key(shared.next.fetch_add(1, Ordering::Relaxed) % shared.keys);
         let begun = Instant::now();
@@ -148,10 +164,11 @@ async fn send_requests(client: Client, shared: Arc<Shared>) -> anyhow::Result<Hi
         }
         let completed = Instant::now();
         if completed >= shared.until {
-            return Ok(latencies);
+            return Ok(());
         }
         if completed >= shared.from {
             let micros = completed.duration_since(begun).as_micros();
+            let mut latencies = shared.micros.lock().unwrap_or_else(PoisonError::into_inner);
             latencies.record(u64::try_from(micros)?)?;
         }
     }

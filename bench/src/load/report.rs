@@ -56,6 +56,13 @@ impl Report {
             "{kind:<8}{clients:>8}{rate:>12.0}{p50:>11.2}{p99:>11.2}{cpu_micros:>10.1}\
              {switches:>10.2}{written_bytes:>10.0}{stolen_percent:>10.1}"
         ));
+        let beside_p99 = figures.beside_p99.map(millis);
+        if let Some(p99) = beside_p99 {
+            let mib = figures.memory_bytes >> 20;
+            show(&format!(
+                "small writes beside them: p99 {p99:.1} ms; a node has had up to {mib} MiB"
+            ));
+        }
         self.cases.push(json!({
             "kind": kind,
             "clients": clients,
@@ -63,6 +70,7 @@ impl Report {
             "operations_per_second": rate,
             "p50_ms": p50,
             "p99_ms": p99,
+            "beside_p99_ms": beside_p99,
             "nodes_cpu_us_per_operation": cpu_micros,
             "nodes_context_switches_per_operation": switches,
             "nodes_written_bytes_per_operation": written_bytes,

@@ -8,6 +8,7 @@ use peers_bench::latencies::Latencies;
 use serde_json::{Value, json};
 
 use crate::System;
+use crate::large_values::VALUE_BYTES;
 
 /// The figures of each turn.
 pub(crate) type Measured = BTreeMap<Case, Vec<Figures>>;
@@ -25,6 +26,8 @@ pub(crate) struct Case {
 pub(crate) enum Work {
     Writes,
     Reads,
+    /// Writes of large values, beside small ones.
+    LargeValues,
     /// They watch one key, each in a stream of its own.
     OwnStreams,
     /// They watch one key, in one stream for each connection.
@@ -32,11 +35,18 @@ pub(crate) enum Work {
 }
 
 /// What was measured in one turn, or the medians of several.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Figures {
     pub(crate) per_second: f64,
     pub(crate) p50_ms: f64,
     pub(crate) p99_ms: f64,
+    /// What all nodes use for one request; 0 for watches.
+    pub(crate) cpu_us: f64,
+    pub(crate) written_bytes: f64,
+    /// The most memory that a node has had.
+    pub(crate) memory_mib: f64,
+    /// That of the small writes beside large values.
+    pub(crate) beside_p99_ms: f64,
 }
 
 impl Figures {
@@ -46,6 +56,7 @@ impl Figures {
             per_second: latencies.count() as f64 / time.as_secs_f64(),
             p50_ms: latencies.quantile_ms(0.5),
             p99_ms: latencies.quantile_ms(0.99),
+            ..Self::default()
         })
     }
 }
@@ -58,8 +69,17 @@ pub(crate) fn report(
 ) -> anyhow::Result<Vec<Value>> {
     println!("{} / etcd, medians", system.title());
     println!(
-        "{:21} {:>7} {:>11} {:>16} {:>6} {:>17} {:>6} {:>17} {:>6}",
-        "", "clients", "connections", "a second", "times", "p50 ms", "share", "p99 ms", "share"
+        "{:21} {:>7} {:>11} {:>16} {:>6} {:>17} {:>6} {:>17} {:>6} {:>17}",
+        "",
+        "clients",
+        "connections",
+        "a second",
+        "times",
+        "p50 ms",
+        "share",
+        "p99 ms",
+        "share",
+        "CPU us"
     );
     let mut cases = Vec::new();
     for (case, measured) in ours {
@@ -70,14 +90,35 @@ pub(crate) fn report(
         let kind = match work {
             Work::Writes => "writes",
             Work::Reads => "reads",
+            Work::LargeValues => "1 MiB values",
             Work::OwnStreams => "watch, own streams",
             Work::SharedStreams => "watch, shared streams",
         };
         println!(
             "{kind:21} {clients:7} {connections:11} {:7.0} / {:6.0} {times:6.2} \
-             {:7.2} / {:7.2} {p50_share:6.2} {:7.2} / {:7.2} {p99_share:6.2}",
-            own.per_second, other.per_second, own.p50_ms, other.p50_ms, own.p99_ms, other.p99_ms,
+             {:7.2} / {:7.2} {p50_share:6.2} {:7.2} / {:7.2} {p99_share:6.2} {:7.1} / {:7.1}",
+            own.per_second,
+            other.per_second,
+            own.p50_ms,
+            other.p50_ms,
+            own.p99_ms,
+            other.p99_ms,
+            own.cpu_us,
+            other.cpu_us,
         );
+        if *work == Work::LargeValues {
+            let each = |figures: Figures| figures.written_bytes / VALUE_BYTES as f64;
+            println!(
+                "  bytes written for each one {:.2} / {:.2}; small writes beside them, p99 {:.0} / {:.0} ms; \
+                 memory {:.0} / {:.0} MiB",
+                each(own),
+                each(other),
+                own.beside_p99_ms,
+                other.beside_p99_ms,
+                own.memory_mib,
+                other.memory_mib,
+            );
+        }
         cases.push(json!({
             "protocol": if system == System::Grpc { "grpc" } else { "quic" },
             "log_store": system.log_store(), "kind": kind, "clients": clients, "connections": connections,
@@ -85,6 +126,9 @@ pub(crate) fn report(
             "throughput_ratio": times,
             "raft_server_p50_ms": own.p50_ms, "etcd_p50_ms": other.p50_ms, "p50_ratio": p50_share,
             "raft_server_p99_ms": own.p99_ms, "etcd_p99_ms": other.p99_ms, "p99_ratio": p99_share,
+            "is_baseline": system == System::Baseline,
+            "raft_server_cpu_us": own.cpu_us, "etcd_cpu_us": other.cpu_us,
+            "raft_server_written_bytes": own.written_bytes, "etcd_written_bytes": other.written_bytes,
         }));
     }
     Ok(cases)
@@ -100,5 +144,9 @@ fn medians(measured: &[Figures]) -> Figures {
         per_second: median(|figures| figures.per_second),
         p50_ms: median(|figures| figures.p50_ms),
         p99_ms: median(|figures| figures.p99_ms),
+        cpu_us: median(|figures| figures.cpu_us),
+        written_bytes: median(|figures| figures.written_bytes),
+        memory_mib: median(|figures| figures.memory_mib),
+        beside_p99_ms: median(|figures| figures.beside_p99_ms),
     }
 }

@@ -7,6 +7,7 @@
 
 mod fan_out;
 mod figures;
+mod large_values;
 mod quic;
 mod requests;
 
@@ -15,7 +16,7 @@ use std::num::NonZero;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Context;
+use anyhow::ensure;
 use clap::{Parser, ValueEnum};
 use peers_bench::cluster::Cluster;
 use serde_json::Value;
@@ -32,6 +33,9 @@ struct Args {
     /// Program of the nodes [default: raft-server beside the load generator]
     #[arg(long)]
     server: Option<PathBuf>,
+    /// Another raft-server, such as that of a release, which is measured over QUIC in the same turns
+    #[arg(long)]
+    baseline: Option<PathBuf>,
     /// What is compared with etcd
     #[arg(long, value_delimiter = ',', default_value = "quic-rocksdb,quic-files,grpc")]
     systems: Vec<System>,
@@ -47,6 +51,9 @@ struct Args {
     /// Measured time of each case, in seconds
     #[arg(long, default_value = "2", value_parser = seconds)]
     seconds: Duration,
+    /// Measured time of the writes of 1 MiB values, in seconds; 0 for none
+    #[arg(long, default_value = "10", value_parser = seconds)]
+    large_seconds: Duration,
     /// File for the figures, as JSON
     #[arg(long)]
     json: PathBuf,
@@ -61,6 +68,8 @@ enum System {
     QuicFiles,
     /// The etcd port, with the same client as etcd
     Grpc,
+    #[value(skip)]
+    Baseline,
     #[value(skip)]
     Etcd,
 }
@@ -77,8 +86,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let systems = args.systems.iter().chain(&[System::Etcd]);
+    let baseline = args.baseline.as_ref().map(|_| &System::Baseline);
+    let systems = args.systems.iter().chain(baseline).chain(&[System::Etcd]);
     let mut measured: BTreeMap<_, _> = systems.map(|system| (*system, Measured::new())).collect();
+    let mut failures = Vec::new();
     for turn in 0..args.turns.get() {
         println!("turn {} of {}", turn + 1, args.turns);
         // Each goes first in turn.
@@ -87,7 +98,10 @@ async fn main() -> anyhow::Result<()> {
         order.rotate_left(first);
         for (system, measured) in order {
             let measuring = measure(&args, *system, measured);
-            LocalSet::new().run_until(measuring).await.with_context(|| system.title())?;
+            if let Err(error) = LocalSet::new().run_until(measuring).await {
+                failures.push(format!("turn {}, {}: {error:#}", turn + 1, system.title()));
+                println!("{}; the rest of its turn is left out", failures[failures.len() - 1]);
+            }
         }
     }
     let theirs = measured.remove(&System::Etcd).unwrap_or_default();
@@ -100,14 +114,16 @@ async fn main() -> anyhow::Result<()> {
     }
     std::fs::write(&args.json, format!("{:#}\n", Value::Array(cases)))?;
     println!("written to {}", args.json.display());
+    ensure!(failures.is_empty(), "the medians lack cases that failed:\n{}", failures.join("\n"));
     Ok(())
 }
 
-/// One turn of a system. Each number of connections has a new cluster, and so have the watchers.
+/// One turn of a system. Each number of connections has a new cluster, and so have the large values and the
+/// watchers.
 async fn measure(args: &Args, system: System, measured: &mut Measured) -> anyhow::Result<()> {
     for (connections, clients) in args.clients_by_connections() {
-        if let Some(log_store) = system.log_store() {
-            quic::measure(args, log_store, (&clients, connections), measured)?;
+        if system.log_store().is_some() {
+            quic::measure(args, system, (&clients, connections), measured)?;
             continue;
         }
         let cluster = args.start(system).await?;
@@ -115,9 +131,18 @@ async fn measure(args: &Args, system: System, measured: &mut Measured) -> anyhow
         for work in [Work::Writes, Work::Reads] {
             for &clients in &clients {
                 let case = Case { work, connections, clients };
-                measured.entry(case).or_default().push(load.run(case).await?);
+                measured.entry(case).or_default().push(load.run(case, &cluster).await?);
             }
         }
+    }
+    if !args.large_seconds.is_zero() {
+        let clients = large_values::CLIENTS;
+        let case = Case { work: Work::LargeValues, connections: clients, clients };
+        let figures = match system.log_store() {
+            Some(_) => quic::large_values(args, system, case)?,
+            None => large_values::run(case, &args.start(system).await?, args.large_seconds).await?,
+        };
+        measured.entry(case).or_default().push(figures);
     }
     if args.watchers > 0 && args.systems.contains(&System::Grpc) && system.log_store().is_none() {
         let cluster = args.start(system).await?;
@@ -159,6 +184,7 @@ impl System {
             Self::QuicRocksdb => "raft-server over QUIC with log_store = \"rocksdb\"",
             Self::QuicFiles => "raft-server over QUIC with log_store = \"files\"",
             Self::Grpc => "raft-server over gRPC",
+            Self::Baseline => "the baseline over QUIC with log_store = \"rocksdb\"",
             Self::Etcd => "etcd",
         }
     }
@@ -166,7 +192,7 @@ impl System {
     /// The value of `log_store` of a system with the own protocol.
     const fn log_store(self) -> Option<&'static str> {
         match self {
-            Self::QuicRocksdb => Some("rocksdb"),
+            Self::QuicRocksdb | Self::Baseline => Some("rocksdb"),
             Self::QuicFiles => Some("files"),
             Self::Grpc | Self::Etcd => None,
         }

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use peers_bench::client::Connection;
+use peers_bench::cluster::Cluster;
 use peers_bench::latencies::Latencies;
 use peers_bench::messages::{Put, Range};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use crate::WARM_UP;
 use crate::figures::{Case, Figures, Work};
@@ -29,37 +30,65 @@ impl Load {
         Self { connections, measured, written: 0 }
     }
 
-    /// Runs a case: each client has one request at a time. Reads must follow writes.
-    pub(crate) async fn run(&mut self, case: Case) -> anyhow::Result<Figures> {
+    /// Runs a case. Reads must follow writes.
+    pub(crate) async fn run(&mut self, case: Case, cluster: &Cluster) -> anyhow::Result<Figures> {
         let from = Instant::now() + WARM_UP;
-        let until = from + self.measured;
         let keys = if case.work == Work::Writes { KEYS } else { self.written };
-        let (next, latencies) =
-            (Rc::new(Cell::new(0)), Rc::new(RefCell::new(Latencies::default())));
-        let mut clients = JoinSet::new();
-        for connection in self.connections.iter().cycle().take(case.clients).cloned() {
-            let (next, latencies) = (Rc::clone(&next), Rc::clone(&latencies));
-            clients.spawn_local(async move {
-                loop {
-                    let number: usize = next.replace(next.get() + 1) % keys;
-                    let begun = Instant::now();
-                    request(&connection, case.work, number).await?;
-                    let completed = Instant::now();
-                    if completed >= until {
-                        return anyhow::Ok(());
-                    }
-                    if completed >= from {
-                        latencies.borrow_mut().record(completed - begun)?;
-                    }
-                }
-            });
-        }
-        while let Some(ended) = clients.join_next().await {
-            ended??;
-        }
+        let next = Rc::new(Cell::new(0));
+        let counter = Rc::clone(&next);
+        let send = move |connection: Rc<Connection>| {
+            let number = counter.replace(counter.get() + 1) % keys;
+            async move { request(&connection, case.work, number).await }
+        };
+        let times = from..from + self.measured;
+        let figures = closed_loop(cluster, &self.connections, case.clients, times, send).await?;
         self.written = self.written.max(next.get().min(keys));
-        Figures::of(&latencies.borrow(), self.measured)
+        Ok(figures)
     }
+}
+
+/// Each client has one request at a time. Those that complete within `times` count.
+pub(crate) async fn closed_loop<F: Future<Output = anyhow::Result<()>>>(
+    cluster: &Cluster,
+    connections: &[Connection],
+    clients: usize,
+    times: std::ops::Range<Instant>,
+    send: impl Fn(Rc<Connection>) -> F + 'static,
+) -> anyhow::Result<Figures> {
+    let (from, until, send) = (times.start, times.end, Rc::new(send));
+    let latencies = Rc::new(RefCell::new(Latencies::default()));
+    let mut running = JoinSet::new();
+    for connection in connections.iter().cycle().take(clients).cloned().map(Rc::new) {
+        let (send, latencies) = (Rc::clone(&send), Rc::clone(&latencies));
+        running.spawn_local(async move {
+            loop {
+                let begun = Instant::now();
+                send(Rc::clone(&connection)).await?;
+                let completed = Instant::now();
+                if completed >= until {
+                    return anyhow::Ok(());
+                }
+                if completed >= from {
+                    latencies.borrow_mut().record(completed - begun)?;
+                }
+            }
+        });
+    }
+    sleep_until(from).await;
+    let before = cluster.usage()?;
+    sleep_until(until).await;
+    let after = cluster.usage()?;
+    while let Some(ended) = running.join_next().await {
+        ended??;
+    }
+    let latencies = latencies.borrow();
+    let count = latencies.count() as f64;
+    Ok(Figures {
+        cpu_us: (after.cpu - before.cpu).as_secs_f64() * 1e6 / count,
+        written_bytes: (after.written_bytes - before.written_bytes) as f64 / count,
+        memory_mib: after.peak_memory_mib as f64,
+        ..Figures::of(&latencies, until - from)?
+    })
 }
 
 async fn request(connection: &Connection, work: Work, number: usize) -> anyhow::Result<()> {

@@ -11,10 +11,9 @@ use peers_bench::client::{Connection, OPERATIONS_MAX};
 use peers_bench::cluster::Cluster;
 use peers_bench::latencies::Latencies;
 use peers_bench::messages::{Put, Range};
+use peers_bench::pace::Pace;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-
-use crate::pace::Pace;
 
 const LEASE: i64 = 1;
 const TTL: Duration = Duration::from_secs(10);

@@ -3,7 +3,6 @@
 
 mod lease;
 mod ledger;
-mod pace;
 mod watchers;
 
 use std::path::PathBuf;

@@ -11,11 +11,11 @@ use peers_bench::client::{Connection, OPERATIONS_MAX, Watches};
 use peers_bench::cluster::{Cluster, Node};
 use peers_bench::latencies::Latencies;
 use peers_bench::messages::{Put, Watch};
+use peers_bench::pace::Pace;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::ledger::{KEYS, Ledger, Plan, key};
-use crate::pace::Pace;
 
 /// The connections of the watchers, and those of the writers.
 const CONNECTIONS: usize = 16;

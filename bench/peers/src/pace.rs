@@ -10,19 +10,21 @@ const REQUESTS_MAX: usize = 512;
 
 /// When the requests of a load are due.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Pace {
-    pub(crate) start: Instant,
-    pub(crate) per_second: f64,
+pub struct Pace {
+    /// When the first one is due.
+    pub start: Instant,
+    /// The requests in one second.
+    pub per_second: f64,
 }
 
 impl Pace {
     /// When the request with this number is due.
-    pub(crate) fn due(self, number: usize) -> Instant {
+    pub fn due(self, number: usize) -> Instant {
         self.start + Duration::from_secs_f64(number as f64 / self.per_second)
     }
 
     /// Begins the request with each number when it is due, until there is none. Waits for all, or the first failure.
-    pub(crate) async fn run<F>(self, request: impl Fn(usize) -> Option<F>) -> anyhow::Result<()>
+    pub async fn run<F>(self, request: impl Fn(usize) -> Option<F>) -> anyhow::Result<()>
     where
         F: Future<Output = anyhow::Result<()>> + 'static,
     {

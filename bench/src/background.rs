@@ -1,15 +1,17 @@
-//! The writes whose latency every step is measured by.
+//! Small writes at a fixed rate, whose latency shows what other work does to a cluster.
+#![expect(clippy::missing_errors_doc, reason = "every failure ends the benchmark with its cause")]
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use bench::cluster::Cluster;
 use bytes::Bytes;
 use hdrhistogram::Histogram;
 use raft_server::kv::client::{Client, Retry};
 use raft_server::kv::state_machine::Put;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{MissedTickBehavior, interval, sleep};
+
+use crate::cluster::Cluster;
 
 /// The time between two writes: 200 a second.
 const INTERVAL: Duration = Duration::from_millis(5);
@@ -21,7 +23,7 @@ const MICROS_MAX: u64 = 3_600_000_000;
 
 /// Writes at a constant rate, whatever the responses take.
 #[derive(Debug)]
-pub(crate) struct Background {
+pub struct Background {
     state: Arc<Mutex<State>>,
     task: JoinHandle<()>,
 }
@@ -34,17 +36,20 @@ struct State {
     waiting: std::collections::BTreeMap<u64, Instant>,
 }
 
-/// The latencies of the writes during a step.
+/// The latencies of the writes during a measurement.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Latencies {
-    pub(crate) per_second: f64,
-    pub(crate) p99: Duration,
+pub struct Latencies {
+    /// Completed writes in one second.
+    pub per_second: f64,
+    /// The 99th percentile.
+    pub p99: Duration,
     /// That of a write without a response included.
-    pub(crate) longest: Duration,
+    pub longest: Duration,
 }
 
 impl Background {
-    pub(crate) fn start(cluster: &Cluster) -> anyhow::Result<Self> {
+    /// Starts the writes, on a connection of their own.
+    pub fn start(cluster: &Cluster) -> anyhow::Result<Self> {
         let state = State {
             begun: Instant::now(),
             micros: Histogram::new_with_max(MICROS_MAX, 3)?,
@@ -57,7 +62,7 @@ impl Background {
     }
 
     /// Begins a measurement. Writes without a response count from now on.
-    pub(crate) fn begin(&self) {
+    pub fn begin(&self) {
         let now = Instant::now();
         let mut state = lock(&self.state);
         state.begun = now;
@@ -66,7 +71,8 @@ impl Background {
     }
 
     /// The latencies since the measurement began.
-    pub(crate) fn latencies(&self) -> Latencies {
+    #[must_use]
+    pub fn latencies(&self) -> Latencies {
         let state = lock(&self.state);
         let waiting = state.waiting.values().map(Instant::elapsed).max().unwrap_or_default();
         Latencies {
