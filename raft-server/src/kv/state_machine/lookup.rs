@@ -1,7 +1,5 @@
 //! Looks up the version that a key had at a revision.
 
-use std::sync::Arc;
-
 use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ErrorKind, ReadOptions};
 
 use super::error::ReadError;
@@ -12,7 +10,7 @@ use crate::kv::data::Revision;
 /// A version, as its record on disk or in memory.
 pub(super) enum Record<'a> {
     Disk(DBPinnableSlice<'a>),
-    Copied(Arc<[u8]>),
+    Copied(Box<[u8]>),
     Decoded(Version<'a>),
 }
 

@@ -2,43 +2,87 @@
 //!
 //! Every put reads the version before it, and many reads are of keys that have just changed. A lookup in RocksDB
 //! costs several times as much as one here, also if it does not leave the write buffer.
+//!
+//! Every put also adds an entry, which may never be read. So entries are appended to a buffer, and evicted with all of
+//! it. A cache that allocates and evicts them one by one costs a new key a tenth of the CPU time of its put.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::hash::BuildHasher;
+use std::ops::Range;
+use std::sync::{PoisonError, RwLock};
 
-use quick_cache::Weighter;
-use quick_cache::unsync::Cache;
+use foldhash::quality::RandomState;
+use rustc_hash::FxHashMap;
 
 use super::staged::Newest;
 
 /// A key and a value that are longer together would displace many others.
 const BYTES_MAX: usize = 8 << 10;
-/// What an entry takes beside its key and its record, in bytes: its places in the tables of the cache, which
-/// may be half empty, and what the allocator adds.
-const ENTRY_BYTES: usize = 160;
-/// The size of a usual entry, by which the cache estimates how many evicted keys it remembers.
-const USUAL_BYTES: usize = 512;
+/// The index of a generation takes up to this part of its memory.
+const INDEX_SHARE: usize = 8;
+/// What a place takes in a hash table that is nearly full.
+const PLACE_BYTES: usize = 20;
 
 /// A cache of records of the family of versions. Each record in it is the newest one of its key in the database.
 /// A key that it lacks may or may not exist.
 ///
 /// It belongs to one database, so a restore begins with an empty one. A compaction changes no newest version.
 #[derive(Debug)]
-pub(super) struct RecentVersions(RwLock<Records>);
+pub(super) struct RecentVersions<S = RandomState> {
+    /// Clients choose the keys, and do not know its seed.
+    hasher: S,
+    generations: RwLock<Generations>,
+}
 
-type Records = Cache<Box<[u8]>, Arc<[u8]>, Memory>;
+/// When the young generation is full, it replaces the old one. A hash in the young one hides that in the old one.
+#[derive(Debug)]
+struct Generations {
+    young: Generation,
+    old: Generation,
+    /// The limits of each.
+    bytes_max: usize,
+    places_max: usize,
+}
+
+#[derive(Debug, Default)]
+struct Generation {
+    /// Keys, each followed by its record.
+    bytes: Vec<u8>,
+    /// The place of the last key that was written with a hash.
+    places: FxHashMap<u64, Place>,
+}
 
 #[derive(Clone, Copy, Debug)]
-struct Memory;
+struct Place {
+    start: u32,
+    key_bytes: u16,
+    record_bytes: u16,
+}
 
 impl RecentVersions {
     pub(super) fn new(bytes_max: usize) -> Self {
-        let entries = (bytes_max / USUAL_BYTES).max(1);
-        Self(RwLock::new(Cache::with_weighter(entries, bytes_max as u64, Memory)))
+        Self::with_hasher(bytes_max, RandomState::default())
+    }
+}
+
+impl<S: BuildHasher> RecentVersions<S> {
+    fn with_hasher(bytes_max: usize, hasher: S) -> Self {
+        let bytes = (bytes_max / 2).min(u32::MAX as usize);
+        let index_bytes = bytes / INDEX_SHARE;
+        let generations = Generations {
+            young: Generation::default(),
+            old: Generation::default(),
+            bytes_max: bytes - index_bytes,
+            places_max: index_bytes / PLACE_BYTES,
+        };
+        Self { hasher, generations: RwLock::new(generations) }
     }
 
     /// The newest record of a key. Never waits: it finds nothing while a batch is written.
-    pub(super) fn get(&self, key: &[u8]) -> Option<Arc<[u8]>> {
-        self.0.try_read().ok()?.get(key).cloned()
+    pub(super) fn get(&self, key: &[u8]) -> Option<Box<[u8]>> {
+        let hash = self.hasher.hash_one(key);
+        let generations = self.generations.try_read().ok()?;
+        let entry = generations.young.get(hash).or_else(|| generations.old.get(hash));
+        entry.filter(|(found, _)| *found == key).map(|(_, record)| record.into())
     }
 
     /// Calls `write`, which writes these changes to the database. No lookup comes between its write and ours.
@@ -48,33 +92,91 @@ impl RecentVersions {
         write: impl FnOnce() -> Result<(), E>,
     ) -> Result<(), E> {
         // After a panic all lookups find nothing.
-        let mut records = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut generations = self.generations.write().unwrap_or_else(PoisonError::into_inner);
         write()?;
         let mut record = Vec::new();
         for (key, change) in changes {
+            let hash = self.hasher.hash_one(&key[..]);
             match change.version().filter(|it| key.len() + it.value.len() <= BYTES_MAX) {
                 Some(version) => {
                     record.clear();
                     version.encode(&mut record);
-                    // Copies: key and value are parts of a message, and would keep all of it in memory.
-                    records.insert(Box::from(&key[..]), Arc::from(&record[..]));
+                    generations.insert(hash, key, &record);
                 }
-                None => drop(records.remove(&key[..])),
+                None => generations.remove(hash),
             }
         }
         Ok(())
     }
 }
 
-impl Weighter<Box<[u8]>, Arc<[u8]>> for Memory {
-    fn weight(&self, key: &Box<[u8]>, record: &Arc<[u8]>) -> u64 {
-        (ENTRY_BYTES + key.len() + record.len()) as u64
+impl Generations {
+    fn insert(&mut self, hash: u64, key: &[u8], record: &[u8]) {
+        let bytes = key.len() + record.len();
+        if bytes > self.bytes_max || self.places_max == 0 {
+            return self.remove(hash);
+        }
+        // A key that changes all the time displaces no others.
+        if self.young.overwrite(hash, key, record) {
+            return;
+        }
+        if self.young.bytes.len() + bytes > self.bytes_max
+            || self.young.places.len() == self.places_max
+        {
+            std::mem::swap(&mut self.young, &mut self.old);
+            self.young.bytes.clear();
+            self.young.places.clear();
+        }
+        // Pages take memory only once they are written.
+        self.young.bytes.reserve_exact(self.bytes_max - self.young.bytes.len());
+        self.young.append(hash, key, record);
+    }
+
+    fn remove(&mut self, hash: u64) {
+        self.young.places.remove(&hash);
+        self.old.places.remove(&hash);
+    }
+}
+
+impl Generation {
+    /// The key with this hash, and its record.
+    fn get(&self, hash: u64) -> Option<(&[u8], &[u8])> {
+        let place = self.places.get(&hash)?;
+        Some(self.bytes[place.range()].split_at(place.key_bytes.into()))
+    }
+
+    /// Returns whether the hash had a place of this size.
+    fn overwrite(&mut self, hash: u64, key: &[u8], record: &[u8]) -> bool {
+        let Some(place) = self.places.get(&hash) else { return false };
+        let (old_key, old_record) = self.bytes[place.range()].split_at_mut(place.key_bytes.into());
+        let fits = old_key == key && old_record.len() == record.len();
+        if fits {
+            old_record.copy_from_slice(record);
+        }
+        fits
+    }
+
+    fn append(&mut self, hash: u64, key: &[u8], record: &[u8]) {
+        let length = |bytes: &[u8]| bytes.len().try_into().expect("longer ones are not cached");
+        let start = self.bytes.len().try_into().expect("a generation is not that large");
+        self.places
+            .insert(hash, Place { start, key_bytes: length(key), record_bytes: length(record) });
+        self.bytes.extend_from_slice(key);
+        self.bytes.extend_from_slice(record);
+    }
+}
+
+impl Place {
+    const fn range(self) -> Range<usize> {
+        let start = self.start as usize;
+        start..start + self.key_bytes as usize + self.record_bytes as usize
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::HashMap;
+    use std::hash::{BuildHasherDefault, Hasher};
 
     use bytes::Bytes;
 
@@ -83,13 +185,27 @@ mod tests {
     use super::*;
     use crate::kv::data::Revision;
 
+    /// Two keys of one byte have each hash.
+    #[derive(Default)]
+    struct Colliding(u64);
+
+    impl Hasher for Colliding {
+        fn write(&mut self, bytes: &[u8]) {
+            self.0 = u64::from(bytes[0] / 2);
+        }
+
+        fn finish(&self) -> u64 {
+            self.0
+        }
+    }
+
     fn change(at: u64, value_bytes: Option<usize>) -> Change {
         let at = Revision(at);
         let set = value_bytes.map(|bytes| NewVersion::after(None, at, vec![7; bytes].into(), None));
         Change { at, set }
     }
 
-    fn write(recent: &RecentVersions, key: &Bytes, change: Change) {
+    fn write(recent: &RecentVersions<impl BuildHasher>, key: &Bytes, change: Change) {
         recent.write(&Newest::from([(key.clone(), change)]), || Ok::<(), ()>(())).unwrap();
     }
 
@@ -98,26 +214,38 @@ mod tests {
     fn record_is_the_newest_one_or_missing_and_memory_is_bounded() {
         for seed in 0..50 {
             let mut rng = fastrand::Rng::with_seed(seed);
-            let bytes_max = rng.usize(..40_000);
-            let recent = RecentVersions::new(bytes_max);
+            let bytes_max = rng.usize(..40_000) >> rng.u8(..6);
+            let recent =
+                RecentVersions::with_hasher(bytes_max, BuildHasherDefault::<Colliding>::new());
             let (mut newest, mut found) = (HashMap::new(), 0);
             for at in 1..500 {
                 let key = Bytes::from(vec![rng.u8(..40)]);
-                let sizes = [None, Some(0), Some(300), Some(5_000), Some(BYTES_MAX)];
+                let sizes = [None, Some(0), Some(0), Some(300), Some(5_000), Some(BYTES_MAX)];
                 let value_bytes = sizes[rng.usize(..sizes.len())];
                 write(&recent, &key, change(at, value_bytes));
-                newest.insert(key, value_bytes.map(|_| Revision(at)));
-                let mut bytes = 0;
-                for (key, modified) in &newest {
+                newest.insert(key, value_bytes.map(|bytes| (Revision(at), bytes)));
+                for (key, expected) in &newest {
                     let Some(record) = recent.get(key) else { continue };
-                    let version = Version::decode(&record).unwrap();
-                    assert_eq!(Some(version.modified), *modified, "seed {seed}");
-                    (bytes, found) = (bytes + ENTRY_BYTES + record.len(), found + 1);
+                    let Version { modified, value, .. } = Version::decode(&record).unwrap();
+                    assert_eq!(Some((modified, value.len())), *expected, "seed {seed}");
+                    found += 1;
                 }
-                assert!(bytes <= bytes_max, "seed {seed}: {bytes} bytes");
+                let Generations { young, old, .. } = &*recent.generations.read().unwrap();
+                let bytes = |it: &Generation| it.bytes.capacity() + it.places.len() * PLACE_BYTES;
+                assert!(bytes(young) + bytes(old) <= bytes_max, "seed {seed}");
             }
             assert!(found > 0 || bytes_max < 1_000, "seed {seed}: nothing is cached");
         }
+    }
+
+    #[test]
+    fn newest_keys_stay_also_beside_one_that_changes_all_the_time() {
+        let recent = RecentVersions::new(100_000);
+        let key = |number: u64| Bytes::from(format!("{number:04}"));
+        (1..=5_000).for_each(|at| write(&recent, &key(at), change(at, Some(100))));
+        (5_001..10_000).for_each(|at| write(&recent, &key(0), change(at, Some(100))));
+        assert!((4_701..=5_000).all(|number| recent.get(&key(number)).is_some()));
+        assert_eq!(recent.get(&key(1)), None);
     }
 
     #[test]

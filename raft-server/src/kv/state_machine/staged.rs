@@ -1,6 +1,7 @@
 //! Changes that are applied, but not yet written.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
 
@@ -161,12 +162,13 @@ impl Staged {
             });
             self.bytes += (size_of::<Operation>() + key.len()) as u64;
         }
-        let undo = match self.newest.get_mut(key) {
-            None => {
-                self.newest.insert(key.clone(), change);
+        let undo = match self.newest.entry(key.clone()) {
+            Entry::Vacant(place) => {
+                place.insert(change);
                 self.undo.is_some().then(|| Undo::Remove(key.clone()))
             }
-            Some(staged) => {
+            Entry::Occupied(place) => {
+                let staged = place.into_mut();
                 let before = std::mem::replace(staged, change);
                 if before.at < staged.at {
                     self.superseded.push((key.clone(), before));
