@@ -138,7 +138,7 @@ pub struct Response {
 /// output of the state machine (see [`CommittedEntry::request`]).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Outcome {
-    /// Refused. The command is not in the log: a retry is safe.
+    /// Refused. The command is not committed, and never will be: a retry is safe.
     Refused(Refusal),
     /// Leadership was lost while the command was in the log and not committed, or the entry was
     /// replaced by a snapshot before this node applied it: it may or may not take effect. Before a retry the caller needs a session and serial that make duplicates

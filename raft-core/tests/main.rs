@@ -24,6 +24,7 @@ mod observations;
 mod priorities;
 mod reads;
 mod recovery;
+mod replaced_leader;
 mod replaced_voters;
 mod restores;
 mod restoring;

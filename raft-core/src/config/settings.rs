@@ -53,6 +53,11 @@ pub struct Settings {
     /// [`Transport::send_urgent`](crate::ports::Transport::send_urgent) overtakes other messages.
     /// Default: `false`.
     pub urgent_heartbeats: bool,
+    /// Whether a leader that learns of a later term keeps its uncommitted proposals pending, for up to two
+    /// election timeouts. Those that the next leader commits get their output, and those that it has replaced are
+    /// refused, so that a retry is safe. Default: `false`, their outcome is
+    /// [unknown](crate::Outcome::Unknown) at once.
+    pub awaits_outcomes: bool,
     /// When a leader sends a new commit index to its followers. Default: with the next message.
     pub commit_notification: CommitNotification,
     /// What happens when the state machine fails at a command. Default: the node halts.
@@ -157,6 +162,7 @@ impl Default for Settings {
             pre_vote: true,
             check_quorum: true,
             urgent_heartbeats: false,
+            awaits_outcomes: false,
             first_election: FirstElection::Majority,
             follower_reads: FollowerReads::Redirect,
             follower_proposals: FollowerProposals::Redirect,

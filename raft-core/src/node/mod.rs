@@ -167,6 +167,7 @@ impl Node {
         if self.halted {
             // A halted node does not learn of the next leader.
             self.state.transfer.end(&self.state.term, &mut self.state.effects);
+            self.state.end_undecided_requests();
         }
         self.state.finish_step(effects);
         invariants::check(&self.state);
@@ -179,7 +180,11 @@ impl Node {
     #[must_use]
     pub fn deadline(&self) -> Timestamp {
         let state = &self.state;
-        let others = [state.apply.retry_deadline(state.config()), state.transfer.deadline()];
+        let others = [
+            state.apply.retry_deadline(state.config()),
+            state.transfer.deadline(),
+            state.undecided.deadline(),
+        ];
         others.into_iter().flatten().fold(self.role.deadline(), Timestamp::min)
     }
 

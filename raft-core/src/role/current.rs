@@ -120,7 +120,11 @@ impl Role {
         };
         match core::mem::replace(self, role) {
             Self::Leader(leader) => {
-                state.end_uncommitted_requests();
+                if cause == RoleCause::HigherTerm && state.config().awaits_outcomes {
+                    state.await_uncommitted_requests();
+                } else {
+                    state.end_uncommitted_requests();
+                }
                 if cause == RoleCause::StorageStalled {
                     // Entries that are not durable are not applied here.
                     state.end_requests_after(state.log().persisted(), state.not_leader());

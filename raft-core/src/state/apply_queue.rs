@@ -324,12 +324,40 @@ impl ApplyQueue {
         self.proposed_bytes += weight_bytes;
     }
 
+    /// Registers a request for a committed entry of an earlier leadership. Returns false if the entry is dispatched
+    /// already, or has a request.
+    pub(super) fn register_committed(
+        &mut self,
+        index: LogIndex,
+        request: RequestId,
+        now: Timestamp,
+    ) -> bool {
+        let Err(place) = self.proposed.binary_search_by_key(&index, |proposed| proposed.index)
+        else {
+            return false;
+        };
+        let proposed =
+            ProposedEntry { index, request: Some(request), weight_bytes: 0, proposed_at: now };
+        if index > self.dispatched {
+            self.proposed.insert(place, proposed);
+        }
+        index > self.dispatched
+    }
+
     /// Removes the requests for entries after `index`, and returns them.
     pub(super) fn remove_proposed_after(&mut self, index: LogIndex) -> Vec<RequestId> {
+        self.take_proposed_after(index).into_iter().map(|(_, request)| request).collect()
+    }
+
+    /// The same with the index of each.
+    pub(super) fn take_proposed_after(&mut self, index: LogIndex) -> Vec<(LogIndex, RequestId)> {
         let first = self.proposed.partition_point(|proposed| proposed.index <= index);
         let removed = self.proposed.split_off(first);
         self.proposed_bytes -= removed.iter().map(|proposed| proposed.weight_bytes).sum::<u64>();
-        removed.into_iter().filter_map(|proposed| proposed.request).collect()
+        removed
+            .into_iter()
+            .filter_map(|proposed| Some((proposed.index, proposed.request?)))
+            .collect()
     }
 
     /// Removes the requests for the entries in `(after, last]`, and returns them.

@@ -9,10 +9,11 @@
 //! | what is in force | `term`, `memberships`, `incarnations`, `settings`, `agreement` |
 //! | elections | `candidacy`, `vote_withholding`, `failed_leaderships`, `transfer`, `random` |
 //! | the log store | `persists`, `fetches` |
-//! | the state machine | `apply_queue`, `freshness`, `snapshots`, `restore` |
+//! | the state machine | `apply_queue`, `undecided`, `freshness`, `snapshots`, `restore` |
 //! | outputs | `effects`, `outbox`, `observations` |
 //!
-//! `voting`, `compaction` and `insight` have no state: they read several owners and change none.
+//! `voting`, `compaction` and `insight` have no state: they read several owners and change none. `requests` has the
+//! methods that end requests.
 
 mod agreement;
 mod apply_queue;
@@ -30,11 +31,13 @@ mod observations;
 mod outbox;
 mod persists;
 mod random;
+mod requests;
 mod restore;
 mod settings;
 mod snapshots;
 mod term;
 mod transfer;
+mod undecided;
 mod vote_withholding;
 mod voting;
 

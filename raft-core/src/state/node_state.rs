@@ -22,10 +22,11 @@ use super::settings::SettingsInForce;
 use super::snapshots::Snapshots;
 use super::term::TermState;
 use super::transfer::EndingTransfer;
+use super::undecided::{Decision, UndecidedProposals};
 use super::vote_withholding::VoteWithholding;
 use super::voting::Voting;
 use crate::config::{ApplyFailurePolicy, Config};
-use crate::effect::{Effect, HaltReason, Outcome, Refusal};
+use crate::effect::{Effect, HaltReason};
 use crate::entries::Entries;
 use crate::entry::{Entry, Payload};
 use crate::event::Event;
@@ -56,6 +57,7 @@ pub(crate) struct NodeState {
     pub(crate) persists: Persists,
     pub(crate) fetches: Fetches,
     pub(crate) apply: ApplyQueue,
+    pub(crate) undecided: UndecidedProposals,
     pub(crate) freshness: Freshness,
     pub(crate) snapshots: Snapshots,
     pub(crate) restore: Restore,
@@ -99,6 +101,7 @@ impl NodeState {
             transfer: EndingTransfer::default(),
             persists: Persists::default(),
             fetches: Fetches::default(),
+            undecided: UndecidedProposals::default(),
             freshness: Freshness::default(),
             snapshots: Snapshots::default(),
             restore: Restore::default(),
@@ -130,6 +133,7 @@ impl NodeState {
             self.effects.push(Effect::Persist(persist));
         }
         self.outbox.release(self.term(), self.persists.durable(), self.effects.list());
+        self.end_decided_requests();
         self.restore_after_reset();
         self.dispatch_committed();
         self.observations.on_step(self.apply.applied(), self.apply.dispatched(), self.now);
@@ -156,6 +160,12 @@ impl NodeState {
         {
             self.effects.push(effect);
         }
+    }
+
+    /// See [`UndecidedProposals::take_decided`]. Entries that are not durable here do not count: with a stalled disk
+    /// their requests would wait without a deadline.
+    pub(super) fn take_decided_requests(&mut self) -> Vec<(RequestId, Decision)> {
+        self.undecided.take_decided(self.log.terms(), self.ready_to_apply(), self.now)
     }
 
     /// The last entry that is committed and durable here.
@@ -452,55 +462,5 @@ impl NodeState {
             to_incarnation: self.incarnations.current(to),
             rpc: Rpc::of_this_node(self.term(), body),
         }
-    }
-}
-
-/// The ends of requests.
-impl NodeState {
-    /// Completes confirmed reads once the state machine has applied `index`.
-    pub(crate) fn complete_reads_at(&mut self, index: LogIndex, requests: Vec<RequestId>) {
-        if self.restore.is_in_progress() {
-            self.effects.refuse_all(requests, self.refusal_while_restoring());
-            return;
-        }
-        self.apply.register_reads(index, requests);
-        self.apply.complete_ready_reads(&mut self.effects);
-    }
-
-    /// Leadership is lost, or the leader to which proposals were forwarded: requests whose entries are
-    /// not known to be committed have an unknown outcome. The others are applied here, and their callers
-    /// get the output.
-    pub(crate) fn end_uncommitted_requests(&mut self) {
-        let uncommitted = self.apply.remove_proposed_after(self.commit_index());
-        self.effects.respond_all(uncommitted, self.unknown());
-    }
-
-    /// Entries after `index` are not applied here soon, even if they are committed. The outcome of such
-    /// commands is unknown, and reads that wait for them are refused.
-    pub(crate) fn end_requests_after(&mut self, index: LogIndex, refusal: Refusal) {
-        self.effects.respond_all(self.apply.remove_proposed_after(index), self.unknown());
-        self.effects.refuse_all(self.apply.remove_reads_after(index), refusal);
-    }
-
-    /// The refusal of a node that does not lead.
-    pub(crate) fn not_leader(&self) -> Refusal {
-        self.other_leader().map_or(Refusal::NoLeader, |leader| Refusal::NotLeader { leader })
-    }
-
-    /// The refusal of requests while the state machine is restored.
-    pub(crate) fn refusal_while_restoring(&self) -> Refusal {
-        let refusal = self.not_leader();
-        let leads = refusal == Refusal::NoLeader && self.leader().is_some();
-        if leads { Refusal::NotReady } else { refusal }
-    }
-
-    /// The outcome of a command that may or may not take effect.
-    pub(crate) fn unknown(&self) -> Outcome {
-        Outcome::Unknown { leader: self.other_leader() }
-    }
-
-    /// The leader, if it is known and another node.
-    fn other_leader(&self) -> Option<NodeId> {
-        self.leader().filter(|&leader| leader != self.id())
     }
 }

@@ -14,7 +14,7 @@
 //! | --- | --- | --- | --- |
 //! | a message between follower and leader | the follower in `raft-core` | the message, to the same leader | the number of the message |
 //! | the leader, before the outcome is known | `client_api::commands` | the proposal, at the same node | a session of the client or of the node |
-//! | the node or the connection; or the node refuses | `client::call` | the request, at any node | the session of the client; a refused command is not in the log |
+//! | the node or the connection; or the node refuses | `client::call` | the request, at any node | the session of the client; a refused command has no effect |
 
 #![cfg_attr(
     not(feature = "server"),

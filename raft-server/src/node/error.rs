@@ -17,7 +17,7 @@ pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProposeError {
-    /// The command is not in the log. A retry is safe; the refusal names the node and whether
+    /// The command will not take effect. A retry is safe; the refusal names the node and whether
     /// to pause before it.
     #[error(transparent)]
     Refused(#[from] Refusal),

@@ -279,6 +279,7 @@ fn settings(choices: &mut Choices<'_>) -> Settings {
         settings.follower_reads = FollowerReads::ReadIndex;
         settings.follower_proposals = FollowerProposals::Forward;
     }
+    settings.awaits_outcomes = settings.pre_vote;
     settings.compaction.kept_entries_max = 4;
     settings.limits.append_entries_max = 4;
     settings.limits.inflight_appends_max = 4;

@@ -17,6 +17,7 @@ pub(super) fn random_settings(shared: &Shared) -> Settings {
         settings.follower_reads = FollowerReads::ReadIndex;
     }
     settings.apply_failure = ApplyFailurePolicy::Retry;
+    settings.awaits_outcomes = settings.election_timeout_min.as_millis() % 4 != 0;
     let mut compaction = CompactionPolicy::default();
     compaction.kept_entries_max = 5 + shared.below(100);
     compaction.kept_bytes_max = 1 << 10;

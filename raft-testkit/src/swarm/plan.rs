@@ -314,6 +314,7 @@ impl NodeSettings {
         settings.follower_proposals = self.follower_proposals;
         // A part of the runs, without a draw of its own.
         settings.urgent_heartbeats = self.appends == 4;
+        settings.awaits_outcomes = self.appends != 1;
         settings.commit_notification = self.spread;
         settings.apply_failure = self.policy;
         settings.limits.append_entries_max = self.entries;

@@ -81,7 +81,7 @@ impl Progress {
         self.pause.take().unwrap_or_default()
     }
 
-    /// The attempt failed and is not in the log: another one follows after a pause.
+    /// The attempt failed and has no effect: another one follows after a pause.
     pub(super) fn failed(&mut self, reason: String) {
         self.reason = reason;
         self.busy = None;

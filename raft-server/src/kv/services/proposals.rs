@@ -16,7 +16,7 @@ use crate::kv::messages::store::{Account, Command, Output};
 use crate::kv::messages::{Error, REQUEST_BYTES_MAX};
 use crate::kv::timing::{self, Stage};
 use crate::space::{SpaceLevel, SpaceUse};
-use crate::{AppliedCommand, ProposeError, ReadError};
+use crate::{AppliedCommand, Leadership, ProposeError, ReadError};
 
 /// The pause before the next attempt.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -108,8 +108,21 @@ impl Services {
             Err(Failed::Redirected(leader)) => leader,
             ended => return ended,
         };
-        // The leader is short of space and decides about each command, or the nodes forward none.
-        match Box::pin(self.0.peers.call(leader, Call::Propose(command.clone()))).await {
+        Box::pin(self.propose_at(leader, command)).await
+    }
+
+    /// The leader is short of space and decides about each command, or the nodes forward none, or it has replaced
+    /// this node and the entry of the command.
+    async fn propose_at(&self, leader: NodeId, command: &Bytes) -> Result<Bytes, Failed> {
+        let (mut leadership, term) = (self.0.node.subscribe(), self.0.node.leadership().term);
+        let is_replaced =
+            |now: &Leadership| now.term > term && now.leader.is_some_and(|now| now != leader);
+        let reply = tokio::select! {
+            biased;
+            reply = self.0.peers.call(leader, Call::Propose(command.clone())) => reply,
+            _ = leadership.wait_for(is_replaced) => return Err(Failed::Finally(Error::LEADER_FAILED)),
+        };
+        match reply {
             Ok(Ok(Reply::Output(output))) => Ok(output),
             Ok(Ok(
                 Reply::Failure(_) | Reply::Version(_) | Reply::Times(_) | Reply::EntryTimes(_),

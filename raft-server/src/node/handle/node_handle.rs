@@ -79,7 +79,7 @@ impl NodeHandle {
     /// is committed and applied here.
     ///
     /// # Errors
-    /// [`ProposeError`]: the command is refused and not in the log, its outcome is unknown, or it
+    /// [`ProposeError`]: the command is refused and has no effect, its outcome is unknown, or it
     /// is committed and this node's state machine failed at it.
     pub async fn propose(&self, command: Bytes) -> Result<Bytes, ProposeError> {
         self.propose_entry(command).await.map(|applied| applied.output)

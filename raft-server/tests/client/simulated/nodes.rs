@@ -123,6 +123,7 @@ impl Nodes {
             (NodeId(id), place)
         };
         let mut settings = Settings::default();
+        settings.awaits_outcomes = true;
         if forwards {
             settings.follower_proposals = FollowerProposals::Forward;
             settings.follower_reads = FollowerReads::ReadIndex;

@@ -170,6 +170,43 @@ fn cluster_that_pauses_keeps_its_leader_and_loses_no_write() {
     }
 }
 
+/// The others elect a leader meanwhile. The paused one has writes in its log that it does not know to be committed.
+#[test]
+fn leader_that_pauses_for_a_second_loses_no_write() {
+    for seed in 0..6 {
+        with_cluster(seed, async |cluster, reader| {
+            let (term, leader) = cluster.nodes.leader().unwrap();
+            let until = Instant::now() + Duration::from_secs(4);
+            let mut writers = JoinSet::new();
+            for (number, node) in (1..).zip(cluster.nodes.ids().into_iter().chain([leader; 3])) {
+                let client = cluster.client_with(number, node, Retry::WhenSafe);
+                writers.spawn(async move {
+                    let mut writes = 0;
+                    while Instant::now() < until {
+                        client.put(put("a")).await.unwrap_or_else(|it| panic!("seed {seed}: {it}"));
+                        writes += 1;
+                        pass(Duration::from_millis(5 * u64::from(number))).await;
+                    }
+                    writes
+                });
+            }
+            pass(Duration::from_millis(500 + Prng::new(seed).below(100))).await;
+            // Its last entries are lost, or only their acknowledgements.
+            let link = |other| if seed % 2 == 0 { (leader, other) } else { (other, leader) };
+            let links = cluster.nodes.ids().into_iter().map(link);
+            let links: Vec<_> = links.map(|(from, to)| (node_ip(from), node_ip(to))).collect();
+            links.iter().for_each(|&(from, to)| cluster.network.cut(from, to));
+            pass(Duration::from_millis(50)).await;
+            cluster.nodes.pause(leader, Duration::from_secs(1)).await;
+            links.iter().for_each(|&(from, to)| cluster.network.heal(from, to));
+            let writes: u64 = writers.join_all().await.into_iter().sum();
+            assert!(cluster.nodes.leader().unwrap().0 > term, "seed {seed}");
+            let written = reader.get("a".into()).await.unwrap().value.unwrap();
+            assert_eq!(written.version, writes, "seed {seed}");
+        });
+    }
+}
+
 /// Its holder cannot renew it meanwhile, and no election gives it its whole time again.
 #[test]
 fn lease_outlasts_a_pause_of_the_cluster_and_ends_after_it() {

@@ -33,6 +33,7 @@ fn mapped(settings: &Settings) -> RaftSettings {
     set(&mut raft.check_quorum, settings.check_quorum);
     raft.follower_reads = FollowerReads::ReadIndex;
     raft.urgent_heartbeats = true;
+    raft.awaits_outcomes = true;
     if settings.forward_writes.unwrap_or(FORWARD_WRITES) {
         raft.follower_proposals = FollowerProposals::Forward;
     }

@@ -1,0 +1,98 @@
+//! The ends of the requests of a node.
+
+use alloc::vec::Vec;
+
+use super::node_state::NodeState;
+use super::undecided::Decision;
+use crate::effect::{Outcome, Refusal};
+use crate::types::{LogId, LogIndex, NodeId, RequestId};
+
+/// The election timeouts for which a replaced leader waits for the outcomes of its proposals: one for an election that
+/// is still in progress, and one to catch up.
+const UNDECIDED_TIMEOUTS_MAX: u32 = 2;
+
+impl NodeState {
+    /// Completes confirmed reads once the state machine has applied `index`.
+    pub(crate) fn complete_reads_at(&mut self, index: LogIndex, requests: Vec<RequestId>) {
+        if self.restore.is_in_progress() {
+            self.effects.refuse_all(requests, self.refusal_while_restoring());
+            return;
+        }
+        self.apply.register_reads(index, requests);
+        self.apply.complete_ready_reads(&mut self.effects);
+    }
+
+    /// Leadership is lost, or the leader to which proposals were forwarded: requests whose entries are
+    /// not known to be committed have an unknown outcome. The others are applied here, and their callers
+    /// get the output.
+    pub(crate) fn end_uncommitted_requests(&mut self) {
+        let uncommitted = self.apply.remove_proposed_after(self.commit_index());
+        self.effects.respond_all(uncommitted, self.unknown());
+    }
+
+    /// As [`Self::end_uncommitted_requests`], at a leader that has learned of a later term. It can expect to learn
+    /// what the leader of that term commits, too.
+    pub(crate) fn await_uncommitted_requests(&mut self) {
+        let wait = self.config().election_timeout_min.saturating_mul(UNDECIDED_TIMEOUTS_MAX);
+        for (index, request) in self.apply.take_proposed_after(self.commit_index()) {
+            let term = self
+                .log()
+                .terms()
+                .term_at(index)
+                .expect("a leader has the entries that it has appended");
+            self.undecided.add(LogId::new(term, index), request, self.now().after(wait));
+        }
+    }
+
+    /// Comes before committed entries are dispatched: a request gets its output with its entry.
+    pub(super) fn end_decided_requests(&mut self) {
+        let now = self.now();
+        for (request, decision) in self.take_decided_requests() {
+            match decision {
+                Decision::Committed(index) => {
+                    if self.restore.is_in_progress()
+                        || !self.apply.register_committed(index, request, now)
+                    {
+                        self.effects.respond(request, self.unknown());
+                    }
+                }
+                Decision::Replaced => self.effects.refuse(request, self.not_leader()),
+                Decision::Unknown => self.effects.respond(request, self.unknown()),
+            }
+        }
+    }
+
+    /// The node halts, and learns of no further entries.
+    pub(crate) fn end_undecided_requests(&mut self) {
+        self.effects.respond_all(self.undecided.take_all(), self.unknown());
+    }
+
+    /// Entries after `index` are not applied here soon, even if they are committed. The outcome of such
+    /// commands is unknown, and reads that wait for them are refused.
+    pub(crate) fn end_requests_after(&mut self, index: LogIndex, refusal: Refusal) {
+        self.effects.respond_all(self.apply.remove_proposed_after(index), self.unknown());
+        self.effects.refuse_all(self.apply.remove_reads_after(index), refusal);
+    }
+
+    /// The refusal of a node that does not lead.
+    pub(crate) fn not_leader(&self) -> Refusal {
+        self.other_leader().map_or(Refusal::NoLeader, |leader| Refusal::NotLeader { leader })
+    }
+
+    /// The refusal of requests while the state machine is restored.
+    pub(crate) fn refusal_while_restoring(&self) -> Refusal {
+        let refusal = self.not_leader();
+        let leads = refusal == Refusal::NoLeader && self.leader().is_some();
+        if leads { Refusal::NotReady } else { refusal }
+    }
+
+    /// The outcome of a command that may or may not take effect.
+    pub(crate) fn unknown(&self) -> Outcome {
+        Outcome::Unknown { leader: self.other_leader() }
+    }
+
+    /// The leader, if it is known and another node.
+    fn other_leader(&self) -> Option<NodeId> {
+        self.leader().filter(|&leader| leader != self.id())
+    }
+}
