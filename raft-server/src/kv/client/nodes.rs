@@ -74,14 +74,13 @@ impl Nodes {
     /// recently, preferably a connected one, so that a request does not wait for a node that is
     /// down.
     pub(super) fn pick(&self, target: Target) -> NodeIndex {
-        let now = Instant::now();
-        let mut state = self.updated_state(now);
+        let mut state = self.updated_state();
         if target == Target::Leader
             && let Some(leader) = state.leader
         {
             return NodeIndex(leader);
         }
-        let count = state.entries.len();
+        let (now, count) = (Instant::now(), state.entries.len());
         let start = state.next % count;
         let preference = |index: &usize| {
             let entry = &state.entries[*index];
@@ -114,7 +113,7 @@ impl Nodes {
 
     /// The connection to a node, if there is one.
     pub(super) fn established(&self, index: NodeIndex) -> Option<Arc<NodeConnection>> {
-        match &self.updated_state(Instant::now()).entries[index.0].connection {
+        match &self.updated_state().entries[index.0].connection {
             ConnectionState::Connected(connection) if connection.is_open() => {
                 Some(Arc::clone(connection))
             }
@@ -129,7 +128,7 @@ impl Nodes {
     pub(super) async fn connection(&self, index: NodeIndex) -> Dialled {
         let mut dialling = {
             let now = Instant::now();
-            let mut state = self.updated_state(now);
+            let mut state = self.updated_state();
             match &state.entries[index.0].connection {
                 ConnectionState::Connected(connection) if connection.is_open() => {
                     return Ok(Arc::clone(connection));
@@ -144,7 +143,7 @@ impl Nodes {
             Ok(dialled) => dialled.clone(),
             Err(_) => None,
         };
-        drop(self.updated_state(Instant::now()));
+        drop(self.updated_state());
         dialled.unwrap_or_else(|| Err(DialError::interrupted()))
     }
 
@@ -154,13 +153,13 @@ impl Nodes {
     /// the background otherwise: no request waits for a node that this client may be unable to
     /// reach.
     pub(super) fn completed(&self, index: NodeIndex, other_leader: Option<&LeaderHint>) {
-        let now = Instant::now();
-        let mut state = self.updated_state(now);
+        let mut state = self.updated_state();
         state.entries[index.0].succeeded();
         let Some(hint) = other_leader else {
             state.leader = Some(index.0);
             return;
         };
+        let now = Instant::now();
         let leader = state.find(hint).filter(|leader| *leader != index.0);
         state.leader = leader.filter(|leader| {
             let entry = &state.entries[*leader];
@@ -187,7 +186,7 @@ impl Nodes {
     /// waits for it while other nodes respond.
     pub(super) fn redirected(&self, index: NodeIndex, hint: Option<&LeaderHint>) -> bool {
         let now = Instant::now();
-        let mut state = self.updated_state(now);
+        let mut state = self.updated_state();
         state.entries[index.0].succeeded();
         let spread = state.spread_of_connects;
         let target = hint.and_then(|hint| state.find(hint)).filter(|target| *target != index.0);
@@ -212,14 +211,14 @@ impl Nodes {
     /// Records that the node does not respond or cannot serve: others are preferred for a while.
     pub(super) fn avoid(&self, index: NodeIndex) {
         let now = Instant::now();
-        let mut state = self.updated_state(now);
+        let mut state = self.updated_state();
         state.deselect(index.0);
         state.entries[index.0].failed(now);
     }
 
     /// Whether there is another node, and if so, whether a connection to one is established.
     pub(super) fn other_than(&self, index: NodeIndex) -> Option<bool> {
-        let state = self.updated_state(Instant::now());
+        let state = self.updated_state();
         let own = &state.entries[index.0];
         let is_other = |(other, entry): &(usize, &NodeEntry)| {
             *other != index.0 && (own.node.is_none() || entry.node != own.node)
@@ -260,7 +259,7 @@ impl Nodes {
 
     /// Closes every connection.
     pub(super) fn close(&self) {
-        for entry in &self.updated_state(Instant::now()).entries {
+        for entry in &self.updated_state().entries {
             if let ConnectionState::Connected(connection) = &entry.connection {
                 connection.close(CLOSED);
             }
@@ -271,7 +270,7 @@ impl Nodes {
     /// sent the closes. No further connection is established.
     pub(super) async fn close_and_send(&self) {
         let ends: Vec<_> = {
-            let state = self.updated_state(Instant::now());
+            let state = self.updated_state();
             state.entries.iter().filter_map(NodeEntry::close_with_port).collect()
         };
         self.dialler.close();
@@ -279,7 +278,7 @@ impl Nodes {
     }
 
     /// The state, updated with the results of the attempts to connect that have ended.
-    fn updated_state(&self, now: Instant) -> MutexGuard<'_, State> {
+    fn updated_state(&self) -> MutexGuard<'_, State> {
         let mut state = self.state();
         for index in 0..state.entries.len() {
             match &state.entries[index].connection {
@@ -287,9 +286,9 @@ impl Nodes {
                     let ended = dialling.has_changed().is_err();
                     let dialled = dialling.borrow().clone();
                     if let Some(dialled) = dialled {
-                        state.dialled(index, dialled, now);
+                        state.dialled(index, dialled, Instant::now());
                     } else if ended {
-                        state.dialled(index, Err(DialError::interrupted()), now);
+                        state.dialled(index, Err(DialError::interrupted()), Instant::now());
                     }
                 }
                 ConnectionState::Connected(connection) => {

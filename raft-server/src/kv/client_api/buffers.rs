@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use quinn::{Connection, ServerConfig, TransportConfig, VarInt};
+use quinn::{Connection, MtuDiscoveryConfig, ServerConfig, TransportConfig, VarInt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::config::ClientApiConfig;
@@ -66,8 +66,7 @@ impl Buffers {
             request_bytes_max: config.in_flight_bytes_max.min(32 << 10),
             quic_bytes: 32 << 10,
         };
-        let with = |sizes: BufferSizes| {
-            let mut transport = transport();
+        let with = |sizes: BufferSizes, mut transport: TransportConfig| {
             transport
                 .stream_receive_window(VarInt::from_u32(sizes.quic_bytes))
                 .receive_window(sizes.receive_window())
@@ -76,12 +75,15 @@ impl Buffers {
             server.transport_config(Arc::new(transport));
             Arc::new(server)
         };
+        // The search for large datagrams costs as much as a handshake, and small buffers would hardly use them.
+        let mut usual_datagrams = transport();
+        usual_datagrams.mtu_discovery_config(Some(MtuDiscoveryConfig::default()));
         Self {
             large,
-            large_config: with(large),
+            large_config: with(large, transport()),
             large_places: Arc::new(Semaphore::new(LARGE_MAX)),
             small,
-            small_config: with(small),
+            small_config: with(small, usual_datagrams),
         }
     }
 
