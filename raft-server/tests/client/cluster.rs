@@ -76,20 +76,28 @@ pub(super) struct Cluster {
 impl Cluster {
     /// Three nodes of which the first leads. Elections happen only when a test starts one.
     pub(super) async fn led() -> Self {
-        Self::led_with_timeout(Duration::from_secs(600)).await
+        Self::led_with(|_| {}).await
+    }
+
+    /// The same with other settings of their client ports.
+    pub(super) async fn led_with(configure: impl Fn(&mut ClientApiConfig)) -> Self {
+        Self::led_with_timeout(Duration::from_secs(600), configure).await
     }
 
     /// Three nodes of which the first leads until it is deposed or fails.
     pub(super) async fn led_with_elections() -> Self {
-        Self::led_with_timeout(Duration::from_millis(500)).await
+        Self::led_with_timeout(Duration::from_millis(500), |_| {}).await
     }
 
-    async fn led_with_timeout(election_timeout_min: Duration) -> Self {
+    async fn led_with_timeout(
+        election_timeout_min: Duration,
+        configure: impl Fn(&mut ClientApiConfig),
+    ) -> Self {
         let issuer = Issuer::new();
         let hub = Hub::new();
         let mut members = Vec::new();
         for node in 1..=NODES {
-            members.push(member(&issuer, &hub, node, election_timeout_min).await);
+            members.push(member(&issuer, &hub, node, election_timeout_min, &configure).await);
         }
         let addresses = |(node, member): (u64, &Member)| {
             let client = member.api.address().to_string();
@@ -187,7 +195,13 @@ fn first_membership() -> Membership {
     membership
 }
 
-async fn member(issuer: &Issuer, hub: &Hub, node: u64, election_timeout_min: Duration) -> Member {
+async fn member(
+    issuer: &Issuer,
+    hub: &Hub,
+    node: u64,
+    election_timeout_min: Duration,
+    configure: impl Fn(&mut ClientApiConfig),
+) -> Member {
     let data = tempfile::tempdir().unwrap();
     let identity = Identity {
         cluster: CLUSTER,
@@ -221,6 +235,7 @@ async fn member(issuer: &Issuer, hub: &Hub, node: u64, election_timeout_min: Dur
     let disk = Disk::with_space();
     config.connections_max = CONNECTIONS_MAX;
     config.space = Some(Arc::clone(&disk.monitor));
+    configure(&mut config);
     let api = ClientApi::start(config, handle.clone(), reader).unwrap();
     Member { api, node: StoppedOnDrop(handle), disk, _data: data }
 }

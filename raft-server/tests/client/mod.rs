@@ -25,6 +25,7 @@ mod operations;
 mod program;
 mod protocol_document;
 pub(crate) mod raw_client;
+mod read_groups;
 mod redirects;
 mod response_budget;
 mod sessions;

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::kv::messages::store::{self, Account};
 use crate::kv::messages::{self, Error};
-use crate::kv::services::Services;
+use crate::kv::services::{LARGE_BYTES, Services};
 use crate::kv::state_machine::{
     Command, FormatError, Op, Outcome, Output, SessionId, SessionSerial,
 };
@@ -38,6 +38,10 @@ const SESSION_PAUSE: Duration = Duration::from_millis(100);
 /// The store keeps [`Rules::sessions_max`](crate::kv::state_machine::Rules::sessions_max) of all nodes
 /// and clients.
 const OWN_SESSIONS_MAX: usize = 64;
+/// Those with a large command, which may wait long for its admission. The others remain for small ones.
+const LARGE_SESSIONS_MAX: usize = 32;
+/// What a session adds to a command: two numbers of variable length, and a byte for a longer length.
+const SESSION_BYTES_MAX: usize = 21;
 
 /// Proposes the commands of all clients of a node.
 #[derive(Debug)]
@@ -47,6 +51,7 @@ pub(super) struct Commands {
     /// Whether commands are proposed again until their outcome is known.
     retries: bool,
     own_sessions: Semaphore,
+    large_sessions: Semaphore,
     idle_sessions: Mutex<Vec<SessionSerial>>,
 }
 
@@ -78,6 +83,7 @@ impl Commands {
             services,
             retries,
             own_sessions: Semaphore::const_new(OWN_SESSIONS_MAX),
+            large_sessions: Semaphore::const_new(LARGE_SESSIONS_MAX),
             idle_sessions: Mutex::new(Vec::new()),
         }
     }
@@ -86,7 +92,7 @@ impl Commands {
     /// the account, if there is one.
     pub(super) async fn propose(
         &self,
-        command: Command,
+        command: &Command,
         encoded: Bytes,
         account: Option<&Account>,
     ) -> Result<Output, CommandError> {
@@ -102,7 +108,11 @@ impl Commands {
             Command { session: None, op: Op::OpenSession } => {
                 self.until_known(encoded, Repeated::Opening(CLIENT_SESSION_TIME_MAX)).await
             }
-            Command { session: None, op } => Box::pin(self.in_own_session(op, account)).await,
+            Command { session: None, op } => {
+                let is_large = encoded.len() + SESSION_BYTES_MAX >= LARGE_BYTES;
+                drop(encoded);
+                Box::pin(self.in_own_session(op, is_large, account)).await
+            }
         }
     }
 
@@ -118,18 +128,20 @@ impl Commands {
     /// Applies an operation once.
     async fn in_own_session(
         &self,
-        op: Op,
+        op: &Op,
+        is_large: bool,
         account: Option<&Account>,
     ) -> Result<Output, CommandError> {
+        let _large_place = if is_large { Some(self.large_sessions.acquire().await) } else { None };
         let _place = self.own_sessions.acquire().await;
         let idle = self.idle_sessions.lock().unwrap_or_else(PoisonError::into_inner).pop();
         if let Some(last) = idle
-            && let Some(output) = self.after(last, &op, account).await?
+            && let Some(output) = self.after(last, op, account).await?
         {
             return Ok(output);
         }
         let last = SessionSerial { session: self.open_session().await?, serial: 0 };
-        let output = self.after(last, &op, account).await?;
+        let output = self.after(last, op, account).await?;
         // The session was evicted at once: so many are opened that none is of use.
         let busy = Refusal::Busy { budget: Budget::Pending, retry_after: SESSION_PAUSE };
         output.ok_or(CommandError::Propose(ProposeError::Refused(busy)))

@@ -7,30 +7,29 @@
 //! Requests in flight continue during a write. Some hold what all clients share, such as a thread that reads
 //! from the disk, or are the next to get it: they must not wait for a client that does not read.
 
-use std::collections::VecDeque;
 use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::stream::{FuturesUnordered, StreamExt};
 use quinn::{Connection, RecvStream, SendStream};
 use raft_transport_quic::CloseCode;
 use raft_transport_quic::tls::PeerIdentity;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::budget::{Charge, ConnectionBudget};
+use super::budget::Charge;
 use super::buffers::BufferSizes;
 use super::calls::Calls;
+use super::client::Client;
 use super::context::Context;
 use super::error::{ConnectionError, HELLO_TIMEOUT};
+use super::in_flight::{self, InFlight, Served};
 use super::incoming::Incoming;
-use super::service::ChargedResponse;
+use super::service::Service;
 use super::streams;
-use crate::kv::access::Grants;
 use crate::kv::protocol::{
     ClientHello, Extensions, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, Refusal,
-    Request, Response, ResponseBody, negotiate, read_extensible, read_shared_message, write_frame,
+    Response, ResponseBody, negotiate, read_extensible, read_shared_message, write_frame,
 };
 use crate::kv::services::Caller;
 
@@ -67,13 +66,12 @@ pub(super) async fn serve(
     let caller = Caller::new(grants.clone(), connection.remote_address().ip(), true);
     let calls = Calls::new(context, caller, &budget, context.reply_bytes.of(&name));
     let stream_budget = context.streams.of(&name);
+    let client = context.service.client(&grants, &budget);
     let mut requests = RequestStream {
-        context,
-        grants: &grants,
-        budget: &budget,
+        service: &context.service,
+        client: &client,
         buffers,
         send,
-        ready: VecDeque::new(),
         out: Vec::new(),
         charges: Vec::new(),
     };
@@ -131,25 +129,13 @@ async fn exchange_hellos(
 
 /// The stream of requests after the hello exchange.
 struct RequestStream<'a> {
-    context: &'a Context,
-    /// What the client may do.
-    grants: &'a Grants,
-    budget: &'a ConnectionBudget<'a>,
+    service: &'a Service,
+    client: &'a Client<'a>,
     buffers: BufferSizes,
     send: SendStream,
-    /// The requests that were served during the last write.
-    ready: VecDeque<Served<'a>>,
     out: Vec<u8>,
     /// The charges of the responses in `out`.
     charges: Vec<Charge<'a>>,
-}
-
-/// A served request.
-struct Served<'a> {
-    id: u64,
-    /// Its size in bytes, unless it had space of its own.
-    bytes: usize,
-    response: ChargedResponse<'a>,
 }
 
 impl<'a> RequestStream<'a> {
@@ -158,58 +144,54 @@ impl<'a> RequestStream<'a> {
         mut incoming: Incoming,
         stop: &mut watch::Receiver<bool>,
     ) -> Result<(), ConnectionError> {
-        let (context, buffers) = (self.context, self.buffers);
-        let (grants, budget) = (self.grants, self.budget);
-        let mut in_flight = FuturesUnordered::new();
-        let mut in_flight_bytes = 0;
+        let BufferSizes { requests_max, request_bytes_max, .. } = self.buffers;
+        let has_room = |count, bytes| count < requests_max as usize && bytes < request_bytes_max;
+        let (service, client) = (self.service, self.client);
+        let mut in_flight =
+            InFlight::new(client, |arrival| in_flight::serve(service, client, arrival));
         let mut open = !*stop.borrow();
+        let mut stopping = pin!(stop_requested(stop));
         loop {
-            let requests_max = buffers.requests_max as usize - self.ready.len();
             while open
-                && in_flight.len() < requests_max
-                && in_flight_bytes < buffers.request_bytes_max
+                && has_room(in_flight.count(), in_flight.bytes())
+                && let Some((frame, space)) = incoming.next()?
             {
-                let Some((frame, space)) = incoming.next()? else { break };
-                let bytes = if space.is_some() { 0 } else { frame.len() };
-                let Request { id, body } = read_shared_message(&frame)?;
-                in_flight_bytes += bytes;
-                let served = context.service.serve(body, grants, budget);
-                in_flight.push(served.map(move |response| {
-                    drop(space);
-                    Served { id, bytes, response }
-                }));
+                in_flight.add(read_shared_message(&frame)?, frame.len(), space);
             }
-            let is_below_limits =
-                in_flight.len() < requests_max && in_flight_bytes < buffers.request_bytes_max;
-            if !open && in_flight.is_empty() && self.ready.is_empty() {
+            in_flight.begin();
+            if !open && in_flight.count() == 0 {
                 return Ok(());
             }
+            let is_below_limits = has_room(in_flight.count(), in_flight.bytes());
             if !is_below_limits {
                 incoming.pause();
             }
             tokio::select! {
                 biased;
-                Some(served) = next_served(&mut self.ready, &mut in_flight) => {
-                    in_flight_bytes -= self.respond(served)?;
+                served = in_flight.next() => {
+                    self.respond(served)?;
                     while self.out.len() < WRITE_BYTES
-                        && let Some(Some(served)) =
-                            next_served(&mut self.ready, &mut in_flight).now_or_never()
+                        && let Some(served) = in_flight.next().now_or_never()
                     {
-                        in_flight_bytes -= self.respond(served)?;
+                        self.respond(served)?;
                     }
-                    self.flush(&mut in_flight).await?;
+                    tokio::select! {
+                        biased;
+                        written = self.flush() => written?,
+                        never = in_flight.keep_serving() => match never {},
+                    }
                 }
-                () = stop_requested(stop), if open => open = false,
+                () = &mut stopping, if open => open = false,
                 received = incoming.receive(), if open && is_below_limits => open = received?,
             }
         }
     }
 
-    /// Adds a response to the next write. Returns the size of its request.
-    fn respond(&mut self, served: Served<'a>) -> Result<usize, FrameError> {
-        let Served { id, bytes, response: (body, charge) } = served;
+    /// Adds a response to the next write.
+    fn respond(&mut self, served: Served<'a>) -> Result<(), FrameError> {
+        let Served { id, response: (body, charge), .. } = served;
         self.charges.extend(charge);
-        let leader = self.context.service.other_leader();
+        let leader = self.service.other_leader();
         let response = Response { id, body, leader };
         match write_frame(&mut self.out, &response) {
             Err(error @ FrameError::TooLarge { .. }) => {
@@ -219,24 +201,12 @@ impl<'a> RequestStream<'a> {
             }
             written => written?,
         }
-        Ok(bytes)
+        Ok(())
     }
 
-    /// Writes the responses, and has the requests in flight served meanwhile.
-    async fn flush(
-        &mut self,
-        in_flight: &mut FuturesUnordered<impl Future<Output = Served<'a>>>,
-    ) -> Result<(), ConnectionError> {
-        let written = {
-            let mut writing = pin!(timeout(WRITE_TIMEOUT, self.send.write_all(&self.out)));
-            loop {
-                tokio::select! {
-                    biased;
-                    written = &mut writing => break written,
-                    Some(served) = in_flight.next() => self.ready.push_back(served),
-                }
-            }
-        };
+    /// Writes the responses.
+    async fn flush(&mut self) -> Result<(), ConnectionError> {
+        let written = timeout(WRITE_TIMEOUT, self.send.write_all(&self.out)).await;
         self.out.clear();
         self.out.shrink_to(2 * WRITE_BYTES);
         self.charges.clear();
@@ -250,16 +220,5 @@ impl<'a> RequestStream<'a> {
             let _ = timeout(FINISH_TIMEOUT, self.send.stopped()).await;
         }
         connection.close(CloseCode::Shutdown.into(), b"the node shuts down");
-    }
-}
-
-/// The next request that is served, if there is one in flight.
-async fn next_served<'a>(
-    ready: &mut VecDeque<Served<'a>>,
-    in_flight: &mut FuturesUnordered<impl Future<Output = Served<'a>>>,
-) -> Option<Served<'a>> {
-    match ready.pop_front() {
-        Some(served) => Some(served),
-        None => in_flight.next().await,
     }
 }

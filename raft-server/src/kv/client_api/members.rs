@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::config::MemberAddresses;
 use crate::kv::protocol::{
-    MemberChange, MemberReport, MemberRole, MembershipMember, MembershipReport, Refusal,
+    LeaderHint, MemberChange, MemberReport, MemberRole, MembershipMember, MembershipReport, Refusal,
 };
 use crate::kv::settings::BrokenRule;
 use crate::{MembershipInForce, NodeHandle, NodeStatus};
@@ -58,6 +58,11 @@ impl Members {
         }
         let known = members.into_iter().map(|node| (node, self.client_of(&in_force, node)));
         known.filter_map(|(node, address)| Some((node, address?))).collect()
+    }
+
+    /// Names a node as the leader.
+    pub(super) fn hint(&self, node: NodeId) -> LeaderHint {
+        LeaderHint { node, address: self.client_address(node) }
     }
 
     /// The client address of a node, if it is known.

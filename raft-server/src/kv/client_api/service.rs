@@ -1,20 +1,21 @@
 //! Serves one request.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::{ClusterId, Contradiction, LogIndex, NodeId, ReadConsistency, RoleKind};
+use raft_core::{ClusterId, LogIndex, NodeId, RoleKind};
 
-use super::budget::{Charge, ConnectionBudget};
+use super::budget::ConnectionBudget;
+use super::client::{ChargedResponse, Client, corrected};
 use super::commands::{CommandError, Commands};
 use super::config::{ClientApiConfig, MemberAddresses};
-use super::disk_reads::{DiskReads, unreadable};
+use super::disk_reads::DiskReads;
 use super::disk_space::DiskSpace;
 use super::explain::explain;
 use super::members::{Members, change_of};
-use super::refusals::{for_client, invalid, whole_millis};
-use super::response_size::{output_bytes_max, range_bytes_max, response_bytes};
+use super::reads::PassedBarrier;
+use super::refusals::{for_client, invalid};
+use super::response_size::output_bytes_max;
 use super::saves::{PART_BYTES, Saves};
 use super::settings;
 use super::status::status;
@@ -28,13 +29,10 @@ use crate::kv::protocol::{
 use crate::kv::services::Services;
 use crate::kv::settings::SettingChange;
 use crate::kv::state_machine::{
-    Command, KvReader, Limits, Op, Outcome, Output, RangeRequest, Revision, StoreRefusal,
+    Command, KvReader, Limits, Op, Outcome, Output, Revision, StoreRefusal,
 };
-use crate::kv::timing::{Stage, TimedRequest, enter, timed};
-use crate::{ChangeMembershipError, NodeHandle, ProposeError, ReadError, TransferError};
-
-/// A response and its charge to the budgets of its connection.
-pub(super) type ChargedResponse<'b> = (ResponseBody, Option<Charge<'b>>);
+use crate::kv::timing::{Stage, enter};
+use crate::{ChangeMembershipError, NodeHandle, ProposeError, TransferError};
 
 /// Serves the requests of all connections.
 #[derive(Debug)]
@@ -86,6 +84,16 @@ impl Service {
         &self.reader
     }
 
+    /// A client with these rights and this budget.
+    pub(super) const fn client<'a>(
+        &'a self,
+        grants: &'a Grants,
+        budget: &'a ConnectionBudget<'a>,
+    ) -> Client<'a> {
+        let Self { services, limits, members, disk_reads, .. } = self;
+        Client { grants, budget, services, limits, members, disk_reads }
+    }
+
     pub(super) const fn saves(&self) -> &Saves {
         &self.saves
     }
@@ -96,33 +104,32 @@ impl Service {
     }
 
     /// Serves one request, if the client may make it. The memory of the response is charged to the budget
-    /// until the charge is dropped.
+    /// until the charge is dropped. `barrier` is the one that a read has waited for already.
+    ///
+    /// Its parts borrow the request. The future of each would otherwise have a copy of it.
     pub(super) async fn serve<'b>(
         &self,
-        body: RequestBody,
-        grants: &Grants,
-        budget: &'b ConnectionBudget<'_>,
+        client: &Client<'b>,
+        body: &RequestBody,
+        barrier: Option<&PassedBarrier>,
     ) -> ChargedResponse<'b> {
-        let client = || format!("certificate {}", grants.certificate().unwrap_or_default());
-        let request = |method| TimedRequest { method, client: &client, parent: None };
-        let reporter = self.services.reporter().zip(timing::method(&body).map(request));
-        let serve = || self.respond(body, grants, budget);
-        timed(reporter, &self.node, serve, |(response, _)| timing::failure(response)).await
+        client.timed(timing::method(body), || self.respond(client, body, barrier)).await
     }
 
     async fn respond<'b>(
         &self,
-        body: RequestBody,
-        grants: &Grants,
-        budget: &'b ConnectionBudget<'_>,
+        client: &Client<'b>,
+        body: &RequestBody,
+        barrier: Option<&PassedBarrier>,
     ) -> ChargedResponse<'b> {
-        let (certificate, user) = (grants, self.services.user_of_certificate(grants));
-        let (grants, account) = user.as_ref().map_or((grants, None), |(it, user)| (it, Some(user)));
-        if let Err(denied) = grants.permit(&body) {
+        let user = self.services.user_of_certificate(client.grants);
+        let (grants, account) =
+            user.as_ref().map_or((client.grants, None), |(it, user)| (it, Some(user)));
+        if let Err(denied) = grants.permit(body) {
             return (invalid(&denied), None);
         }
         match body {
-            RequestBody::Command(command) => match self.command(command, account, budget).await {
+            RequestBody::Command(command) => match self.command(client, command, account).await {
                 (ResponseBody::Output(output), charge) => match grants.permit_output(&output) {
                     Ok(()) => (ResponseBody::Output(output), charge),
                     Err(denied) => (invalid(&denied), None),
@@ -130,7 +137,7 @@ impl Service {
                 other => other,
             },
             RequestBody::Range { request, consistency } => {
-                let served = self.range(request, consistency, certificate, budget).await;
+                let served = client.range(request, *consistency, barrier).await;
                 if matches!(served.0, ResponseBody::Range { .. }) {
                     self.services.count_read();
                 }
@@ -152,42 +159,42 @@ impl Service {
                 (ResponseBody::Membership(self.members.report(&status)), None)
             }
             RequestBody::ChangeMembership { change, if_version } => {
-                (Box::pin(self.change_membership(change, if_version)).await, None)
+                (Box::pin(self.change_membership(change.clone(), *if_version)).await, None)
             }
             RequestBody::Settings => {
                 let report = Box::pin(settings::report(&self.node, &self.disk_reads)).await;
                 (report.map_or_else(ResponseBody::Refused, ResponseBody::Settings), None)
             }
             RequestBody::ChangeSettings { changes, if_version } => {
-                (Box::pin(self.change_settings(&changes, if_version)).await, None)
+                (Box::pin(self.change_settings(changes, *if_version)).await, None)
             }
-            RequestBody::Transfer { to } => (self.transfer(to).await, None),
+            RequestBody::Transfer { to } => (Box::pin(self.transfer(*to)).await, None),
             RequestBody::Explain => {
                 (ResponseBody::Explanation(Box::new(Box::pin(explain(&self.node)).await)), None)
             }
-            RequestBody::Snapshot(request) => Box::pin(self.snapshot(request, budget)).await,
+            RequestBody::Snapshot(request) => Box::pin(self.snapshot(request, client.budget)).await,
         }
     }
 
     async fn command<'b>(
         &self,
-        command: Command,
+        client: &Client<'b>,
+        command: &Command,
         account: Option<&Account>,
-        budget: &'b ConnectionBudget<'_>,
     ) -> ChargedResponse<'b> {
         timing::note_op(&command.op);
         let encoded = command.encode();
-        if let Err(exceeded) = self.limits.check(&command, encoded.len()) {
+        if let Err(exceeded) = self.limits.check(command, encoded.len()) {
             return (invalid(&exceeded), None);
         }
         if command.op.has_ranges()
-            && let Some(refused) = Box::pin(self.refused_for_cost(&command)).await
+            && let Some(refused) = Box::pin(self.refused_for_cost(client, command)).await
         {
             return (refused, None);
         }
         enter(Stage::Admit);
-        let charge = budget.charge(output_bytes_max(&command, &self.limits)).await;
-        if let Err(refusal) = self.disk_space.admit(&self.node, &command, encoded.len()) {
+        let charge = client.budget.charge(output_bytes_max(command, &self.limits)).await;
+        if let Err(refusal) = self.disk_space.admit(&self.node, command, encoded.len()) {
             return (ResponseBody::Refused(refusal), None);
         }
         let response = self.propose(command, encoded, account).await;
@@ -195,64 +202,12 @@ impl Service {
         corrected(response, charge)
     }
 
-    async fn range<'b>(
-        &self,
-        request: RangeRequest,
-        consistency: Consistency,
-        certificate: &Grants,
-        budget: &'b ConnectionBudget<'_>,
-    ) -> ChargedResponse<'b> {
-        timing::note_range(&request.range);
-        if let Err(exceeded) = self.limits.check_range(&request) {
-            return (invalid(&exceeded), None);
-        }
-        let staleness_ms = match self.wait_until_readable(consistency).await {
-            Ok(staleness) => staleness.map(whole_millis),
-            Err(refusal) => return (ResponseBody::Refused(refusal), None),
-        };
-        enter(Stage::Read);
-        // The node may have applied a revocation meanwhile.
-        if let Some((grants, _)) = self.services.user_of_certificate(certificate)
-            && let Err(denied) = grants.permit_range(&request)
-        {
-            return (invalid(&denied), None);
-        }
-        // This thread also drives Raft, so it reads from memory only. That is faster than waking
-        // another thread.
-        match self.reader.range_in_memory(&request) {
-            Ok(Some(result)) => {
-                let response = ResponseBody::Range { result, staleness_ms };
-                if let Ok(charge) = budget.try_charge(response_bytes(&response)) {
-                    return (response, charge);
-                }
-                // The budget is exhausted: the key is read again when there is space.
-            }
-            Ok(None) => {}
-            Err(error) => return (ResponseBody::Refused(unreadable(&error)), None),
-        }
-        Box::pin(self.range_from_disk(request, staleness_ms, budget)).await
-    }
-
-    async fn range_from_disk<'b>(
-        &self,
-        request: RangeRequest,
-        staleness_ms: Option<u64>,
-        budget: &'b ConnectionBudget<'_>,
-    ) -> ChargedResponse<'b> {
-        enter(Stage::Admit);
-        let charge = budget.charge(range_bytes_max(&request, &self.limits)).await;
-        enter(Stage::Read);
-        let read = self.disk_reads.read(request).await;
-        let read = read.map(|result| ResponseBody::Range { result, staleness_ms });
-        corrected(read.unwrap_or_else(ResponseBody::Refused), charge)
-    }
-
     async fn snapshot<'b>(
         &self,
-        request: SnapshotRequest,
+        request: &SnapshotRequest,
         budget: &'b ConnectionBudget<'_>,
     ) -> ChargedResponse<'b> {
-        let (response, charge) = match request {
+        let (response, charge) = match *request {
             SnapshotRequest::CompactLog => {
                 let response = match self.node.compact().await {
                     Ok(first_index) => SnapshotResponse::Compacted { first_index },
@@ -271,7 +226,7 @@ impl Service {
 
     async fn propose(
         &self,
-        command: Command,
+        command: &Command,
         encoded: Bytes,
         account: Option<&Account>,
     ) -> ResponseBody {
@@ -286,7 +241,7 @@ impl Service {
         match error {
             ProposeError::Refused(refusal) => ResponseBody::Refused(self.refusal(refusal)),
             ProposeError::Unknown { leader } => {
-                ResponseBody::Unknown { leader: leader.map(|node| self.hint(node)) }
+                ResponseBody::Unknown { leader: leader.map(|node| self.members.hint(node)) }
             }
             ProposeError::ApplyFailed { .. } => ResponseBody::Failed { reason: error.to_string() },
             // The client turns to another node.
@@ -299,11 +254,15 @@ impl Service {
 
     /// The response to a command whose ranges are too much work for the log, which every other command would
     /// wait for.
-    async fn refused_for_cost(&self, command: &Command) -> Option<ResponseBody> {
+    async fn refused_for_cost(
+        &self,
+        client: &Client<'_>,
+        command: &Command,
+    ) -> Option<ResponseBody> {
         // A follower that lags may lack the keys that make it expensive. One that serves no reads cannot wait
         // for them.
         if self.node.leadership().role != RoleKind::Leader
-            && let Err(refusal) = self.wait_until_readable(Consistency::Linearizable).await
+            && let Err(refusal) = client.wait_until_readable(Consistency::Linearizable, 1).await
             && !matches!(refusal, Refusal::NotLeader { .. })
         {
             return Some(ResponseBody::Refused(refusal));
@@ -331,7 +290,7 @@ impl Service {
         let op = Op::Compact(Revision(u64::MAX));
         let nothing = Command { session: Some(session), op };
         let encoded = nothing.encode();
-        let response = self.propose(nothing, encoded, None).await;
+        let response = self.propose(&nothing, encoded, None).await;
         if let ResponseBody::Output(Output {
             revision,
             outcome: Outcome::Refused(StoreRefusal::FutureRevision { .. }),
@@ -392,62 +351,19 @@ impl Service {
                 ResponseBody::Refused(self.refusal(refusal))
             }
             Err(ChangeMembershipError::Unknown { leader }) => {
-                ResponseBody::Unknown { leader: leader.map(|node| self.hint(node)) }
+                ResponseBody::Unknown { leader: leader.map(|node| self.members.hint(node)) }
             }
             Err(ChangeMembershipError::Stopped) => ResponseBody::Refused(Refusal::Stopped),
-        }
-    }
-
-    /// Waits until the store of this node is as fresh as the read requires. Returns how old it may
-    /// be, if the read has a requirement.
-    async fn wait_until_readable(
-        &self,
-        consistency: Consistency,
-    ) -> Result<Option<Duration>, Refusal> {
-        let contradicted = |found: Contradiction| Refusal::Unreadable { reason: found.to_string() };
-        if let Some(found) = self.node.contradiction() {
-            return Err(contradicted(found));
-        }
-        let consistency = match consistency {
-            Consistency::Serializable => return Ok(None),
-            Consistency::Linearizable => ReadConsistency::Linearizable,
-            Consistency::Leased => ReadConsistency::Leased,
-            Consistency::Bounded { staleness_ms_max } => {
-                ReadConsistency::Local { staleness_max: Duration::from_millis(staleness_ms_max) }
-            }
-        };
-        enter(Stage::ReadIndex);
-        match self.node.read_barrier(consistency).await {
-            Ok(freshness) => Ok(Some(freshness.staleness)),
-            Err(ReadError::Refused(refusal)) => Err(self.refusal(refusal)),
-            Err(ReadError::Query(error)) => Err(Refusal::Unreadable { reason: error.reason }),
-            Err(ReadError::Contradiction(found)) => Err(contradicted(found)),
-            Err(error @ (ReadError::Restoring { .. } | ReadError::TimedOut)) => {
-                Err(Refusal::Unreadable { reason: error.to_string() })
-            }
-            Err(ReadError::Stopped) => Err(Refusal::Stopped),
         }
     }
 
     /// The leader, if this node knows that it is another one.
     pub(super) fn other_leader(&self) -> Option<LeaderHint> {
         let leader = self.node.leadership().leader.filter(|leader| *leader != self.node_id)?;
-        Some(self.hint(leader))
+        Some(self.members.hint(leader))
     }
 
     fn refusal(&self, refusal: raft_core::Refusal) -> Refusal {
-        for_client(refusal, |leader| self.hint(leader))
+        for_client(refusal, |leader| self.members.hint(leader))
     }
-
-    fn hint(&self, node: NodeId) -> LeaderHint {
-        LeaderHint { node, address: self.members.client_address(node) }
-    }
-}
-
-/// Corrects the charge from the largest possible size to the size of the response.
-fn corrected(response: ResponseBody, mut charge: Option<Charge<'_>>) -> ChargedResponse<'_> {
-    if let Some(charge) = &mut charge {
-        charge.correct(response_bytes(&response));
-    }
-    (response, charge)
 }

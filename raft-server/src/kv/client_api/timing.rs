@@ -4,10 +4,13 @@ use crate::kv::data::{KeyRange, Op};
 use crate::kv::protocol::{Call, Reply, RequestBody, ResponseBody};
 use crate::kv::timing::note_key;
 
+/// The name of a read.
+pub(super) const RANGE: &str = "Range";
+
 /// The name of a request that reads or writes keys. Others are not timed: they wait for their own reasons.
 pub(super) const fn method(body: &RequestBody) -> Option<&'static str> {
     if let RequestBody::Range { .. } = body {
-        return Some("Range");
+        return Some(RANGE);
     }
     let RequestBody::Command(command) = body else { return None };
     Some(match command.op {

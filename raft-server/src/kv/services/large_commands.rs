@@ -12,12 +12,12 @@ use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 /// A command of so many bytes is large.
-const LARGE_BYTES: usize = 64 << 10;
+pub(in crate::kv) const LARGE_BYTES: usize = 64 << 10;
 /// The bytes of large commands in progress. A larger one passes alone.
 const WINDOW_BYTES: u32 = 24 << 20;
-/// After a small command, so many large ones count so many times: the window has 3 MiB.
+/// After a small command, so many large ones count so many times: the window has 1.5 MiB.
 const COMMANDS_AFTER_SMALL: u32 = 64;
-const WEIGHT_AFTER_SMALL: usize = 8;
+const WEIGHT_AFTER_SMALL: usize = 16;
 /// A command is refused if it waits for so long.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
@@ -93,7 +93,7 @@ mod tests {
         assert_eq!(large.len(), 24);
         assert_eq!(admit_all(&commands, LARGE_BYTES - 1).len(), 1_000, "small ones never wait");
         drop(large);
-        assert_eq!(admit_all(&commands, MIB).len(), 3);
+        assert_eq!(admit_all(&commands, MIB / 2).len(), 3);
         assert_eq!(admit_all(&commands, 100 * MIB).len(), 1, "a larger one passes alone");
         for _ in 0..COMMANDS_AFTER_SMALL {
             commands.admit(MIB).await.unwrap();

@@ -41,6 +41,7 @@ pub use options::{ServiceLimits, ServiceOptions};
 pub use state::Services;
 
 pub(in crate::kv) use budgets::{Budget, ByIdentity, Share};
+pub(in crate::kv) use large_commands::LARGE_BYTES;
 pub(in crate::kv) use maintenance::ETCD_VERSION;
 pub(in crate::kv) use options::ServicesConfig;
 pub(in crate::kv) use read_threads::{ReadKind, ReadThreads};

@@ -15,4 +15,4 @@ pub use stages::Stage;
 pub use trace_parent::TraceParent;
 
 pub(in crate::kv) use reporter::{TimedRequest, timed};
-pub(in crate::kv) use stages::{enter, note_entry, note_key};
+pub(in crate::kv) use stages::{enter, note_entry, note_key, waited_since};

@@ -79,6 +79,11 @@ impl RequestReporter {
         self.traces_one_in.is_some()
     }
 
+    /// Whether a request that ends now has to be timed.
+    pub(in crate::kv) fn may_report(&self, began: Instant) -> bool {
+        self.traces() || self.slow_time.is_some_and(|slow_time| began.elapsed() >= slow_time)
+    }
+
     fn is_traced(&self, is_slow: bool, parent: Option<TraceParent>) -> bool {
         let Some(one_in) = self.traces_one_in else { return false };
         let has_turn = || self.requests.fetch_add(1, Ordering::Relaxed) % one_in == 0;

@@ -71,6 +71,14 @@ pub(in crate::kv) fn enter(stage: Stage) {
     with_current(|stages| stages.enter(stage, Instant::now()));
 }
 
+/// The request that is being polled has been in a stage since before its first poll.
+pub(in crate::kv) fn waited_since(stage: Stage, arrived: Instant) {
+    with_current(|stages| {
+        stages.entered[0].1 = arrived;
+        stages.enter(stage, arrived);
+    });
+}
+
 /// The command of the request that is being polled was applied as this entry.
 pub(in crate::kv) fn note_entry(index: LogIndex) {
     with_current(|stages| stages.entry = Some(index));

@@ -1,12 +1,15 @@
-//! What only the services of the key-value server use: their messages to other nodes, a clock, a counter.
+//! What only the services of the key-value server use: their messages to other nodes, a clock, counters.
 
 use bytes::Bytes;
-use raft_core::NodeId;
 use raft_core::ports::NotSent;
-use tokio::sync::mpsc;
+use raft_core::{NodeId, ReadConsistency};
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::NodeHandle;
+use crate::node::consistency::Freshness;
+use crate::node::error::ReadError;
+use crate::node::mailbox::request::QueuedRead;
 
 impl NodeHandle {
     /// Sends a message to the services of a peer. It arrives at most once.
@@ -22,6 +25,20 @@ impl NodeHandle {
     /// Counts a proposal that was refused as busy before it reached this node.
     pub(crate) fn count_busy_proposal(&self) {
         self.shared().counters.proposals_busy.add(1);
+    }
+
+    /// As [`read_barrier`](Self::read_barrier), for several reads. The counters have each of them.
+    pub(crate) async fn read_barrier_for(
+        &self,
+        reads: usize,
+        consistency: ReadConsistency,
+    ) -> Result<Freshness, ReadError> {
+        let (counters, others) = (&self.shared().counters, reads.saturating_sub(1) as u64);
+        let (outcome, receiver) = oneshot::channel();
+        self.shared().mailbox.read(QueuedRead::Barrier { consistency, outcome })?;
+        counters.reads.add(others);
+        let outcome = receiver.await.unwrap_or(Err(ReadError::Stopped));
+        outcome.inspect_err(|_| counters.reads_failed.add(others))
     }
 
     /// Receives the messages for the services of this node from now on. A sender may be no member any more.
