@@ -9,17 +9,16 @@ use std::task::Poll;
 use std::time::Duration;
 
 use raft_core::ports::Transport;
-use raft_core::{Body, Effect, HaltReason, Input, ReadConsistency, RequestId, RoleKind, Timestamp};
+use raft_core::{Body, Effect, HaltReason, Input, RoleKind, Timestamp};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::forwarding::Forwarding;
 use super::pauses::Pauses;
-use super::pending_requests::{AdmittedRead, PendingRequests};
+use super::pending_requests::PendingRequests;
 use crate::node::clock::{Clock, Timer};
-use crate::node::error::{ProposeError, ReadError, StopReason};
+use crate::node::error::StopReason;
 use crate::node::mailbox::arrivals::{ApplierReport, Arrivals};
-use crate::node::mailbox::request::{QueuedProposal, QueuedRead};
 use crate::node::observation::counters::Counters;
 use crate::node::observation::event_log::EventLog;
 use crate::node::observation::status::Leadership;
@@ -37,7 +36,7 @@ const TARGET: &str = "raft_server::node::driver";
 /// Fields are dropped in the order of declaration: the transport is closed and the threads have
 /// ended when the guard reports that the node has stopped.
 pub(in crate::node) struct Driver {
-    core: raft_core::Node,
+    pub(super) core: raft_core::Node,
     clock: Clock,
     /// The core's time in the current cycle.
     now: Timestamp,
@@ -48,15 +47,15 @@ pub(in crate::node) struct Driver {
     /// Empty between steps.
     effects: Vec<Effect>,
     /// Notified at the end of the cycle in which the core has taken their admin commands.
-    taken_commands: Vec<oneshot::Sender<()>>,
-    requests: PendingRequests,
+    pub(super) taken_commands: Vec<oneshot::Sender<()>>,
+    pub(super) requests: PendingRequests,
     forwarding: Forwarding,
     transport: Arc<dyn Transport>,
     peers: PeerSet,
-    threads: Threads,
+    pub(super) threads: Threads,
     snapshots: SnapshotDispatch,
     events: EventLog,
-    counters: Arc<Counters>,
+    pub(super) counters: Arc<Counters>,
     /// The leadership that was published last.
     leadership: Leadership,
     /// Set when the core has halted.
@@ -179,7 +178,7 @@ impl Driver {
 
     /// Steps the core with one input and dispatches the effects in their order. Messages are sent
     /// at once; work for the threads is collected until the end of the cycle.
-    fn step(&mut self, input: Input) {
+    pub(super) fn step(&mut self, input: Input) {
         let observed = self.clock.host().simulation().map(|simulation| (simulation, input.clone()));
         self.core.step(self.now, input, &mut self.effects);
         if let Some((simulation, input)) = observed {
@@ -275,83 +274,6 @@ impl Driver {
         }
         for peer in arrivals.unreachable.drain(..) {
             self.step(Input::PeerUnreachable(peer));
-        }
-    }
-
-    fn step_transfers(&mut self, arrivals: &mut Arrivals) {
-        for transfer in arrivals.transfers.drain(..) {
-            if let Some(input) = self.requests.admit_transfer(transfer) {
-                self.step(input);
-            }
-        }
-        for change in arrivals.membership_changes.drain(..) {
-            if let Some(input) = self.requests.admit_membership_change(change) {
-                self.step(input);
-            }
-        }
-    }
-
-    fn step_admin_commands(&mut self, arrivals: &mut Arrivals) {
-        for command in arrivals.admin_commands.drain(..) {
-            self.step(command.input);
-            self.taken_commands.push(command.taken);
-        }
-    }
-
-    /// All proposals are one input, so that they are persisted and sent together.
-    fn step_proposals(&mut self, queued: &mut Vec<QueuedProposal>) {
-        if queued.is_empty() {
-            return;
-        }
-        self.counters.proposals.add(queued.len() as u64);
-        if let Some(up_to) = self.core.restoring_to() {
-            self.counters.proposals_failed_otherwise.add(queued.len() as u64);
-            for proposal in queued.drain(..) {
-                let _ = proposal.outcome.send(Err(ProposeError::Restoring { up_to }));
-            }
-            return;
-        }
-        let mut admitted = Vec::with_capacity(queued.len());
-        for proposal in queued.drain(..) {
-            admitted.extend(self.requests.admit_proposal(proposal));
-        }
-        if !admitted.is_empty() {
-            self.step(Input::Propose(admitted));
-        }
-    }
-
-    /// All reads of one consistency are one input, so that they share one round of heartbeats.
-    fn step_reads(&mut self, queued: &mut Vec<QueuedRead>) {
-        if queued.is_empty() {
-            return;
-        }
-        self.counters.reads.add(queued.len() as u64);
-        if let Some(found) = self.core.contradiction() {
-            queued.drain(..).for_each(|read| read.fail(ReadError::Contradiction(found)));
-            return;
-        }
-        // Few different consistencies are in use at a time.
-        let mut admitted: Vec<(ReadConsistency, Vec<RequestId>)> = Vec::new();
-        let restoring_to = self.core.restoring_to();
-        for read in queued.drain(..) {
-            if let Some(up_to) = restoring_to.filter(|_| read.waits_for_state_machine()) {
-                self.counters.reads_failed.add(1);
-                read.fail(ReadError::Restoring { up_to });
-                continue;
-            }
-            match self.requests.admit_read(read) {
-                Some(AdmittedRead::Confirm(id, consistency)) => {
-                    match admitted.iter_mut().find(|(same, _)| *same == consistency) {
-                        Some((_, requests)) => requests.push(id),
-                        None => admitted.push((consistency, vec![id])),
-                    }
-                }
-                Some(AdmittedRead::Query(id, query)) => self.threads.query(id, query),
-                None => {}
-            }
-        }
-        for (consistency, requests) in admitted {
-            self.step(Input::Read { requests, consistency });
         }
     }
 

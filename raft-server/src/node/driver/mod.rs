@@ -5,5 +5,6 @@ mod cycle;
 mod forwarding;
 mod pauses;
 pub(super) mod pending_requests;
+mod requests;
 
 pub(super) use cycle::Driver;

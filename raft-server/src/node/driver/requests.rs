@@ -1,0 +1,88 @@
+//! Passes the requests of callers to the core.
+
+use raft_core::{Input, ReadConsistency, RequestId};
+
+use super::cycle::Driver;
+use super::pending_requests::AdmittedRead;
+use crate::node::error::{ProposeError, ReadError};
+use crate::node::mailbox::arrivals::Arrivals;
+use crate::node::mailbox::request::{QueuedProposal, QueuedRead};
+
+impl Driver {
+    pub(super) fn step_transfers(&mut self, arrivals: &mut Arrivals) {
+        for transfer in arrivals.transfers.drain(..) {
+            if let Some(input) = self.requests.admit_transfer(transfer) {
+                self.step(input);
+            }
+        }
+        for change in arrivals.membership_changes.drain(..) {
+            if let Some(input) = self.requests.admit_membership_change(change) {
+                self.step(input);
+            }
+        }
+    }
+
+    pub(super) fn step_admin_commands(&mut self, arrivals: &mut Arrivals) {
+        for command in arrivals.admin_commands.drain(..) {
+            self.step(command.input);
+            self.taken_commands.push(command.taken);
+        }
+    }
+
+    /// All proposals are one input, so that they are persisted and sent together.
+    pub(super) fn step_proposals(&mut self, queued: &mut Vec<QueuedProposal>) {
+        if queued.is_empty() {
+            return;
+        }
+        self.counters.proposals.add(queued.len() as u64);
+        if let Some(up_to) = self.core.restoring_to() {
+            self.counters.proposals_failed_otherwise.add(queued.len() as u64);
+            for proposal in queued.drain(..) {
+                let _ = proposal.outcome.send(Err(ProposeError::Restoring { up_to }));
+            }
+            return;
+        }
+        let mut admitted = Vec::with_capacity(queued.len());
+        for proposal in queued.drain(..) {
+            admitted.extend(self.requests.admit_proposal(proposal));
+        }
+        if !admitted.is_empty() {
+            self.step(Input::Propose(admitted));
+        }
+    }
+
+    /// All reads of one consistency are one input, so that they share one round of heartbeats.
+    pub(super) fn step_reads(&mut self, queued: &mut Vec<QueuedRead>) {
+        if queued.is_empty() {
+            return;
+        }
+        self.counters.reads.add(queued.len() as u64);
+        if let Some(found) = self.core.contradiction() {
+            queued.drain(..).for_each(|read| read.fail(ReadError::Contradiction(found)));
+            return;
+        }
+        // Few different consistencies are in use at a time.
+        let mut admitted: Vec<(ReadConsistency, Vec<RequestId>)> = Vec::new();
+        let restoring_to = self.core.restoring_to();
+        for read in queued.drain(..) {
+            if let Some(up_to) = restoring_to.filter(|_| read.waits_for_state_machine()) {
+                self.counters.reads_failed.add(1);
+                read.fail(ReadError::Restoring { up_to });
+                continue;
+            }
+            match self.requests.admit_read(read) {
+                Some(AdmittedRead::Confirm(id, consistency)) => {
+                    match admitted.iter_mut().find(|(same, _)| *same == consistency) {
+                        Some((_, requests)) => requests.push(id),
+                        None => admitted.push((consistency, vec![id])),
+                    }
+                }
+                Some(AdmittedRead::Query(id, query)) => self.threads.query(id, query),
+                None => {}
+            }
+        }
+        for (consistency, requests) in admitted {
+            self.step(Input::Read { requests, consistency });
+        }
+    }
+}
