@@ -18,6 +18,7 @@ mod late_messages;
 mod leases;
 mod local_reads;
 mod log_repair;
+mod lost_leader;
 mod membership;
 mod memory;
 mod observations;

@@ -53,9 +53,10 @@ pub struct Settings {
     /// [`Transport::send_urgent`](crate::ports::Transport::send_urgent) overtakes other messages.
     /// Default: `false`.
     pub urgent_heartbeats: bool,
-    /// Whether a leader that learns of a later term keeps its uncommitted proposals pending, for up to two
-    /// election timeouts. Those that the next leader commits get their output, and those that it has replaced are
-    /// refused, so that a retry is safe. Default: `false`, their outcome is
+    /// Whether uncommitted proposals stay pending for up to two election timeouts when their leader is lost: at a
+    /// leader that learns of a later term, and at a follower that has forwarded them. Those that the next leader
+    /// commits get their output, and those that it lacks are refused, so that a retry is safe. A forwarded command
+    /// stays unknown if it is in the log, but the follower has had no response to it. Default: `false`, their outcome is
     /// [unknown](crate::Outcome::Unknown) at once.
     pub awaits_outcomes: bool,
     /// When a leader sends a new commit index to its followers. Default: with the next message.

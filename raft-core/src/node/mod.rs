@@ -184,6 +184,7 @@ impl Node {
             state.apply.retry_deadline(state.config()),
             state.transfer.deadline(),
             state.undecided.deadline(),
+            state.unanswered.deadline(),
         ];
         others.into_iter().flatten().fold(self.role.deadline(), Timestamp::min)
     }

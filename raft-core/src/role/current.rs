@@ -120,7 +120,7 @@ impl Role {
         };
         match core::mem::replace(self, role) {
             Self::Leader(leader) => {
-                if cause == RoleCause::HigherTerm && state.config().awaits_outcomes {
+                if cause == RoleCause::HigherTerm {
                     state.await_uncommitted_requests();
                 } else {
                     state.end_uncommitted_requests();

@@ -7,7 +7,8 @@
 //! message by its id and appends its commands once (`leader/forwarded`).
 //!
 //! It never proposes a refused command again, and never sends a command to another leader, which could not
-//! recognize it. After the last attempt, or when the leader changes, the outcome of what was sent is unknown.
+//! recognize it. After the last attempt, or when the leader changes, the outcome of what was sent is unknown,
+//! unless the node waits for the log of the next leader to tell it (`state/undecided`, `state/unanswered`).
 //! Every further retry belongs to the host or its caller: after a refusal it is safe, after an unknown outcome
 //! it needs a session (thesis §6.3).
 
@@ -19,7 +20,7 @@ use crate::effect::{Budget, Refusal};
 use crate::entry::Entry;
 use crate::input::Proposal;
 use crate::message::{Body, Propose, ProposeId, ProposeRefusal, ProposeResponse};
-use crate::state::NodeState;
+use crate::state::{NodeState, SentProposals};
 use crate::types::{ForwardingId, LogId, RequestId, Timestamp};
 
 /// How often a message without a response is sent before its outcome counts as unknown: for two
@@ -45,7 +46,7 @@ pub(super) struct ForwardedProposals {
 #[derive(Clone, Debug)]
 struct Batch {
     id: ProposeId,
-    proposals: Vec<Proposal>,
+    sent: SentProposals,
     attempts: u32,
     /// When the last attempt counts as lost.
     deadline: Timestamp,
@@ -59,7 +60,7 @@ impl ForwardedProposals {
 
     /// The number of proposals that the leader has not responded to.
     pub(super) fn count(&self) -> usize {
-        self.in_flight.as_ref().map_or(0, |batch| batch.proposals.len()) + self.waiting.len()
+        self.in_flight.as_ref().map_or(0, |batch| batch.sent.proposals.len()) + self.waiting.len()
     }
 
     /// Forwards these proposals, or refuses them.
@@ -91,7 +92,7 @@ impl ForwardedProposals {
     pub(super) fn on_response(&mut self, state: &mut NodeState, response: ProposeResponse) {
         let ProposeResponse { id, first, appended, refusal } = response;
         let Some(batch) = self.in_flight.take_if(|batch| batch.id == id) else { return };
-        let mut proposals = batch.proposals.into_iter();
+        let mut proposals = batch.sent.proposals.into_iter();
         for (offset, proposal) in (0..appended).zip(&mut proposals) {
             self.bytes -= Entry::command_weight_bytes(&proposal.command);
             let entry = Entry::command(LogId::new(state.term(), first + offset), proposal.command);
@@ -127,10 +128,10 @@ impl ForwardedProposals {
             self.send(state, batch);
             return;
         }
-        for proposal in batch.proposals {
+        for proposal in &batch.sent.proposals {
             self.bytes -= Entry::command_weight_bytes(&proposal.command);
-            state.effects.respond(proposal.id, state.unknown());
         }
+        state.await_unanswered_requests(batch.sent);
         self.begin_batch(state);
     }
 
@@ -138,11 +139,11 @@ impl ForwardedProposals {
     /// sent may be in its log.
     pub(super) fn end(&mut self, state: &mut NodeState) {
         let Self { in_flight, waiting, .. } = core::mem::take(self);
-        for proposal in in_flight.into_iter().flat_map(|batch| batch.proposals) {
-            state.effects.respond(proposal.id, state.unknown());
+        if let Some(batch) = in_flight {
+            state.await_unanswered_requests(batch.sent);
         }
         refuse_proposals(state, waiting);
-        state.end_uncommitted_requests();
+        state.await_uncommitted_requests();
     }
 
     /// Sends the next proposals, as many as an append may carry, unless a message is in flight.
@@ -161,12 +162,14 @@ impl ForwardedProposals {
         let forwarding = *self.forwarding.get_or_insert_with(|| state.random.draw_forwarding_id());
         self.last_number += 1;
         let id = ProposeId { forwarding, number: self.last_number };
-        self.send(state, Batch { id, proposals, attempts: 1, deadline: state.now() });
+        let sent = SentProposals { proposals, term: state.term(), commit: state.commit_index() };
+        self.send(state, Batch { id, sent, attempts: 1, deadline: state.now() });
     }
 
     fn send(&mut self, state: &mut NodeState, mut batch: Batch) {
         batch.deadline = state.now().after(state.config().election_timeout_min / 2);
-        let commands = batch.proposals.iter().map(|proposal| proposal.command.clone()).collect();
+        let commands =
+            batch.sent.proposals.iter().map(|proposal| proposal.command.clone()).collect();
         let propose = Propose { id: batch.id, round: state.term.leader_round(), commands };
         self.in_flight = Some(batch);
         if let Some(leader) = state.leader() {

@@ -13,7 +13,7 @@ use crate::entry::Entry;
 use crate::event::Event;
 use crate::input::EntriesFetched;
 use crate::log::Log;
-use crate::types::{FetchId, LogIndex, RequestId, Timestamp};
+use crate::types::{FetchId, LogId, LogIndex, RequestId, Term, Timestamp};
 
 /// The first retry of a failed entry is due immediately, the second after this delay; the delay
 /// doubles with each further failure.
@@ -63,6 +63,7 @@ pub(crate) struct ApplyQueue {
 #[derive(Clone, Copy, Debug)]
 struct ProposedEntry {
     index: LogIndex,
+    term: Term,
     /// The request of this node that waits for it; `None` if another node forwarded the proposal.
     request: Option<RequestId>,
     weight_bytes: u64,
@@ -319,8 +320,14 @@ impl ApplyQueue {
         request: Option<RequestId>,
         now: Timestamp,
     ) {
-        let (index, weight_bytes) = (entry.index(), entry.weight_bytes());
-        self.proposed.push_back(ProposedEntry { index, request, weight_bytes, proposed_at: now });
+        let (LogId { term, index }, weight_bytes) = (entry.id, entry.weight_bytes());
+        self.proposed.push_back(ProposedEntry {
+            index,
+            term,
+            request,
+            weight_bytes,
+            proposed_at: now,
+        });
         self.proposed_bytes += weight_bytes;
     }
 
@@ -328,7 +335,7 @@ impl ApplyQueue {
     /// already, or has a request.
     pub(super) fn register_committed(
         &mut self,
-        index: LogIndex,
+        LogId { term, index }: LogId,
         request: RequestId,
         now: Timestamp,
     ) -> bool {
@@ -336,8 +343,13 @@ impl ApplyQueue {
         else {
             return false;
         };
-        let proposed =
-            ProposedEntry { index, request: Some(request), weight_bytes: 0, proposed_at: now };
+        let proposed = ProposedEntry {
+            index,
+            term,
+            request: Some(request),
+            weight_bytes: 0,
+            proposed_at: now,
+        };
         if index > self.dispatched {
             self.proposed.insert(place, proposed);
         }
@@ -349,14 +361,16 @@ impl ApplyQueue {
         self.take_proposed_after(index).into_iter().map(|(_, request)| request).collect()
     }
 
-    /// The same with the index of each.
-    pub(super) fn take_proposed_after(&mut self, index: LogIndex) -> Vec<(LogIndex, RequestId)> {
+    /// The same with the entry of each.
+    pub(super) fn take_proposed_after(&mut self, index: LogIndex) -> Vec<(LogId, RequestId)> {
         let first = self.proposed.partition_point(|proposed| proposed.index <= index);
         let removed = self.proposed.split_off(first);
         self.proposed_bytes -= removed.iter().map(|proposed| proposed.weight_bytes).sum::<u64>();
         removed
             .into_iter()
-            .filter_map(|proposed| Some((proposed.index, proposed.request?)))
+            .filter_map(|proposed| {
+                Some((LogId::new(proposed.term, proposed.index), proposed.request?))
+            })
             .collect()
     }
 

@@ -9,7 +9,7 @@
 //! | what is in force | `term`, `memberships`, `incarnations`, `settings`, `agreement` |
 //! | elections | `candidacy`, `vote_withholding`, `failed_leaderships`, `transfer`, `random` |
 //! | the log store | `persists`, `fetches` |
-//! | the state machine | `apply_queue`, `undecided`, `freshness`, `snapshots`, `restore` |
+//! | the state machine | `apply_queue`, `undecided`, `unanswered`, `freshness`, `snapshots`, `restore` |
 //! | outputs | `effects`, `outbox`, `observations` |
 //!
 //! `voting`, `compaction` and `insight` have no state: they read several owners and change none. `requests` has the
@@ -37,6 +37,7 @@ mod settings;
 mod snapshots;
 mod term;
 mod transfer;
+mod unanswered;
 mod undecided;
 mod vote_withholding;
 mod voting;
@@ -46,3 +47,4 @@ pub(crate) use incarnations::IncarnationChange;
 pub(crate) use node_state::NodeState;
 pub(crate) use outbox::DependsOn;
 pub(crate) use transfer::TransferRequest;
+pub(crate) use unanswered::SentProposals;

@@ -22,6 +22,7 @@ use super::settings::SettingsInForce;
 use super::snapshots::Snapshots;
 use super::term::TermState;
 use super::transfer::EndingTransfer;
+use super::unanswered::UnansweredProposals;
 use super::undecided::{Decision, UndecidedProposals};
 use super::vote_withholding::VoteWithholding;
 use super::voting::Voting;
@@ -58,6 +59,7 @@ pub(crate) struct NodeState {
     pub(crate) fetches: Fetches,
     pub(crate) apply: ApplyQueue,
     pub(crate) undecided: UndecidedProposals,
+    pub(crate) unanswered: UnansweredProposals,
     pub(crate) freshness: Freshness,
     pub(crate) snapshots: Snapshots,
     pub(crate) restore: Restore,
@@ -102,6 +104,7 @@ impl NodeState {
             persists: Persists::default(),
             fetches: Fetches::default(),
             undecided: UndecidedProposals::default(),
+            unanswered: UnansweredProposals::default(),
             freshness: Freshness::default(),
             snapshots: Snapshots::default(),
             restore: Restore::default(),
@@ -165,7 +168,10 @@ impl NodeState {
     /// See [`UndecidedProposals::take_decided`]. Entries that are not durable here do not count: with a stalled disk
     /// their requests would wait without a deadline.
     pub(super) fn take_decided_requests(&mut self) -> Vec<(RequestId, Decision)> {
-        self.undecided.take_decided(self.log.terms(), self.ready_to_apply(), self.now)
+        let ready = self.ready_to_apply();
+        let mut decided = self.undecided.take_decided(self.log.terms(), ready, self.now);
+        decided.append(&mut self.unanswered.take_decided(&self.log, ready, self.now));
+        decided
     }
 
     /// The last entry that is committed and durable here.

@@ -3,11 +3,12 @@
 use alloc::vec::Vec;
 
 use super::node_state::NodeState;
+use super::unanswered::SentProposals;
 use super::undecided::Decision;
 use crate::effect::{Outcome, Refusal};
-use crate::types::{LogId, LogIndex, NodeId, RequestId};
+use crate::types::{LogIndex, NodeId, RequestId, Timestamp};
 
-/// The election timeouts for which a replaced leader waits for the outcomes of its proposals: one for an election that
+/// The election timeouts for which a node waits for the outcomes of proposals whose leader is lost: one for an election that
 /// is still in progress, and one to catch up.
 const UNDECIDED_TIMEOUTS_MAX: u32 = 2;
 
@@ -30,18 +31,32 @@ impl NodeState {
         self.effects.respond_all(uncommitted, self.unknown());
     }
 
-    /// As [`Self::end_uncommitted_requests`], at a leader that has learned of a later term. It can expect to learn
-    /// what the leader of that term commits, too.
+    /// As [`Self::end_uncommitted_requests`], at a node that can expect to learn what the next leader commits. With
+    /// [`awaits_outcomes`](crate::Settings::awaits_outcomes) the requests wait for that.
     pub(crate) fn await_uncommitted_requests(&mut self) {
-        let wait = self.config().election_timeout_min.saturating_mul(UNDECIDED_TIMEOUTS_MAX);
-        for (index, request) in self.apply.take_proposed_after(self.commit_index()) {
-            let term = self
-                .log()
-                .terms()
-                .term_at(index)
-                .expect("a leader has the entries that it has appended");
-            self.undecided.add(LogId::new(term, index), request, self.now().after(wait));
+        let Some(deadline) = self.outcome_deadline() else {
+            return self.end_uncommitted_requests();
+        };
+        for (entry, request) in self.apply.take_proposed_after(self.commit_index()) {
+            self.undecided.add(entry, request, deadline);
         }
+    }
+
+    /// The same for forwarded proposals to which the leader has not responded. They may be in its log.
+    pub(crate) fn await_unanswered_requests(&mut self, sent: SentProposals) {
+        match self.outcome_deadline() {
+            Some(deadline) => self.unanswered.add(sent, deadline),
+            None => {
+                let requests = sent.proposals.iter().map(|proposal| proposal.id);
+                self.effects.respond_all(requests, self.unknown());
+            }
+        }
+    }
+
+    /// Until when a proposal whose leader is lost now waits for its outcome; `None` if it does not wait.
+    fn outcome_deadline(&self) -> Option<Timestamp> {
+        let wait = self.config().election_timeout_min.saturating_mul(UNDECIDED_TIMEOUTS_MAX);
+        self.config().awaits_outcomes.then(|| self.now().after(wait))
     }
 
     /// Comes before committed entries are dispatched: a request gets its output with its entry.
@@ -49,9 +64,9 @@ impl NodeState {
         let now = self.now();
         for (request, decision) in self.take_decided_requests() {
             match decision {
-                Decision::Committed(index) => {
+                Decision::Committed(entry) => {
                     if self.restore.is_in_progress()
-                        || !self.apply.register_committed(index, request, now)
+                        || !self.apply.register_committed(entry, request, now)
                     {
                         self.effects.respond(request, self.unknown());
                     }
@@ -65,6 +80,7 @@ impl NodeState {
     /// The node halts, and learns of no further entries.
     pub(crate) fn end_undecided_requests(&mut self) {
         self.effects.respond_all(self.undecided.take_all(), self.unknown());
+        self.effects.respond_all(self.unanswered.take_all(), self.unknown());
     }
 
     /// Entries after `index` are not applied here soon, even if they are committed. The outcome of such

@@ -1,4 +1,5 @@
-//! Proposals of a leader that another one has replaced, until their outcome is known.
+//! Proposals that a leader has appended before it was lost, until their outcome is known: at that node, and at the
+//! followers that have forwarded them.
 //!
 //! An entry is committed if the committed log has its index and its term. It never will be if that log has another
 //! term at its index, or a later term before it: the terms of a log do not fall (Raft §5.3).
@@ -8,7 +9,7 @@ use alloc::vec::Vec;
 use crate::log::TermRuns;
 use crate::types::{LogId, LogIndex, RequestId, Timestamp};
 
-/// The proposals whose entries were not committed when their leader stepped down.
+/// The proposals whose entries were not committed when their leader was lost.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UndecidedProposals {
     /// Ascending by deadline.
@@ -27,7 +28,7 @@ struct Undecided {
 /// What has become of the entry of a proposal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Decision {
-    Committed(LogIndex),
+    Committed(LogId),
     /// No leader will commit it.
     Replaced,
     /// The time is over, or a snapshot covers its index.
@@ -76,7 +77,7 @@ fn decision(entry: LogId, terms: &TermRuns, commit: LogIndex) -> Option<Decision
         return (terms.term_at(commit)? > entry.term).then_some(Decision::Replaced);
     }
     Some(match terms.term_at(entry.index) {
-        Some(term) if term == entry.term => Decision::Committed(entry.index),
+        Some(term) if term == entry.term => Decision::Committed(entry),
         Some(_) => Decision::Replaced,
         None => Decision::Unknown,
     })

@@ -7,13 +7,14 @@
 //! leadership, and a session for each write would cost throughput.
 //!
 //! Of the [retries of a command](crate::kv#retries-of-a-command) this module owns those after an unknown
-//! outcome, at this node. A refusal of the first attempt goes to the client, which can choose another node.
+//! outcome, at this node. A refusal of the first attempt goes to the client, which can choose another node, unless
+//! the leader has changed meanwhile.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::{Budget, Refusal, RoleKind};
+use raft_core::{Budget, Refusal, RoleKind, Term};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -197,6 +198,7 @@ impl Commands {
         let opens = matches!(repeated, Repeated::Opening(_));
         let mut deadline = None;
         loop {
+            let term = self.node.leadership().term;
             let error = match self.propose_once(encoded.clone()).await {
                 Ok(output) => {
                     let output = decode(&output)?;
@@ -208,6 +210,9 @@ impl Commands {
                 }
                 Err(error) => error,
             };
+            if self.is_lost_with_leader_of(term, &error) {
+                continue;
+            }
             let (is_unknown, may_succeed) = match error {
                 ProposeError::Unknown { .. } => (true, true),
                 ProposeError::Refused(_) => (false, true),
@@ -225,6 +230,14 @@ impl Commands {
                 return Err(self.unknown());
             }
         }
+    }
+
+    /// Whether a command was refused because the leader of this term has been replaced, and another one is known.
+    fn is_lost_with_leader_of(&self, term: Term, error: &ProposeError) -> bool {
+        let now = self.node.leadership();
+        matches!(error, ProposeError::Refused(Refusal::NotLeader { .. } | Refusal::NoLeader))
+            && now.term > term
+            && now.leader.is_some()
     }
 
     /// Pauses until a leader is known. Returns false if there is none before the deadline, or if the node

@@ -104,15 +104,19 @@ impl Services {
     }
 
     async fn propose_once(&self, command: &Bytes, space_use: SpaceUse) -> Result<Bytes, Failed> {
+        let term = self.0.node.leadership().term;
         let leader = match self.propose_here(command, space_use).await {
+            // The leader was replaced before it had committed the command. The next one may take it as usual.
+            Err(Failed::Redirected(_)) if self.0.node.leadership().term > term => {
+                return Err(Failed::ForNow(Error::NO_LEADER));
+            }
             Err(Failed::Redirected(leader)) => leader,
             ended => return ended,
         };
         Box::pin(self.propose_at(leader, command)).await
     }
 
-    /// The leader is short of space and decides about each command, or the nodes forward none, or it has replaced
-    /// this node and the entry of the command.
+    /// The leader is short of space and decides about each command, or the nodes forward none.
     async fn propose_at(&self, leader: NodeId, command: &Bytes) -> Result<Bytes, Failed> {
         let (mut leadership, term) = (self.0.node.subscribe(), self.0.node.leadership().term);
         let is_replaced =

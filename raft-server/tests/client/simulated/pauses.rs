@@ -5,8 +5,11 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raft_core::{NodeId, Prng};
+use raft_server::kv::access::Access;
 use raft_server::kv::client::{Error, Retry};
+use raft_server::kv::messages::etcd::PutRequest;
 use raft_server::kv::protocol::{Refusal, RequestBody};
+use raft_server::kv::services::Caller;
 use raft_server::kv::state_machine::Revision;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use tokio::task::JoinSet;
@@ -203,6 +206,31 @@ fn leader_that_pauses_for_a_second_loses_no_write() {
             assert!(cluster.nodes.leader().unwrap().0 > term, "seed {seed}");
             let written = reader.get("a".into()).await.unwrap().value.unwrap();
             assert_eq!(written.version, writes, "seed {seed}");
+        });
+    }
+}
+
+/// Commands of etcd's API have no session. The leader has read none of those that are forwarded during its pause.
+#[test]
+fn writes_of_etcds_api_at_a_follower_outlast_a_pause_of_the_leader() {
+    for seed in 0..4 {
+        with_cluster(seed, async |cluster, reader| {
+            let (nodes, follower) = (&cluster.nodes, cluster.follower());
+            let caller =
+                Caller::new(Access::default().grants_without_certificate(), client_ip(1), true);
+            let write = async |value: u8| {
+                let put =
+                    PutRequest { key: "a".into(), value: vec![value].into(), ..Default::default() };
+                let written =
+                    nodes.call(follower, async |services| services.put(&caller, put).await);
+                written.await.unwrap().unwrap_or_else(|it| panic!("seed {seed}: {it}"));
+            };
+            write(0).await;
+            let (term, leader) = nodes.leader().unwrap();
+            tokio::join!(nodes.pause(leader, Duration::from_secs(1)), join_all((1..=5).map(write)));
+            assert!(nodes.leader().unwrap().0 > term, "seed {seed}");
+            let written = reader.get("a".into()).await.unwrap().value.unwrap();
+            assert_eq!(written.version, 6, "seed {seed}");
         });
     }
 }

@@ -1,0 +1,91 @@
+//! Commands that a follower has forwarded to a leader that has not responded, until their outcome is known.
+//!
+//! A leader appends a forwarded command only in the term of its message, and after all entries that were committed when
+//! it was sent. Once an entry of a later term is committed, no further entry of that term will be (Raft §5.3). If none
+//! of them has the bytes of the command, it has no effect. If one has, it may be that of another caller.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use super::undecided::Decision;
+use crate::entries::Entries;
+use crate::entry::{Entry, Payload};
+use crate::input::Proposal;
+use crate::log::Log;
+use crate::types::{LogIndex, RequestId, Term, Timestamp};
+
+/// Proposals that were sent in one message.
+#[derive(Clone, Debug)]
+pub(crate) struct SentProposals {
+    pub(crate) proposals: Vec<Proposal>,
+    /// The term of the message.
+    pub(crate) term: Term,
+    /// The commit index when it was sent for the first time.
+    pub(crate) commit: LogIndex,
+}
+
+/// The messages for whose response the node waits no longer. There is one for each leader that it has lost or
+/// waited for in vain.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct UnansweredProposals {
+    /// Ascending by deadline.
+    messages: Vec<(SentProposals, Timestamp)>,
+}
+
+impl UnansweredProposals {
+    /// Adds a message. Its deadline is not before that of another.
+    pub(super) fn add(&mut self, sent: SentProposals, deadline: Timestamp) {
+        self.messages.push((sent, deadline));
+    }
+
+    /// When the next proposal ends without a decision.
+    pub(crate) fn deadline(&self) -> Option<Timestamp> {
+        self.messages.first().map(|&(_, deadline)| deadline)
+    }
+
+    /// Removes the proposals that this log has decided about, and those whose time is over.
+    pub(super) fn take_decided(
+        &mut self,
+        log: &Log,
+        commit: LogIndex,
+        now: Timestamp,
+    ) -> Vec<(RequestId, Decision)> {
+        let mut decided = Vec::new();
+        self.messages.retain(|(sent, deadline)| {
+            let has_term_ended = log.term_at(commit).is_some_and(|term| term > sent.term);
+            if !has_term_ended && now < *deadline {
+                return true;
+            }
+            let entries = has_term_ended.then(|| sent.possible_entries(log, commit)).flatten();
+            let commands: Option<BTreeSet<_>> =
+                entries.as_ref().map(|entries| entries.iter().filter_map(command).collect());
+            decided.extend(sent.proposals.iter().map(|Proposal { id, command }| {
+                let is_lost = commands.as_ref().is_some_and(|found| !found.contains(&command[..]));
+                (*id, if is_lost { Decision::Replaced } else { Decision::Unknown })
+            }));
+            false
+        });
+        decided
+    }
+
+    /// Removes all proposals.
+    pub(super) fn take_all(&mut self) -> Vec<RequestId> {
+        let proposals = self.messages.drain(..).flat_map(|(sent, _)| sent.proposals);
+        proposals.map(|proposal| proposal.id).collect()
+    }
+}
+
+impl SentProposals {
+    /// The committed entries that may be those of the proposals; `None` unless all are in memory.
+    fn possible_entries(&self, log: &Log, commit: LogIndex) -> Option<Entries> {
+        let last = log.terms().highest_at_most(commit, self.term).index;
+        log.slice(self.commit.next(), last, usize::MAX, u64::MAX)
+    }
+}
+
+fn command(entry: &Entry) -> Option<&[u8]> {
+    match &entry.payload {
+        Payload::Command(command) => Some(command),
+        Payload::Empty | Payload::Membership(_) => None,
+    }
+}

@@ -1,0 +1,112 @@
+//! Forwarded proposals that are not committed when their follower loses its leader.
+
+use std::time::Duration;
+
+use raft_core::FollowerProposals;
+use raft_testkit::{Cluster, append, propose, propose_response};
+
+const TIMEOUT: Duration = Duration::from_millis(300);
+
+fn led() -> Cluster {
+    let mut c = Cluster::new(3).keep(0).config(|settings| {
+        settings.follower_proposals = FollowerProposals::Forward;
+        settings.awaits_outcomes = true;
+        settings.election_timeout_min = TIMEOUT;
+        settings.check_quorum = false;
+    });
+    c.elect(1);
+    c.deliver_all();
+    c
+}
+
+/// Node 2 is elected by node 3, which learns what it commits.
+fn replace_leader(c: &mut Cluster) {
+    c.drop_all();
+    c.cut_off(1);
+    c.elect(2);
+    c.deliver_all();
+    c.heartbeat(2);
+    c.deliver_all();
+}
+
+#[test]
+fn appended_command_is_applied_if_the_next_leader_has_it_and_refused_otherwise() {
+    let mut c = led();
+    let kept = c.propose(3, "add 1");
+    c.deliver(propose());
+    c.deliver(append().to(2));
+    c.deliver(propose_response());
+    let lost = c.propose(3, "add 2");
+    c.deliver(propose());
+    c.deliver(propose_response());
+    replace_leader(&mut c);
+    c.expect(kept).is_applied_with("1");
+    c.expect(lost).is_redirected_to(2);
+}
+
+/// The equal command was committed before this one was sent.
+#[test]
+fn unanswered_command_is_refused_if_the_term_has_ended_without_it() {
+    let mut c = led();
+    c.propose(3, "add 1");
+    c.deliver_all();
+    let write = c.propose(3, "add 1");
+    c.propose(1, "add 2");
+    c.deliver(append().to(2));
+    replace_leader(&mut c);
+    c.expect(write).is_redirected_to(2);
+}
+
+/// The follower cannot tell these two cases apart.
+#[test]
+fn unanswered_command_is_unknown_if_it_or_an_equal_one_is_committed() {
+    for is_own in [true, false] {
+        let mut c = led();
+        let write = c.propose(3, "add 1");
+        if is_own {
+            c.deliver(propose());
+        } else {
+            c.propose(1, "add 1");
+        }
+        c.deliver(append().to(2));
+        replace_leader(&mut c);
+        c.expect(write).is_unknown();
+    }
+}
+
+/// The message may still reach the leader.
+#[test]
+fn unanswered_command_is_unknown_after_two_election_timeouts_without_a_later_leader() {
+    let mut c = led();
+    let write = c.propose(3, "add 1");
+    c.cut_off(3);
+    c.campaign(3);
+    c.advance(2 * TIMEOUT - Duration::from_millis(1));
+    c.tick(3);
+    c.expect(write).is_pending();
+    c.advance(Duration::from_millis(1));
+    c.tick(3);
+    c.expect(write).is_unknown();
+}
+
+#[test]
+fn unanswered_command_is_unknown_if_a_snapshot_covers_its_term() {
+    let mut c = led();
+    let write = c.propose(3, "add 1");
+    c.deliver(propose());
+    c.deliver(append().to(2));
+    c.drop_all();
+    c.cut_off(3);
+    c.elect(2);
+    c.deliver_all();
+    c.take_snapshot(2);
+    c.compact(2);
+    c.expect_base(2, 3);
+    c.heal_without_held();
+    for _ in 0..3 {
+        c.heartbeat(2);
+        c.deliver_all();
+    }
+    c.expect(write).is_unknown();
+    c.expect_converged();
+}
