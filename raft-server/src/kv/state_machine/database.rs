@@ -43,8 +43,8 @@ const MEMTABLE_BLOOM_RATIO: f64 = 0.05;
 const INSERTION_NEAR_THE_LAST_KEY: &str =
     "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.0";
 
-/// Table files that a flush has written and that are compacted together. More of them are read for a key
-/// that is in none, but each version is written less often.
+/// Table files that a flush has written and that are compacted together, unless fewer of them have 256 MiB. More of
+/// them are read for a key that is in none, but each version is written less often.
 const NEW_FILES: i32 = 8;
 
 /// A column family other than the default one.
