@@ -1,5 +1,6 @@
 //! `Node` and `NodeHandle`, over in-memory ports.
 
+mod batches;
 mod cluster;
 mod copied_example;
 mod disk;

@@ -18,7 +18,7 @@ use super::network::Network;
 use super::observed::ObservedMachine;
 use super::observer::Observer;
 use super::plan::NodePlan;
-use super::settings::{has_ample_space, random_settings};
+use super::settings::{has_ample_space, queue_limits, random_settings};
 use super::shared::{SIMULATED_FAULT, Shared};
 use super::workload::Workload;
 use crate::trace::record::{Liveness, RecordKind};
@@ -181,6 +181,7 @@ impl Nodes {
             // A clock may run at half the rate, and clients wait for 5 seconds.
             .response_time_max(Duration::from_secs(2))
             .shutdown_time_max(Duration::from_secs(1))
+            .queues(queue_limits(config.election_timeout_min))
             .config(config)
             .store(store)
             .snapshots(disks.snapshot_options(node))

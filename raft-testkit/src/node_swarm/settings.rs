@@ -1,8 +1,11 @@
 //! The settings of a process.
 
+use std::time::Duration;
+
 use raft_core::{
     ApplyFailurePolicy, CompactionPolicy, FollowerProposals, FollowerReads, NodeId, Settings,
 };
+use raft_server::QueueLimits;
 
 use super::shared::Shared;
 
@@ -25,6 +28,16 @@ pub(super) fn random_settings(shared: &Shared) -> Settings {
     compaction.snapshot_bytes_max = 1 << 8;
     settings.compaction = compaction;
     settings
+}
+
+/// Few clients make few entries, so most processes count as busy with two of them.
+pub(super) fn queue_limits(election_timeout_min: Duration) -> QueueLimits {
+    let mut limits = QueueLimits::default();
+    if !election_timeout_min.as_millis().is_multiple_of(3) {
+        limits.batch_unapplied_min = 2;
+        limits.batch_delay_max = election_timeout_min / 10;
+    }
+    limits
 }
 
 /// Whether a node knows that its disk has much free space. The others do not measure it.

@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::forwarding::Forwarding;
+use super::next_batch::NextBatch;
 use super::pauses::Pauses;
 use super::pending_requests::PendingRequests;
 use crate::node::clock::{Clock, Timer};
@@ -39,7 +40,7 @@ pub(in crate::node) struct Driver {
     pub(super) core: raft_core::Node,
     clock: Clock,
     /// The core's time in the current cycle.
-    now: Timestamp,
+    pub(super) now: Timestamp,
     timer: Timer,
     pauses: Pauses,
     /// The content of the mailbox; empty between cycles.
@@ -48,6 +49,7 @@ pub(in crate::node) struct Driver {
     effects: Vec<Effect>,
     /// Notified at the end of the cycle in which the core has taken their admin commands.
     pub(super) taken_commands: Vec<oneshot::Sender<()>>,
+    pub(super) next_batch: NextBatch,
     pub(super) requests: PendingRequests,
     forwarding: Forwarding,
     transport: Arc<dyn Transport>,
@@ -95,6 +97,7 @@ impl Driver {
             arrivals: Arrivals::default(),
             effects: Vec::new(),
             taken_commands: Vec::new(),
+            next_batch: NextBatch::new(shared.mailbox.limits()),
             requests,
             forwarding: Forwarding::new(shared.identity, Arc::clone(&shared.service_messages)),
             transport,
@@ -130,7 +133,8 @@ impl Driver {
 
     /// Waits until the mailbox has content or the core's deadline has passed.
     async fn receive(&mut self) {
-        let others = [self.requests.deadline(), self.peers.deadline()].into_iter().flatten();
+        let others = [self.requests.deadline(), self.peers.deadline(), self.next_batch.deadline()];
+        let others = others.into_iter().flatten();
         let deadline = self.clock.instant(others.fold(self.pauses.deadline(&self.core), Ord::min));
         self.timer.set(self.drain_deadline.map_or(deadline, |drain| drain.min(deadline)));
         let Self { shared, arrivals, timer, .. } = self;
@@ -162,10 +166,7 @@ impl Driver {
         self.step_snapshots(&mut arrivals);
         self.step_messages(&mut arrivals);
         self.forwarding.take(&mut arrivals, &self.core, &*self.transport);
-        self.step_transfers(&mut arrivals);
-        self.step_admin_commands(&mut arrivals);
-        self.step_proposals(&mut arrivals.proposals);
-        self.step_reads(&mut arrivals.reads);
+        self.step_requests(&mut arrivals);
         self.step_tick();
         self.threads.submit();
         self.publish(&mut arrivals);
@@ -347,6 +348,7 @@ impl Driver {
         self.requests.abandon_all(self.leadership.leader);
         self.counters.pending.set(0);
         self.counters.pending_proposals.set(0);
+        remaining.proposals.extend(self.next_batch.take());
         remaining.refuse_requests();
         let reason = match (reason, left_behind) {
             (StopReason::Shutdown, Some(thread)) => {

@@ -3,6 +3,7 @@
 mod ages;
 mod cycle;
 mod forwarding;
+mod next_batch;
 mod pauses;
 pub(super) mod pending_requests;
 mod requests;

@@ -3,13 +3,36 @@
 use raft_core::{Input, ReadConsistency, RequestId};
 
 use super::cycle::Driver;
+use super::next_batch::Backlog;
 use super::pending_requests::AdmittedRead;
 use crate::node::error::{ProposeError, ReadError};
 use crate::node::mailbox::arrivals::Arrivals;
-use crate::node::mailbox::request::{QueuedProposal, QueuedRead};
+use crate::node::mailbox::request::QueuedRead;
 
 impl Driver {
-    pub(super) fn step_transfers(&mut self, arrivals: &mut Arrivals) {
+    /// Proposals may wait for a later cycle. Only reads overtake them: no caller can tell that they have waited,
+    /// except by the time.
+    pub(super) fn step_requests(&mut self, arrivals: &mut Arrivals) {
+        if !arrivals.transfers.is_empty()
+            || !arrivals.membership_changes.is_empty()
+            || !arrivals.admin_commands.is_empty()
+        {
+            self.step_proposals();
+        }
+        self.step_transfers(arrivals);
+        self.step_admin_commands(arrivals);
+        let backlog = Backlog::of(&self.core);
+        self.next_batch.add(&mut arrivals.proposals, backlog, self.now);
+        if arrivals.shutdown
+            || !arrivals.status_requests.is_empty()
+            || self.next_batch.is_due(backlog, self.now)
+        {
+            self.step_proposals();
+        }
+        self.step_reads(&mut arrivals.reads);
+    }
+
+    fn step_transfers(&mut self, arrivals: &mut Arrivals) {
         for transfer in arrivals.transfers.drain(..) {
             if let Some(input) = self.requests.admit_transfer(transfer) {
                 self.step(input);
@@ -22,7 +45,7 @@ impl Driver {
         }
     }
 
-    pub(super) fn step_admin_commands(&mut self, arrivals: &mut Arrivals) {
+    fn step_admin_commands(&mut self, arrivals: &mut Arrivals) {
         for command in arrivals.admin_commands.drain(..) {
             self.step(command.input);
             self.taken_commands.push(command.taken);
@@ -30,20 +53,21 @@ impl Driver {
     }
 
     /// All proposals are one input, so that they are persisted and sent together.
-    pub(super) fn step_proposals(&mut self, queued: &mut Vec<QueuedProposal>) {
+    fn step_proposals(&mut self) {
+        let queued = self.next_batch.take();
         if queued.is_empty() {
             return;
         }
         self.counters.proposals.add(queued.len() as u64);
         if let Some(up_to) = self.core.restoring_to() {
             self.counters.proposals_failed_otherwise.add(queued.len() as u64);
-            for proposal in queued.drain(..) {
+            for proposal in queued {
                 let _ = proposal.outcome.send(Err(ProposeError::Restoring { up_to }));
             }
             return;
         }
         let mut admitted = Vec::with_capacity(queued.len());
-        for proposal in queued.drain(..) {
+        for proposal in queued {
             admitted.extend(self.requests.admit_proposal(proposal));
         }
         if !admitted.is_empty() {
@@ -52,7 +76,7 @@ impl Driver {
     }
 
     /// All reads of one consistency are one input, so that they share one round of heartbeats.
-    pub(super) fn step_reads(&mut self, queued: &mut Vec<QueuedRead>) {
+    fn step_reads(&mut self, queued: &mut Vec<QueuedRead>) {
         if queued.is_empty() {
             return;
         }

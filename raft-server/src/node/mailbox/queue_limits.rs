@@ -21,6 +21,12 @@ pub struct QueueLimits {
     pub proposals_max: usize,
     /// Bytes of commands in the queue in front of the driver.
     pub proposals_bytes_max: u64,
+    /// How long a busy leader lets a proposal wait for others, to append them together. That saves
+    /// syncs, messages and CPU time. The wait ends earlier once the leader is no longer busy, or as many
+    /// proposals wait as it has entries that are not applied. With zero no proposal waits.
+    pub batch_delay_max: Duration,
+    /// The entries in its log that are not applied, from which on a leader counts as busy.
+    pub batch_unapplied_min: u64,
     /// Reads in the queue in front of the driver.
     pub reads_max: usize,
     /// Bytes of queries in the queue in front of the driver.
@@ -49,6 +55,8 @@ impl Default for QueueLimits {
         Self {
             proposals_max: 16_384,
             proposals_bytes_max: 64 * MIB,
+            batch_delay_max: Duration::from_millis(5),
+            batch_unapplied_min: 8,
             reads_max: 65_536,
             reads_bytes_max: 64 * MIB,
             pending_max: 262_144,

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use raft_core::{ClusterId, NodeId, Settings as RaftSettings};
+use raft_server::QueueLimits;
 use raft_server::kv::access::Access;
 use raft_server::kv::services::ServiceOptions;
 use raft_transport_quic::tls::TlsFiles;
@@ -47,6 +48,8 @@ pub(crate) struct Config {
     pub(crate) access: Access,
     /// Timing, policies and limits of the algorithm.
     pub(crate) raft: RaftSettings,
+    /// The queues of the node.
+    pub(crate) queues: QueueLimits,
     /// Free bytes on the disk below which writes are refused; zero disables the check.
     pub(crate) storage_reserve_bytes: u64,
     /// Bytes of a snapshot that are sent in one second; zero for no limit.

@@ -29,3 +29,6 @@ pub(super) const SLOW_REQUEST_TIME: Duration = Duration::from_millis(100);
 
 /// One of so many requests is traced.
 pub(super) const TRACE_ONE_IN: u64 = 1000;
+
+/// The longest `batch_delay`. A batch that is longer in the making saves nothing more.
+pub(super) const BATCH_DELAY_MAX: Duration = Duration::from_millis(100);

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_core::{ApplyFailurePolicy, CommitNotification, MEMBERS_MAX, Settings as RaftSettings};
+use raft_server::QueueLimits;
 use raft_server::kv::client_api::{
     CONNECTION_RESPONSE_BYTES_MAX_DEFAULT, CONNECTIONS_MAX_DEFAULT,
     IDENTITY_REQUEST_BYTES_MAX_DEFAULT, IDENTITY_RESPONSE_BYTES_MAX_DEFAULT,
@@ -197,6 +198,10 @@ settings! {
                 given(raft.commit_notification == CommitNotification::Immediate)
             },
             "-";
+        /// How long a leader with eight or more writes in progress lets a write wait for others, to
+        /// replicate them together. That saves syncs and CPU time. 0 disables the wait.
+        batch_delay: Span, "RAFT_SERVER_BATCH_DELAY", Duration,
+            value(Span(QueueLimits::default().batch_delay_max)), "at most 100ms";
         /// Retry a command at which the state machine failed. Without it the node stops and marks
         /// its log as broken, until `raft-server log mark-fixed --data-dir DIRECTORY` removes the
         /// mark.

@@ -210,6 +210,7 @@ async fn start_node(
     let node = Node::builder()
         .config(core)
         .peers(peers)
+        .queues(config.queues)
         .store(opened.log)
         .state_machine(opened.store)
         .snapshots(snapshots::options(config, opened.snapshots))

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use raft_core::ClusterId;
+use raft_server::QueueLimits;
 use raft_server::space::RESERVE_BYTES_DEFAULT;
 use raft_transport_quic::tls::TlsFiles;
 
@@ -14,9 +15,9 @@ use super::raft::raft;
 use super::requests::requests;
 use super::roles::access;
 use crate::config::checked::{ClientSettings, Config};
-use crate::config::defaults::{self, RUNTIME_THREADS_MAX};
+use crate::config::defaults::{self, BATCH_DELAY_MAX, RUNTIME_THREADS_MAX};
 use crate::config::log::{LogFilter, LogSettings};
-use crate::config::quantity::Size;
+use crate::config::quantity::{Size, Span};
 use crate::config::settings::Settings;
 
 /// Checks merged settings and fills in the defaults. Returns all problems, not only the first.
@@ -64,6 +65,7 @@ pub(in crate::config) fn check(
         client_ca: settings.tls_client_ca,
         access,
         raft,
+        queues: queues(settings.batch_delay, &mut findings),
         storage_reserve_bytes: settings
             .storage_reserve_bytes
             .map_or(RESERVE_BYTES_DEFAULT, |size| size.0),
@@ -84,6 +86,15 @@ pub(in crate::config) fn check(
     } else {
         Err(findings.problems)
     }
+}
+
+fn queues(batch_delay: Option<Span>, findings: &mut Findings) -> QueueLimits {
+    let mut queues = QueueLimits::default();
+    queues.batch_delay_max = batch_delay.map_or(queues.batch_delay_max, |span| span.0);
+    if queues.batch_delay_max > BATCH_DELAY_MAX {
+        findings.problems.push(Problem::BatchDelay(queues.batch_delay_max));
+    }
+    queues
 }
 
 fn path(

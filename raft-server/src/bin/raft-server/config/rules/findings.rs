@@ -7,7 +7,7 @@ use raft_core::MEMBERS_MAX;
 use raft_server::kv::settings::BrokenRule;
 use raft_transport_quic::FRAME_BYTES_MAX_DEFAULT;
 
-use crate::config::defaults::RUNTIME_THREADS_MAX;
+use crate::config::defaults::{BATCH_DELAY_MAX, RUNTIME_THREADS_MAX};
 use crate::config::member::AddressFault;
 
 /// All findings of one check.
@@ -75,6 +75,10 @@ pub(crate) enum Problem {
     Zero(&'static str),
     #[error("runtime_threads is {0}, but must be at most {RUNTIME_THREADS_MAX}")]
     Threads(usize),
+    #[error(
+        "batch_delay is {0:?}, but must be at most {BATCH_DELAY_MAX:?}: writes would wait for that long"
+    )]
+    BatchDelay(Duration),
     #[error(
         "{key} ({value}) must be at most {value_max}: longer append messages do not fit into a \
          frame of {FRAME_BYTES_MAX_DEFAULT} bytes between nodes and would be dropped; lower {key}"

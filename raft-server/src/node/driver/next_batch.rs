@@ -1,0 +1,166 @@
+//! Group commit: proposals that a busy leader appends together.
+//!
+//! Each batch costs every node a sync, some messages and several switches between threads, whatever its size. A leader
+//! that appends whatever has arrived makes many small batches, and spends about half of its CPU time on that. So while
+//! earlier entries are in progress, proposals wait for more. They could not be applied before those entries anyway.
+
+use std::mem;
+
+use raft_core::{LogIndex, Node, RoleKind, Timestamp};
+
+use crate::node::mailbox::queue_limits::QueueLimits;
+use crate::node::mailbox::request::QueuedProposal;
+
+/// With this many bytes of commands the cost of a batch is small beside that of its bytes.
+const BYTES_MAX: u64 = 256 << 10;
+
+/// The proposals that the driver has taken from the mailbox, and the core does not know yet.
+#[derive(Debug)]
+pub(super) struct NextBatch {
+    limits: QueueLimits,
+    proposals: Vec<QueuedProposal>,
+    /// `None` while there is no proposal.
+    waiting: Option<Waiting>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Waiting {
+    until: Timestamp,
+    /// The last entry of the log when the first proposal arrived.
+    after: LogIndex,
+    bytes: u64,
+}
+
+/// What the core is busy with.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Backlog {
+    role: RoleKind,
+    applied: LogIndex,
+    last: LogIndex,
+}
+
+impl Backlog {
+    pub(super) fn of(core: &Node) -> Self {
+        Self { role: core.role(), applied: core.applied_index(), last: core.last_log().index }
+    }
+}
+
+impl NextBatch {
+    pub(super) const fn new(limits: QueueLimits) -> Self {
+        Self { limits, proposals: Vec::new(), waiting: None }
+    }
+
+    /// Takes the proposals that have arrived.
+    pub(super) fn add(
+        &mut self,
+        arrived: &mut Vec<QueuedProposal>,
+        backlog: Backlog,
+        now: Timestamp,
+    ) {
+        if arrived.is_empty() {
+            return;
+        }
+        let until = now.after(self.limits.batch_delay_max);
+        let waiting = self.waiting.get_or_insert(Waiting { until, after: backlog.last, bytes: 0 });
+        waiting.bytes += arrived.iter().map(|proposal| proposal.command.len() as u64).sum::<u64>();
+        self.proposals.append(arrived);
+    }
+
+    /// When the proposals are due at the latest.
+    pub(super) fn deadline(&self) -> Option<Timestamp> {
+        self.waiting.map(|waiting| waiting.until)
+    }
+
+    /// Whether there are proposals, and they should wait no longer.
+    pub(super) fn is_due(&self, backlog: Backlog, now: Timestamp) -> bool {
+        let Some(waiting) = self.waiting else { return false };
+        let unapplied = backlog.last.distance_from(backlog.applied);
+        backlog.role != RoleKind::Leader
+            || unapplied < self.limits.batch_unapplied_min
+            // A batch as large as all those in progress does not wait for them, so the pipeline stays full.
+            || self.proposals.len() as u64 >= unapplied
+            || self.proposals.len() >= self.limits.proposals_max
+            || waiting.bytes >= BYTES_MAX.min(self.limits.proposals_bytes_max)
+            // The log is written anyway, as for the proposals that followers forward.
+            || backlog.last != waiting.after
+            || now >= waiting.until
+    }
+
+    /// Removes the proposals.
+    pub(super) fn take(&mut self) -> Vec<QueuedProposal> {
+        self.waiting = None;
+        mem::take(&mut self.proposals)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tokio::sync::oneshot;
+
+    use super::*;
+
+    const BUSY: Backlog =
+        Backlog { role: RoleKind::Leader, applied: LogIndex(100), last: LogIndex(120) };
+    const START: Timestamp = Timestamp(1_000);
+
+    fn add(batch: &mut NextBatch, count: usize, bytes: usize, now: Timestamp) {
+        let command = bytes::Bytes::from(vec![0; bytes]);
+        let proposal =
+            |_| QueuedProposal { command: command.clone(), outcome: oneshot::channel().0 };
+        batch.add(&mut (0..count).map(proposal).collect(), BUSY, now);
+    }
+
+    fn batch_of(limits: QueueLimits, count: usize, bytes: usize) -> NextBatch {
+        let mut batch = NextBatch::new(limits);
+        add(&mut batch, count, bytes, START);
+        batch
+    }
+
+    #[test]
+    fn proposals_wait_only_at_a_busy_leader_that_appends_nothing_else() {
+        let batch = batch_of(QueueLimits::default(), 1, 10);
+        assert!(!batch.is_due(BUSY, START));
+        assert!(!batch.is_due(Backlog { applied: LogIndex(112), ..BUSY }, START));
+        assert!(batch.is_due(Backlog { applied: LogIndex(113), ..BUSY }, START));
+        assert!(batch.is_due(Backlog { last: LogIndex(121), ..BUSY }, START));
+        assert!(batch.is_due(Backlog { role: RoleKind::Follower, ..BUSY }, START));
+    }
+
+    #[test]
+    fn batch_is_bounded_by_the_entries_in_progress_by_its_bytes_and_by_the_limits_of_the_queue() {
+        let default = QueueLimits::default();
+        let cases = [
+            (default, 20, 0),
+            (default, 4, 64 << 10),
+            (QueueLimits { proposals_max: 3, ..default }, 3, 0),
+            (QueueLimits { proposals_bytes_max: 50, ..default }, 5, 10),
+        ];
+        for (limits, count, bytes) in cases {
+            let mut batch = batch_of(limits, count - 1, bytes);
+            assert!(!batch.is_due(BUSY, START), "{count} of {bytes} bytes");
+            add(&mut batch, 1, bytes, START);
+            assert!(batch.is_due(BUSY, START), "{count} of {bytes} bytes");
+            assert_eq!(batch.take().len(), count);
+            assert!(!batch.is_due(BUSY, START));
+        }
+    }
+
+    #[test]
+    fn delay_counts_from_the_first_proposal_of_each_batch() {
+        let at = |millis| START.after(Duration::from_millis(millis));
+        let mut batch = batch_of(QueueLimits::default(), 1, 10);
+        add(&mut batch, 1, 10, at(4));
+        assert!(!batch.is_due(BUSY, at(4)));
+        assert!(batch.is_due(BUSY, at(5)));
+        batch.take();
+        add(&mut batch, 0, 10, at(5));
+        assert_eq!(batch.deadline(), None);
+        add(&mut batch, 1, 10, at(6));
+        assert_eq!(batch.deadline(), Some(at(11)));
+
+        let none = QueueLimits { batch_delay_max: Duration::ZERO, ..QueueLimits::default() };
+        assert!(batch_of(none, 1, 10).is_due(BUSY, START));
+    }
+}

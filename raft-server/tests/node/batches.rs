@@ -1,0 +1,117 @@
+//! Proposals that wait for others at a busy leader.
+
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+use raft_core::{LogIndex, NodeId};
+use raft_server::{ProposeError, QueueLimits};
+use tokio::task::yield_now;
+
+use super::cluster::{Cluster, Member, Setup, within};
+
+type Proposed<'a> = LocalBoxFuture<'a, Result<String, ProposeError>>;
+
+/// The last entry of a busy leader: its empty one, and eight commands.
+const LAST: LogIndex = LogIndex(9);
+const NEVER: Duration = Duration::from_secs(3_600);
+
+async fn led(batch_delay_max: Duration) -> Cluster {
+    let mut queues = QueueLimits::default();
+    queues.batch_delay_max = batch_delay_max;
+    let cluster = Cluster::with_leader(Setup { queues, ..Setup::default() }).await;
+    cluster.leader().status_with(|status| status.raft.applied_index == LogIndex(1)).await;
+    cluster
+}
+
+fn queue<'a>(node: &'a Member, command: &'a str) -> Proposed<'a> {
+    let mut proposed = node.propose(command).boxed_local();
+    assert!((&mut proposed).now_or_never().is_none());
+    proposed
+}
+
+/// Leaves the leader with entries that its state machine does not finish, and with one further proposal.
+async fn make_busy(leader: &Member) -> Proposed<'_> {
+    leader.machine.hold_at("slow");
+    let _slow: Vec<_> = (1..LAST.get()).map(|_| queue(leader, "slow")).collect();
+    within(leader.machine.is_holding()).await;
+    let waiting = queue(leader, "waiting");
+    // The driver runs on this thread, and yields after each cycle itself.
+    for _ in 0..3 {
+        yield_now().await;
+    }
+    waiting
+}
+
+/// The caller of a proposal that is appended cannot withdraw it.
+#[tokio::test]
+async fn proposal_is_not_appended_at_once() {
+    let cluster = led(NEVER).await;
+    let leader = cluster.leader();
+    drop(make_busy(leader).await);
+    let last = leader.handle.status().await.raft.last_log.index;
+    leader.machine.release();
+    assert_eq!(last, LAST);
+}
+
+#[tokio::test]
+async fn wait_ends_with_the_delay() {
+    let cluster = led(Duration::from_millis(5)).await;
+    let waiting = make_busy(cluster.leader()).await;
+    within(cluster.members[1].machine.has_flushed(LAST.next())).await;
+    cluster.leader().machine.release();
+    assert_eq!(waiting.await, Ok("9".to_owned()));
+}
+
+#[tokio::test]
+async fn wait_ends_when_the_earlier_entries_are_applied() {
+    let cluster = led(NEVER).await;
+    let waiting = make_busy(cluster.leader()).await;
+    cluster.leader().machine.release();
+    assert_eq!(waiting.await, Ok("9".to_owned()));
+}
+
+#[tokio::test]
+async fn status_includes_the_proposals_that_were_made_before() {
+    let cluster = led(NEVER).await;
+    let leader = cluster.leader();
+    let _waiting = make_busy(leader).await;
+    let last = leader.handle.status().await.raft.last_log.index;
+    leader.machine.release();
+    assert_eq!(last, LAST.next());
+}
+
+#[tokio::test]
+async fn transfer_does_not_overtake_a_proposal() {
+    let cluster = led(NEVER).await;
+    let leader = cluster.leader();
+    let _waiting = make_busy(leader).await;
+    within(leader.handle.transfer_leadership(Some(NodeId(2)))).await.unwrap();
+    leader.machine.release();
+    within(cluster.members[1].machine.has_flushed(LAST.next())).await;
+    assert_eq!(cluster.members[1].machine.commands().last().unwrap(), "waiting");
+}
+
+#[tokio::test]
+async fn shutdown_completes_a_proposal_that_waits() {
+    let cluster = led(NEVER).await;
+    let leader = cluster.leader();
+    let waiting = make_busy(leader).await;
+    let release = async {
+        within(cluster.members[1].machine.has_flushed(LAST.next())).await;
+        leader.machine.release();
+    };
+    let ((), (), outcome) = tokio::join!(within(leader.handle.shutdown()), release, waiting);
+    assert_eq!(outcome, Ok("9".to_owned()));
+}
+
+/// It is in no log, so its outcome is not unknown.
+#[tokio::test]
+async fn proposal_that_waits_is_refused_when_the_node_fails() {
+    let cluster = led(NEVER).await;
+    let leader = cluster.leader();
+    let waiting = make_busy(leader).await;
+    leader.machine.panic_at("slow");
+    leader.machine.release();
+    assert_eq!(waiting.await, Err(ProposeError::Stopped));
+}
