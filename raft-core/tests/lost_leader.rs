@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use raft_core::FollowerProposals;
-use raft_testkit::{Cluster, append, propose, propose_response};
+use raft_testkit::{Cluster, Timers, append, propose, propose_response};
 
 const TIMEOUT: Duration = Duration::from_millis(300);
 
 fn led() -> Cluster {
-    let mut c = Cluster::new(3).keep(0).config(|settings| {
+    led_with(Timers::Off)
+}
+
+fn led_with(timers: Timers) -> Cluster {
+    let mut c = Cluster::new(3).keep(0).timers(timers).config(|settings| {
         settings.follower_proposals = FollowerProposals::Forward;
         settings.awaits_outcomes = true;
         settings.election_timeout_min = TIMEOUT;
@@ -77,15 +81,26 @@ fn unanswered_command_is_unknown_if_it_or_an_equal_one_is_committed() {
 /// The message may still reach the leader.
 #[test]
 fn unanswered_command_is_unknown_after_two_election_timeouts_without_a_later_leader() {
-    let mut c = led();
+    let mut c = led_with(Timers::On);
     let write = c.propose(3, "add 1");
     c.cut_off(3);
     c.campaign(3);
-    c.advance(2 * TIMEOUT - Duration::from_millis(1));
-    c.tick(3);
+    c.run_for(2 * TIMEOUT - Duration::from_millis(1));
     c.expect(write).is_pending();
-    c.advance(Duration::from_millis(1));
-    c.tick(3);
+    c.run_for(Duration::from_millis(1));
+    c.expect(write).is_unknown();
+}
+
+/// Its term is not about to end, and a caller with a session can try again.
+#[test]
+fn unanswered_command_is_unknown_as_soon_as_the_same_leader_is_back() {
+    let mut c = led();
+    let write = c.propose(3, "add 1");
+    c.campaign(3);
+    c.drop_all();
+    c.expect(write).is_pending();
+    c.heartbeat(1);
+    c.deliver_all();
     c.expect(write).is_unknown();
 }
 

@@ -125,8 +125,8 @@ pub enum FollowerProposals {
     Redirect,
     /// It sends them to the leader, which appends them to its log or refuses them, and completes them
     /// when its own state machine has applied their entries. If it loses its leader meanwhile, the
-    /// outcome is [unknown](crate::Outcome::Unknown). Proposals that arrive while others are on their
-    /// way are sent together after those.
+    /// outcome is [unknown](crate::Outcome::Unknown), unless [`Settings::awaits_outcomes`] lets it learn
+    /// that. Proposals that arrive while others are on their way are sent together after those.
     ///
     /// A leader accepts forwarded proposals whatever its own setting is. The seed of the node must
     /// differ in each incarnation of its process, as with [`FollowerReads::ReadIndex`].

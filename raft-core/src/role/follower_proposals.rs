@@ -23,7 +23,7 @@ use crate::message::{Body, Propose, ProposeId, ProposeRefusal, ProposeResponse};
 use crate::state::{NodeState, SentProposals};
 use crate::types::{ForwardingId, LogId, RequestId, Timestamp};
 
-/// How often a message without a response is sent before its outcome counts as unknown: for two
+/// How often a message without a response is sent before the node gives up: for two
 /// election timeouts. A leader of an earlier release never responds.
 const ATTEMPTS_MAX: u32 = 4;
 

@@ -6,7 +6,7 @@ use super::node_state::NodeState;
 use super::unanswered::SentProposals;
 use super::undecided::Decision;
 use crate::effect::{Outcome, Refusal};
-use crate::types::{LogIndex, NodeId, RequestId, Timestamp};
+use crate::types::{LogIndex, NodeId, RequestId, Term, Timestamp};
 
 /// The election timeouts for which a node waits for the outcomes of proposals whose leader is lost: one for an election that
 /// is still in progress, and one to catch up.
@@ -23,7 +23,7 @@ impl NodeState {
         self.apply.complete_ready_reads(&mut self.effects);
     }
 
-    /// Leadership is lost, or the leader to which proposals were forwarded: requests whose entries are
+    /// The leader is lost, and the node does not wait for the next one: requests whose entries are
     /// not known to be committed have an unknown outcome. The others are applied here, and their callers
     /// get the output.
     pub(crate) fn end_uncommitted_requests(&mut self) {
@@ -53,10 +53,18 @@ impl NodeState {
         }
     }
 
+    /// The leader of the current term is in contact, so that term will not end soon and decide about the proposals
+    /// that it has not responded to.
+    pub(crate) fn end_unanswered_requests(&mut self) {
+        let requests = self.unanswered.take_from(self.term());
+        self.effects.respond_all(requests, self.unknown());
+    }
+
     /// Until when a proposal whose leader is lost now waits for its outcome; `None` if it does not wait.
     fn outcome_deadline(&self) -> Option<Timestamp> {
         let wait = self.config().election_timeout_min.saturating_mul(UNDECIDED_TIMEOUTS_MAX);
-        self.config().awaits_outcomes.then(|| self.now().after(wait))
+        let can_learn = self.membership().contains(self.id()) && !self.storage_is_stalled();
+        (self.config().awaits_outcomes && can_learn).then(|| self.now().after(wait))
     }
 
     /// Comes before committed entries are dispatched: a request gets its output with its entry.
@@ -80,7 +88,7 @@ impl NodeState {
     /// The node halts, and learns of no further entries.
     pub(crate) fn end_undecided_requests(&mut self) {
         self.effects.respond_all(self.undecided.take_all(), self.unknown());
-        self.effects.respond_all(self.unanswered.take_all(), self.unknown());
+        self.effects.respond_all(self.unanswered.take_from(Term::default()), self.unknown());
     }
 
     /// Entries after `index` are not applied here soon, even if they are committed. The outcome of such

@@ -8,8 +8,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::undecided::Decision;
-use crate::entries::Entries;
-use crate::entry::{Entry, Payload};
+use crate::entry::Payload;
 use crate::input::Proposal;
 use crate::log::Log;
 use crate::types::{LogIndex, RequestId, Term, Timestamp};
@@ -28,19 +27,17 @@ pub(crate) struct SentProposals {
 /// waited for in vain.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct UnansweredProposals {
-    /// Ascending by deadline.
     messages: Vec<(SentProposals, Timestamp)>,
 }
 
 impl UnansweredProposals {
-    /// Adds a message. Its deadline is not before that of another.
     pub(super) fn add(&mut self, sent: SentProposals, deadline: Timestamp) {
         self.messages.push((sent, deadline));
     }
 
     /// When the next proposal ends without a decision.
     pub(crate) fn deadline(&self) -> Option<Timestamp> {
-        self.messages.first().map(|&(_, deadline)| deadline)
+        self.messages.iter().map(|&(_, deadline)| deadline).min()
     }
 
     /// Removes the proposals that this log has decided about, and those whose time is over.
@@ -56,11 +53,9 @@ impl UnansweredProposals {
             if !has_term_ended && now < *deadline {
                 return true;
             }
-            let entries = has_term_ended.then(|| sent.possible_entries(log, commit)).flatten();
-            let commands: Option<BTreeSet<_>> =
-                entries.as_ref().map(|entries| entries.iter().filter_map(command).collect());
+            let lost = has_term_ended.then(|| sent.lost_commands(log, commit)).flatten();
             decided.extend(sent.proposals.iter().map(|Proposal { id, command }| {
-                let is_lost = commands.as_ref().is_some_and(|found| !found.contains(&command[..]));
+                let is_lost = lost.as_ref().is_some_and(|lost| lost.contains(&command[..]));
                 (*id, if is_lost { Decision::Replaced } else { Decision::Unknown })
             }));
             false
@@ -68,24 +63,25 @@ impl UnansweredProposals {
         decided
     }
 
-    /// Removes all proposals.
-    pub(super) fn take_all(&mut self) -> Vec<RequestId> {
-        let proposals = self.messages.drain(..).flat_map(|(sent, _)| sent.proposals);
-        proposals.map(|proposal| proposal.id).collect()
+    /// Removes the proposals that were sent in this term or later.
+    pub(super) fn take_from(&mut self, term: Term) -> Vec<RequestId> {
+        let taken = self.messages.extract_if(.., |(sent, _)| sent.term >= term);
+        taken.flat_map(|(sent, _)| sent.proposals).map(|proposal| proposal.id).collect()
     }
 }
 
 impl SentProposals {
-    /// The committed entries that may be those of the proposals; `None` unless all are in memory.
-    fn possible_entries(&self, log: &Log, commit: LogIndex) -> Option<Entries> {
+    /// The commands that no entry of the term has; `None` unless all that could are in memory.
+    fn lost_commands(&self, log: &Log, commit: LogIndex) -> Option<BTreeSet<&[u8]>> {
         let last = log.terms().highest_at_most(commit, self.term).index;
-        log.slice(self.commit.next(), last, usize::MAX, u64::MAX)
-    }
-}
-
-fn command(entry: &Entry) -> Option<&[u8]> {
-    match &entry.payload {
-        Payload::Command(command) => Some(command),
-        Payload::Empty | Payload::Membership(_) => None,
+        let entries = log.slice(self.commit.next(), last, usize::MAX, u64::MAX)?;
+        let mut lost: BTreeSet<_> =
+            self.proposals.iter().map(|proposal| &proposal.command[..]).collect();
+        for entry in entries.iter() {
+            if let Payload::Command(command) = &entry.payload {
+                lost.remove(&command[..]);
+            }
+        }
+        Some(lost)
     }
 }

@@ -36,8 +36,10 @@ pub(super) enum Decision {
 }
 
 impl UndecidedProposals {
-    /// Adds a proposal. Its entry is after the commit index, and its deadline not before that of another.
+    /// Adds a proposal. Its entry is after the commit index.
     pub(super) fn add(&mut self, entry: LogId, request: RequestId, deadline: Timestamp) {
+        // The election timeout may have become shorter.
+        let deadline = self.proposals.last().map_or(deadline, |last| last.deadline.max(deadline));
         self.proposals.push(Undecided { entry, request, deadline });
     }
 

@@ -214,6 +214,7 @@ async fn member(
     settings.heartbeat_interval = Duration::from_millis(20);
     settings.follower_proposals = FollowerProposals::Forward;
     settings.follower_reads = FollowerReads::ReadIndex;
+    settings.awaits_outcomes = true;
     let config = Config::new(identity, node, settings).unwrap();
     let machine = KvStateMachine::open(data.path(), identity, &KV).unwrap();
     let reader = machine.reader();

@@ -3,10 +3,13 @@
 use raft_core::NodeId;
 use raft_server::NodeHandle;
 use raft_server::kv::client::{Client, Retry};
-use raft_server::kv::protocol::MemberChange;
-use raft_server::kv::state_machine::{Revision, SessionLimit, SessionLimitChange};
+use raft_server::kv::protocol::{MemberChange, Request, RequestBody, Response, ResponseBody};
+use raft_server::kv::state_machine::{
+    Command, Op, Output, Revision, SessionLimit, SessionLimitChange,
+};
 
 use super::cluster::{Cluster, put};
+use super::raw_client::RawClient;
 use super::setup::within;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -52,6 +55,22 @@ async fn follower_repeats_a_write_whose_leader_is_lost() {
     within(async { while last_index(leader).await == before {} }).await;
     let written = within(write).await.unwrap().unwrap();
     assert_eq!(written.value.unwrap().value, "1");
+}
+
+/// The client gets no redirection, which it might be unable to follow.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_passes_a_write_that_its_leader_never_received_to_the_next_one() {
+    let cluster = Cluster::led().await;
+    within(cluster.client_with(3, Retry::WhenSafe).put(put("a", "1"))).await.unwrap();
+    let follower = &cluster.members[2];
+    let (mut client, _) = RawClient::open(follower.api.address(), &cluster.issuer.client()).await;
+    cluster.hub.cut_one_way(NodeId(3), NodeId(1));
+    let body = RequestBody::Command(Command::without_session(Op::Put(put("a", "2"))));
+    client.send(&Request { id: 1, body }).await;
+    within(async { while follower.node.status().await.queues.pending_proposals == 0 {} }).await;
+    within(cluster.members[0].node.transfer_leadership(Some(NodeId(2)))).await.unwrap();
+    let Response { body, .. } = client.read().await;
+    assert!(matches!(body, ResponseBody::Output(Output { revision: Revision(2), .. })), "{body:?}");
 }
 
 /// A write without a session is one entry at the leader. A follower opens a session for its first one, and keeps

@@ -282,6 +282,7 @@ impl Follower {
         self.last_contact = Some(state.now());
         self.disconnected_at = None;
         self.elections_left = 0;
+        state.end_unanswered_requests();
         state.vote_withholding.on_contact(state.leader(), state.settings.config(), state.now());
         self.restart_timer(state);
         state.apply.retry_failed(state.now(), &mut state.effects);

@@ -7,8 +7,8 @@
 //! leadership, and a session for each write would cost throughput.
 //!
 //! Of the [retries of a command](crate::kv#retries-of-a-command) this module owns those after an unknown
-//! outcome, at this node. A refusal of the first attempt goes to the client, which can choose another node, unless
-//! the leader has changed meanwhile.
+//! outcome, at this node. A refusal of the first attempt goes to the client, which can choose another node. Only a
+//! command in a session that was lost with its leader is proposed to the next one first.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -197,8 +197,9 @@ impl Commands {
         let (Repeated::InSession(time_max) | Repeated::Opening(time_max)) = repeated;
         let opens = matches!(repeated, Repeated::Opening(_));
         let mut deadline = None;
+        // Of the first attempt only: the others have a deadline.
+        let mut term = Some(self.node.leadership().term);
         loop {
-            let term = self.node.leadership().term;
             let error = match self.propose_once(encoded.clone()).await {
                 Ok(output) => {
                     let output = decode(&output)?;
@@ -210,7 +211,7 @@ impl Commands {
                 }
                 Err(error) => error,
             };
-            if self.is_lost_with_leader_of(term, &error) {
+            if term.take().is_some_and(|term| self.is_lost_with_leader_of(term, &error)) {
                 continue;
             }
             let (is_unknown, may_succeed) = match error {

@@ -172,3 +172,19 @@ fn log_filter(text: Option<String>, findings: &mut Findings) -> LogFilter {
         LogFilter::default()
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn batch_delay_may_be_zero_and_has_a_limit() {
+        for (millis, problems) in [(0, 0), (100, 0), (101, 1)] {
+            let (delay, mut findings) = (Duration::from_millis(millis), Findings::default());
+            assert_eq!(queues(Some(Span(delay)), &mut findings).batch_delay_max, delay);
+            assert_eq!(findings.problems.len(), problems, "{delay:?}");
+        }
+    }
+}
