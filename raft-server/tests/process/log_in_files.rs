@@ -46,3 +46,22 @@ fn nodes_with_logs_in_files_survive_kills_and_install_snapshots() {
         assert!(output.contains("broken       no"), "{output}");
     }
 }
+
+/// Otherwise an operator believes that the changed setting has taken effect.
+#[test]
+fn check_warns_that_an_existing_log_stays_in_rocksdb() {
+    let mut cluster = started_with("");
+    let node = runtime().block_on(async { cluster.leader(&cluster.client()).await });
+    cluster.kill(node);
+    let warns = |store| {
+        let mut check = Command::new(BINARY);
+        let check =
+            check.args(["check", "--log-store", store, "--config"]).arg(cluster.config(node));
+        let output = check.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8([output.stdout, output.stderr].concat())
+            .unwrap()
+            .contains("stays in RocksDB")
+    };
+    assert_eq!([warns("files"), warns("rocksdb")], [true, false]);
+}

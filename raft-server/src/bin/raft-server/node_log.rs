@@ -23,7 +23,7 @@ pub(crate) enum LogStoreKind {
 
 impl LogStoreKind {
     /// The store of the log in a directory; `None` if there is no log.
-    fn of(directory: &Path) -> Result<Option<Self>, OpenError> {
+    pub(crate) fn of(directory: &Path) -> Result<Option<Self>, OpenError> {
         let kind = IdentityFile::kind_in(directory)?;
         Ok(kind.map(|kind| if kind == FileLogStore::KIND { Self::Files } else { Self::RocksDb }))
     }

@@ -6,21 +6,23 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-/// A duration with a unit: `ms`, `s`, `m` or `h`.
+/// A duration with a unit: `ms`, `s`, `m` or `h`. Zero needs none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
-#[serde(try_from = "String")]
+#[serde(try_from = "QuantityText")]
 pub(crate) struct Span(pub(crate) Duration);
 
 /// A number of bytes, with or without a unit: `B`, `KiB`, `MiB`, `GiB`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
-#[serde(try_from = "SizeText")]
+#[serde(try_from = "QuantityText")]
 pub(crate) struct Size(pub(crate) u64);
 
 /// A text that is not a quantity.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub(crate) enum QuantityError {
     /// The text is not a duration.
-    #[error("`{0}` is not a duration: write a number with a unit, such as 300ms, 2s or 1m")]
+    #[error(
+        "`{0}` is not a duration: write a number with a unit, such as 300ms, 2s or 1m; the units are ms, s, m and h"
+    )]
     Span(String),
     /// The text is not a size.
     #[error("`{0}` is not a size: write bytes as a number, or with a unit, such as 64KiB or 2MiB")]
@@ -36,6 +38,7 @@ impl FromStr for Span {
         let seconds_of_unit = match unit {
             "ms" => 0.001,
             "s" => 1.0,
+            "" if number == "0" => 1.0,
             "m" | "min" => 60.0,
             "h" => 3600.0,
             _ => return Err(error()),
@@ -63,29 +66,35 @@ impl FromStr for Size {
     }
 }
 
-impl TryFrom<String> for Span {
-    type Error = QuantityError;
-
-    fn try_from(text: String) -> Result<Self, Self::Error> {
-        text.parse()
-    }
-}
-
-/// A size in a file: a bare number or a text with a unit.
+/// A quantity in a file: a bare number or a text with a unit.
 #[derive(Deserialize)]
-#[serde(untagged)]
-enum SizeText {
-    Bytes(u64),
+#[serde(
+    untagged,
+    expecting = "expected a whole number that is not negative, or a number with a unit in quotes"
+)]
+enum QuantityText {
+    Number(u64),
     Text(String),
 }
 
-impl TryFrom<SizeText> for Size {
+impl TryFrom<QuantityText> for Span {
     type Error = QuantityError;
 
-    fn try_from(text: SizeText) -> Result<Self, Self::Error> {
+    fn try_from(text: QuantityText) -> Result<Self, Self::Error> {
         match text {
-            SizeText::Bytes(bytes) => Ok(Self(bytes)),
-            SizeText::Text(text) => text.parse(),
+            QuantityText::Number(number) => number.to_string().parse(),
+            QuantityText::Text(text) => text.parse(),
+        }
+    }
+}
+
+impl TryFrom<QuantityText> for Size {
+    type Error = QuantityError;
+
+    fn try_from(text: QuantityText) -> Result<Self, Self::Error> {
+        match text {
+            QuantityText::Number(bytes) => Ok(Self(bytes)),
+            QuantityText::Text(text) => text.parse(),
         }
     }
 }
@@ -132,6 +141,14 @@ mod tests {
         for wrong in ["300", "", "ms", "-1s", "1h2", "1e400s", "99999999999999999999999s"] {
             assert_eq!(wrong.parse::<Span>(), Err(QuantityError::Span(wrong.to_owned())));
         }
+    }
+
+    #[test]
+    fn zero_is_a_duration_without_a_unit_also_in_a_file() {
+        let in_file = |value: toml::Value| value.try_into::<Span>().ok();
+        assert_eq!("0".parse(), Ok(Span(Duration::ZERO)));
+        assert_eq!(in_file(0.into()), Some(Span(Duration::ZERO)));
+        assert_eq!(in_file(300.into()), None);
     }
 
     #[test]

@@ -251,8 +251,9 @@ settings! {
             |raft: &RaftSettings| given(Size(raft.limits.tail_bytes_max)), "1 or more";
     }
     "Storage" {
-        /// How a new data directory stores the log. `files` writes about half the bytes of `rocksdb` and
-        /// syncs sooner, but reads the whole log at a start. An existing log keeps its store.
+        /// How a new data directory stores the log. `files` writes fewer bytes than `rocksdb` and syncs
+        /// sooner, but takes 128 MiB at once and reads the whole log at a start. An existing log keeps its
+        /// store: to change it, replace the members one at a time.
         log_store: LogStoreKind, "RAFT_SERVER_LOG_STORE", LogStore, value("rocksdb"),
             "`rocksdb` or `files`";
         /// Free space on the disk of the data directory below which a leader refuses writes. Reads,

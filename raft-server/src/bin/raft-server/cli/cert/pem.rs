@@ -17,6 +17,9 @@ pub(super) const REVOCATION_LIST: &str = "X509 CRL";
 
 /// The blocks of a file: at least one.
 pub(super) fn read(path: &Path) -> Result<Vec<Pem>, Failure> {
+    if path.is_dir() {
+        return Err(unusable(path, "is a directory: name the PEM files in it"));
+    }
     let bytes = std::fs::read(path).map_err(|error| {
         Failure::new(Exit::Config, format!("cannot read {}: {error}", path.display()))
     })?;
