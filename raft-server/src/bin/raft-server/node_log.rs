@@ -23,7 +23,7 @@ pub(crate) enum LogStoreKind {
 
 impl LogStoreKind {
     /// The store of the log in a directory; `None` if there is no log.
-    pub(crate) fn of(directory: &Path) -> Result<Option<Self>, OpenError> {
+    fn of(directory: &Path) -> Result<Option<Self>, OpenError> {
         let kind = IdentityFile::kind_in(directory)?;
         Ok(kind.map(|kind| if kind == FileLogStore::KIND { Self::Files } else { Self::RocksDb }))
     }
@@ -46,6 +46,17 @@ pub(crate) fn open(
         LogStoreKind::Files => {
             Box::new(FileLogStore::open(directory, identity, FileLogOptions::default())?)
         }
+    })
+}
+
+/// A warning if the log is in RocksDB although the setting is `files`. The reverse needs none: the setting may be
+/// absent.
+pub(crate) fn other_store(directory: &Path, setting: LogStoreKind) -> Option<String> {
+    let found = LogStoreKind::of(directory).ok()??;
+    (setting == LogStoreKind::Files && found == LogStoreKind::RocksDb).then(|| {
+        "log_store is `files`, but the existing log stays in RocksDB: to change that, replace this member with one \
+         that has an empty data directory"
+            .to_owned()
     })
 }
 

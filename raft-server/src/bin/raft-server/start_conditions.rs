@@ -5,7 +5,7 @@ use raft_server::space;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::Config;
-use crate::node_log::LogStoreKind;
+use crate::node_log::{self, LogStoreKind};
 use crate::node_record::NodeRecord;
 use crate::server::{LOG_DIRECTORY, MembersOf, difference};
 use crate::{data_dir, ownership};
@@ -22,7 +22,7 @@ pub(crate) fn warnings(config: &Config) -> Vec<String> {
         ownership::problem(&config.data_dir),
         little_space(config),
         other_members(config),
-        other_log_store(config),
+        node_log::other_store(&config.data_dir.join(LOG_DIRECTORY), config.log_store),
         few_open_files(),
     ];
     findings.into_iter().flatten().collect()
@@ -56,16 +56,6 @@ pub(crate) fn little_space(config: &Config) -> Option<String> {
 fn other_members(config: &Config) -> Option<String> {
     let record = NodeRecord::read(&config.data_dir).ok()??;
     difference(&config.member_ids(), &record.members, MembersOf::LastStart)
-}
-
-/// A log in RocksDB although the setting is `files`. The reverse needs no warning: the setting may be absent.
-pub(crate) fn other_log_store(config: &Config) -> Option<String> {
-    let found = LogStoreKind::of(&config.data_dir.join(LOG_DIRECTORY)).ok()??;
-    (config.log_store == LogStoreKind::Files && found == LogStoreKind::RocksDb).then(|| {
-        "log_store is `files`, but the existing log stays in RocksDB: to change that, replace this member with one \
-         that has an empty data directory"
-            .to_owned()
-    })
 }
 
 /// Raises the limit of open files as far as the system permits.

@@ -38,9 +38,7 @@ pub(super) fn run(args: ServeArgs) -> Result<(), Failure> {
         tracing::debug!(%error, "huge pages remain enabled");
     }
     start_conditions::raise_open_files();
-    let conditions =
-        [start_conditions::few_open_files(), start_conditions::other_log_store(&config)];
-    for warning in conditions.into_iter().flatten() {
+    if let Some(warning) = start_conditions::few_open_files() {
         tracing::warn!("{warning}");
     }
     let (grace, data_dir) = (config.shutdown_grace, config.data_dir.clone());

@@ -71,6 +71,9 @@ impl Opened {
             tracing::warn!("{warning}");
         }
         check_formats(&config.data_dir, &record.identity)?;
+        if let Some(warning) = node_log::other_store(&log_dir, config.log_store) {
+            tracing::warn!("{warning}");
+        }
         let log = node_log::open(&log_dir, record.identity, config.log_store)
             .map_err(|error| open_failure(&error))?;
         let store_dir = config.data_dir.join(STORE_DIRECTORY);
