@@ -10,8 +10,8 @@ use crate::node::mailbox::arrivals::Arrivals;
 use crate::node::mailbox::request::QueuedRead;
 
 impl Driver {
-    /// Proposals may wait for a later cycle. Only reads overtake them: no caller can tell that they have waited,
-    /// except by the time.
+    /// Proposals may wait for a later cycle. No transfer, change of the membership, admin command, status or
+    /// shutdown overtakes them.
     pub(super) fn step_requests(&mut self, arrivals: &mut Arrivals) {
         if !arrivals.transfers.is_empty()
             || !arrivals.membership_changes.is_empty()
