@@ -14,9 +14,12 @@ impl Incarnation {
     /// The incarnation of a log store that is created now. The host keeps it in the store, and uses it until
     /// the store is lost.
     ///
-    /// `since_1970` is the time of the system, `random` any random number. The result is later than that of
-    /// every store that the node had before, if the clock was not set back meanwhile: the milliseconds since
-    /// 2025, then 12 random bits.
+    /// `since_1970` is the time of the system, `random` any random number. The result consists of the
+    /// milliseconds since 2025 and 12 random bits, so it is later than that of every earlier millisecond.
+    ///
+    /// Results of the same millisecond are in random order and may be equal, as are all of a clock that shows a
+    /// time before 2025. A host that can replace a store so quickly, such as one in memory, takes at least the
+    /// former incarnation plus one. `raft_storage::new_identity` does that.
     ///
     /// A constant in its place makes a node that has lost its disk vote as if it still had the entries that it
     /// has acknowledged: the cluster may lose them.

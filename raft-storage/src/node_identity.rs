@@ -2,6 +2,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
 use raft_core::{ClusterId, GroupId, Identity, Incarnation, NodeId};
@@ -22,14 +23,22 @@ use crate::{RocksLogStore, RocksOptions};
 /// A node that returns without its data and with its former identity counts for entries that it has lost:
 /// acknowledged writes may be lost then.
 ///
+/// The incarnation is later than every other that this process has created. Among processes the time of day
+/// decides: see [`Incarnation::created_at`].
+///
 /// [`MemLogStore`]: crate::MemLogStore
 /// [`IdentityFile`]: crate::data_directory::IdentityFile
 #[must_use]
 pub fn new_identity(cluster: ClusterId, node: NodeId) -> Identity {
+    /// The lowest incarnation after those that this process has created.
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+
     let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     // The operating system provides the random keys of this hasher.
     let random = RandomState::new().hash_one(node);
-    let incarnation = Incarnation::created_at(since_1970, random);
+    // The clock alone does not order two stores of the same millisecond.
+    NEXT.fetch_max(Incarnation::created_at(since_1970, random).get(), Ordering::Relaxed);
+    let incarnation = Incarnation(NEXT.fetch_add(1, Ordering::Relaxed));
     Identity { cluster, group: GroupId(0), node, incarnation }
 }
 
@@ -82,6 +91,8 @@ impl RocksLogStore {
 
 #[cfg(all(test, unix))]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     const CLUSTER: ClusterId = ClusterId(7);
@@ -101,6 +112,21 @@ mod tests {
         assert!(matches!(open(2), Err(OpenError::OtherIdentity { .. })));
         std::fs::remove_dir_all(&log).unwrap();
         assert_ne!(open(1).unwrap(), first);
+    }
+
+    /// A log in memory is replaced within a millisecond. Under the same incarnation it would count for the
+    /// entries of its predecessor, and under a lower one it could never be admitted.
+    #[test]
+    fn each_identity_of_a_process_is_later_than_the_ones_before() {
+        let create = || -> Vec<_> {
+            (0..10_000).map(|_| new_identity(CLUSTER, NodeId(1)).incarnation).collect()
+        };
+        let other_thread = std::thread::spawn(create);
+        let (here, there) = (create(), other_thread.join().unwrap());
+        assert!(here.is_sorted());
+        assert!(there.is_sorted());
+        let distinct: BTreeSet<_> = here.iter().chain(&there).collect();
+        assert_eq!(distinct.len(), here.len() + there.len());
     }
 
     /// Programs that chose the incarnation themselves keep their data.

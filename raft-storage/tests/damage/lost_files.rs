@@ -13,7 +13,7 @@ use crate::history::{append, found_in};
 use crate::setup::directory_in_memory;
 
 /// A node that has lost entries and keeps its identity counts for them, and acknowledged writes are lost. So
-/// the log is complete, or refused, or that of a new incarnation.
+/// the log is complete, or refused, or that of a later incarnation.
 fn identity_never_outlives_entries<S: LogStore>(
     rounds: u64,
     open: impl Fn(&Path) -> Result<(S, Identity), OpenError>,
@@ -35,6 +35,8 @@ fn identity_never_outlives_entries<S: LogStore>(
             lost.clear();
             continue;
         };
+        let latest = acknowledged.keys().next_back();
+        assert!(latest <= Some(&incarnation), "{incarnation} follows {latest:?}: {context}");
         assert_eq!(entries, acknowledged.get(&incarnation).copied().unwrap_or(0), "{context}");
         for _ in 0..=prng.below(6) {
             let last = entries + 3 + prng.below(20);
