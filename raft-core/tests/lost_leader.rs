@@ -2,21 +2,22 @@
 
 use std::time::Duration;
 
-use raft_core::FollowerProposals;
+use raft_core::{FollowerProposals, Settings};
 use raft_testkit::{Cluster, Timers, append, propose, propose_response};
 
 const TIMEOUT: Duration = Duration::from_millis(300);
 
 fn led() -> Cluster {
-    led_with(Timers::Off)
+    led_with(Timers::Off, |_| {})
 }
 
-fn led_with(timers: Timers) -> Cluster {
-    let mut c = Cluster::new(3).keep(0).timers(timers).config(|settings| {
+fn led_with(timers: Timers, change: fn(&mut Settings)) -> Cluster {
+    let mut c = Cluster::new(3).keep(0).timers(timers).config(move |settings| {
         settings.follower_proposals = FollowerProposals::Forward;
         settings.awaits_outcomes = true;
         settings.election_timeout_min = TIMEOUT;
         settings.check_quorum = false;
+        change(settings);
     });
     c.elect(1);
     c.deliver_all();
@@ -81,7 +82,7 @@ fn unanswered_command_is_unknown_if_it_or_an_equal_one_is_committed() {
 /// The message may still reach the leader.
 #[test]
 fn unanswered_command_is_unknown_after_two_election_timeouts_without_a_later_leader() {
-    let mut c = led_with(Timers::On);
+    let mut c = led_with(Timers::On, |_| {});
     let write = c.propose(3, "add 1");
     c.cut_off(3);
     c.campaign(3);
@@ -124,4 +125,47 @@ fn unanswered_command_is_unknown_if_a_snapshot_covers_its_term() {
     }
     c.expect(write).is_unknown();
     c.expect_converged();
+}
+
+/// A refusal would make the caller repeat a command that is applied.
+#[test]
+fn unanswered_command_is_unknown_if_its_entry_has_left_the_memory() {
+    let mut c = led_with(Timers::Off, |settings| settings.limits.tail_bytes_max = 1);
+    let write = c.propose(3, "add 1");
+    c.deliver(propose());
+    c.deliver(append().to(2));
+    replace_leader(&mut c);
+    assert_eq!(c.machine(3).total(), 1);
+    c.expect(write).is_unknown();
+}
+
+/// It will not apply what the next leader commits.
+#[test]
+fn follower_with_a_stalled_disk_does_not_wait() {
+    let mut c = led_with(Timers::On, |settings| {
+        settings.storage_stall_timeout = Some(2 * TIMEOUT);
+    });
+    c.disk_by_hand(3);
+    c.propose(1, "add 1");
+    c.deliver_all();
+    c.run_for(TIMEOUT * 3 / 2);
+    let write = c.propose(3, "add 2");
+    c.cut_off(3);
+    // It repeats the message for this long, and its disk counts as stalled meanwhile.
+    c.run_for(2 * TIMEOUT);
+    c.expect(write).is_unknown();
+}
+
+/// The next leader may send it nothing.
+#[test]
+fn removed_follower_does_not_wait() {
+    let mut c = led_with(Timers::On, |_| {});
+    let write = c.propose(3, "add 1");
+    c.drop_all();
+    c.remove(1, 3);
+    c.deliver_all();
+    c.cut_off(3);
+    // It repeats the message for this long.
+    c.run_for(2 * TIMEOUT);
+    c.expect(write).is_unknown();
 }

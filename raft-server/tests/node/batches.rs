@@ -16,10 +16,18 @@ type Proposed<'a> = LocalBoxFuture<'a, Result<String, ProposeError>>;
 const LAST: LogIndex = LogIndex(9);
 const NEVER: Duration = Duration::from_secs(3_600);
 
+/// No other timer than that of the batch wakes the driver.
 async fn led(batch_delay_max: Duration) -> Cluster {
     let mut queues = QueueLimits::default();
     queues.batch_delay_max = batch_delay_max;
-    let cluster = Cluster::with_leader(Setup { queues, ..Setup::default() }).await;
+    let setup = Setup {
+        queues,
+        heartbeat_interval: NEVER,
+        election_timeout_min: 10 * NEVER,
+        response_time_max: NEVER,
+        ..Setup::default()
+    };
+    let cluster = Cluster::with_leader(setup).await;
     cluster.leader().status_with(|status| status.raft.applied_index == LogIndex(1)).await;
     cluster
 }
@@ -43,6 +51,11 @@ async fn make_busy(leader: &Member) -> Proposed<'_> {
     waiting
 }
 
+/// Asks a follower: a request for the status of the leader would end the wait.
+async fn until_waiting_proposal_is_replicated(cluster: &Cluster) {
+    cluster.members[1].status_with(|status| status.raft.last_log.index > LAST).await;
+}
+
 /// The caller of a proposal that is appended cannot withdraw it.
 #[tokio::test]
 async fn proposal_is_not_appended_at_once() {
@@ -58,7 +71,7 @@ async fn proposal_is_not_appended_at_once() {
 async fn wait_ends_with_the_delay() {
     let cluster = led(Duration::from_millis(5)).await;
     let waiting = make_busy(cluster.leader()).await;
-    within(cluster.members[1].machine.has_flushed(LAST.next())).await;
+    until_waiting_proposal_is_replicated(&cluster).await;
     cluster.leader().machine.release();
     assert_eq!(waiting.await, Ok("9".to_owned()));
 }
@@ -98,7 +111,7 @@ async fn shutdown_completes_a_proposal_that_waits() {
     let leader = cluster.leader();
     let waiting = make_busy(leader).await;
     let release = async {
-        within(cluster.members[1].machine.has_flushed(LAST.next())).await;
+        until_waiting_proposal_is_replicated(&cluster).await;
         leader.machine.release();
     };
     let ((), (), outcome) = tokio::join!(within(leader.handle.shutdown()), release, waiting);

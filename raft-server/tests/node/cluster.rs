@@ -54,6 +54,7 @@ pub(super) fn of_any_age(text: &str) -> ReadOutput {
 pub(super) struct Setup {
     pub(super) members: u64,
     pub(super) election_timeout_min: Duration,
+    pub(super) heartbeat_interval: Duration,
     pub(super) apply_failure: ApplyFailurePolicy,
     pub(super) queues: QueueLimits,
     /// With a policy the members have snapshot stores.
@@ -75,6 +76,7 @@ impl Default for Setup {
         Self {
             members: 3,
             election_timeout_min: Duration::from_secs(600),
+            heartbeat_interval: Duration::from_millis(20),
             apply_failure: ApplyFailurePolicy::Halt,
             queues: QueueLimits::default(),
             compaction: None,
@@ -112,7 +114,7 @@ impl Setup {
         let identity = Identity { cluster, group, node: NodeId(node), incarnation };
         let mut settings = Settings::default();
         settings.election_timeout_min = self.election_timeout_min;
-        settings.heartbeat_interval = Duration::from_millis(20);
+        settings.heartbeat_interval = self.heartbeat_interval;
         settings.apply_failure = self.apply_failure;
         settings.compaction = self.compaction.unwrap_or_default();
         settings.follower_reads = self.follower_reads;
