@@ -45,6 +45,20 @@ pub(crate) enum FileError {
         /// All valid keys of the table.
         valid: &'static [&'static str],
     },
+    /// A setting of the node follows the header of a member or a role.
+    #[error(
+        "{}, line {line}: `{key}` is a setting of the node, but here it is part of a member or a role; \
+         move it above the first line that begins with `[`",
+        path.display()
+    )]
+    MisplacedKey {
+        /// Which file.
+        path: PathBuf,
+        /// The line, from 1.
+        line: usize,
+        /// The key of the setting.
+        key: String,
+    },
 }
 
 fn hint(nearest: &Option<&'static str>, valid: &[&str]) -> String {
@@ -66,7 +80,7 @@ pub(crate) fn read(path: &Path) -> Result<Settings, FileError> {
 pub(super) fn parse(path: &Path, text: &str) -> Result<Settings, FileError> {
     let malformed = |error: toml::de::Error| FileError::Malformed {
         path: path.to_owned(),
-        detail: error.to_string(),
+        detail: format!("{error}{}", quoting_hint(text, &error).unwrap_or_default()),
     };
     let table = DeTable::parse(text).map_err(malformed)?;
     check_keys(path, text, table.get_ref(), KEYS)?;
@@ -80,6 +94,18 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<Settings, FileError> {
         }
     }
     toml::from_str(text).map_err(malformed)
+}
+
+/// The parser takes `files` for a misspelt `false`, and an address for a number with too many points.
+fn quoting_hint(text: &str, error: &toml::de::Error) -> Option<String> {
+    let line_start = text.get(..error.span()?.start)?.rfind('\n').map_or(0, |newline| newline + 1);
+    let line = text[line_start..].lines().next()?;
+    let (key, value) = line.split('#').next()?.split_once('=')?;
+    let (key, value) = (key.trim(), value.trim());
+    let is_bare = !value.is_empty() && !value.contains(['"', '\'', '[', '{']);
+    let quoted = format!("{key} = \"{value}\"");
+    (is_bare && DeTable::parse(line).is_err() && DeTable::parse(&quoted).is_ok())
+        .then(|| format!("if the value is text, write it in quotes: {quoted}"))
 }
 
 /// Refuses the first key, in the order of the file, that is not among the valid ones.
@@ -96,11 +122,16 @@ fn check_keys(
     let Some(unknown) = unknown else { return Ok(()) };
     let before = text.get(..unknown.span().start).unwrap_or(text);
     let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
+    let line = before.matches('\n').count() + 1;
+    let key = unknown.get_ref().escape_debug().to_string();
+    if KEYS.contains(&key.as_str()) {
+        return Err(FileError::MisplacedKey { path: path.to_owned(), line, key });
+    }
     Err(FileError::UnknownKey {
         path: path.to_owned(),
-        line: before.matches('\n').count() + 1,
+        line,
         column: before.chars().count() - before[..line_start].chars().count() + 1,
-        key: unknown.get_ref().escape_debug().to_string(),
+        key,
         nearest: nearest(unknown.get_ref(), valid),
         valid,
     })
@@ -133,6 +164,31 @@ mod tests {
         );
         let nothing_like_it = message("zzz = 1\n");
         assert!(nothing_like_it.contains("the keys are cluster_id, node_id"), "{nothing_like_it}");
+    }
+
+    /// That is where a line ends up that is appended to the file.
+    #[test]
+    fn setting_below_a_member_is_to_be_moved() {
+        let text = message("node_id = 1\n[[members]]\nid = 1\nlog_store = 'files'\n");
+        assert!(
+            text.starts_with("node.toml, line 4: `log_store` is a setting of the node"),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn text_without_quotes_is_shown_with_them() {
+        let text = message("node_id = 1\r\nlog_store = files # faster\r\n");
+        assert!(
+            text.ends_with("\nif the value is text, write it in quotes: log_store = \"files\""),
+            "{text}"
+        );
+        assert!(message("[[members]]\npeer = 10.0.0.1:7001").ends_with("peer = \"10.0.0.1:7001\""));
+        for other in
+            ["node_id = 1\nnode_id = 2", "node_id = ", "data_dir = 'x", "data_dir = 5", "é"]
+        {
+            assert!(!message(other).contains("if the value is text"), "{other}");
+        }
     }
 
     #[test]
