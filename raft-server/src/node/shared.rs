@@ -117,6 +117,13 @@ impl Shared {
         found.filter(|_| changed)
     }
 
+    /// Notifies the subscribers if the leadership has changed.
+    pub(super) fn publish_leadership(&self, leadership: Leadership) {
+        if *self.leadership.borrow() != leadership {
+            self.leadership.send_replace(leadership);
+        }
+    }
+
     /// `None` in a node that has no snapshot store, or has stopped.
     pub(super) fn snapshots(&self) -> Option<Arc<Snapshots>> {
         self.snapshots.lock().unwrap_or_else(PoisonError::into_inner).clone()

@@ -7,6 +7,7 @@ mod disk;
 mod explain;
 mod failures;
 mod forwarding;
+mod leadership;
 mod lifecycle;
 mod machine;
 mod membership;

@@ -58,7 +58,7 @@ pub(in crate::node) struct Driver {
     snapshots: SnapshotDispatch,
     events: EventLog,
     pub(super) counters: Arc<Counters>,
-    /// The leadership that was published last.
+    /// The leadership at the end of the last cycle.
     leadership: Leadership,
     /// Set when the core has halted.
     halt: Option<HaltReason>,
@@ -185,6 +185,10 @@ impl Driver {
         if let Some((simulation, input)) = observed {
             simulation.core_stepped(&input, &self.effects, &self.core);
         }
+        if self.effects.iter().any(|effect| matches!(effect, Effect::Respond(_))) {
+            // A caller on another thread may look at the leadership before this cycle ends.
+            self.shared.publish_leadership(Leadership::of(&self.core));
+        }
         let mut sent = 0;
         for effect in self.effects.drain(..) {
             match effect {
@@ -299,8 +303,8 @@ impl Driver {
             }
             self.leadership = leadership;
             self.snapshots.on_role(leadership.role, &*self.transport);
-            self.shared.leadership.send_replace(leadership);
         }
+        self.shared.publish_leadership(leadership);
         if let Some(found) = self.shared.publish_contradiction(self.core.contradiction()) {
             tracing::error!(target: TARGET, "{found}");
         }
