@@ -51,7 +51,7 @@ impl Cluster {
 /// Runs a test with three nodes whose store is upgraded, and a client.
 pub(super) fn with_cluster(seed: u64, test: impl AsyncFnOnce(&Cluster, Client)) {
     let stores = tempfile::tempdir().unwrap();
-    in_virtual_time(async {
+    in_virtual_time(seed, async {
         let (shared, certificates) = (Arc::new(Shared::new(seed)), Certificates::new());
         let network = LossyUdp::new(Arc::clone(&shared), Conditions::GOOD);
         let nodes = Arc::new(Nodes::new(&shared, &network, &certificates, &stores, true));

@@ -28,7 +28,7 @@ async fn serve(node: FakeNode, id: u64, members: [(NodeId, String); 2]) {
 /// was connected to the node that moves last.
 #[test]
 fn client_follows_nodes_that_have_all_moved() {
-    in_virtual_time(async {
+    in_virtual_time(0, async {
         let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
         let issuer = Issuer::new();
         let [first, second, new] = [1, 2, 22].map(|number| client_address(NodeId(number)));

@@ -29,7 +29,7 @@ const CLIENTS: u8 = 10;
 /// Otherwise thousands of handshakes follow a short pause, and take a node longer than the pause.
 #[test]
 fn clients_of_a_node_that_pauses_for_a_second_keep_their_connections_and_lose_no_request() {
-    in_virtual_time(async {
+    in_virtual_time(0, async {
         let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
         let issuer = Issuer::new();
         let node = |id| {
@@ -76,7 +76,7 @@ fn clients_of_a_node_that_pauses_for_a_second_keep_their_connections_and_lose_no
 /// Clients of a node that has many give it more time, but only to save others the handshakes.
 #[test]
 fn request_to_a_silent_node_goes_to_another_one_as_soon_as_that_is_connected() {
-    in_virtual_time(async {
+    in_virtual_time(0, async {
         let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
         let issuer = Issuer::new();
         let node = |id| {
@@ -109,7 +109,7 @@ fn request_to_a_silent_node_goes_to_another_one_as_soon_as_that_is_connected() {
 /// Each of them waits before it connects again, since many clients may do so at the same time.
 #[test]
 fn requests_continue_as_soon_as_one_of_them_has_connected() {
-    in_virtual_time(async {
+    in_virtual_time(0, async {
         let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
         let (issuer, address) = (Issuer::new(), client_address(NodeId(1)));
         let node = FakeNode::at(&network.at(address.ip()), address, &issuer, 1);
@@ -274,7 +274,7 @@ fn nodes_that_pause_all_the_time_replace_a_leader_that_is_cut_off() {
 /// With thousands of clients every response takes a while. A ping for each request would double the work.
 #[test]
 fn node_with_many_clients_gets_no_ping_for_a_response_that_takes_half_the_silence_timeout() {
-    in_virtual_time(async {
+    in_virtual_time(0, async {
         let network = LossyUdp::new(Arc::new(Shared::new(0)), Conditions::GOOD);
         let (issuer, address) = (Issuer::new(), client_address(NodeId(1)));
         let node = FakeNode::at(&network.at(address.ip()), address, &issuer, 1);

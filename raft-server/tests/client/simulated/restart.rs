@@ -20,7 +20,7 @@ fn put() -> Put {
 #[test]
 fn write_that_waits_for_a_leader_ends_with_its_node() {
     let (certificates, stores) = (Certificates::new(), tempfile::tempdir().unwrap());
-    in_virtual_time(async {
+    in_virtual_time(0, async {
         let shared = Arc::new(Shared::new(0));
         let network = LossyUdp::new(Arc::clone(&shared), Conditions::GOOD);
         let nodes = Nodes::new(&shared, &network, &certificates, &stores, true);
@@ -54,7 +54,7 @@ fn write_that_waits_for_a_leader_ends_with_its_node() {
 #[test]
 fn node_that_was_away_gets_a_snapshot_and_the_entries_after_it() {
     let (certificates, stores) = (Certificates::new(), tempfile::tempdir().unwrap());
-    in_virtual_time(async {
+    in_virtual_time(0, async {
         let shared = Arc::new(Shared::new(0));
         let network = LossyUdp::new(Arc::clone(&shared), Conditions::GOOD);
         let mut nodes = Nodes::new(&shared, &network, &certificates, &stores, true);

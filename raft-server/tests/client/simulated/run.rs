@@ -56,10 +56,8 @@ impl Outcome {
 
 /// Runs a seed.
 pub(super) fn run(case: &Case) -> Outcome {
-    // The pauses between retries.
-    fastrand::seed(case.seed);
     let stores = tempfile::tempdir().unwrap();
-    in_virtual_time(async {
+    in_virtual_time(case.seed, async {
         let shared = Arc::new(Shared::new(case.seed));
         // Not the random numbers that are drawn during the run: the faults do not depend on what happens.
         let mut prng = Prng::new(case.seed);

@@ -55,7 +55,7 @@ async fn expect_closed_after(connection: &Connection, time: Duration) {
 /// Runs a test with three nodes on a good network.
 fn with_nodes(test: impl AsyncFnOnce(&LossyUdp, &Certificates)) {
     let (certificates, stores) = (Certificates::new(), tempfile::tempdir().unwrap());
-    in_virtual_time(async {
+    in_virtual_time(0, async {
         let shared = Arc::new(Shared::new(0));
         let network = LossyUdp::new(Arc::clone(&shared), Conditions::GOOD);
         let nodes = Nodes::new(&shared, &network, &certificates, &stores, true);
