@@ -2,6 +2,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::SystemTime;
 
@@ -23,8 +24,8 @@ use crate::{RocksLogStore, RocksOptions};
 /// A node that returns without its data and with its former identity counts for entries that it has lost:
 /// acknowledged writes may be lost then.
 ///
-/// The incarnation is later than every other that this process has created. Among processes the time of day
-/// decides: see [`Incarnation::created_at`].
+/// The incarnation is later than every other that this process has created, also if the clock is set back.
+/// Among processes the time of day decides: see [`Incarnation::created_at`].
 ///
 /// [`MemLogStore`]: crate::MemLogStore
 /// [`IdentityFile`]: crate::data_directory::IdentityFile
@@ -32,12 +33,13 @@ use crate::{RocksLogStore, RocksOptions};
 pub fn new_identity(cluster: ClusterId, node: NodeId) -> Identity {
     /// The lowest incarnation after those that this process has created.
     static NEXT: AtomicU64 = AtomicU64::new(0);
+    /// The operating system provides the keys of this hasher. It is drawn once: the highest of several numbers
+    /// would be about the same in every process whose clock is not set.
+    static RANDOM: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0));
 
     let since_1970 = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    // The operating system provides the random keys of this hasher.
-    let random = RandomState::new().hash_one(node);
     // The clock alone does not order two stores of the same millisecond.
-    NEXT.fetch_max(Incarnation::created_at(since_1970, random).get(), Ordering::Relaxed);
+    NEXT.fetch_max(Incarnation::created_at(since_1970, *RANDOM).get(), Ordering::Relaxed);
     let incarnation = Incarnation(NEXT.fetch_add(1, Ordering::Relaxed));
     Identity { cluster, group: GroupId(0), node, incarnation }
 }
