@@ -30,7 +30,7 @@ pub(crate) enum FileError {
         detail: String,
     },
     /// The file has an unknown key.
-    #[error("{}, line {line}, column {column}: unknown key `{key}`{}", path.display(), hint(nearest, valid))]
+    #[error("{}, line {line}, column {column}: unknown key `{key}`{}", path.display(), hint(key, nearest, valid))]
     UnknownKey {
         /// Which file.
         path: PathBuf,
@@ -45,24 +45,14 @@ pub(crate) enum FileError {
         /// All valid keys of the table.
         valid: &'static [&'static str],
     },
-    /// A setting of the node follows the header of a member or a role.
-    #[error(
-        "{}, line {line}: `{key}` is a setting of the node, but here it is part of a member or a role; \
-         move it above the first line that begins with `[`",
-        path.display()
-    )]
-    MisplacedKey {
-        /// Which file.
-        path: PathBuf,
-        /// The line, from 1.
-        line: usize,
-        /// The key of the setting.
-        key: String,
-    },
 }
 
-fn hint(nearest: &Option<&'static str>, valid: &[&str]) -> String {
+fn hint(key: &str, nearest: &Option<&'static str>, valid: &[&str]) -> String {
     match nearest {
+        _ if KEYS.contains(&key) => format!(
+            "; the keys here are {}. As a setting of the node it belongs above all members and roles",
+            valid.join(", ")
+        ),
         Some(nearest) => format!("; did you mean `{nearest}`?"),
         None => format!("; the keys are {}", valid.join(", ")),
     }
@@ -100,9 +90,9 @@ pub(super) fn parse(path: &Path, text: &str) -> Result<Settings, FileError> {
 fn quoting_hint(text: &str, error: &toml::de::Error) -> Option<String> {
     let line_start = text.get(..error.span()?.start)?.rfind('\n').map_or(0, |newline| newline + 1);
     let line = text[line_start..].lines().next()?;
-    let (key, value) = line.split('#').next()?.split_once('=')?;
+    let (key, value) = line.split(" #").next()?.split_once('=')?;
     let (key, value) = (key.trim(), value.trim());
-    let is_bare = !value.is_empty() && !value.contains(['"', '\'', '[', '{']);
+    let is_bare = !value.is_empty() && !value.contains(['"', '\'', '[', '{', '\\', ',', '#']);
     let quoted = format!("{key} = \"{value}\"");
     (is_bare && DeTable::parse(line).is_err() && DeTable::parse(&quoted).is_ok())
         .then(|| format!("if the value is text, write it in quotes: {quoted}"))
@@ -122,16 +112,11 @@ fn check_keys(
     let Some(unknown) = unknown else { return Ok(()) };
     let before = text.get(..unknown.span().start).unwrap_or(text);
     let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
-    let line = before.matches('\n').count() + 1;
-    let key = unknown.get_ref().escape_debug().to_string();
-    if KEYS.contains(&key.as_str()) {
-        return Err(FileError::MisplacedKey { path: path.to_owned(), line, key });
-    }
     Err(FileError::UnknownKey {
         path: path.to_owned(),
-        line,
+        line: before.matches('\n').count() + 1,
         column: before.chars().count() - before[..line_start].chars().count() + 1,
-        key,
+        key: unknown.get_ref().escape_debug().to_string(),
         nearest: nearest(unknown.get_ref(), valid),
         valid,
     })
@@ -170,9 +155,10 @@ mod tests {
     #[test]
     fn setting_below_a_member_is_to_be_moved() {
         let text = message("node_id = 1\n[[members]]\nid = 1\nlog_store = 'files'\n");
-        assert!(
-            text.starts_with("node.toml, line 4: `log_store` is a setting of the node"),
-            "{text}"
+        assert_eq!(
+            text,
+            "node.toml, line 4, column 1: unknown key `log_store`; the keys here are id, peer, client. \
+             As a setting of the node it belongs above all members and roles"
         );
     }
 
@@ -184,9 +170,15 @@ mod tests {
             "{text}"
         );
         assert!(message("[[members]]\npeer = 10.0.0.1:7001").ends_with("peer = \"10.0.0.1:7001\""));
-        for other in
-            ["node_id = 1\nnode_id = 2", "node_id = ", "data_dir = 'x", "data_dir = 5", "é"]
-        {
+        for other in [
+            "node_id = 1\nnode_id = 2",
+            "node_id = ",
+            "data_dir = 'x",
+            "data_dir = 5",
+            "data_dir = /a#1",
+            "data_dir = C:\\temp",
+            "é",
+        ] {
             assert!(!message(other).contains("if the value is text"), "{other}");
         }
     }
