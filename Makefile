@@ -45,7 +45,7 @@ install: prerequisites ## Build the program raft-server and copy it to PREFIX/bi
 package: prerequisites ## Build a Debian package, a static tarball and the files of a container image, in package/ of the target directory
 	@command -v cargo-deb >/dev/null || $(CARGO) install --locked cargo-deb@3.8.0
 	@# The static program is a second result of the last link step, which therefore has to run.
-	@[ "$(SERVER)-static" -nt "$(SERVER)" ] || touch raft-server/src/bin/raft-server/main.rs
+	@[ "$(SERVER)-static" -nt "$(SERVER)" ] || touch raft-server/src/main.rs
 	PATH="$(CURDIR)/scripts/package/static:$$PATH" STATIC_PROGRAM="$(SERVER)-static" \
 		$(CARGO) build --release --locked --workspace --bin raft-server
 	@scripts/package/build.sh "$(SERVER)" "$(TARGET_DIR)/package"

@@ -27,26 +27,13 @@ struct CoordinationDoctests;
 #[doc = include_str!("../../docs/embedding.md")]
 struct EmbeddingDoctests;
 
-#[cfg(any(feature = "server", all(test, feature = "client")))]
-pub mod certificates;
-mod encoding;
 #[cfg(feature = "client")]
 pub mod kv;
-#[cfg(feature = "server")]
-pub mod loopback_ports;
-#[cfg(feature = "server")]
-pub mod loopback_proxy;
-mod node;
-#[cfg(feature = "client")]
-pub mod space;
-pub mod typed;
 
-pub use node::{
-    AppliedCommand, BoxError, CapturedState, ChangeMembershipError, Consistency, DURATION_BUCKETS,
-    DurationHistogram, EntryTimes, EventStream, Exclusion, Freshness, HostFinding, HostInsight,
-    LONG_DURATION_BUCKETS, Leadership, LongDurations, MembershipInForce, Node, NodeBuilder,
-    NodeCounters, NodeExplanation, NodeHandle, NodeStatus, NodeTask, NodeThread, ProposeError,
-    QueueDepths, QueueLimits, ReadError, ReadOutput, RefusedBy, RestoreError, SimulatedHost,
-    SnapshotOptions, SnapshotRequestError, StartError, StopReason, StreamedEvent, TooLittleSpace,
-    TransferDirection, TransferError, TransferProgress, WaitError,
-};
+#[cfg(feature = "server")]
+pub use raft_server_daemon::loopback::{ports as loopback_ports, proxy as loopback_proxy};
+pub use raft_server_node::*;
+#[cfg(feature = "server")]
+pub use raft_server_protocol::certificates;
+#[cfg(feature = "client")]
+pub use raft_server_protocol::space;

@@ -1,28 +1,5 @@
 //! The `raft-server` command.
 
-mod cli;
-mod config;
-mod console;
-mod data_dir;
-#[cfg(test)]
-mod document;
-mod exit;
-mod http;
-mod identity;
-mod node_log;
-mod node_record;
-mod overview;
-mod ownership;
-mod printable;
-mod progress;
-mod saved_text;
-mod server;
-mod signals;
-mod start_conditions;
-mod stderr;
-mod supervisor;
-mod telemetry;
-
 use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
@@ -31,5 +8,5 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    cli::run()
+    raft_server_cli::run()
 }

@@ -1,6 +1,5 @@
 //! Compiles the interface definitions in `proto` to Rust, with their JSON form.
 
-#[cfg(feature = "server")]
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=proto");
     let files = protox::compile(["etcd.proto", "store.proto"], ["proto"])?;
@@ -11,9 +10,4 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     json.ignore_unknown_fields().preserve_proto_field_names().build(&[".etcd"])?;
     prost_build::Config::new().bytes(["."]).compile_fds(files)?;
     Ok(())
-}
-
-#[cfg(not(feature = "server"))]
-fn main() {
-    println!("cargo::rerun-if-changed=build.rs");
 }

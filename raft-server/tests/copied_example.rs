@@ -10,11 +10,10 @@ use raft_core::{
 };
 use raft_server::typed::{InMemory, TypedMachine};
 use raft_server::{BoxError, MembershipInForce, Node, NodeHandle, ProposeError, ReadError};
+use raft_server_node_t::cluster::{LINEARIZABLE, LOCAL, within};
 use raft_storage::{FileLogOptions, FileLogStore, new_identity};
 use raft_transport_mem::Hub;
 use tempfile::TempDir;
-
-use super::cluster::{LINEARIZABLE, LOCAL, within};
 
 /// The state machine. A command is a number to add; commands and queries return the sum.
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -61,7 +60,7 @@ fn this_program_is_a_copy_of_the_example() {
         rest.split_once(end).expect("an end").0
     };
     let copy = code_of(include_str!("copied_example.rs"), "\n/// The copy above");
-    assert_eq!(copy, code_of(include_str!("../../examples/counter.rs"), "\n#[tokio::main]"));
+    assert_eq!(copy, code_of(include_str!("../examples/counter.rs"), "\n#[tokio::main]"));
 }
 
 /// A number below 128 is encoded as one byte.

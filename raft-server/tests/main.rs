@@ -1,16 +1,13 @@
-//! All integration tests, in one binary.
+//! The tests of the program, and of the example in the README.
 
 #[cfg(feature = "server")]
 mod bad_input;
-#[cfg(feature = "server")]
-mod client;
+mod copied_example;
 #[cfg(feature = "server")]
 mod etcd;
 #[cfg(feature = "server")]
-mod kv;
-mod node;
-#[cfg(feature = "server")]
 mod process;
+mod readme;
 #[cfg(feature = "server")]
 mod recorded;
 #[cfg(feature = "server")]

@@ -6,19 +6,21 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
+use raft_server_daemon::certificates::identity;
+use raft_server_daemon::certificates::trust::TrustFiles;
+use raft_server_daemon::config::Config;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::server;
+use raft_server_daemon::server::start_conditions;
+use raft_server_daemon::terminal::stderr::lines;
 use raft_storage::data_directory::wait_until_unlocked;
 
-use super::cert::TrustFiles;
 use super::check_files;
 use super::config_args::ConfigArgs;
-use crate::config::Config;
-use crate::exit::{Exit, Failure};
-use crate::stderr::lines;
-use crate::{identity, server, start_conditions};
 
 /// The configuration of this machine, or the files of several.
 #[derive(Args, Debug)]
-pub(super) struct CheckArgs {
+pub(crate) struct CheckArgs {
     /// Configurations to compare, or directories with node.toml and client.toml in them or one level below, as
     /// `init` writes them. The disk and the ports of this machine are not checked then
     #[arg(value_name = "PATH", conflicts_with = "config")]
@@ -28,7 +30,7 @@ pub(super) struct CheckArgs {
 }
 
 /// Checks one node or compares several. `variables` are those that have values for settings.
-pub(super) fn run(args: CheckArgs, variables: &[String]) -> Result<(), Failure> {
+pub(crate) fn run(args: CheckArgs, variables: &[String]) -> Result<(), Failure> {
     let verdict = if args.paths.is_empty() {
         check_node(args.of_one)?
     } else {

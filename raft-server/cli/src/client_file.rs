@@ -2,10 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
+use raft_server_daemon::config::saved_text;
 use raft_transport_quic::tls::TlsFiles;
 use serde::{Deserialize, Serialize};
-
-use crate::saved_text;
 
 /// Everything that a command needs to connect to a cluster. Paths in the file are relative to the
 /// directory of the file.

@@ -4,14 +4,15 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use raft_server_daemon::process::exit;
+use raft_server_daemon::process::exit::Failure;
+use raft_server_daemon::terminal::stderr::note;
 
 use super::completions::{self, CompletionsArgs};
 use super::manual_pages::{self, ManualPagesArgs};
 use super::{
     cert, check, config, dev, import, init, log, recover, serve, snapshot, variables, verbs,
 };
-use crate::exit::{self, Failure};
-use crate::stderr::note;
 
 /// A replicated key-value store on Raft.
 #[derive(Parser, Debug)]
@@ -59,7 +60,8 @@ enum Command {
 }
 
 /// Runs the command of this process's arguments.
-pub(crate) fn run() -> ExitCode {
+#[must_use]
+pub fn run() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().collect();
     let command = variables::without_empty(Cli::command());
     let parsed = command.clone().try_get_matches_from(&arguments).and_then(|matches| {

@@ -2,9 +2,9 @@
 
 use clap::{Args, Command};
 use clap_complete::Shell;
+use raft_server_daemon::process::exit::Failure;
 
 use super::output::print_text;
-use crate::exit::Failure;
 
 const EXAMPLES: &str = "\
 The Debian package installs these scripts. Without it:
@@ -15,13 +15,13 @@ The Debian package installs these scripts. Without it:
 /// The arguments of `completions`.
 #[derive(Args, Debug)]
 #[command(after_help = EXAMPLES)]
-pub(super) struct CompletionsArgs {
+pub(crate) struct CompletionsArgs {
     /// The shell that reads the script
     shell: Shell,
 }
 
 /// Prints the script for the command line of `program`.
-pub(super) fn run(args: &CompletionsArgs, mut program: Command) -> Result<(), Failure> {
+pub(crate) fn run(args: &CompletionsArgs, mut program: Command) -> Result<(), Failure> {
     let name = program.get_name().to_owned();
     // The generator panics if it cannot write, as to a pipe that is closed.
     let mut script = Vec::new();

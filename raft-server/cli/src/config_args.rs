@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
-
-use crate::config::{self, Config, Settings, Warning};
-use crate::exit::{Exit, Failure};
+use raft_server_daemon::config;
+use raft_server_daemon::config::{Config, Settings, Warning};
+use raft_server_daemon::process::exit::{Exit, Failure};
 
 /// The configuration file and the settings that override it.
 #[derive(Args, Debug)]
@@ -14,7 +14,7 @@ pub(crate) struct ConfigArgs {
     #[arg(long, short, value_name = "FILE", env = "RAFT_SERVER_CONFIG")]
     config: Option<PathBuf>,
     #[command(flatten)]
-    pub(super) settings: Settings,
+    pub(crate) settings: Settings,
 }
 
 impl ConfigArgs {

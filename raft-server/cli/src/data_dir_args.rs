@@ -3,14 +3,13 @@
 use std::path::PathBuf;
 
 use clap::Args;
-
-use crate::config;
-use crate::exit::{Exit, Failure};
+use raft_server_daemon::config;
+use raft_server_daemon::process::exit::{Exit, Failure};
 
 /// A data directory, named itself or by the configuration of its node.
 #[derive(Args, Debug)]
 #[group(required = true, multiple = true)]
-pub(super) struct DataDirArgs {
+pub(crate) struct DataDirArgs {
     /// Data directory of the node, which must not be running
     #[arg(long, value_name = "DIRECTORY", env = "RAFT_SERVER_DATA_DIR")]
     data_dir: Option<PathBuf>,
@@ -21,7 +20,7 @@ pub(super) struct DataDirArgs {
 
 impl DataDirArgs {
     /// The directory: `--data-dir`, or else that of the configuration file.
-    pub(super) fn resolve(&self) -> Result<PathBuf, Failure> {
+    pub(crate) fn resolve(&self) -> Result<PathBuf, Failure> {
         if let Some(data_dir) = &self.data_dir {
             return Ok(data_dir.clone());
         }

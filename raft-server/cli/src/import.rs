@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use raft_server_daemon::process::exit::Failure;
+use raft_server_daemon::server;
 use serde_json::json;
 
 use super::config_args::ConfigArgs;
 use super::output::{Format, print_json, print_text};
-use crate::exit::Failure;
-use crate::server;
 
 /// How a cluster is made.
 const HELP: &str = "\
@@ -17,7 +17,7 @@ same file, then start the nodes without --bootstrap.";
 
 #[derive(Args, Debug)]
 #[command(after_help = HELP)]
-pub(super) struct ImportArgs {
+pub(crate) struct ImportArgs {
     /// A file of `etcdctl snapshot save`, or member/snap/db of a stopped member of etcd 3.4 to 3.6
     file: PathBuf,
     /// Revisions to skip, the same number for each member: use 1000000000 if etcd was written to after the snapshot.
@@ -32,7 +32,7 @@ pub(super) struct ImportArgs {
 }
 
 /// Imports the file, and prints what the data directory holds.
-pub(super) fn run(args: ImportArgs) -> Result<(), Failure> {
+pub(crate) fn run(args: ImportArgs) -> Result<(), Failure> {
     let (config, _) = args.config.load()?;
     let summary = server::import(&config, &args.file, args.bump_revision)?;
     let revision = summary.revision.get().saturating_add(args.bump_revision);

@@ -12,7 +12,6 @@ mod data_dir_args;
 mod dev;
 mod import;
 mod init;
-mod lifetime;
 mod log;
 mod manual_pages;
 mod new_files;
@@ -24,5 +23,4 @@ mod sourced;
 mod variables;
 mod verbs;
 
-pub(crate) use cert::{Trust, TrustFiles};
-pub(crate) use command::run;
+pub use command::run;

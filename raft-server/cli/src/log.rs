@@ -4,18 +4,19 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use raft_core::BrokenMark;
+use raft_server_daemon::data::node_log;
+use raft_server_daemon::data::node_log::LogStoreKind;
+use raft_server_daemon::data::ownership::KeptOwner;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::server::{LOG_DIRECTORY, open_failure};
 use serde_json::{Value, json};
 
 use super::data_dir_args::DataDirArgs;
 use super::output::{Format, print_json, print_text};
-use crate::exit::{Exit, Failure};
-use crate::node_log::{self, LogStoreKind};
-use crate::ownership::KeptOwner;
-use crate::server::{LOG_DIRECTORY, open_failure};
 
 /// The commands on a log.
 #[derive(Subcommand, Debug)]
-pub(super) enum LogCommand {
+pub(crate) enum LogCommand {
     /// Show the identity, the extent and the broken mark of a log
     Status(LogArgs),
     /// Remove the broken mark from a log, after the cause of the failure is fixed
@@ -24,7 +25,7 @@ pub(super) enum LogCommand {
 
 /// The log to work on.
 #[derive(Args, Debug)]
-pub(super) struct LogArgs {
+pub(crate) struct LogArgs {
     #[command(flatten)]
     directory: DataDirArgs,
     /// Output format
@@ -42,7 +43,7 @@ impl LogArgs {
 }
 
 /// Runs a command on a log.
-pub(super) fn run(command: &LogCommand) -> Result<(), Failure> {
+pub(crate) fn run(command: &LogCommand) -> Result<(), Failure> {
     match command {
         LogCommand::Status(args) => status(args),
         LogCommand::MarkFixed(args) => mark_fixed(args),

@@ -7,9 +7,8 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Command};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
-
-use crate::exit::{Exit, Failure};
-use crate::stderr::lines;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::terminal::stderr::lines;
 
 const SOURCE: &str = concat!("raft-server ", env!("CARGO_PKG_VERSION"));
 const SEE_ALSO: &str = "raft-server(1). The packages have the manual in share/doc/raft-server, below /usr or \
@@ -17,13 +16,13 @@ const SEE_ALSO: &str = "raft-server(1). The packages have the manual in share/do
 
 /// The arguments of `manual-pages`.
 #[derive(Args, Debug)]
-pub(super) struct ManualPagesArgs {
+pub(crate) struct ManualPagesArgs {
     /// Where to write them, such as /usr/local/share/man/man1; earlier pages are replaced
     directory: PathBuf,
 }
 
 /// Writes the pages of `program` and of all its commands.
-pub(super) fn run(args: &ManualPagesArgs, program: Command) -> Result<(), Failure> {
+pub(crate) fn run(args: &ManualPagesArgs, program: Command) -> Result<(), Failure> {
     let mut program = program.disable_help_subcommand(true);
     program.build();
     let directory = args.directory.display();

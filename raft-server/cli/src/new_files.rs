@@ -5,21 +5,21 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 
-use crate::exit::{Exit, Failure};
+use raft_server_daemon::process::exit::{Exit, Failure};
 
 /// The mode of a file that everybody may read.
-pub(super) const PUBLIC: u32 = 0o644;
+pub(crate) const PUBLIC: u32 = 0o644;
 /// The mode of a private key.
-pub(super) const PRIVATE: u32 = 0o600;
+pub(crate) const PRIVATE: u32 = 0o600;
 /// The mode of a script.
-pub(super) const EXECUTABLE: u32 = 0o755;
+pub(crate) const EXECUTABLE: u32 = 0o755;
 
 /// Files that are written together, or not at all.
 #[derive(Default)]
-pub(super) struct NewFiles(Vec<(PathBuf, Vec<u8>, u32)>);
+pub(crate) struct NewFiles(Vec<(PathBuf, Vec<u8>, u32)>);
 
 impl NewFiles {
-    pub(super) fn add(&mut self, path: PathBuf, content: impl Into<Vec<u8>>, mode: u32) {
+    pub(crate) fn add(&mut self, path: PathBuf, content: impl Into<Vec<u8>>, mode: u32) {
         self.0.push((path, content.into(), mode));
     }
 
@@ -34,7 +34,7 @@ impl NewFiles {
     }
 
     /// Creates the files, and their directories with mode 0700. Fails if one of the files exists.
-    pub(super) fn write(&self) -> Result<(), Failure> {
+    pub(crate) fn write(&self) -> Result<(), Failure> {
         self.check_absent()?;
         let mut created = Vec::new();
         for (path, content, mode) in &self.0 {
@@ -91,7 +91,7 @@ fn sync_directory_of(path: &Path) -> io::Result<()> {
 
 /// Replaces a file atomically by one with the same owner and mode, or creates it. A symbolic link keeps leading
 /// to it.
-pub(super) fn replace(path: &Path, content: &str) -> Result<(), Failure> {
+pub(crate) fn replace(path: &Path, content: &str) -> Result<(), Failure> {
     let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let temporary = temporary_for(&target);
     let file =

@@ -1,19 +1,24 @@
 //! `raft-server serve`: runs one node in the foreground.
 
 use clap::Args;
+use raft_server_daemon::data::ownership::KeptOwner;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::process::signals::Signals;
+use raft_server_daemon::process::supervisor;
+use raft_server_daemon::server::start_conditions;
+use raft_server_daemon::{server, telemetry};
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 #[cfg(target_os = "linux")]
 use rustix::thread::disable_transparent_huge_pages;
 
 use super::config_args::ConfigArgs;
-use crate::exit::{Exit, Failure};
-use crate::ownership::KeptOwner;
-use crate::signals::Signals;
-use crate::{server, start_conditions, supervisor, telemetry};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::cli::serve";
 
 /// The arguments of `serve`.
 #[derive(Args, Debug)]
-pub(super) struct ServeArgs {
+pub(crate) struct ServeArgs {
     #[command(flatten)]
     config: ConfigArgs,
     /// Shut down when the parent process, which has this id, exits
@@ -22,24 +27,24 @@ pub(super) struct ServeArgs {
 }
 
 /// Runs a node until it stops or receives a signal.
-pub(super) fn run(args: ServeArgs) -> Result<(), Failure> {
+pub(crate) fn run(args: ServeArgs) -> Result<(), Failure> {
     if let Some(parent) = args.exit_with_parent {
         exit_with(parent)?;
     }
     let (config, warnings) = args.config.load()?;
     let log_level = telemetry::start(&config.log);
     for warning in &warnings {
-        tracing::warn!("{warning}");
+        tracing::warn!(target: TARGET, "{warning}");
     }
     // The allocator acquires and returns memory all the time. The kernel clears a huge page as a whole,
     // and every request of that thread waits meanwhile.
     #[cfg(target_os = "linux")]
     if let Err(error) = disable_transparent_huge_pages(true) {
-        tracing::debug!(%error, "huge pages remain enabled");
+        tracing::debug!(target: TARGET, %error, "huge pages remain enabled");
     }
     start_conditions::raise_open_files();
     if let Some(warning) = start_conditions::few_open_files() {
-        tracing::warn!("{warning}");
+        tracing::warn!(target: TARGET, "{warning}");
     }
     let (grace, data_dir) = (config.shutdown_grace, config.data_dir.clone());
     // Dropped after the stores are closed.

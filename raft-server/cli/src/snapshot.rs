@@ -5,19 +5,20 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
-use raft_server::kv::state_machine::CapturedSummary;
+use raft_server_daemon::process::exit::Failure;
+use raft_server_daemon::server;
+use raft_server_daemon::server::ClusterIdRule;
+use raft_server_daemon::terminal::progress::ShownSource;
+use raft_server_store::CapturedSummary;
 use serde_json::json;
 
 use super::config_args::ConfigArgs;
 use super::output::{Format, Printer, print_json, print_text, written};
 use super::verbs;
-use crate::exit::Failure;
-use crate::progress::ShownSource;
-use crate::server::{self, ClusterIdRule};
 
 /// The commands on snapshots.
 #[derive(Subcommand, Debug)]
-pub(super) enum SnapshotCommand {
+pub(crate) enum SnapshotCommand {
     /// Save the state of a running node to a file
     #[command(after_help = verbs::EXIT_CODES)]
     Save(Box<verbs::SaveArgs>),
@@ -34,7 +35,7 @@ Run it for each member of the new cluster, each with its own configuration and t
 same file, then start the nodes without --bootstrap.";
 
 #[derive(Args, Debug)]
-pub(super) struct StatusArgs {
+pub(crate) struct StatusArgs {
     /// The saved snapshot
     file: PathBuf,
     /// Output format
@@ -43,7 +44,7 @@ pub(super) struct StatusArgs {
 }
 
 #[derive(Args, Debug)]
-pub(super) struct RestoreArgs {
+pub(crate) struct RestoreArgs {
     /// The saved snapshot
     file: PathBuf,
     /// Give the new cluster the id of the saved one, whose nodes are all gone for good
@@ -61,7 +62,7 @@ pub(super) struct RestoreArgs {
 }
 
 /// Runs a command on snapshots.
-pub(super) fn run(command: SnapshotCommand) -> Result<ExitCode, Failure> {
+pub(crate) fn run(command: SnapshotCommand) -> Result<ExitCode, Failure> {
     match command {
         SnapshotCommand::Save(args) => return verbs::exit_code(verbs::save(*args)),
         SnapshotCommand::Status(args) => status(&args)?,

@@ -7,7 +7,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, Error};
 
 /// A command that ignores its variables with an empty value: an empty variable is one that is not set.
-pub(super) fn without_empty(command: Command) -> Command {
+pub(crate) fn without_empty(command: Command) -> Command {
     let is_empty = |arg: &Arg| {
         let value = arg.get_env().and_then(std::env::var_os);
         value.is_some_and(|value| value.is_empty())
@@ -18,7 +18,7 @@ pub(super) fn without_empty(command: Command) -> Command {
 }
 
 /// The variables that a command has values from.
-pub(super) fn in_effect(command: &Command, matches: &ArgMatches) -> Vec<String> {
+pub(crate) fn in_effect(command: &Command, matches: &ArgMatches) -> Vec<String> {
     let Some((name, inner)) = matches.subcommand() else { return Vec::new() };
     let Some(command) = command.find_subcommand(name) else { return Vec::new() };
     let is_used =
@@ -33,7 +33,7 @@ pub(super) fn in_effect(command: &Command, matches: &ArgMatches) -> Vec<String> 
 }
 
 /// The variable that has the invalid value of an error, if the value is not on the command line.
-pub(super) fn blamed(command: &Command, error: &Error, arguments: &[OsString]) -> Option<String> {
+pub(crate) fn blamed(command: &Command, error: &Error, arguments: &[OsString]) -> Option<String> {
     let Some(ContextValue::String(invalid)) = error.get(ContextKind::InvalidArg) else {
         return None;
     };

@@ -12,10 +12,10 @@ const ATTEMPT_DELAY_MAX: Duration = Duration::from_millis(100);
 
 /// An attempt at one address that did not succeed.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct FailedAttempt<E> {
-    pub(super) address: SocketAddr,
+pub(crate) struct FailedAttempt<E> {
+    pub(crate) address: SocketAddr,
     /// Why it failed; `None` if it was still running when the time expired.
-    pub(super) error: Option<E>,
+    pub(crate) error: Option<E>,
 }
 
 /// Tries the addresses in order until one attempt succeeds. The next attempt begins when one fails,
@@ -24,7 +24,7 @@ pub(super) struct FailedAttempt<E> {
 ///
 /// # Errors
 /// The failure of each address, in order, when all attempts have failed or `time` has expired.
-pub(super) async fn connect_to_any<T, E, F>(
+pub(crate) async fn connect_to_any<T, E, F>(
     addresses: &[SocketAddr],
     time: Duration,
     connect: impl Fn(SocketAddr) -> F,

@@ -1,12 +1,16 @@
 //! One call: attempts at one node after another, until one succeeds or the timeout expires.
 //!
-//! Of the [retries of a command](crate::kv#retries-of-a-command) this module owns all that cross the
+//! Of the [retries of a command](crate#retries-of-a-command) this module owns all that cross the
 //! connection: after a refusal, a lost response, or an outcome that the node could not learn.
 
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use raft_server_protocol::commands::SessionId;
+use raft_server_protocol::wire::{
+    Call, FrameError, Refusal, Reply, RequestBody, Response, ResponseBody,
+};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::debug;
 
@@ -17,12 +21,13 @@ use super::error::Error;
 use super::exchange::Exchange;
 use super::nodes::{NodeIndex, Nodes, Target};
 use super::progress::{Attempts, Progress, RetrySafety};
-use crate::kv::data::SessionId;
-use crate::kv::protocol::{Call, FrameError, Refusal, Reply, RequestBody, Response, ResponseBody};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::client::call";
 
 /// What all clones of a client share.
 #[derive(Debug)]
-pub(super) struct Caller {
+pub(crate) struct Caller {
     nodes: Nodes,
     timeout: Duration,
     disk_timeout: Duration,
@@ -33,9 +38,9 @@ pub(super) struct Caller {
 
 /// A session without a write in flight.
 #[derive(Debug)]
-pub(super) struct IdleSession {
-    pub(super) id: SessionId,
-    pub(super) last_serial: u64,
+pub(crate) struct IdleSession {
+    pub(crate) id: SessionId,
+    pub(crate) last_serial: u64,
 }
 
 /// How one attempt ended.
@@ -52,7 +57,7 @@ enum Attempt<R> {
 }
 
 impl Caller {
-    pub(super) fn new(config: ClientConfig) -> Result<Self, Error> {
+    pub(crate) fn new(config: ClientConfig) -> Result<Self, Error> {
         if config.endpoints.is_empty() {
             let reason = "no endpoint is set: set the client address of at least one node";
             return Err(Error::Config(reason.to_owned()));
@@ -69,35 +74,35 @@ impl Caller {
     }
 
     /// Closes every connection, and returns once the nodes were sent the closes.
-    pub(super) async fn close(&self) {
+    pub(crate) async fn close(&self) {
         self.nodes.close_and_send().await;
     }
 
-    pub(super) const fn nodes(&self) -> &Nodes {
+    pub(crate) const fn nodes(&self) -> &Nodes {
         &self.nodes
     }
 
-    pub(super) const fn retry(&self) -> Retry {
+    pub(crate) const fn retry(&self) -> Retry {
         self.retry
     }
 
     /// The deadline of a call that begins now.
-    pub(super) fn deadline(&self) -> Instant {
+    pub(crate) fn deadline(&self) -> Instant {
         Instant::now() + self.timeout
     }
 
     /// The time limit of a request that waits for the disk of a node.
-    pub(super) const fn disk_timeout(&self) -> Duration {
+    pub(crate) const fn disk_timeout(&self) -> Duration {
         self.disk_timeout
     }
 
     /// Whether no node can be reached, and another attempt would fail in the same way.
-    pub(super) fn cannot_connect(&self) -> bool {
+    pub(crate) fn cannot_connect(&self) -> bool {
         self.nodes.permanent_failures().is_some()
     }
 
     /// Calls the leader.
-    pub(super) async fn call_leader(
+    pub(crate) async fn call_leader(
         &self,
         body: RequestBody,
         retry_safety: RetrySafety,
@@ -107,14 +112,14 @@ impl Caller {
     }
 
     /// Calls any node.
-    pub(super) async fn call_any(&self, body: RequestBody) -> Result<ResponseBody, Error> {
+    pub(crate) async fn call_any(&self, body: RequestBody) -> Result<ResponseBody, Error> {
         let deadline = self.deadline();
         let called = self.call(Target::AnyNode, body, RetrySafety::Idempotent, deadline).await;
         called.map(|(response, _)| response)
     }
 
     /// Calls one node, without a retry.
-    pub(super) async fn call_at(
+    pub(crate) async fn call_at(
         &self,
         address: &str,
         body: RequestBody,
@@ -124,7 +129,7 @@ impl Caller {
 
     /// As [`Self::call_at`], for a request that waits for the disk of the node. The loss of the connection reports a
     /// node that does not run.
-    pub(super) async fn call_disk_at(
+    pub(crate) async fn call_disk_at(
         &self,
         address: &str,
         body: RequestBody,
@@ -133,7 +138,7 @@ impl Caller {
     }
 
     /// As [`Self::call_at`], on a stream of its own.
-    pub(super) async fn reply_at(&self, address: &str, call: &Call) -> Result<Reply, Error> {
+    pub(crate) async fn reply_at(&self, address: &str, call: &Call) -> Result<Reply, Error> {
         let (reply, _) = self.exchange_at(address, call, self.timeout).await?;
         if let Reply::Invalid(reason) = reply {
             return Err(Error::Invalid { reason });
@@ -189,16 +194,16 @@ impl Caller {
         }
     }
 
-    pub(super) fn take_session(&self) -> Option<IdleSession> {
+    pub(crate) fn take_session(&self) -> Option<IdleSession> {
         self.idle_sessions.lock().unwrap_or_else(PoisonError::into_inner).pop()
     }
 
-    pub(super) fn return_session(&self, session: IdleSession) {
+    pub(crate) fn return_session(&self, session: IdleSession) {
         self.idle_sessions.lock().unwrap_or_else(PoisonError::into_inner).push(session);
     }
 
     /// Calls one node after another until one responds or the time is over.
-    pub(super) async fn call<E: Exchange>(
+    pub(crate) async fn call<E: Exchange>(
         &self,
         target: Target,
         body: E,
@@ -217,7 +222,7 @@ impl Caller {
                     }
                 }
                 Attempt::NotSent(reason) => {
-                    debug!(address = self.nodes.address(node), reason, "request not sent");
+                    debug!(target: TARGET, address = self.nodes.address(node), reason, "request not sent");
                     self.nodes.avoid(node);
                     if let Some(reason) = self.nodes.permanent_failures() {
                         return Err(progress.error(Error::Unavailable { reason }));
@@ -225,7 +230,7 @@ impl Caller {
                     progress.failed(reason);
                 }
                 Attempt::Lost(reason) => {
-                    debug!(address = self.nodes.address(node), reason, "response lost");
+                    debug!(target: TARGET, address = self.nodes.address(node), reason, "response lost");
                     self.nodes.avoid(node);
                     progress.lost(reason)?;
                 }

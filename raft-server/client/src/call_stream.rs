@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use quinn::RecvStream;
-
-use super::connection::{NodeConnection, RequestError};
-use crate::kv::protocol::{
+use raft_server_protocol::wire::{
     CALL_MARK, Call, FrameReader, REQUEST_BYTES_MAX, Reply, read_message, write_frame_within,
 };
 
+use super::connection::{NodeConnection, RequestError};
+
 /// The replies of a call. The node ends the call when this is dropped.
 #[derive(Debug)]
-pub(super) struct CallStream {
+pub(crate) struct CallStream {
     connection: Arc<NodeConnection>,
     receive: RecvStream,
     reader: FrameReader,
@@ -19,7 +19,7 @@ pub(super) struct CallStream {
 
 impl CallStream {
     /// Sends a call and waits for its first reply.
-    pub(super) async fn open(
+    pub(crate) async fn open(
         connection: &Arc<NodeConnection>,
         call: &Call,
     ) -> Result<(Reply, Self), RequestError> {
@@ -51,12 +51,12 @@ impl CallStream {
         Ok((reply, stream))
     }
 
-    pub(super) const fn connection(&self) -> &Arc<NodeConnection> {
+    pub(crate) const fn connection(&self) -> &Arc<NodeConnection> {
         &self.connection
     }
 
     /// The next reply, or why there is none. Loses nothing if it is dropped.
-    pub(super) async fn next(&mut self) -> Result<Reply, String> {
+    pub(crate) async fn next(&mut self) -> Result<Reply, String> {
         let invalid = |error| format!("invalid data from the node: {error}");
         loop {
             if let Some(frame) = self.reader.next_frame().map_err(invalid)? {

@@ -69,7 +69,7 @@ impl ClientConfig {
     }
 
     /// The time limit of a request that waits for the disk of a node.
-    pub(super) fn disk_time_max(&self) -> Duration {
+    pub(crate) fn disk_time_max(&self) -> Duration {
         let default = if self.timeout == TIMEOUT { DISK_TIMEOUT } else { self.timeout };
         self.disk_timeout.unwrap_or(default)
     }

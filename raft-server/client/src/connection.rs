@@ -6,14 +6,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use quinn::{RecvStream, SendStream};
+use raft_server_protocol::wire::{
+    Extensions, FrameError, FrameReader, REQUEST_BYTES_MAX, Request, RequestBody, Response,
+    ServerHello, read_message, write_frame_within,
+};
 use rustc_hash::FxHashMap;
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
 use super::reported_members::ReportedMembers;
-use crate::kv::protocol::{
-    Extensions, FrameError, FrameReader, REQUEST_BYTES_MAX, Request, RequestBody, Response,
-    ServerHello, read_message, write_frame_within,
-};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::client::connection";
 
 /// How many chunks one read takes from the stream.
 const READ_CHUNKS_MAX: usize = 32;
@@ -22,7 +25,7 @@ const IN_FLIGHT_MAX_OF_MANY: u32 = 32;
 
 /// Why a request has no response.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum RequestError {
+pub(crate) enum RequestError {
     /// It was not sent: a retry at another node is safe.
     NotSent(String),
     /// The connection was lost after the request may have been sent.
@@ -33,7 +36,7 @@ pub(super) enum RequestError {
 
 /// A connection after the hello exchange, with its tasks.
 #[derive(Debug)]
-pub(super) struct NodeConnection {
+pub(crate) struct NodeConnection {
     connection: quinn::Connection,
     server_hello: ServerHello,
     extensions: Extensions,
@@ -65,7 +68,7 @@ struct State {
 impl NodeConnection {
     /// Starts to send requests on a connection after the hello exchange. `reader` contains the bytes that
     /// followed the hello of the node.
-    pub(super) fn start(
+    pub(crate) fn start(
         connection: quinn::Connection,
         (server_hello, extensions): (ServerHello, Extensions),
         (send, receive): (SendStream, RecvStream),
@@ -90,29 +93,29 @@ impl NodeConnection {
     }
 
     /// Whether the connection is usable.
-    pub(super) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.state().lost.is_none()
     }
 
     /// Whether the connection is usable and the node responds.
-    pub(super) fn is_responsive(&self) -> bool {
+    pub(crate) fn is_responsive(&self) -> bool {
         self.is_open() && !*self.silent.borrow()
     }
 
     /// Returns when the node is silent, at once if it is.
-    pub(super) async fn silent(&self) {
+    pub(crate) async fn silent(&self) {
         // The sender exists as long as the connection.
         let _ = self.silent.subscribe().wait_for(|silent| *silent).await;
     }
 
     /// Returns when the node is not silent, or the connection is lost.
-    pub(super) async fn responsive(&self) {
+    pub(crate) async fn responsive(&self) {
         let _ = self.silent.subscribe().wait_for(|silent| !silent).await;
     }
 
     /// Marks the node as silent, or as not silent. Has no effect once the connection is lost: nothing would end
     /// that silence, and requests would wait for it.
-    pub(super) fn set_silent(&self, silent: bool) {
+    pub(crate) fn set_silent(&self, silent: bool) {
         let state = self.state();
         let silent = silent && state.lost.is_none();
         self.silent.send_if_modified(|now| std::mem::replace(now, silent) != silent);
@@ -121,37 +124,37 @@ impl NodeConnection {
 
     /// Whether the node has many clients. They must not all connect to another one at the same time:
     /// handshakes cost a node much more than requests.
-    pub(super) const fn is_one_of_many(&self) -> bool {
+    pub(crate) const fn is_one_of_many(&self) -> bool {
         self.server_hello.in_flight_max == IN_FLIGHT_MAX_OF_MANY
     }
 
     /// The QUIC connection.
-    pub(super) const fn quic(&self) -> &quinn::Connection {
+    pub(crate) const fn quic(&self) -> &quinn::Connection {
         &self.connection
     }
 
     /// What the node has reported since its hello.
-    pub(super) const fn members(&self) -> &ReportedMembers {
+    pub(crate) const fn members(&self) -> &ReportedMembers {
         &self.members
     }
 
     /// A number that rises with what is received.
-    pub(super) fn received(&self) -> u64 {
+    pub(crate) fn received(&self) -> u64 {
         self.received.load(Ordering::Relaxed)
     }
 
-    pub(super) fn record_received(&self) {
+    pub(crate) fn record_received(&self) {
         self.received.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Whether a response is due.
-    pub(super) fn is_waiting(&self) -> bool {
+    pub(crate) fn is_waiting(&self) -> bool {
         let state = self.state();
         !state.waiting.is_empty() || state.replies_due > 0
     }
 
     /// Counts as a response that is due, until the result is dropped.
-    pub(super) fn expect_reply(&self) -> DueReply<'_> {
+    pub(crate) fn expect_reply(&self) -> DueReply<'_> {
         self.state().replies_due += 1;
         self.busy.notify_one();
         DueReply(self)
@@ -159,28 +162,28 @@ impl NodeConnection {
 
     /// Waits until no other call is being written. A node reads a call only once it has space for it, so one that
     /// waits for space must not use up the window of one that has it.
-    pub(super) async fn begin_call(&self) -> tokio::sync::MutexGuard<'_, ()> {
+    pub(crate) async fn begin_call(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.writing_call.lock().await
     }
 
     /// What the node supports in addition to its version.
-    pub(super) const fn extensions(&self) -> Extensions {
+    pub(crate) const fn extensions(&self) -> Extensions {
         self.extensions
     }
 
     /// Returns when a request is sent, or the connection is lost.
-    pub(super) async fn busy(&self) {
+    pub(crate) async fn busy(&self) {
         self.busy.notified().await;
     }
 
     /// The hello of the node.
-    pub(super) const fn server_hello(&self) -> &ServerHello {
+    pub(crate) const fn server_hello(&self) -> &ServerHello {
         &self.server_hello
     }
 
     /// Sends a request and waits for its response. If the future is dropped, the response is
     /// discarded; the request may still take effect.
-    pub(super) async fn request(&self, body: RequestBody) -> Result<Response, RequestError> {
+    pub(crate) async fn request(&self, body: RequestBody) -> Result<Response, RequestError> {
         let Ok(_permit) = self.in_flight.acquire().await else {
             return Err(RequestError::NotSent(self.loss_reason()));
         };
@@ -194,7 +197,7 @@ impl NodeConnection {
     }
 
     /// Closes the connection; the responses to requests in flight are lost.
-    pub(super) fn close(&self, reason: &str) {
+    pub(crate) fn close(&self, reason: &str) {
         self.lose(reason.to_owned());
         self.connection.close(0_u32.into(), reason.as_bytes());
     }
@@ -234,12 +237,12 @@ impl NodeConnection {
     }
 
     /// Ends the requests in flight and sends no further ones.
-    pub(super) fn lose(&self, reason: String) {
+    pub(crate) fn lose(&self, reason: String) {
         let waiting = {
             let mut state = self.state();
             if state.lost.is_none() {
                 let address = self.connection.remote_address();
-                tracing::debug!(%address, reason, "connection lost");
+                tracing::debug!(target: TARGET, %address, reason, "connection lost");
                 state.lost = Some(reason);
             }
             std::mem::take(&mut state.waiting)
@@ -274,7 +277,7 @@ impl Drop for PendingResponse<'_> {
 }
 
 /// A reply on the stream of a call that is due.
-pub(super) struct DueReply<'a>(&'a NodeConnection);
+pub(crate) struct DueReply<'a>(&'a NodeConnection);
 
 impl Drop for DueReply<'_> {
     fn drop(&mut self) {

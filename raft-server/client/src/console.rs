@@ -1,9 +1,10 @@
 //! Calls about the process of one node.
 
+use raft_server_protocol::wire::{Call, LogLevelChange, LogLevelReport, Reply};
+
 use super::error::Error;
 use super::exchange::other_reply;
 use super::handle::Client;
-use crate::kv::protocol::{Call, LogLevelChange, LogLevelReport, Reply};
 
 impl Client {
     /// The figures of the node at an address that `raft-server top` shows, as a JSON document. Later releases

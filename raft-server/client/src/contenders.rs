@@ -6,12 +6,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft_server_protocol::commands::{
+    KeyRange, KeyValue, Projection, RangeRequest, Revision, StoreRefusal,
+};
+use raft_server_protocol::wire::{Consistency, EventKind, LeaseId, WatchRequest};
 use tokio::time::sleep;
 
 use super::error::Error;
 use super::handle::{Client, Revisioned};
-use crate::kv::data::{KeyRange, KeyValue, Projection, RangeRequest, Revision, StoreRefusal};
-use crate::kv::protocol::{Consistency, EventKind, LeaseId, WatchRequest};
 
 /// The pause before a call is repeated that no node has served.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -43,7 +45,7 @@ impl Client {
     }
 
     /// All contenders at one revision, the first one first.
-    pub(super) async fn contenders(
+    pub(crate) async fn contenders(
         &self,
         name: &[u8],
         projection: Projection,
@@ -65,14 +67,14 @@ impl Client {
     }
 
     /// Waits until a key is deleted after a revision.
-    pub(super) async fn deleted(&self, key: &Bytes, after: Revision) -> Result<(), Error> {
+    pub(crate) async fn deleted(&self, key: &Bytes, after: Revision) -> Result<(), Error> {
         let mut watch = self.watch(after_revision(KeyRange::Key(key.clone()), after)).await?;
         while watch.next().await?.iter().all(|event| event.kind == EventKind::Put) {}
         Ok(())
     }
 
     /// The result of an attempt; `None`, after a pause, if the next one may succeed.
-    pub(super) async fn if_possible<T>(
+    pub(crate) async fn if_possible<T>(
         &self,
         result: Result<T, Error>,
     ) -> Result<Option<T>, Error> {
@@ -122,12 +124,12 @@ impl Observer {
 }
 
 /// All keys that begin with `/` would be its contenders.
-pub(super) fn check_name(name: &[u8]) -> Result<(), Error> {
+pub(crate) fn check_name(name: &[u8]) -> Result<(), Error> {
     let reason = "the name of the lock or election is empty".to_owned();
     if name.is_empty() { Err(Error::Invalid { reason }) } else { Ok(()) }
 }
 
-pub(super) fn key_of(name: &[u8], LeaseId(lease): LeaseId) -> Bytes {
+pub(crate) fn key_of(name: &[u8], LeaseId(lease): LeaseId) -> Bytes {
     [name, format!("/{lease:x}").as_bytes()].concat().into()
 }
 

@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::{ConnectError, Connection, ConnectionError, IdleTimeout, TransportConfig};
+use raft_server_protocol::wire::{
+    ClientHello, Extensions, FrameReader, SUPPORTED_VERSIONS, ServerHello, negotiate,
+    read_extensible, write_frame,
+};
 use raft_transport_quic::tls::{self, Protocol, SERVER_NAME, TlsIdentity};
 use raft_transport_quic::{CloseCode, Names, PortWatch, UdpNetwork, mtu_discovery};
 use tokio::sync::watch;
@@ -16,10 +20,6 @@ use super::connection::NodeConnection;
 use super::error::Error;
 use super::local_ports::{CLOSED, LocalPorts};
 use super::{liveness, members_watch};
-use crate::kv::protocol::{
-    ClientHello, Extensions, FrameReader, SUPPORTED_VERSIONS, ServerHello, negotiate,
-    read_extensible, write_frame,
-};
 
 /// How long a connection may receive nothing before QUIC closes it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -31,23 +31,23 @@ const INITIAL_RTT: Duration = Duration::from_millis(50);
 
 /// Why there is no connection to a node.
 #[derive(Clone, Debug)]
-pub(super) struct DialError {
+pub(crate) struct DialError {
     /// The failure, with the address.
-    pub(super) reason: String,
+    pub(crate) reason: String,
     /// Whether another attempt would fail in the same way.
-    pub(super) permanent: bool,
+    pub(crate) permanent: bool,
 }
 
 impl DialError {
     /// The runtime shut down during the attempt.
-    pub(super) fn interrupted() -> Self {
+    pub(crate) fn interrupted() -> Self {
         Self { reason: "the attempt to connect was interrupted".to_owned(), permanent: false }
     }
 }
 
 /// Establishes connections with the certificate of the client.
 #[derive(Debug)]
-pub(super) struct Dialler {
+pub(crate) struct Dialler {
     network: UdpNetwork,
     client: quinn::ClientConfig,
     tls: TlsIdentity,
@@ -61,7 +61,7 @@ pub(super) struct Dialler {
 }
 
 impl Dialler {
-    pub(super) fn new(config: &ClientConfig) -> Result<Self, Error> {
+    pub(crate) fn new(config: &ClientConfig) -> Result<Self, Error> {
         let mut client = tls::client_config(&config.tls, Protocol::Client)?;
         let mut transport = TransportConfig::default();
         let idle = IdleTimeout::try_from(IDLE_TIMEOUT).map_err(|e| Error::Config(e.to_string()))?;
@@ -90,7 +90,7 @@ impl Dialler {
 
     /// Connects to the node at one of the addresses that `address` resolves to, checks that it
     /// belongs to the cluster, and exchanges hellos.
-    pub(super) async fn dial(&self, address: &str) -> Result<Arc<NodeConnection>, DialError> {
+    pub(crate) async fn dial(&self, address: &str) -> Result<Arc<NodeConnection>, DialError> {
         let deadline = Instant::now() + self.dial_timeout;
         let resolved = self.names.resolve(address, deadline).await.map_err(|reason| DialError {
             reason: format!("{address}: {reason}"),
@@ -179,21 +179,21 @@ impl Dialler {
     }
 
     /// Notifies the requests that wait for a connection.
-    pub(super) fn notify_connected(&self) {
+    pub(crate) fn notify_connected(&self) {
         self.connected.send_replace(());
     }
 
     /// Changes once a new connection is ready for use.
-    pub(super) fn connected(&self) -> watch::Receiver<()> {
+    pub(crate) fn connected(&self) -> watch::Receiver<()> {
         self.connected.subscribe()
     }
 
     /// Closes all connections and begins no further ones.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.ports.close();
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.ports.is_closed()
     }
 }
@@ -208,7 +208,7 @@ async fn close_when_refused(connection: Arc<NodeConnection>, tls: TlsIdentity) {
 }
 
 /// The error text for a node that does not respond.
-pub(super) fn no_response(address: &str) -> String {
+pub(crate) fn no_response(address: &str) -> String {
     format!(
         "{address} does not respond (UDP): is the node running, and is this its client address?"
     )
@@ -284,10 +284,10 @@ pub(super) mod tests {
 
     use quinn::Endpoint;
     use raft_core::{ClusterId, NodeId};
+    use raft_server_protocol::certificates::{Authority, Validity};
     use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
 
     use super::*;
-    use crate::certificates::{Authority, Validity};
 
     const CLUSTER: ClusterId = ClusterId(0xc1);
 
@@ -345,7 +345,7 @@ pub(super) mod tests {
     }
 
     /// The port of a node, and a dialler with the certificate of a client.
-    pub(in crate::kv::client) fn node_and_dialler() -> (Endpoint, Dialler) {
+    pub(crate) fn node_and_dialler() -> (Endpoint, Dialler) {
         let authority = Authority::new("the tests").unwrap();
         let node = issue(&authority, &PeerIdentity::Node { cluster: CLUSTER, node: NodeId(1) });
         let name = "tester".to_owned();
@@ -357,7 +357,7 @@ pub(super) mod tests {
     }
 
     /// Accepts one connection and responds to its hello. The node reports its own address.
-    pub(in crate::kv::client) async fn accept_one(endpoint: Endpoint) -> Connection {
+    pub(crate) async fn accept_one(endpoint: Endpoint) -> Connection {
         let address = endpoint.local_addr().unwrap().to_string();
         let connection = endpoint.accept().await.unwrap().await.unwrap();
         let (mut send, _receive) = connection.accept_bi().await.unwrap();

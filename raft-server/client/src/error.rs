@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use raft_core::LogIndex;
+use raft_server_protocol::commands::StoreRefusal;
+use raft_server_protocol::space::NoSpace;
+use raft_server_protocol::wire::LeaseId;
 use raft_transport_quic::tls::TlsError;
-
-use crate::kv::data::StoreRefusal;
-use crate::kv::protocol::LeaseId;
-use crate::space::NoSpace;
 
 /// Why a call failed, and whether the write was applied: after [`Error::Unknown`] it may have been
 /// or may yet be; after [`Error::Failed`] it is committed; after [`Error::OutputNotKept`] it was

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_server_protocol::wire::{Call, Refusal, Reply, RequestBody, Response, ResponseBody};
 use tracing::debug;
 
 use super::call_stream::CallStream;
@@ -10,10 +11,12 @@ use super::connection::{NodeConnection, RequestError};
 use super::error::Error;
 use super::nodes::{NodeIndex, Nodes, Target};
 use super::progress::Progress;
-use crate::kv::protocol::{Call, Refusal, Reply, RequestBody, Response, ResponseBody};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::client::exchange";
 
 /// What each attempt of a call sends.
-pub(super) trait Exchange: Send + Sync {
+pub(crate) trait Exchange: Send + Sync {
     /// What a node sends back.
     type Received: Send;
     /// What the call returns.
@@ -94,7 +97,7 @@ impl Exchange for Call {
 }
 
 /// The error for a reply other than the one that a call requires.
-pub(super) fn other_reply(reply: &Reply) -> Error {
+pub(crate) fn other_reply(reply: &Reply) -> Error {
     if let Reply::NoSuchLease(lease) = reply {
         return Error::NoSuchLease(*lease);
     }
@@ -144,7 +147,7 @@ fn on_refusal(
     refusal: Refusal,
     progress: &mut Progress,
 ) -> Result<(), Error> {
-    debug!(address = nodes.address(node), %refusal, "request refused");
+    debug!(target: TARGET, address = nodes.address(node), %refusal, "request refused");
     let reason = refusal.to_string();
     match refusal {
         Refusal::NotLeader { leader } => {

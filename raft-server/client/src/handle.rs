@@ -5,6 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{LogIndex, NodeId};
+use raft_server_protocol::commands::{
+    Command, DeleteRange, Deleted, KeyRange, KeyValue, Op, Outcome, Output, Put, QueryResult,
+    QueryResultBody, RangeRequest, RangeResult, Revision, Txn, TxnResult,
+};
+use raft_server_protocol::wire::{
+    Consistency, ExplanationReport, MemberChange, MemberReport, MembershipReport, RequestBody,
+    ResponseBody, StatusReport,
+};
 
 use super::call::Caller;
 use super::config::{ClientConfig, Retry};
@@ -14,21 +22,13 @@ use super::outputs::{mismatch, output, unexpected};
 use super::progress::RetrySafety;
 use super::snapshots::SnapshotDownload;
 use super::{session, snapshots};
-use crate::kv::data::{
-    Command, DeleteRange, Deleted, KeyRange, KeyValue, Op, Outcome, Output, Put, QueryResult,
-    QueryResultBody, RangeRequest, RangeResult, Revision, Txn, TxnResult,
-};
-use crate::kv::protocol::{
-    Consistency, ExplanationReport, MemberChange, MemberReport, MembershipReport, RequestBody,
-    ResponseBody, StatusReport,
-};
 
 /// A client of one cluster. Clones share connections and sessions; a clone is cheap.
 ///
 /// A write whose future is dropped may still be applied, as after [`Error::Unknown`].
 #[derive(Clone, Debug)]
 pub struct Client {
-    pub(super) caller: Arc<Caller>,
+    pub(crate) caller: Arc<Caller>,
 }
 
 /// A result, and the revision of the store that it belongs to.
@@ -156,7 +156,7 @@ impl Client {
     }
 
     /// As [`Client::range`], but fails as [`Error::Busy`] at once.
-    pub(super) async fn range_turn(
+    pub(crate) async fn range_turn(
         &self,
         request: RangeRequest,
         consistency: Consistency,
@@ -321,7 +321,7 @@ impl Client {
     }
 
     /// Sends a command, in a session if it writes and the configuration requires it.
-    pub(super) async fn command(&self, op: Op) -> Result<Output, Error> {
+    pub(crate) async fn command(&self, op: Op) -> Result<Output, Error> {
         let output = match self.caller.retry() {
             Retry::ExactlyOnce if op.writes() => session::command(&self.caller, op).await?,
             Retry::ExactlyOnce | Retry::WhenSafe => {

@@ -2,18 +2,18 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use raft_server_protocol::commands::{KeyValue, Revision};
+use raft_server_protocol::wire::Event;
 use tokio::sync::Notify;
 
 use super::error::Error;
-use crate::kv::data::{KeyValue, Revision};
-use crate::kv::protocol::Event;
 
 /// The events that wait for the program. Beyond this the watch leaves its node, and continues when they are taken.
 const WAITING_BYTES_MAX: usize = 4 << 20;
 
 /// What the task of a watch passes to the program.
 #[derive(Debug, Default)]
-pub(super) struct Inbox {
+pub(crate) struct Inbox {
     state: Mutex<State>,
     filled: Notify,
     emptied: Notify,
@@ -32,7 +32,7 @@ struct State {
 
 impl Inbox {
     /// Adds all events before a revision. Returns whether there is room for more.
-    pub(super) fn push(&self, mut events: Vec<Event>, next: Revision) -> bool {
+    pub(crate) fn push(&self, mut events: Vec<Event>, next: Revision) -> bool {
         let size = |kv: &KeyValue| kv.key.len() + kv.value.len();
         let bytes =
             |it: &Event| size_of::<Event>() + size(&it.kv) + it.prev_kv.as_ref().map_or(0, size);
@@ -46,13 +46,13 @@ impl Inbox {
         state.bytes < WAITING_BYTES_MAX
     }
 
-    pub(super) fn fail(&self, error: Error) {
+    pub(crate) fn fail(&self, error: Error) {
         self.state().error = Some(error);
         self.filled.notify_one();
     }
 
     /// Waits until the program has taken everything.
-    pub(super) async fn taken(&self) {
+    pub(crate) async fn taken(&self) {
         let is_empty =
             |state: MutexGuard<'_, State>| state.events.is_empty() && state.error.is_none();
         while !is_empty(self.state()) {
@@ -61,7 +61,7 @@ impl Inbox {
     }
 
     /// Waits for events or an error. Loses nothing if it is dropped.
-    pub(super) async fn next(&self) -> Result<Vec<Event>, Error> {
+    pub(crate) async fn next(&self) -> Result<Vec<Event>, Error> {
         loop {
             if let Some(taken) = self.take() {
                 self.emptied.notify_one();
@@ -72,7 +72,7 @@ impl Inbox {
     }
 
     /// The first revision whose events were not taken.
-    pub(super) fn next_revision(&self) -> Revision {
+    pub(crate) fn next_revision(&self) -> Revision {
         let state = self.state();
         state.events.first().map_or(state.next, |event| event.kv.mod_revision)
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use raft_server_protocol::wire::{Call, LeaseId};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -9,7 +10,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::error::{Error, Loss};
 use super::handle::Client;
 use super::leases::Lease;
-use crate::kv::protocol::{Call, LeaseId};
 
 /// The least time from one attempt of a renewal to the next.
 const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(100);

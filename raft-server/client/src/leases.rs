@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use raft_server_protocol::commands::{KeyValue, Put};
+use raft_server_protocol::wire::{Call, LeaseId, Reply};
 use tokio::time::Instant;
 
 use super::error::Error;
@@ -10,8 +12,6 @@ use super::handle::{Client, Revisioned};
 use super::moment::Moment;
 use super::nodes::Target;
 use super::progress::{Attempts, RetrySafety};
-use crate::kv::data::{KeyValue, Put};
-use crate::kv::protocol::{Call, LeaseId, Reply};
 
 /// A lease that was granted or renewed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -21,7 +21,7 @@ pub struct Lease {
     /// How long it lasts without a renewal.
     pub time_to_live: Duration,
     /// When the call began. The cluster counts from a later moment.
-    pub(super) since: Moment,
+    pub(crate) since: Moment,
 }
 
 impl Client {
@@ -88,7 +88,7 @@ impl Client {
         self.attach(put, lease, RetrySafety::Unsafe).await
     }
 
-    pub(super) async fn attach(
+    pub(crate) async fn attach(
         &self,
         put: Put,
         lease: LeaseId,
@@ -99,7 +99,7 @@ impl Client {
         Ok(Revisioned { revision, value: prev_kv })
     }
 
-    pub(super) async fn lease(&self, call: Call, deadline: Instant) -> Result<Lease, Error> {
+    pub(crate) async fn lease(&self, call: Call, deadline: Instant) -> Result<Lease, Error> {
         let since = Moment::now();
         let called = self.caller.call(Target::Leader, call, RetrySafety::Idempotent, deadline);
         let ((reply, ..), _) = called.await?;

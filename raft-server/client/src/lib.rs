@@ -4,6 +4,34 @@
 //! shares one connection per node among all its clones and callers. It retries where that is safe:
 //! always after a refusal; after a lost response only if the request was a read or belongs to a
 //! session, in which the cluster applies it once. Otherwise the call returns [`Error::Unknown`].
+//!
+//! This crate has neither the node nor RocksDB. The types of requests and results are in [`protocol`].
+//!
+//! ```no_run
+//! use raft_server_client::protocol::commands::Put;
+//! use raft_server_client::{Client, ClientConfig};
+//! use raft_transport_quic::tls::{TlsFiles, TlsIdentity};
+//!
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let files =
+//!     TlsFiles { ca: "ca.pem".into(), certificate: "web.pem".into(), key: "web.key".into() };
+//! let config = ClientConfig::new(vec!["node1:7101".to_owned()], TlsIdentity::load(&files)?);
+//! let client = Client::new(config)?;
+//! client.put(Put { key: "greeting".into(), value: "hello".into(), prev_kv: false }).await?;
+//! println!("{:?}", client.get("greeting".into()).await?.value);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Retries of a command
+//!
+//! Each kind of retry has one owner. An owner that gives up reports to the one in the next row.
+//!
+//! | what failed | owner | what it repeats | applied once because of |
+//! | --- | --- | --- | --- |
+//! | a message between follower and leader | the follower in `raft-core` | the message, to the same leader | the number of the message |
+//! | the leader, before the outcome is known | the native port of the node | the proposal, at the same node | a session of the client or of the node |
+//! | the node or the connection; or the node refuses | this client | the request, at any node | the session of the client; a refused command has no effect |
 
 mod addresses;
 mod call;
@@ -43,5 +71,6 @@ pub use handle::{Client, Read, Revisioned};
 pub use keep_alive::KeepAlive;
 pub use leases::Lease;
 pub use lock::Lock;
+pub use raft_server_protocol as protocol;
 pub use snapshots::SnapshotDownload;
 pub use watch::Watch;

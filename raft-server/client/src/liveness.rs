@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use quinn::{RecvStream, SendStream};
+use raft_server_protocol::wire::{REQUEST_BYTES_MAX, Request, RequestBody, write_frame_within};
 use raft_transport_quic::PortWatch;
 use tokio::time::{Instant, timeout};
 
 use super::connection::NodeConnection;
-use crate::kv::protocol::{REQUEST_BYTES_MAX, Request, RequestBody, write_frame_within};
 
 /// The request id of pings. They are the only requests on their stream.
 const PING_ID: u64 = 0;
@@ -31,7 +31,7 @@ const LOST_INTERVALS_OF_MANY: RangeInclusive<u32> = 40..=60;
 /// connection if that lasts several times as long, or if the port of the node is closed: QUIC detects that only
 /// after its longer idle timeout. A node that is only slow responds to pings. One that has paused responds
 /// late, and its connection is as good as before.
-pub(super) async fn watch(
+pub(crate) async fn watch(
     connection: Arc<NodeConnection>,
     port: PortWatch,
     silence_timeout: Duration,

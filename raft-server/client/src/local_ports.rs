@@ -8,11 +8,11 @@ use quinn::Endpoint;
 use raft_transport_quic::{CloseCode, UdpNetwork};
 
 /// Why a connection ends with its client.
-pub(super) const CLOSED: &str = "the client is closed";
+pub(crate) const CLOSED: &str = "the client is closed";
 
 /// The local UDP ports of a client: one for each address family, opened when it is first needed.
 #[derive(Debug)]
-pub(super) struct LocalPorts {
+pub(crate) struct LocalPorts {
     network: UdpNetwork,
     state: Mutex<State>,
 }
@@ -25,7 +25,7 @@ struct State {
 }
 
 impl LocalPorts {
-    pub(super) fn new(network: &UdpNetwork) -> Self {
+    pub(crate) fn new(network: &UdpNetwork) -> Self {
         Self { network: network.clone(), state: Mutex::default() }
     }
 
@@ -33,7 +33,7 @@ impl LocalPorts {
     ///
     /// # Errors
     /// When it cannot be opened.
-    pub(super) fn to(&self, remote: SocketAddr) -> io::Result<Option<Endpoint>> {
+    pub(crate) fn to(&self, remote: SocketAddr) -> io::Result<Option<Endpoint>> {
         let mut state = self.state();
         if state.is_closed {
             return Ok(None);
@@ -50,7 +50,7 @@ impl LocalPorts {
     }
 
     /// Closes all connections, those that are being established included.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         let mut state = self.state();
         state.is_closed = true;
         for port in [&state.v4, &state.v6].into_iter().flatten() {
@@ -58,7 +58,7 @@ impl LocalPorts {
         }
     }
 
-    pub(super) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.state().is_closed
     }
 

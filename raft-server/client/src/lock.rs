@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft_server_protocol::commands::{Compare, Expected, Projection, Put, Relation, Revision};
+use raft_server_protocol::wire::LeaseId;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -12,8 +14,6 @@ use super::handle::{Client, Revisioned};
 use super::keep_alive::KeepAlive;
 use super::leases::Lease;
 use super::progress::RetrySafety;
-use crate::kv::data::{Compare, Expected, Projection, Put, Relation, Revision};
-use crate::kv::protocol::LeaseId;
 
 /// A lock that is held, or the leadership of an election. It has a lease of its own.
 ///

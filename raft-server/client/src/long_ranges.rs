@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use raft_server_protocol::commands::{
+    DeleteRange, Deleted, KeyRange, KeyValue, Op, Outcome, Output, Projection, RangeRequest,
+    RangeResult, Revision, StoreRefusal, Txn, TxnOp, TxnOpResult,
+};
+use raft_server_protocol::wire::Consistency;
 use tokio::time::{Instant, sleep};
 
 use super::error::Error;
 use super::handle::{Client, Read, Revisioned};
 use super::outputs::mismatch;
-use crate::kv::data::{
-    DeleteRange, Deleted, KeyRange, KeyValue, Op, Outcome, Output, Projection, RangeRequest,
-    RangeResult, Revision, StoreRefusal, Txn, TxnOp, TxnOpResult,
-};
-use crate::kv::protocol::Consistency;
 
 /// How often a read begins again because its revision was compacted.
 const RESTARTS_MAX: u32 = 5;

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_server_protocol::wire::{MemberReport, RequestBody, ResponseBody};
 use tokio::time::{Instant, timeout};
 
 use super::connection::NodeConnection;
 use super::reported_members::MemberAddresses;
-use crate::kv::protocol::{MemberReport, RequestBody, ResponseBody};
 
 /// The time between two requests for the members, on average.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -21,7 +21,7 @@ const CHANGE_TIME: Duration = Duration::from_secs(60);
 const FEWER_REQUESTS: u32 = 6;
 
 /// Requests the members from time to time until the connection is lost.
-pub(super) async fn watch(connection: Arc<NodeConnection>) {
+pub(crate) async fn watch(connection: Arc<NodeConnection>) {
     let mut known = connection.server_hello().members.clone();
     let mut changed = None::<Instant>;
     loop {

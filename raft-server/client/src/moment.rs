@@ -6,18 +6,18 @@ use tokio::time::Instant;
 
 /// Timers do not run while the machine is suspended, but leases expire meanwhile.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Moment {
+pub(crate) struct Moment {
     instant: Instant,
     suspended: Duration,
 }
 
 impl Moment {
-    pub(super) fn now() -> Self {
+    pub(crate) fn now() -> Self {
         Self { instant: Instant::now(), suspended: suspended() }
     }
 
     /// How long it takes from now until the moment has this age.
-    pub(super) fn until_age(self, age: Duration) -> Duration {
+    pub(crate) fn until_age(self, age: Duration) -> Duration {
         // The two clocks are not read at once, and that must not count.
         let suspended = Some(suspended().saturating_sub(self.suspended));
         let suspended =

@@ -6,12 +6,16 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use raft_core::NodeId;
-use tokio::sync::watch::{self, error::SendError};
+use tokio::sync::watch::error::SendError;
+use tokio::sync::watch::{self};
 use tokio::time::Instant;
 
 use super::connection::NodeConnection;
 use super::dial::{DialError, Dialler};
 use super::local_ports::CLOSED;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::client::node_entry";
 
 /// How long other nodes are preferred to a node that failed, at first and at most. `AVOID_MIN` is
 /// also the least interval between two attempts to connect to a node.
@@ -20,21 +24,21 @@ const AVOID_MAX: Duration = Duration::from_secs(2);
 
 /// A node, or an address at which one is expected.
 #[derive(Debug)]
-pub(super) struct NodeEntry {
-    pub(super) address: String,
+pub(crate) struct NodeEntry {
+    pub(crate) address: String,
     /// The other one of two addresses that members report, since the node has moved.
     other: Option<OtherAddress>,
     /// Whether the address is one of the configuration. Such an entry keeps it.
-    pub(super) is_endpoint: bool,
-    pub(super) node: Option<NodeId>,
-    pub(super) connection: ConnectionState,
-    pub(super) failures: u32,
-    pub(super) avoid_until: Option<Instant>,
+    pub(crate) is_endpoint: bool,
+    pub(crate) node: Option<NodeId>,
+    pub(crate) connection: ConnectionState,
+    pub(crate) failures: u32,
+    pub(crate) avoid_until: Option<Instant>,
     /// When the latest attempt to connect began.
-    pub(super) dialled_at: Option<Instant>,
+    pub(crate) dialled_at: Option<Instant>,
     /// When a connection is to be established that no request waits for.
-    pub(super) dial_at: Option<Instant>,
-    pub(super) permanent_failure: Option<String>,
+    pub(crate) dial_at: Option<Instant>,
+    pub(crate) permanent_failure: Option<String>,
 }
 
 #[derive(Debug)]
@@ -44,17 +48,17 @@ struct OtherAddress {
 }
 
 #[derive(Debug)]
-pub(super) enum ConnectionState {
+pub(crate) enum ConnectionState {
     Disconnected,
     Connecting(watch::Receiver<Option<Dialled>>),
     Connected(Arc<NodeConnection>),
 }
 
-pub(super) type Dialled = Result<Arc<NodeConnection>, DialError>;
+pub(crate) type Dialled = Result<Arc<NodeConnection>, DialError>;
 
 impl NodeEntry {
     /// An address of the configuration.
-    pub(super) const fn endpoint(address: String) -> Self {
+    pub(crate) const fn endpoint(address: String) -> Self {
         Self {
             address,
             other: None,
@@ -70,25 +74,25 @@ impl NodeEntry {
     }
 
     /// A node at the address that a member reports.
-    pub(super) fn member(node: NodeId, address: String) -> Self {
+    pub(crate) fn member(node: NodeId, address: String) -> Self {
         Self { is_endpoint: false, node: Some(node), ..Self::endpoint(address) }
     }
 
     /// Whether this is the entry for a node that is reported at an address. Another node may have taken the
     /// earlier address of one that has moved.
-    pub(super) fn may_reach(&self, node: NodeId, address: &str) -> bool {
+    pub(crate) fn may_reach(&self, node: NodeId, address: &str) -> bool {
         let is_other = |other: &OtherAddress| other.address == address;
         self.address == address
             || (self.node == Some(node) && self.other.as_ref().is_some_and(is_other))
     }
 
     /// Whether a connection of this entry goes to that address for certain.
-    pub(super) fn is_only_at(&self, address: &str) -> bool {
+    pub(crate) fn is_only_at(&self, address: &str) -> bool {
         self.address == address && self.other.is_none()
     }
 
     /// Records that a member reports another address. A connection to the earlier one stays.
-    pub(super) fn moved_to(&mut self, address: String) {
+    pub(crate) fn moved_to(&mut self, address: String) {
         if matches!(self.connection, ConnectionState::Connecting(_)) {
             // If the attempt in progress fails, the next one is at the new address.
             self.other = Some(OtherAddress { address, permanent_failure: None });
@@ -105,7 +109,7 @@ impl NodeEntry {
     }
 
     /// Begins an attempt to connect. The receiver holds the result once the attempt has ended.
-    pub(super) fn dial(
+    pub(crate) fn dial(
         &mut self,
         dialler: &Arc<Dialler>,
         now: Instant,
@@ -113,14 +117,16 @@ impl NodeEntry {
         let (done, dialling) = watch::channel(None);
         let (dialler, address) = (Arc::clone(dialler), self.address.clone());
         tokio::spawn(async move {
-            tracing::debug!(address, "connecting");
+            tracing::debug!(target: TARGET, address, "connecting");
             let dialled = tokio::select! {
                 dialled = dialler.dial(&address) => dialled,
                 () = done.closed() => return,
             };
             match &dialled {
-                Ok(_) => tracing::debug!(address, "connected"),
-                Err(error) => tracing::debug!(address, reason = error.reason, "not connected"),
+                Ok(_) => tracing::debug!(target: TARGET, address, "connected"),
+                Err(error) => {
+                    tracing::debug!(target: TARGET, address, reason = error.reason, "not connected")
+                }
             }
             // Without a receiver the client is dropped, and the tasks of the connection would keep
             // it open.
@@ -138,7 +144,7 @@ impl NodeEntry {
     }
 
     /// Records a new connection.
-    pub(super) fn connected(&mut self, connection: Arc<NodeConnection>) {
+    pub(crate) fn connected(&mut self, connection: Arc<NodeConnection>) {
         let hello = connection.server_hello();
         self.node = Some(hello.node);
         if hello.members.iter().any(|(node, at)| *node == hello.node && *at == self.address) {
@@ -151,7 +157,7 @@ impl NodeEntry {
 
     /// Records that an attempt to connect did not succeed. The next one is at the other address, if there is one.
     /// The failure is permanent if those at both addresses are.
-    pub(super) fn not_connected(&mut self, error: DialError, now: Instant) {
+    pub(crate) fn not_connected(&mut self, error: DialError, now: Instant) {
         self.connection = ConnectionState::Disconnected;
         let failure = error.permanent.then_some(error.reason);
         if let Some(other) = &mut self.other {
@@ -166,7 +172,7 @@ impl NodeEntry {
 
     /// Ends the requests on the connection, which is closed with the local port. The future, if there is a
     /// connection or an attempt, ends once the node was sent the close.
-    pub(super) fn close_with_port(&self) -> Option<BoxFuture<'static, ()>> {
+    pub(crate) fn close_with_port(&self) -> Option<BoxFuture<'static, ()>> {
         // The task of a connection sends the close before it reports the end.
         match &self.connection {
             ConnectionState::Connected(connection) => {
@@ -188,7 +194,7 @@ impl NodeEntry {
     }
 
     /// Whether there is a connection whose node responds.
-    pub(super) fn is_connected(&self) -> bool {
+    pub(crate) fn is_connected(&self) -> bool {
         match &self.connection {
             ConnectionState::Connected(connection) => connection.is_responsive(),
             ConnectionState::Connecting(_) | ConnectionState::Disconnected => false,
@@ -196,7 +202,7 @@ impl NodeEntry {
     }
 
     /// Whether there is neither a connection nor an attempt in progress.
-    pub(super) fn is_disconnected(&self) -> bool {
+    pub(crate) fn is_disconnected(&self) -> bool {
         match &self.connection {
             ConnectionState::Connected(connection) => !connection.is_open(),
             ConnectionState::Connecting(_) => false,
@@ -206,13 +212,13 @@ impl NodeEntry {
 
     /// Whether there is no connection, no attempt in progress, and none has begun within
     /// [`AVOID_MIN`].
-    pub(super) fn may_dial(&self, now: Instant) -> bool {
+    pub(crate) fn may_dial(&self, now: Instant) -> bool {
         self.is_disconnected()
             && self.dialled_at.is_none_or(|at| now.duration_since(at) >= AVOID_MIN)
     }
 
     /// Records a failure. A failure that several callers observe counts once.
-    pub(super) fn failed(&mut self, now: Instant) {
+    pub(crate) fn failed(&mut self, now: Instant) {
         if self.is_avoided(now) {
             return;
         }
@@ -221,11 +227,11 @@ impl NodeEntry {
         self.avoid_until = Some(now + wait.mul_f64(0.75 + fastrand::f64() / 2.0));
     }
 
-    pub(super) fn is_avoided(&self, now: Instant) -> bool {
+    pub(crate) fn is_avoided(&self, now: Instant) -> bool {
         self.avoid_until.is_some_and(|until| now < until)
     }
 
-    pub(super) const fn succeeded(&mut self) {
+    pub(crate) const fn succeeded(&mut self) {
         self.failures = 0;
         self.avoid_until = None;
     }

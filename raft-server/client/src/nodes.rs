@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raft_core::NodeId;
+use raft_server_protocol::wire::LeaderHint;
 use tokio::time::{Instant, timeout};
 
 use super::connection::NodeConnection;
 use super::dial::{DialError, Dialler};
 use super::local_ports::CLOSED;
 use super::node_entry::{ConnectionState, Dialled, NodeEntry};
-use crate::kv::protocol::LeaderHint;
 
 /// The most nodes in the list; hints beyond that are ignored.
 const NODES_MAX: usize = 128;
@@ -26,11 +26,11 @@ const CLOSE_TIME_MAX: Duration = Duration::from_millis(100);
 
 /// The index of a node in the list.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct NodeIndex(usize);
+pub(crate) struct NodeIndex(usize);
 
 /// The nodes that can serve a request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Target {
+pub(crate) enum Target {
     /// The leader; other nodes respond with a hint.
     Leader,
     /// Any node.
@@ -39,7 +39,7 @@ pub(super) enum Target {
 
 /// The nodes of the cluster.
 #[derive(Debug)]
-pub(super) struct Nodes {
+pub(crate) struct Nodes {
     dialler: Arc<Dialler>,
     state: Mutex<State>,
 }
@@ -57,7 +57,7 @@ struct State {
 
 impl Nodes {
     /// `timeout` is that of a request.
-    pub(super) fn new(dialler: Dialler, addresses: &[String], timeout: Duration) -> Self {
+    pub(crate) fn new(dialler: Dialler, addresses: &[String], timeout: Duration) -> Self {
         let mut entries: Vec<NodeEntry> = Vec::new();
         for address in addresses {
             if entries.iter().all(|other| other.address != *address) {
@@ -73,7 +73,7 @@ impl Nodes {
     /// The node for the next attempt: the leader if it is known, else a node that has not failed
     /// recently, preferably a connected one, so that a request does not wait for a node that is
     /// down.
-    pub(super) fn pick(&self, target: Target) -> NodeIndex {
+    pub(crate) fn pick(&self, target: Target) -> NodeIndex {
         let mut state = self.updated_state();
         if target == Target::Leader
             && let Some(leader) = state.leader
@@ -97,12 +97,12 @@ impl Nodes {
     }
 
     /// The address of a node.
-    pub(super) fn address(&self, index: NodeIndex) -> String {
+    pub(crate) fn address(&self, index: NodeIndex) -> String {
         self.state().entries[index.0].address.clone()
     }
 
     /// The index of the node at an address; adds it to the list if it is new.
-    pub(super) fn index_of(&self, address: &str) -> NodeIndex {
+    pub(crate) fn index_of(&self, address: &str) -> NodeIndex {
         let mut state = self.state();
         let found = state.entries.iter().position(|entry| entry.is_only_at(address));
         NodeIndex(found.unwrap_or_else(|| {
@@ -112,7 +112,7 @@ impl Nodes {
     }
 
     /// The connection to a node, if there is one.
-    pub(super) fn established(&self, index: NodeIndex) -> Option<Arc<NodeConnection>> {
+    pub(crate) fn established(&self, index: NodeIndex) -> Option<Arc<NodeConnection>> {
         match &self.updated_state().entries[index.0].connection {
             ConnectionState::Connected(connection) if connection.is_open() => {
                 Some(Arc::clone(connection))
@@ -125,7 +125,7 @@ impl Nodes {
 
     /// The connection to a node, new if need be. If the future is dropped, the attempt to connect
     /// continues for the next caller.
-    pub(super) async fn connection(&self, index: NodeIndex) -> Dialled {
+    pub(crate) async fn connection(&self, index: NodeIndex) -> Dialled {
         let mut dialling = {
             let now = Instant::now();
             let mut state = self.updated_state();
@@ -152,7 +152,7 @@ impl Nodes {
     /// the next request goes there. But only if a connection to it is established, which happens in
     /// the background otherwise: no request waits for a node that this client may be unable to
     /// reach.
-    pub(super) fn completed(&self, index: NodeIndex, other_leader: Option<&LeaderHint>) {
+    pub(crate) fn completed(&self, index: NodeIndex, other_leader: Option<&LeaderHint>) {
         let mut state = self.updated_state();
         state.entries[index.0].succeeded();
         let Some(hint) = other_leader else {
@@ -173,7 +173,7 @@ impl Nodes {
     }
 
     /// Records a response.
-    pub(super) fn responded(&self, index: NodeIndex) {
+    pub(crate) fn responded(&self, index: NodeIndex) {
         self.state().entries[index.0].succeeded();
     }
 
@@ -184,7 +184,7 @@ impl Nodes {
     /// node that has failed before and has been restarted. A request is therefore sent to a node
     /// that has failed only after a connection to it is established in the background: no request
     /// waits for it while other nodes respond.
-    pub(super) fn redirected(&self, index: NodeIndex, hint: Option<&LeaderHint>) -> bool {
+    pub(crate) fn redirected(&self, index: NodeIndex, hint: Option<&LeaderHint>) -> bool {
         let now = Instant::now();
         let mut state = self.updated_state();
         state.entries[index.0].succeeded();
@@ -209,7 +209,7 @@ impl Nodes {
     }
 
     /// Records that the node does not respond or cannot serve: others are preferred for a while.
-    pub(super) fn avoid(&self, index: NodeIndex) {
+    pub(crate) fn avoid(&self, index: NodeIndex) {
         let now = Instant::now();
         let mut state = self.updated_state();
         state.deselect(index.0);
@@ -217,7 +217,7 @@ impl Nodes {
     }
 
     /// Whether there is another node, and if so, whether a connection to one is established.
-    pub(super) fn other_than(&self, index: NodeIndex) -> Option<bool> {
+    pub(crate) fn other_than(&self, index: NodeIndex) -> Option<bool> {
         let state = self.updated_state();
         let own = &state.entries[index.0];
         let is_other = |(other, entry): &(usize, &NodeEntry)| {
@@ -228,7 +228,7 @@ impl Nodes {
     }
 
     /// Returns when the condition holds, which is checked at once and after each new connection.
-    pub(super) async fn wait_until(&self, is_met: impl Fn() -> bool + Send) {
+    pub(crate) async fn wait_until(&self, is_met: impl Fn() -> bool + Send) {
         let mut connected = self.dialler.connected();
         while !is_met() {
             // The sender exists as long as the dialler.
@@ -238,7 +238,7 @@ impl Nodes {
 
     /// How long a request waits before a connection is established for it: many clients may have lost theirs
     /// at the same time.
-    pub(super) fn pause_before_dial(&self) -> Duration {
+    pub(crate) fn pause_before_dial(&self) -> Duration {
         if self.state().is_one_of_many {
             SPREAD_OF_CONNECTS.mul_f64(fastrand::f64())
         } else {
@@ -247,7 +247,7 @@ impl Nodes {
     }
 
     /// The reasons why no node can be reached, if the failure of every node is permanent.
-    pub(super) fn permanent_failures(&self) -> Option<String> {
+    pub(crate) fn permanent_failures(&self) -> Option<String> {
         if self.dialler.is_closed() {
             return Some(CLOSED.to_owned());
         }
@@ -258,7 +258,7 @@ impl Nodes {
     }
 
     /// Closes every connection.
-    pub(super) fn close(&self) {
+    pub(crate) fn close(&self) {
         for entry in &self.updated_state().entries {
             if let ConnectionState::Connected(connection) = &entry.connection {
                 connection.close(CLOSED);
@@ -268,7 +268,7 @@ impl Nodes {
 
     /// Closes every connection, those that are being established included, and returns once the nodes were
     /// sent the closes. No further connection is established.
-    pub(super) async fn close_and_send(&self) {
+    pub(crate) async fn close_and_send(&self) {
         let ends: Vec<_> = {
             let state = self.updated_state();
             state.entries.iter().filter_map(NodeEntry::close_with_port).collect()

@@ -13,7 +13,7 @@ const REDIRECTS_MAX: u32 = 3;
 
 /// Whether a request may be sent again after its response was lost.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum RetrySafety {
+pub(crate) enum RetrySafety {
     /// Yes: it is a read, or a command that may be applied twice.
     Idempotent,
     /// Yes. It is a read that continues with the next request after it was refused as busy, which ends the call.
@@ -27,7 +27,7 @@ pub(super) enum RetrySafety {
 
 /// Whether an earlier attempt of the call may be in the log.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Attempts {
+pub(crate) enum Attempts {
     /// Only the attempt that received the response.
     Single,
     /// An earlier attempt as well: its response was lost.
@@ -35,7 +35,7 @@ pub(super) enum Attempts {
 }
 
 /// The state of a call between its attempts.
-pub(super) struct Progress {
+pub(crate) struct Progress {
     retry_safety: RetrySafety,
     attempts: Attempts,
     redirects: u32,
@@ -49,7 +49,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(retry_safety: RetrySafety) -> Self {
+    pub(crate) fn new(retry_safety: RetrySafety) -> Self {
         Self {
             retry_safety,
             attempts: Attempts::Single,
@@ -62,27 +62,27 @@ impl Progress {
         }
     }
 
-    pub(super) const fn attempts(&self) -> Attempts {
+    pub(crate) const fn attempts(&self) -> Attempts {
         self.attempts
     }
 
     /// Whether the request may be sent again although its response is lost.
-    pub(super) fn may_repeat(&self) -> bool {
+    pub(crate) fn may_repeat(&self) -> bool {
         self.retry_safety != RetrySafety::Unsafe
     }
 
     /// Whether the call establishes a connection for the first time.
-    pub(super) const fn is_first_connection(&mut self) -> bool {
+    pub(crate) const fn is_first_connection(&mut self) -> bool {
         !std::mem::replace(&mut self.has_connected, true)
     }
 
     /// The pause before the next attempt.
-    pub(super) fn take_pause(&mut self) -> Duration {
+    pub(crate) fn take_pause(&mut self) -> Duration {
         self.pause.take().unwrap_or_default()
     }
 
     /// The attempt failed and has no effect: another one follows after a pause.
-    pub(super) fn failed(&mut self, reason: String) {
+    pub(crate) fn failed(&mut self, reason: String) {
         self.reason = reason;
         self.busy = None;
         let pause = PAUSE_MIN.saturating_mul(1 << self.pauses.min(8)).min(PAUSE_MAX);
@@ -94,7 +94,7 @@ impl Progress {
     ///
     /// # Errors
     /// [`Error::Busy`] if the caller continues by itself.
-    pub(super) fn failed_busy(
+    pub(crate) fn failed_busy(
         &mut self,
         reason: String,
         retry_after: Duration,
@@ -110,7 +110,7 @@ impl Progress {
 
     /// As [`Self::failed`], but the next node is known: no pause follows unless there were many
     /// redirects.
-    pub(super) fn redirected(&mut self, reason: String) {
+    pub(crate) fn redirected(&mut self, reason: String) {
         self.failed(reason);
         self.redirects += 1;
         if self.redirects <= REDIRECTS_MAX {
@@ -123,7 +123,7 @@ impl Progress {
     ///
     /// # Errors
     /// [`Error::Unknown`] if the request must not be sent again.
-    pub(super) fn lost(&mut self, reason: String) -> Result<(), Error> {
+    pub(crate) fn lost(&mut self, reason: String) -> Result<(), Error> {
         if self.retry_safety == RetrySafety::Unsafe {
             return Err(Error::Unknown { reason });
         }
@@ -133,7 +133,7 @@ impl Progress {
     }
 
     /// The error of a call whose timeout expired.
-    pub(super) fn timed_out(&self) -> Error {
+    pub(crate) fn timed_out(&self) -> Error {
         let reason = self.reason.clone();
         self.error(match self.busy {
             Some(retry_after) => Error::Busy { reason, retry_after },
@@ -143,7 +143,7 @@ impl Progress {
 
     /// The error of a call whose last attempt was refused or not sent. That attempt is not in the
     /// log; an earlier one whose response was lost may be.
-    pub(super) fn error(&self, last: Error) -> Error {
+    pub(crate) fn error(&self, last: Error) -> Error {
         match (self.retry_safety, self.attempts) {
             (RetrySafety::Deduplicated, Attempts::Repeated) => Error::Unknown {
                 reason: format!("the response to an earlier attempt was lost, and then: {last}"),

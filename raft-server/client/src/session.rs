@@ -4,17 +4,17 @@
 //! concurrent writes and assigns one to each write. A write whose session was evicted while it was idle
 //! becomes a new command of a new session; [`Caller`] makes the attempts of each command.
 
+use raft_server_protocol::commands::{Command, Op, Outcome, Output, SessionSerial};
+use raft_server_protocol::wire::RequestBody;
 use tokio::time::Instant;
 
 use super::call::{Caller, IdleSession};
 use super::error::Error;
 use super::outputs::{mismatch, output};
 use super::progress::{Attempts, RetrySafety};
-use crate::kv::data::{Command, Op, Outcome, Output, SessionSerial};
-use crate::kv::protocol::RequestBody;
 
 /// Applies an operation once.
-pub(super) async fn command(caller: &Caller, op: Op) -> Result<Output, Error> {
+pub(crate) async fn command(caller: &Caller, op: Op) -> Result<Output, Error> {
     let deadline = caller.deadline();
     let taken = caller.take_session();
     let was_idle = taken.is_some();

@@ -1,14 +1,14 @@
 //! The settings of the cluster.
 
 use raft_core::LogIndex;
+use raft_server_protocol::commands::{Op, Outcome, SessionLimitChange, SessionLimits};
+use raft_server_protocol::settings::SettingChange;
+use raft_server_protocol::wire::{RequestBody, ResponseBody, SettingsReport};
 
 use super::error::Error;
 use super::handle::Client;
 use super::outputs::{mismatch, unexpected};
 use super::progress::RetrySafety;
-use crate::kv::data::{Op, Outcome, SessionLimitChange, SessionLimits};
-use crate::kv::protocol::{RequestBody, ResponseBody, SettingsReport};
-use crate::kv::settings::SettingChange;
 
 impl Client {
     /// The settings that the cluster can replicate, with their values in force at one node: any

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{LogId, LogIndex, Membership};
+use raft_server_protocol::wire::{RequestBody, ResponseBody, SnapshotRequest, SnapshotResponse};
 use tokio::time::{Instant, sleep};
 
 use super::call::Caller;
 use super::error::Error;
 use super::outputs::unexpected;
-use crate::kv::protocol::{RequestBody, ResponseBody, SnapshotRequest, SnapshotResponse};
 
 /// How long a node keeps a captured state for the next request.
 const KEPT_TIME: Duration = Duration::from_secs(30);
@@ -33,7 +33,7 @@ pub struct SnapshotDownload {
 
 impl SnapshotDownload {
     /// Captures the state of the node at an endpoint.
-    pub(super) async fn begin(caller: Arc<Caller>, endpoint: &str) -> Result<Self, Error> {
+    pub(crate) async fn begin(caller: Arc<Caller>, endpoint: &str) -> Result<Self, Error> {
         let response = request(&caller, endpoint, SnapshotRequest::Begin).await?;
         let response = checked(endpoint, response)?;
         let SnapshotResponse::Begun { id, last, membership, size_estimate } = response else {
@@ -111,7 +111,7 @@ impl SnapshotDownload {
 }
 
 /// Compacts the log of the node at an endpoint. Returns the index of its first entry.
-pub(super) async fn compact_log(caller: &Caller, endpoint: &str) -> Result<LogIndex, Error> {
+pub(crate) async fn compact_log(caller: &Caller, endpoint: &str) -> Result<LogIndex, Error> {
     let response = request(caller, endpoint, SnapshotRequest::CompactLog).await?;
     let response = checked(endpoint, response)?;
     let SnapshotResponse::Compacted { first_index } = response else {

@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_server_protocol::commands::StoreRefusal;
+use raft_server_protocol::wire::{Call, Reply, WatchRequest};
 use tokio::time::{sleep, timeout};
 use tracing::debug;
 
@@ -16,29 +18,30 @@ use super::exchange::other_reply;
 use super::inbox::Inbox;
 use super::nodes::{NodeIndex, Target};
 use super::progress::RetrySafety;
-use crate::kv::data::StoreRefusal;
-use crate::kv::protocol::{Call, Reply, WatchRequest};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::client::watch_task";
 
 /// A node reports the progress of a watch every second. After this time it has to show that it runs.
 const QUIET_TIME_MAX: Duration = Duration::from_millis(1500);
 /// The longest pause before a watch begins again. All watches of a node end together.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
 
-pub(super) struct WatchTask {
-    pub(super) caller: Arc<Caller>,
+pub(crate) struct WatchTask {
+    pub(crate) caller: Arc<Caller>,
     /// Begins with the first revision that was not passed to the inbox.
-    pub(super) request: WatchRequest,
-    pub(super) inbox: Arc<Inbox>,
+    pub(crate) request: WatchRequest,
+    pub(crate) inbox: Arc<Inbox>,
 }
 
 /// The watch at one node.
-pub(super) struct Open {
+pub(crate) struct Open {
     node: NodeIndex,
     stream: CallStream,
 }
 
 impl WatchTask {
-    pub(super) async fn begin(&mut self) -> Result<Open, Error> {
+    pub(crate) async fn begin(&mut self) -> Result<Open, Error> {
         let (call, deadline) = (Call::Watch(self.request.clone()), self.caller.deadline());
         let called = self.caller.call(Target::AnyNode, call, RetrySafety::Idempotent, deadline);
         let ((reply, stream, node), _) = called.await?;
@@ -49,7 +52,7 @@ impl WatchTask {
     }
 
     /// Never ends: after an error that lasts, each call of the program leads to another attempt, and to that error.
-    pub(super) async fn run(mut self, first: Open) {
+    pub(crate) async fn run(mut self, first: Open) {
         let mut ended = self.follow(first).await;
         loop {
             if let Err(error) = ended {
@@ -85,7 +88,7 @@ impl WatchTask {
                     }
                 }
                 Reply::Unavailable(reason) | Reply::Unknown(reason) => {
-                    debug!(reason, "a watch is interrupted");
+                    debug!(target: TARGET, reason, "a watch is interrupted");
                     self.caller.nodes().avoid(open.node);
                     return Ok(());
                 }

@@ -3,16 +3,15 @@
 use std::time::Duration;
 
 use raft_core::{ClusterId, NodeId};
-use raft_server::kv::client::{Error, Retry};
-use raft_server::kv::protocol::{
+use raft_server_client::{Error, Retry};
+use raft_server_fixtures::fake_node::put_output;
+use raft_server_fixtures::setup::{Setup, WAIT_MAX, put, range, range_result, with_node, within};
+use raft_server_fixtures::tls::CLUSTER;
+use raft_server_protocol::commands::{Op, Revision};
+use raft_server_protocol::wire::{
     Refusal, Request, RequestBody, ResponseBody, SUPPORTED_VERSIONS, ServerHello,
 };
-use raft_server::kv::state_machine::{Op, Revision};
 use raft_transport_quic::VersionRange;
-
-use super::fake_node::put_output;
-use super::setup::{Setup, WAIT_MAX, put, range, range_result, with_node, within};
-use super::tls::CLUSTER;
 
 fn key_of(request: &Request) -> String {
     match &request.body {

@@ -1,9 +1,8 @@
 //! How a client ends.
 
 use quinn::ConnectionError;
-use raft_server::kv::client::{Error, Retry};
-
-use super::setup::{Setup, put, within};
+use raft_server_client::{Error, Retry};
+use raft_server_fixtures::setup::{Setup, put, within};
 
 /// A short program ends right after that, and with it everything that could still be sent.
 #[tokio::test]

@@ -3,13 +3,12 @@
 use std::time::{Duration, Instant};
 
 use raft_core::NodeId;
-use raft_server::kv::client::Retry;
-use raft_server::kv::protocol::{LeaderHint, Refusal};
-use raft_server::kv::state_machine::Revision;
-
-use super::fake_node::FakeNode;
-use super::setup::{WAIT_MAX, client, put, range, range_result, with_node};
-use super::tls::Issuer;
+use raft_server_client::Retry;
+use raft_server_fixtures::fake_node::FakeNode;
+use raft_server_fixtures::setup::{WAIT_MAX, client, put, range, range_result, with_node};
+use raft_server_fixtures::tls::Issuer;
+use raft_server_protocol::commands::Revision;
+use raft_server_protocol::wire::{LeaderHint, Refusal};
 
 /// The leader need not be among the endpoints: the hint contains its address.
 #[tokio::test]

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use raft_server::kv::client::{Error, Retry};
-use raft_server::kv::protocol::{Refusal, Request, RequestBody, ResponseBody};
-use raft_server::kv::state_machine::{
+use raft_server_client::{Error, Retry};
+use raft_server_fixtures::setup::{Setup, put, with_node};
+use raft_server_protocol::commands::{
     Outcome, Output, Revision, SessionId, SessionSerial, StoreRefusal,
 };
-use raft_server::space::NoSpace;
-
-use super::setup::{Setup, put, with_node};
+use raft_server_protocol::space::NoSpace;
+use raft_server_protocol::wire::{Refusal, Request, RequestBody, ResponseBody};
 
 fn invalid() -> Refusal {
     Refusal::Invalid { reason: "too long".to_owned() }

@@ -25,6 +25,9 @@ use super::snapshots::SnapshotOptions;
 use super::start::{StartTransport, Starter};
 use super::threads::worker::EndTime;
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::builder";
+
 /// How long a proposal or a read may take by default, and how long a shutdown waits for the ports.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 const SHUTDOWN_TIME_MAX: Duration = Duration::from_secs(5);
@@ -286,7 +289,7 @@ impl NodeBuilder {
         if config.lease.is_some() && !Clock::COUNTS_SUSPENSION {
             return Err(StartError::LeaseWithoutClock);
         }
-        let span = tracing::info_span!(parent: None, "raft", node = %config.identity().node);
+        let span = tracing::info_span!(target: TARGET, parent: None, "raft", node = %config.identity().node);
         let end_time = EndTime::new(self.shutdown_time_max.unwrap_or(SHUTDOWN_TIME_MAX));
         let starter = Starter::new(&config, self.host, self.queues, self.snapshots, end_time);
         let (mut threads, opened) =

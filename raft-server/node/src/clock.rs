@@ -13,31 +13,31 @@ use super::host::Host;
 /// machine is suspended if [`Clock::COUNTS_SUSPENSION`]: a lease that did not end meanwhile would
 /// outlast what the other nodes guarantee.
 #[derive(Clone, Debug)]
-pub(super) struct Clock {
+pub(crate) struct Clock {
     host: Host,
     start: Duration,
 }
 
 impl Clock {
     /// Whether the time advances while the machine is suspended.
-    pub(super) const COUNTS_SUSPENSION: bool = cfg!(target_os = "linux");
+    pub(crate) const COUNTS_SUSPENSION: bool = cfg!(target_os = "linux");
 
-    pub(super) fn start(host: Host) -> Self {
+    pub(crate) fn start(host: Host) -> Self {
         Self { start: host.now(), host }
     }
 
     /// The machine that the clock belongs to.
-    pub(super) const fn host(&self) -> &Host {
+    pub(crate) const fn host(&self) -> &Host {
         &self.host
     }
 
-    pub(super) fn now(&self) -> Timestamp {
+    pub(crate) fn now(&self) -> Timestamp {
         Timestamp(nanos(self.host.now().saturating_sub(self.start)))
     }
 
     /// The instant of `timestamp`, at most a day from now: a core without a deadline returns the
     /// largest timestamp, which exceeds what the runtime's timer accepts.
-    pub(super) fn instant(&self, timestamp: Timestamp) -> Instant {
+    pub(crate) fn instant(&self, timestamp: Timestamp) -> Instant {
         const DAY: Duration = Duration::from_secs(24 * 3600);
         let reading = self.start.saturating_add(Duration::from_nanos(timestamp.0));
         Instant::now() + self.host.time_until(reading).min(DAY)
@@ -46,28 +46,28 @@ impl Clock {
 
 /// Wakes the driver at a deadline.
 #[derive(Debug)]
-pub(super) struct Timer(Pin<Box<Sleep>>);
+pub(crate) struct Timer(Pin<Box<Sleep>>);
 
 impl Timer {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(Box::pin(tokio::time::sleep(Duration::ZERO)))
     }
 
     /// Sets the timer to `deadline` or leaves it at an earlier instant: one early wake-up costs
     /// less than a reset in every cycle.
-    pub(super) fn set(&mut self, deadline: Instant) {
+    pub(crate) fn set(&mut self, deadline: Instant) {
         if self.0.is_elapsed() || deadline < self.0.deadline() {
             self.0.as_mut().reset(deadline);
         }
     }
 
-    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         self.0.as_mut().poll(context)
     }
 }
 
 /// A duration in nanoseconds, at most `u64::MAX` (584 years).
-pub(super) fn nanos(duration: Duration) -> u64 {
+pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 

@@ -49,7 +49,7 @@ pub struct ReadOutput {
 
 impl Consistency {
     /// How the core confirms such a read; `None` if it need not.
-    pub(super) const fn confirmation(self) -> Option<ReadConsistency> {
+    pub(crate) const fn confirmation(self) -> Option<ReadConsistency> {
         match self {
             Self::Linearizable => Some(ReadConsistency::Linearizable),
             Self::Leased => Some(ReadConsistency::Leased),

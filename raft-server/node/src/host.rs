@@ -26,7 +26,7 @@ pub enum NodeThread {
 
 impl NodeThread {
     /// The end of its name.
-    pub(super) const fn suffix(self) -> &'static str {
+    pub(crate) const fn suffix(self) -> &'static str {
         match self {
             Self::Log => "log",
             Self::Read => "read",
@@ -36,7 +36,7 @@ impl NodeThread {
     }
 
     /// The port that it calls.
-    pub(super) const fn port(self) -> &'static str {
+    pub(crate) const fn port(self) -> &'static str {
         match self {
             Self::Log => "log store",
             Self::Read => "log reader",
@@ -73,30 +73,30 @@ pub trait SimulatedHost: Send + Sync + 'static {
 
 /// The host of a node. By default this machine, with threads of their own for the ports.
 #[derive(Clone, Default)]
-pub(super) struct Host(Option<Arc<dyn SimulatedHost>>);
+pub(crate) struct Host(Option<Arc<dyn SimulatedHost>>);
 
 impl Host {
-    pub(super) fn simulated(host: impl SimulatedHost) -> Self {
+    pub(crate) fn simulated(host: impl SimulatedHost) -> Self {
         Self(Some(Arc::new(host)))
     }
 
     /// Whether the work of the threads runs on tasks.
-    pub(super) const fn is_simulated(&self) -> bool {
+    pub(crate) const fn is_simulated(&self) -> bool {
         self.0.is_some()
     }
 
     /// The simulation that the node is a part of.
-    pub(super) fn simulation(&self) -> Option<&dyn SimulatedHost> {
+    pub(crate) fn simulation(&self) -> Option<&dyn SimulatedHost> {
         self.0.as_deref()
     }
 
     /// The reading of the clock.
-    pub(super) fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         self.0.as_ref().map_or_else(boot_clock, |host| host.now())
     }
 
     /// The time of the runtime until the clock has this reading.
-    pub(super) fn time_until(&self, reading: Duration) -> Duration {
+    pub(crate) fn time_until(&self, reading: Duration) -> Duration {
         match &self.0 {
             Some(host) => host.time_until(reading),
             None => reading.saturating_sub(boot_clock()),
@@ -105,12 +105,12 @@ impl Host {
 
     /// How long the next work of a thread takes in a simulation. `None` on a machine, where it takes the
     /// time that it takes.
-    pub(super) fn work_time(&self, thread: NodeThread) -> Option<Duration> {
+    pub(crate) fn work_time(&self, thread: NodeThread) -> Option<Duration> {
         self.0.as_ref().map(|host| host.work_time(thread))
     }
 
     /// Runs a task on the runtime.
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         match &self.0 {
             Some(host) => host.spawn(Box::pin(task)),
             None => drop(tokio::spawn(task)),

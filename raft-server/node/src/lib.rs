@@ -22,6 +22,7 @@ mod builder;
 mod clock;
 mod consistency;
 mod driver;
+mod encoding;
 mod error;
 mod handle;
 mod host;
@@ -33,6 +34,7 @@ mod shared;
 mod snapshots;
 mod start;
 mod threads;
+pub mod typed;
 
 pub use builder::{Node, NodeBuilder};
 pub use consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};

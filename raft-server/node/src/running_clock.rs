@@ -8,7 +8,7 @@ use tokio::time::Instant;
 /// For time limits that others can meet only while this node serves them. It never falls, and is never ahead of
 /// real time. It stops during a pause, before the driver has noticed that: other tasks may continue first.
 #[derive(Debug, Default)]
-pub(super) struct RunningClock(Mutex<State>);
+pub(crate) struct RunningClock(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -20,15 +20,14 @@ struct State {
 
 impl RunningClock {
     /// The driver runs a cycle. More than `gap_max` until the next one is a pause.
-    pub(super) fn on_cycle(&self, gap_max: Duration) {
+    pub(crate) fn on_cycle(&self, gap_max: Duration) {
         let mut state = self.state();
         let now = Instant::now();
         let before = std::mem::replace(&mut state.runs_until, now.checked_add(gap_max));
         state.stopped += now.saturating_duration_since(before.unwrap_or(now));
     }
 
-    #[cfg(feature = "server")]
-    pub(super) fn now(&self) -> Instant {
+    pub(crate) fn now(&self) -> Instant {
         let state = self.state();
         let now = Instant::now();
         now.min(state.runs_until.unwrap_or(now)) - state.stopped

@@ -27,57 +27,57 @@ use super::running_clock::RunningClock;
 use super::snapshots::Snapshots;
 
 /// What a node's handles and its driver share.
-pub(super) struct Shared {
-    pub(super) identity: Identity,
-    pub(super) mailbox: Arc<Mailbox>,
-    pub(super) counters: Arc<Counters>,
+pub(crate) struct Shared {
+    pub(crate) identity: Identity,
+    pub(crate) mailbox: Arc<Mailbox>,
+    pub(crate) counters: Arc<Counters>,
     /// Taken when the node stops: a handle must not keep the store, and its lock, from the next start.
     snapshots: Mutex<Option<Arc<Snapshots>>>,
     /// What the store held then.
     last_snapshots: OnceLock<Vec<SnapshotMetadata>>,
     /// The streams of the events of the core.
-    pub(super) events: EventSource,
+    pub(crate) events: EventSource,
     /// When recent entries were written and applied.
-    pub(super) journal: EntryJournal,
-    pub(super) running_clock: Arc<RunningClock>,
-    pub(super) service_messages: Arc<ServiceMessages>,
+    pub(crate) journal: EntryJournal,
+    pub(crate) running_clock: Arc<RunningClock>,
+    pub(crate) service_messages: Arc<ServiceMessages>,
     /// What explains more than the core knows.
-    pub(super) insights: Mutex<Vec<Arc<dyn HostInsight>>>,
+    pub(crate) insights: Mutex<Vec<Arc<dyn HostInsight>>>,
     /// As of the end of the driver's last cycle.
-    pub(super) leadership: watch::Sender<Leadership>,
+    pub(crate) leadership: watch::Sender<Leadership>,
     /// The leader whose log contradicts what is committed here.
-    pub(super) contradiction: watch::Sender<Option<Contradiction>>,
+    pub(crate) contradiction: watch::Sender<Option<Contradiction>>,
     /// The configuration in force.
-    pub(super) membership: watch::Sender<MembershipInForce>,
+    pub(crate) membership: watch::Sender<MembershipInForce>,
     /// The peers that refuse this node.
-    pub(super) refusals: Arc<PeerRefusals>,
+    pub(crate) refusals: Arc<PeerRefusals>,
     /// The last status that the driver has published.
-    pub(super) status: watch::Sender<PublishedStatus>,
+    pub(crate) status: watch::Sender<PublishedStatus>,
     /// Why the node has stopped, once its threads have ended and its ports are closed.
-    pub(super) stopped: watch::Sender<Option<StopReason>>,
+    pub(crate) stopped: watch::Sender<Option<StopReason>>,
 }
 
 /// The state of the core at one moment.
 #[derive(Clone, Debug)]
-pub(super) struct PublishedStatus {
-    pub(super) raft: raft_core::Status,
-    pub(super) explanation: Explanation,
-    pub(super) leader_in_contact: Option<NodeId>,
-    pub(super) at: Instant,
+pub(crate) struct PublishedStatus {
+    pub(crate) raft: raft_core::Status,
+    pub(crate) explanation: Explanation,
+    pub(crate) leader_in_contact: Option<NodeId>,
+    pub(crate) at: Instant,
 }
 
 /// Reports that the node has stopped when it is dropped, which also happens when the runtime drops
 /// the driver.
 #[derive(Debug)]
-pub(super) struct StopGuard {
+pub(crate) struct StopGuard {
     shared: Arc<Shared>,
     /// Why the driver has stopped, unless the runtime drops it.
-    pub(super) reason: Option<StopReason>,
+    pub(crate) reason: Option<StopReason>,
 }
 
 impl Shared {
     /// The state shared around a core that has not made a step.
-    pub(super) fn new(
+    pub(crate) fn new(
         identity: Identity,
         mailbox: Arc<Mailbox>,
         counters: Arc<Counters>,
@@ -106,7 +106,7 @@ impl Shared {
     }
 
     /// Returns the contradiction if it is with a leader that was not published before.
-    pub(super) fn publish_contradiction(
+    pub(crate) fn publish_contradiction(
         &self,
         found: Option<Contradiction>,
     ) -> Option<Contradiction> {
@@ -118,19 +118,19 @@ impl Shared {
     }
 
     /// Notifies the subscribers if the leadership has changed.
-    pub(super) fn publish_leadership(&self, leadership: Leadership) {
+    pub(crate) fn publish_leadership(&self, leadership: Leadership) {
         if *self.leadership.borrow() != leadership {
             self.leadership.send_replace(leadership);
         }
     }
 
     /// `None` in a node that has no snapshot store, or has stopped.
-    pub(super) fn snapshots(&self) -> Option<Arc<Snapshots>> {
+    pub(crate) fn snapshots(&self) -> Option<Arc<Snapshots>> {
         self.snapshots.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// The complete snapshots, ascending.
-    pub(super) fn list_snapshots(&self) -> Vec<SnapshotMetadata> {
+    pub(crate) fn list_snapshots(&self) -> Vec<SnapshotMetadata> {
         let listed = self.snapshots().map(|open| open.list());
         listed.or_else(|| self.last_snapshots.get().cloned()).unwrap_or_default()
     }
@@ -151,7 +151,7 @@ impl fmt::Debug for Shared {
 
 impl PublishedStatus {
     /// The state at the core's time `now`.
-    pub(super) fn of(core: &raft_core::Node, now: Timestamp) -> Self {
+    pub(crate) fn of(core: &raft_core::Node, now: Timestamp) -> Self {
         Self {
             raft: core.status(),
             explanation: core.explain(now),
@@ -162,7 +162,7 @@ impl PublishedStatus {
 }
 
 impl StopGuard {
-    pub(super) const fn new(shared: Arc<Shared>) -> Self {
+    pub(crate) const fn new(shared: Arc<Shared>) -> Self {
         Self { shared, reason: None }
     }
 }

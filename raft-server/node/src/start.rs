@@ -22,15 +22,17 @@ use super::snapshots::recovery::{self, Position};
 use super::snapshots::report::SnapshotReport;
 use super::snapshots::writer::{self, SnapshotTask};
 use super::snapshots::{SnapshotOptions, Snapshots};
-use super::threads::Threads;
 use super::threads::applier::{Applier, ApplierTask};
-use super::threads::log_reader;
 use super::threads::persister::{LogTask, Persister};
 use super::threads::work_queue::WorkQueue;
 use super::threads::worker::{EndTime, Worker};
+use super::threads::{Threads, log_reader};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::start";
 
 /// Starts the transport with the inbox for what it receives.
-pub(super) type StartTransport =
+pub(crate) type StartTransport =
     Box<dyn FnOnce(Arc<dyn Inbox>) -> Result<Arc<dyn Transport>, BoxError> + Send>;
 type OpenedStore = Result<(Recovered, Box<dyn LogReader>), StoreError>;
 type OpenedStateMachine = Result<Position, StartError>;
@@ -41,27 +43,27 @@ type StartedApplier =
     (Worker<ApplierTask>, oneshot::Sender<TermRuns>, oneshot::Receiver<OpenedStateMachine>);
 
 /// Starts the parts of one node.
-pub(super) struct Starter {
-    pub(super) host: Host,
+pub(crate) struct Starter {
+    pub(crate) host: Host,
     /// The beginning of the names of its threads.
     thread_prefix: String,
-    pub(super) mailbox: Arc<Mailbox>,
-    pub(super) counters: Arc<Counters>,
-    pub(super) refusals: Arc<PeerRefusals>,
+    pub(crate) mailbox: Arc<Mailbox>,
+    pub(crate) counters: Arc<Counters>,
+    pub(crate) refusals: Arc<PeerRefusals>,
     /// `None` in a node without a snapshot store.
-    pub(super) snapshots: Option<Arc<Snapshots>>,
+    pub(crate) snapshots: Option<Arc<Snapshots>>,
     compaction: CompactionPolicy,
-    pub(super) end_time: Arc<EndTime>,
+    pub(crate) end_time: Arc<EndTime>,
 }
 
 /// The content of the log store and of the state machine.
-pub(super) struct Opened {
+pub(crate) struct Opened {
     recovered: Recovered,
     position: Position,
 }
 
 impl Starter {
-    pub(super) fn new(
+    pub(crate) fn new(
         config: &Config,
         host: Host,
         queues: QueueLimits,
@@ -87,7 +89,7 @@ impl Starter {
     /// Starts the threads. The log store and the state machine are opened on their threads, at the
     /// same time; an empty store is bootstrapped. Then the state machine is restored to a snapshot if
     /// it is behind the log.
-    pub(super) async fn start_threads(
+    pub(crate) async fn start_threads(
         &self,
         store: Box<dyn LogStore>,
         bootstrap: Option<Membership>,
@@ -123,7 +125,7 @@ impl Starter {
 
     /// Creates the core. Its first inputs report the applied index of the state machine, and what is
     /// durable outside of the log.
-    pub(super) fn create_core(
+    pub(crate) fn create_core(
         &self,
         config: Config,
         opened: Opened,
@@ -152,7 +154,7 @@ impl Starter {
         });
     }
 
-    pub(super) fn start_transport(
+    pub(crate) fn start_transport(
         &self,
         start: StartTransport,
         config: &Config,
@@ -264,7 +266,7 @@ fn warn_of_constant_incarnation(config: &Config, recovered: &Recovered) {
         recovered.terms.last() == LogId::ORIGIN && recovered.hard_state == HardState::default();
     if is_new && incarnation.get() <= CHOSEN_INCARNATION_MAX {
         tracing::warn!(
-            %incarnation,
+            target: TARGET, %incarnation,
             "the log is empty, and the incarnation of the node looks like a constant: if its data were \
              lost, the cluster may lose acknowledged writes. Use the identity that `open_node` of the \
              log store returns, or `new_identity` for a log in memory. If you do, the clock showed a time \

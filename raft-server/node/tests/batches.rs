@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use raft_core::{LogIndex, NodeId};
-use raft_server::{ProposeError, QueueLimits};
+use raft_server_node::{ProposeError, QueueLimits};
 use tokio::task::yield_now;
 
 use super::cluster::{Cluster, Member, Setup, within};

@@ -11,7 +11,7 @@ use raft_core::{
     GroupId, Identity, Incarnation, LeaseSettings, LogIndex, MemberInfo, Membership, NodeId,
     Settings,
 };
-use raft_server::{
+use raft_server_node::{
     Consistency, Node, NodeBuilder, NodeHandle, NodeStatus, ProposeError, QueueLimits, ReadOutput,
     StartError,
 };
@@ -21,53 +21,53 @@ use super::disk::{Disk, DiskStore};
 use super::machine::{Machine, MachinePort};
 
 /// Fails a test that would wait forever. No step of a test takes nearly as long.
-pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The default consistency.
-pub(super) const LINEARIZABLE: Consistency = Consistency::Linearizable;
+pub(crate) const LINEARIZABLE: Consistency = Consistency::Linearizable;
 /// A state of any age.
-pub(super) const LOCAL: Consistency = Consistency::Local { staleness_max: None };
+pub(crate) const LOCAL: Consistency = Consistency::Local { staleness_max: None };
 
 const INCARNATION: Incarnation = Incarnation(1);
 
 /// Waits for something that must happen.
-pub(super) async fn within<T>(future: impl Future<Output = T>) -> T {
+pub(crate) async fn within<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(WAIT_MAX, future).await.expect("it happens in time")
 }
 
-pub(super) fn bytes(text: &str) -> Bytes {
+pub(crate) fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
 /// The result of a linearizable read.
-pub(super) fn current(text: &str) -> ReadOutput {
+pub(crate) fn current(text: &str) -> ReadOutput {
     ReadOutput { output: bytes(text), staleness: Some(Duration::ZERO) }
 }
 
 /// The result of a read of a state of any age.
-pub(super) fn of_any_age(text: &str) -> ReadOutput {
+pub(crate) fn of_any_age(text: &str) -> ReadOutput {
     ReadOutput { output: bytes(text), staleness: None }
 }
 
 /// The settings that differ between tests.
 #[derive(Clone)]
-pub(super) struct Setup {
-    pub(super) members: u64,
-    pub(super) election_timeout_min: Duration,
-    pub(super) heartbeat_interval: Duration,
-    pub(super) apply_failure: ApplyFailurePolicy,
-    pub(super) queues: QueueLimits,
+pub(crate) struct Setup {
+    pub(crate) members: u64,
+    pub(crate) election_timeout_min: Duration,
+    pub(crate) heartbeat_interval: Duration,
+    pub(crate) apply_failure: ApplyFailurePolicy,
+    pub(crate) queues: QueueLimits,
     /// With a policy the members have snapshot stores.
-    pub(super) compaction: Option<CompactionPolicy>,
+    pub(crate) compaction: Option<CompactionPolicy>,
     /// Whether the members know the free space for their snapshots.
-    pub(super) measures_disk: bool,
-    pub(super) follower_reads: FollowerReads,
-    pub(super) follower_proposals: FollowerProposals,
-    pub(super) lease: Option<LeaseSettings>,
+    pub(crate) measures_disk: bool,
+    pub(crate) follower_reads: FollowerReads,
+    pub(crate) follower_proposals: FollowerProposals,
+    pub(crate) lease: Option<LeaseSettings>,
     /// How long a request may take.
-    pub(super) response_time_max: Duration,
+    pub(crate) response_time_max: Duration,
     /// How long a shutdown waits for the ports.
-    pub(super) shutdown_time_max: Duration,
+    pub(crate) shutdown_time_max: Duration,
 }
 
 impl Default for Setup {
@@ -91,17 +91,17 @@ impl Default for Setup {
 }
 
 impl Setup {
-    pub(super) fn single_member() -> Self {
+    pub(crate) fn single_member() -> Self {
         Self { members: 1, ..Self::default() }
     }
 
     /// Followers campaign soon after they have lost their leader.
-    pub(super) fn short_election_timeout() -> Self {
+    pub(crate) fn short_election_timeout() -> Self {
         Self { election_timeout_min: Duration::from_millis(150), ..Self::default() }
     }
 
     /// Compacts as much as is durable, whatever a follower lacks.
-    pub(super) fn nothing_kept(self) -> Self {
+    pub(crate) fn nothing_kept(self) -> Self {
         let mut policy = CompactionPolicy::default();
         policy.kept_entries_max = 0;
         policy.kept_bytes_max = 0;
@@ -109,7 +109,7 @@ impl Setup {
         Self { compaction: Some(policy), ..self }
     }
 
-    pub(super) fn config(&self, node: u64) -> Config {
+    pub(crate) fn config(&self, node: u64) -> Config {
         let (cluster, group, incarnation) = (ClusterId(1), GroupId(0), INCARNATION);
         let identity = Identity { cluster, group, node: NodeId(node), incarnation };
         let mut settings = Settings::default();
@@ -123,7 +123,7 @@ impl Setup {
         Config::new(identity, node, settings).expect("valid settings")
     }
 
-    pub(super) fn membership(&self) -> Membership {
+    pub(crate) fn membership(&self) -> Membership {
         let mut membership = Membership::of_voters((1..=self.members).map(NodeId));
         // With the incarnations in the first configuration, no leader appends them.
         let info = MemberInfo { incarnation: Some(INCARNATION), ..MemberInfo::default() };
@@ -133,22 +133,22 @@ impl Setup {
 }
 
 /// A node with its state machine and its disk.
-pub(super) struct Member {
-    pub(super) id: NodeId,
-    pub(super) handle: NodeHandle,
-    pub(super) machine: Arc<Machine>,
-    pub(super) disk: Arc<Disk>,
+pub(crate) struct Member {
+    pub(crate) id: NodeId,
+    pub(crate) handle: NodeHandle,
+    pub(crate) machine: Arc<Machine>,
+    pub(crate) disk: Arc<Disk>,
 }
 
 /// Members on one hub.
-pub(super) struct Cluster {
-    pub(super) setup: Setup,
-    pub(super) hub: Hub,
-    pub(super) members: Vec<Member>,
+pub(crate) struct Cluster {
+    pub(crate) setup: Setup,
+    pub(crate) hub: Hub,
+    pub(crate) members: Vec<Member>,
 }
 
 impl Cluster {
-    pub(super) async fn start(setup: Setup) -> Self {
+    pub(crate) async fn start(setup: Setup) -> Self {
         let mut cluster = Self { hub: Hub::new(), members: Vec::new(), setup };
         for id in 1..=cluster.setup.members {
             let (machine, disk) = (Arc::default(), Arc::default());
@@ -159,7 +159,7 @@ impl Cluster {
     }
 
     /// A cluster whose first member leads and serves reads.
-    pub(super) async fn with_leader(setup: Setup) -> Self {
+    pub(crate) async fn with_leader(setup: Setup) -> Self {
         let cluster = Self::start(setup).await;
         let leader = cluster.leader();
         leader.handle.campaign().await;
@@ -169,12 +169,12 @@ impl Cluster {
         cluster
     }
 
-    pub(super) fn leader(&self) -> &Member {
+    pub(crate) fn leader(&self) -> &Member {
         &self.members[0]
     }
 
     /// Starts a member on a state machine and a disk that an earlier node may have used.
-    pub(super) async fn start_member(
+    pub(crate) async fn start_member(
         &self,
         id: u64,
         machine: Arc<Machine>,
@@ -185,7 +185,7 @@ impl Cluster {
     }
 }
 
-pub(super) fn builder(
+pub(crate) fn builder(
     setup: &Setup,
     hub: &Hub,
     id: u64,
@@ -212,20 +212,20 @@ pub(super) fn builder(
 }
 
 impl Member {
-    pub(super) async fn propose(&self, command: &str) -> Result<String, ProposeError> {
+    pub(crate) async fn propose(&self, command: &str) -> Result<String, ProposeError> {
         let output = within(self.handle.propose(bytes(command))).await?;
         Ok(String::from_utf8(output.to_vec()).expect("an output in UTF-8"))
     }
 
     /// Waits until the driver of this member, a leader, has taken every request that was made
     /// before. The campaign command has no effect at a leader and is processed in turn.
-    pub(super) async fn has_taken_requests(&self) {
+    pub(crate) async fn has_taken_requests(&self) {
         within(self.handle.campaign()).await;
     }
 
     /// Waits until the status of this member fulfils a condition. Each status is a response of its
     /// driver.
-    pub(super) async fn status_with(&self, condition: impl Fn(&NodeStatus) -> bool) -> NodeStatus {
+    pub(crate) async fn status_with(&self, condition: impl Fn(&NodeStatus) -> bool) -> NodeStatus {
         let fulfilled = async {
             loop {
                 let status = self.handle.status().await;
@@ -239,14 +239,14 @@ impl Member {
     }
 
     /// Waits until this member knows that `leader` leads.
-    pub(super) async fn known_leader(&self, leader: NodeId) {
+    pub(crate) async fn known_leader(&self, leader: NodeId) {
         let mut leadership = self.handle.subscribe();
         let known = leadership.wait_for(|known| known.leader == Some(leader)).await;
         known.expect("the handle keeps the channel open");
     }
 
     /// Waits until this member knows a leader other than `former`, and returns it.
-    pub(super) async fn another_leader(&self, former: NodeId) -> NodeId {
+    pub(crate) async fn another_leader(&self, former: NodeId) -> NodeId {
         let mut leadership = self.handle.subscribe();
         let is_other = |leader: Option<NodeId>| leader.is_some_and(|leader| leader != former);
         let known = leadership.wait_for(|known| is_other(known.leader)).await;

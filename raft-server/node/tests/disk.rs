@@ -4,10 +4,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::{self, ThreadId};
 
-use raft_core::LogId;
 use raft_core::ports::{LogReader, LogStore, StoreError};
-use raft_core::{Persist, Recovered};
-use raft_server::SnapshotOptions;
+use raft_core::{LogId, Persist, Recovered};
+use raft_server_node::SnapshotOptions;
 use raft_storage::{MemLogStore, MemSnapshotStore};
 use tokio::sync::watch;
 
@@ -19,24 +18,24 @@ const RESERVE_BYTES: u64 = 1 << 20;
 /// A log in memory that fails, panics or hangs where a test requests it, and snapshots. It outlives
 /// the node.
 #[derive(Default)]
-pub(super) struct Disk {
-    pub(super) log: MemLogStore,
-    pub(super) snapshots: MemSnapshotStore,
-    pub(super) receptions: Arc<Receptions>,
-    pub(super) fails: AtomicBool,
-    pub(super) panics: AtomicBool,
+pub(crate) struct Disk {
+    pub(crate) log: MemLogStore,
+    pub(crate) snapshots: MemSnapshotStore,
+    pub(crate) receptions: Arc<Receptions>,
+    pub(crate) fails: AtomicBool,
+    pub(crate) panics: AtomicBool,
     /// Which thread wrote last.
-    pub(super) written_on: Mutex<Option<ThreadId>>,
+    pub(crate) written_on: Mutex<Option<ThreadId>>,
     /// Bytes that other files take, of a disk without a limit.
     used_bytes: AtomicU64,
     hangs: Mutex<bool>,
     resumed: Condvar,
     /// The number of log stores that use it.
-    pub(super) open: watch::Sender<usize>,
+    pub(crate) open: watch::Sender<usize>,
 }
 
 /// Writes to the disk do not return until this is dropped.
-pub(super) struct HangGuard<'a>(&'a Disk);
+pub(crate) struct HangGuard<'a>(&'a Disk);
 
 impl Drop for HangGuard<'_> {
     fn drop(&mut self) {
@@ -46,24 +45,24 @@ impl Drop for HangGuard<'_> {
 }
 
 impl Disk {
-    pub(super) fn hang(&self) -> HangGuard<'_> {
+    pub(crate) fn hang(&self) -> HangGuard<'_> {
         *self.hangs.lock().expect("no panic under this lock") = true;
         HangGuard(self)
     }
 
     /// A disk with this log that has lost its snapshots.
-    pub(super) fn without_snapshots(&self) -> Self {
+    pub(crate) fn without_snapshots(&self) -> Self {
         Self { log: self.log.restarted(), ..Self::default() }
     }
 
     /// Leaves so much free space that one more byte could not be written, or frees all of it.
-    pub(super) fn fill(&self, is_full: bool) {
+    pub(crate) fn fill(&self, is_full: bool) {
         let free_bytes = if is_full { RESERVE_BYTES } else { u64::MAX };
         self.used_bytes.store(u64::MAX - free_bytes, Ordering::SeqCst);
     }
 
     /// The snapshots. They leave a reserve of free space, if that is measured.
-    pub(super) fn snapshot_options(self: &Arc<Self>, measures_disk: bool) -> SnapshotOptions {
+    pub(crate) fn snapshot_options(self: &Arc<Self>, measures_disk: bool) -> SnapshotOptions {
         let receptions = Arc::clone(&self.receptions);
         let store = HeldSnapshots { store: self.snapshots.restarted(), receptions };
         let options = SnapshotOptions::new(store);
@@ -76,19 +75,19 @@ impl Disk {
     }
 
     /// Waits until no log store uses it.
-    pub(super) async fn is_closed(&self) {
+    pub(crate) async fn is_closed(&self) {
         self.open.subscribe().wait_for(|&open| open == 0).await.expect("the sender exists");
     }
 }
 
 /// The log store of one node on a [`Disk`].
-pub(super) struct DiskStore {
+pub(crate) struct DiskStore {
     disk: Arc<Disk>,
     log: MemLogStore,
 }
 
 impl DiskStore {
-    pub(super) fn open(disk: &Arc<Disk>) -> Self {
+    pub(crate) fn open(disk: &Arc<Disk>) -> Self {
         disk.open.send_modify(|open| *open += 1);
         Self { disk: Arc::clone(disk), log: disk.log.restarted() }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use raft_core::{Event, NodeId, RoleKind};
-use raft_server::{HostFinding, HostInsight, QueueLimits, StreamedEvent};
+use raft_server_node::{HostFinding, HostInsight, QueueLimits, StreamedEvent};
 
 use super::cluster::{Cluster, Setup, within};
 

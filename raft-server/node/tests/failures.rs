@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use raft_core::ports::{PeerAddress, StorageFailure, StoreError, Transport};
 use raft_core::{ApplyFailurePolicy, ConfigError, HaltReason, LogIndex, Message, RecoveryError};
-use raft_server::{ProposeError, ReadError, StartError, StopReason};
+use raft_server_node::{ProposeError, ReadError, StartError, StopReason};
 use raft_transport_mem::Hub;
 
 use super::cluster::{Cluster, LINEARIZABLE, Setup, builder, bytes, within};

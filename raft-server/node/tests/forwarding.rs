@@ -6,8 +6,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerAddress, Transport};
 use raft_core::{LogIndex, MembershipChange, MembershipRefusal, Message, NodeId, Refusal};
-use raft_server::ChangeMembershipError;
-use raft_server::typed::{decode, encode};
+use raft_server_node::ChangeMembershipError;
+use raft_server_node::typed::{decode, encode};
 use raft_transport_mem::MemTransport;
 use tokio::sync::mpsc;
 

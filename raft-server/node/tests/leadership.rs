@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Wake, Waker};
 
 use raft_core::{FollowerProposals, NodeId, Term};
-use raft_server::{NodeHandle, ProposeError};
+use raft_server_node::{NodeHandle, ProposeError};
 
 use super::cluster::{Cluster, Setup, bytes, within};
 

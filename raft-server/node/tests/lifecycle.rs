@@ -5,7 +5,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use raft_core::{LogIndex, Membership, NodeId, RoleKind};
-use raft_server::{Node, ProposeError, StartError, StopReason};
+use raft_server_node::{Node, ProposeError, StartError, StopReason};
 use raft_transport_mem::Hub;
 
 use super::cluster::{Cluster, Setup, builder, bytes, within};

@@ -14,11 +14,11 @@ use super::cluster::bytes;
 
 /// Keeps every command in memory, and fails, panics or waits where a test requests it. Its content
 /// outlives the node.
-pub(super) struct Machine {
+pub(crate) struct Machine {
     state: Mutex<MachineState>,
     changed: Condvar,
     /// The last entry that was flushed.
-    pub(super) flushed: watch::Sender<LogIndex>,
+    pub(crate) flushed: watch::Sender<LogIndex>,
     /// Whether a command or a restore waits for [`Machine::release`].
     holding: watch::Sender<bool>,
 }
@@ -59,61 +59,61 @@ impl Default for Machine {
 
 impl Machine {
     /// Reports this applied index at the start.
-    pub(super) fn durable_to(index: LogIndex) -> Self {
+    pub(crate) fn durable_to(index: LogIndex) -> Self {
         let machine = Self::default();
         machine.state().durable = index;
         machine
     }
 
     /// The commands that were flushed.
-    pub(super) fn commands(&self) -> Vec<String> {
+    pub(crate) fn commands(&self) -> Vec<String> {
         let state = self.state();
         state.commands.iter().map(|command| String::from_utf8_lossy(command).into()).collect()
     }
 
     /// Fails at this command until [`Machine::repair`].
-    pub(super) fn fail_at(&self, command: &str) {
+    pub(crate) fn fail_at(&self, command: &str) {
         self.state().fails_at = Some(bytes(command));
     }
 
     /// Fails to flush until [`Machine::repair`].
-    pub(super) fn fail_to_flush(&self) {
+    pub(crate) fn fail_to_flush(&self) {
         self.state().flush_fails = true;
     }
 
     /// Fails to restore until [`Machine::repair`].
-    pub(super) fn fail_to_restore(&self) {
+    pub(crate) fn fail_to_restore(&self) {
         self.state().restore_fails = true;
     }
 
     /// Fails to capture its state until [`Machine::repair`].
-    pub(super) fn fail_to_capture(&self) {
+    pub(crate) fn fail_to_capture(&self) {
         self.state().capture_fails = true;
     }
 
     /// Cannot restore captured states until [`Machine::repair`], and knows it.
-    pub(super) fn refuse_states(&self) {
+    pub(crate) fn refuse_states(&self) {
         let mut state = self.state();
         state.refuses_states = true;
         state.restore_fails = true;
     }
 
     /// Which thread applied the last command.
-    pub(super) fn applied_on(&self) -> Option<ThreadId> {
+    pub(crate) fn applied_on(&self) -> Option<ThreadId> {
         self.state().applied_on
     }
 
     /// Does not support the version of this command until [`Machine::repair`].
-    pub(super) fn not_support(&self, command: &str) {
+    pub(crate) fn not_support(&self, command: &str) {
         self.state().unsupported = Some(bytes(command));
     }
 
     /// Reports this entry as durable from now on.
-    pub(super) fn secure_to(&self, index: LogIndex) {
+    pub(crate) fn secure_to(&self, index: LogIndex) {
         self.state().durable = index;
     }
 
-    pub(super) fn repair(&self) {
+    pub(crate) fn repair(&self) {
         let mut state = self.state();
         state.fails_at = None;
         state.flush_fails = false;
@@ -123,12 +123,12 @@ impl Machine {
         state.unsupported = None;
     }
 
-    pub(super) fn panic_at(&self, command: &str) {
+    pub(crate) fn panic_at(&self, command: &str) {
         self.state().panics_at = Some(bytes(command));
     }
 
     /// Waits at this command until [`Machine::release`], and no longer at an earlier one.
-    pub(super) fn hold_at(&self, command: &str) {
+    pub(crate) fn hold_at(&self, command: &str) {
         let mut state = self.state();
         state.holds_at = Some(bytes(command));
         self.holding.send_replace(false);
@@ -136,11 +136,11 @@ impl Machine {
     }
 
     /// Waits in the next restore until [`Machine::release`].
-    pub(super) fn hold_restore(&self) {
+    pub(crate) fn hold_restore(&self) {
         self.state().holds_restore = true;
     }
 
-    pub(super) fn release(&self) {
+    pub(crate) fn release(&self) {
         let mut state = self.state();
         state.holds_at = None;
         state.holds_restore = false;
@@ -149,23 +149,23 @@ impl Machine {
     }
 
     /// Every later command stages this many bytes.
-    pub(super) fn stage_per_command(&self, bytes: u64) {
+    pub(crate) fn stage_per_command(&self, bytes: u64) {
         self.state().staged_bytes_per_command = bytes;
     }
 
     /// The number of commands in the largest flush.
-    pub(super) fn flush_len_max(&self) -> usize {
+    pub(crate) fn flush_len_max(&self) -> usize {
         self.state().flush_len_max
     }
 
     /// Waits until this entry is flushed.
-    pub(super) async fn has_flushed(&self, index: LogIndex) {
+    pub(crate) async fn has_flushed(&self, index: LogIndex) {
         let mut flushed = self.flushed.subscribe();
         flushed.wait_for(|&flushed| flushed >= index).await.expect("the sender exists");
     }
 
     /// Waits until a command or a restore waits for [`Machine::release`].
-    pub(super) async fn is_holding(&self) {
+    pub(crate) async fn is_holding(&self) {
         let mut holding = self.holding.subscribe();
         holding.wait_for(|&holding| holding).await.expect("the sender exists");
     }
@@ -176,7 +176,7 @@ impl Machine {
 }
 
 /// A [`Machine`] as the port of one node.
-pub(super) struct MachinePort(pub(super) Arc<Machine>);
+pub(crate) struct MachinePort(pub(crate) Arc<Machine>);
 
 impl StateMachine for MachinePort {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {

@@ -2,7 +2,6 @@
 
 mod batches;
 mod cluster;
-mod copied_example;
 mod disk;
 mod explain;
 mod failures;

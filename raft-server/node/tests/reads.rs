@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_core::{FollowerReads, LeaseSettings, LogIndex, NodeId, Refusal};
-use raft_server::{Consistency, ReadError, ReadOutput};
+use raft_server_node::{Consistency, ReadError, ReadOutput};
 
 use super::cluster::{Cluster, LINEARIZABLE, Setup, bytes, current, within};
 

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 /// Holds up what is received while a test requests it.
 #[derive(Default)]
-pub(super) struct Receptions {
+pub(crate) struct Receptions {
     are_held: Mutex<bool>,
     released: Condvar,
     /// Whether a reception has waited.
@@ -20,17 +20,17 @@ pub(super) struct Receptions {
 
 impl Receptions {
     /// From now on receptions wait before their data is written.
-    pub(super) fn hold(&self) {
+    pub(crate) fn hold(&self) {
         *self.are_held.lock().expect("no panic under this lock") = true;
     }
 
-    pub(super) fn release(&self) {
+    pub(crate) fn release(&self) {
         *self.are_held.lock().expect("no panic under this lock") = false;
         self.released.notify_all();
     }
 
     /// Waits until a reception is held up.
-    pub(super) async fn is_holding(&self) {
+    pub(crate) async fn is_holding(&self) {
         let mut waiting = self.waiting.subscribe();
         waiting.wait_for(|&waiting| waiting).await.expect("the sender exists");
     }
@@ -45,9 +45,9 @@ impl Receptions {
 }
 
 /// Snapshots in memory, with receptions under the control of a test.
-pub(super) struct HeldSnapshots {
-    pub(super) store: MemSnapshotStore,
-    pub(super) receptions: Arc<Receptions>,
+pub(crate) struct HeldSnapshots {
+    pub(crate) store: MemSnapshotStore,
+    pub(crate) receptions: Arc<Receptions>,
 }
 
 impl SnapshotStore for HeldSnapshots {

@@ -11,7 +11,7 @@ use raft_core::{
     Body, Budget, FollowerProposals, LogIndex, Message, NodeId, ReadConsistency, Refusal,
     RequestVoteResponse, RoleKind, Rpc, Term,
 };
-use raft_server::{ProposeError, QueueLimits, ReadError};
+use raft_server_node::{ProposeError, QueueLimits, ReadError};
 
 use super::cluster::{Cluster, LINEARIZABLE, LOCAL, Setup, bytes, current, of_any_age, within};
 

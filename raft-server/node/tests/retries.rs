@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_core::{FollowerProposals, FollowerReads, Refusal};
-use raft_server::{ProposeError, WaitError};
+use raft_server_node::{ProposeError, WaitError};
 
 use super::cluster::{Cluster, LINEARIZABLE, Setup, WAIT_MAX, bytes, within};
 

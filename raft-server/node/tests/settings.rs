@@ -1,8 +1,9 @@
 //! Changes of the settings of the cluster through the handle of a node.
 
-use raft_core::{ClusterSettings, ConfigError, LogIndex, MembershipError};
-use raft_core::{MembershipRefusal, Refusal};
-use raft_server::{ChangeMembershipError, NodeHandle};
+use raft_core::{
+    ClusterSettings, ConfigError, LogIndex, MembershipError, MembershipRefusal, Refusal,
+};
+use raft_server_node::{ChangeMembershipError, NodeHandle};
 use tokio::runtime::Handle;
 
 use super::cluster::{Cluster, Setup, within};

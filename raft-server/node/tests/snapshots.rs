@@ -7,7 +7,7 @@ use raft_core::{
     ApplyFailurePolicy, Event, LogId, LogIndex, MemberInfo, Membership, MembershipChange, NodeId,
     ReadConsistency, SendOutcome, SnapshotStage, Term,
 };
-use raft_server::{
+use raft_server_node::{
     EventStream, NodeStatus, ProposeError, ReadError, SnapshotRequestError, StartError, StopReason,
     StreamedEvent,
 };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raft_core::ports::{PeerAddress, Transport};
 use raft_core::{LogIndex, Message, RoleKind};
-use raft_server::StopReason;
+use raft_server_node::StopReason;
 use raft_transport_mem::Hub;
 use tokio::sync::watch;
 

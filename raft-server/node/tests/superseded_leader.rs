@@ -68,7 +68,7 @@ async fn received_snapshot_that_the_core_does_not_install_is_removed() {
         data: Box::new(Data),
         bytes_per_second_max: None,
     });
-    let is_removed = |status: &raft_server::NodeStatus| {
+    let is_removed = |status: &raft_server_node::NodeStatus| {
         status.counters.snapshots_received == 1 && status.snapshots.is_empty()
     };
     let status = receiver.status_with(is_removed).await;

@@ -3,7 +3,7 @@
 use std::thread;
 
 use raft_core::{NodeId, RoleKind};
-use raft_server::ProposeError;
+use raft_server_node::ProposeError;
 
 use super::cluster::{Cluster, Setup, within};
 

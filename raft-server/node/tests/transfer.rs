@@ -1,7 +1,7 @@
 //! Transfers of the leadership through the handle of a node.
 
 use raft_core::{NodeId, Refusal, RoleKind};
-use raft_server::TransferError;
+use raft_server_node::TransferError;
 
 use super::cluster::{Cluster, Setup, within};
 

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use raft_core::ports::{ApplyError, StateMachine};
 use raft_core::{ClusterId, LogId, LogIndex, Membership, NodeId};
-use raft_server::typed::{InMemory, TypedError, TypedHandle, TypedMachine, decode};
-use raft_server::{BoxError, Node, SnapshotOptions};
+use raft_server_node::typed::{InMemory, TypedError, TypedHandle, TypedMachine, decode};
+use raft_server_node::{BoxError, Node, SnapshotOptions};
 use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStore};
 use raft_transport_mem::Hub;
 use serde::{Deserialize, Serialize};

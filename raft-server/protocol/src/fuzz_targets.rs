@@ -1,4 +1,4 @@
-//! What the decoders of the key-value store do with any bytes: they refuse them, or return a value that
+//! What the decoders of this crate do with any bytes: they refuse them, or return a value that
 //! survives another round of encoding and decoding.
 //!
 //! The tests of this crate call these functions with altered samples, and `raft-testkit/fuzz` with the
@@ -11,22 +11,18 @@ use raft_core::{ClusterId, NodeId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::etcd_api::fuzz_target as etcd;
-use super::messages::fuzz_target as messages;
-use super::protocol::samples::{requests, responses};
-use super::protocol::{
+use super::commands::{Command, KeyRange, Limits, Output, Query, QueryResult};
+use super::wire::samples::{requests, responses};
+use super::wire::{
     Call, ClientHello, FrameReader, LeaseId, Reply, Request, RequestBody, Response, ResponseBody,
     SUPPORTED_VERSIONS, ServerHello, WatchRequest, negotiate, read_extensible, read_shared_message,
     write_frame,
 };
-use super::state_machine::fuzz_target as store;
-use super::state_machine::snapshot::fuzz_target as captured_state;
-use super::state_machine::{Command, KeyRange, Limits, Output, Query, QueryResult};
 
 /// The name of a function, the function, and valid inputs.
 pub type Target = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 
-/// The functions that need no store.
+/// The decoders of the native protocol and of commands.
 pub const ALL: &[Target] = &[
     ("client_hello", hello, hellos),
     ("client_request", request, || contents(&requests())),
@@ -34,19 +30,6 @@ pub const ALL: &[Target] = &[
     ("client_call", call, calls),
     ("client_stream", stream, streams),
     ("command", command, commands),
-    ("captured_state", captured_state::captured_state, captured_state::samples),
-    ("upgraded_state", captured_state::captured_state, store::upgraded_states),
-    ("etcd_beginning", etcd::beginning, etcd::beginnings),
-    ("etcd_grpc_body", etcd::grpc_body, etcd::grpc_bodies),
-    ("etcd_json_body", etcd::json_body, etcd::json_bodies),
-    ("etcd_nesting", messages::nesting, messages::nestings),
-    ("etcd_peer_message", messages::peer_message, messages::peer_messages),
-];
-
-/// The functions that open a store for an input, which takes milliseconds.
-pub const WITH_STORE: &[Target] = &[
-    ("applied_log", store::log, store::logs),
-    ("restored_state", store::restored_state, store::upgraded_states),
 ];
 
 /// The contents of the frames of messages.
@@ -191,18 +174,13 @@ fn commands() -> Vec<Vec<u8>> {
 mod tests {
     use raft_testkit::altered;
 
-    use super::super::protocol::REQUEST_BYTES_MAX;
-    use super::super::state_machine::{Op, Put, Txn, TxnOp};
     use super::*;
+    use crate::commands::{Op, Put, Txn, TxnOp};
+    use crate::wire::REQUEST_BYTES_MAX;
 
     #[test]
     fn altered_messages_are_refused_or_survive_another_round() {
         altered::check(ALL, 10_000, |run| allocation_counter::measure(run).bytes_max);
-    }
-
-    #[test]
-    fn altered_commands_and_states_do_not_panic_in_a_store() {
-        altered::check(WITH_STORE, 20, |run| allocation_counter::measure(run).bytes_max);
     }
 
     /// An operation without a key takes four bytes in a request, and many more in memory.

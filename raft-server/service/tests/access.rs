@@ -1,19 +1,19 @@
 //! What clients may do if roles are configured.
 
 use raft_core::NodeId;
-use raft_server::kv::access::{Access, Role};
-use raft_server::kv::client::Error;
-use raft_server::kv::protocol::{
-    Consistency, MemberChange, Refusal, Request, RequestBody, Response, ResponseBody, WatchRequest,
-};
-use raft_server::kv::state_machine::{
+use raft_server_client::Error;
+use raft_server_fixtures::raw_client::RawClient;
+use raft_server_fixtures::setup::{put, within};
+use raft_server_protocol::commands::{
     Command, Compare, DeleteRange, Expected, KeyRange, Op, Outcome, Output, Put, RangeRequest,
     Relation, Revision, SessionSerial, Txn, TxnOp,
 };
+use raft_server_protocol::wire::{
+    Consistency, MemberChange, Refusal, Request, RequestBody, Response, ResponseBody, WatchRequest,
+};
+use raft_server_store::access::{Access, Role};
 use raft_storage::MemLogStore;
 
-use super::raw_client::RawClient;
-use super::setup::{put, within};
 use super::single::SingleNode;
 
 /// Permits a client to read and write the keys with a prefix.

@@ -1,11 +1,11 @@
 //! Clients that save the state of a node at the same time.
 
-use raft_server::kv::protocol::{
+use raft_server_fixtures::raw_client::RawClient;
+use raft_server_protocol::wire::{
     Request, RequestBody, Response, ResponseBody, SnapshotRequest, SnapshotResponse,
 };
 use raft_storage::MemLogStore;
 
-use super::raw_client::RawClient;
 use super::single::SingleNode;
 
 async fn request(client: &mut RawClient, request: SnapshotRequest) -> SnapshotResponse {

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use quinn::ConnectionError;
-use raft_server::kv::client::{Error, Retry};
-use raft_server::kv::protocol::{CALL_MARK, Call, Extensions, Reply, ServerHello};
+use raft_server_client::{Error, Retry};
+use raft_server_fixtures::raw_client::{HELLO, RawClient, frame};
+use raft_server_fixtures::setup::{Setup, within};
+use raft_server_protocol::wire::{CALL_MARK, Call, Extensions, Reply, ServerHello};
 use raft_storage::MemLogStore;
 use raft_transport_quic::CloseCode;
 
-use super::raw_client::{HELLO, RawClient, frame};
-use super::setup::{Setup, within};
 use super::single::SingleNode;
 
 /// Such a node would close the connection, and with it the requests of all other callers.

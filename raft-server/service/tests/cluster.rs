@@ -12,34 +12,33 @@ use raft_core::{
     Config, FollowerProposals, FollowerReads, GroupId, Identity, Incarnation, MemberInfo,
     Membership, NodeId, RoleKind, Settings,
 };
-use raft_server::Node;
-use raft_server::kv::client::{Client, ClientConfig, Error, Retry};
-use raft_server::kv::client_api::{ClientApi, ClientApiConfig, MemberAddresses};
-use raft_server::kv::protocol::{
+use raft_server_client::{Client, ClientConfig, Error, Retry};
+use raft_server_fixtures::raw_client::RawClient;
+use raft_server_fixtures::setup::{StoppedOnDrop, within};
+use raft_server_fixtures::tls::{CLUSTER, Issuer};
+use raft_server_node::Node;
+use raft_server_protocol::commands::{
+    Command, DeleteRange, KeyRange, Op, Put, RangeRequest, Revision, Txn, TxnOp, TxnOpResult,
+};
+use raft_server_protocol::space::{SpaceLevel, SpaceMonitor};
+use raft_server_protocol::wire::{
     Consistency, LeaderHint, Refusal, Request, RequestBody, Response, ResponseBody, Role,
 };
-use raft_server::kv::state_machine::{
-    Command, DeleteRange, KeyRange, KvOptions, KvStateMachine, Op, Put, RangeRequest, Revision,
-    Txn, TxnOp, TxnOpResult,
-};
-use raft_server::space::{SpaceLevel, SpaceMonitor};
+use raft_server_service::native_port::{ClientApi, ClientApiConfig, MemberAddresses};
+use raft_server_store::{KvOptions, KvStateMachine};
 use raft_storage::MemLogStore;
 use raft_transport_mem::Hub;
 use tempfile::TempDir;
 
-use super::raw_client::RawClient;
-use super::setup::{StoppedOnDrop, within};
-use super::tls::{CLUSTER, Issuer};
-
 const NODES: u64 = 3;
 const INCARNATION: Incarnation = Incarnation(1);
 /// The most connections of a node in these tests.
-pub(super) const CONNECTIONS_MAX: usize = 16;
+pub(crate) const CONNECTIONS_MAX: usize = 16;
 const KV: KvOptions = KvOptions { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20 };
 
-pub(super) struct Member {
-    pub(super) api: ClientApi,
-    pub(super) node: StoppedOnDrop,
+pub(crate) struct Member {
+    pub(crate) api: ClientApi,
+    pub(crate) node: StoppedOnDrop,
     disk: Disk,
     _data: TempDir,
 }
@@ -67,25 +66,25 @@ impl Disk {
     }
 }
 
-pub(super) struct Cluster {
-    pub(super) issuer: Issuer,
-    pub(super) hub: Hub,
-    pub(super) members: Vec<Member>,
+pub(crate) struct Cluster {
+    pub(crate) issuer: Issuer,
+    pub(crate) hub: Hub,
+    pub(crate) members: Vec<Member>,
 }
 
 impl Cluster {
     /// Three nodes of which the first leads. Elections happen only when a test starts one.
-    pub(super) async fn led() -> Self {
+    pub(crate) async fn led() -> Self {
         Self::led_with(|_| {}).await
     }
 
     /// The same with other settings of their client ports.
-    pub(super) async fn led_with(configure: impl Fn(&mut ClientApiConfig)) -> Self {
+    pub(crate) async fn led_with(configure: impl Fn(&mut ClientApiConfig)) -> Self {
         Self::led_with_timeout(Duration::from_secs(600), configure).await
     }
 
     /// Three nodes of which the first leads until it is deposed or fails.
-    pub(super) async fn led_with_elections() -> Self {
+    pub(crate) async fn led_with_elections() -> Self {
         Self::led_with_timeout(Duration::from_millis(500), |_| {}).await
     }
 
@@ -113,7 +112,7 @@ impl Cluster {
     }
 
     /// Clients can reach this node only: the others have addresses at which nothing listens.
-    pub(super) fn is_reachable_at(&self, node: u64) {
+    pub(crate) fn is_reachable_at(&self, node: u64) {
         let addresses = |other| {
             let client = if other == node {
                 self.address(usize::try_from(node).unwrap())
@@ -128,7 +127,7 @@ impl Cluster {
     }
 
     /// Makes a node the leader. Its log must be as up to date as those of a quorum.
-    pub(super) async fn elect(&self, node: usize) {
+    pub(crate) async fn elect(&self, node: usize) {
         let handle = &self.members[node - 1].node;
         let mut leadership = handle.subscribe();
         handle.campaign().await;
@@ -137,7 +136,7 @@ impl Cluster {
     }
 
     /// Writes from several tasks, and deposes the leader whenever one of them ends. Node 1 leads at first.
-    pub(super) async fn expect_writes_once_while_leaders_change(&self, client: &Client) {
+    pub(crate) async fn expect_writes_once_while_leaders_change(&self, client: &Client) {
         const WRITERS: u64 = 8;
         const WRITES: u64 = 40;
         let mut writers = tokio::task::JoinSet::new();
@@ -161,7 +160,7 @@ impl Cluster {
     }
 
     /// Deposes the leader, and returns the node that leads next.
-    pub(super) async fn change_leader(&self, leader: NodeId) -> NodeId {
+    pub(crate) async fn change_leader(&self, leader: NodeId) -> NodeId {
         let handle = &self.members[usize::try_from(leader.get()).unwrap() - 1].node;
         let mut leadership = handle.subscribe();
         handle.step_down().await;
@@ -169,17 +168,17 @@ impl Cluster {
         led.unwrap().leader.unwrap()
     }
 
-    pub(super) fn address(&self, node: usize) -> String {
+    pub(crate) fn address(&self, node: usize) -> String {
         self.members[node - 1].api.address().to_string()
     }
 
     /// A client with this node as its only endpoint.
-    pub(super) fn client(&self, node: usize) -> Client {
+    pub(crate) fn client(&self, node: usize) -> Client {
         self.client_with(node, Retry::default())
     }
 
     /// As [`Cluster::client`], with or without sessions.
-    pub(super) fn client_with(&self, node: usize, retry: Retry) -> Client {
+    pub(crate) fn client_with(&self, node: usize, retry: Retry) -> Client {
         let mut config = ClientConfig::new(vec![self.address(node)], self.issuer.client());
         config.timeout = Duration::from_secs(20);
         config.retry = retry;
@@ -241,7 +240,7 @@ async fn member(
     Member { api, node: StoppedOnDrop(handle), disk, _data: data }
 }
 
-pub(super) fn put(key: &str, value: &str) -> Put {
+pub(crate) fn put(key: &str, value: &str) -> Put {
     Put { key: key.to_owned().into(), value: value.to_owned().into(), prev_kv: true }
 }
 
@@ -366,7 +365,7 @@ async fn closing_port_responds_to_requests_in_flight() {
         written.unwrap();
     }
     let mut count = RangeRequest::new(KeyRange::all());
-    count.projection = raft_server::kv::state_machine::Projection::CountOnly;
+    count.projection = raft_server_protocol::commands::Projection::CountOnly;
     let count = within(client.range(count, Consistency::Linearizable)).await.unwrap().value.count;
     assert_eq!(count, Some(51));
 }

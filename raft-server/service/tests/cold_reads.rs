@@ -1,9 +1,9 @@
 //! Reads of keys that are on disk only.
 
 use bytes::Bytes;
+use raft_server_fixtures::setup::within;
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 
-use super::setup::within;
 use super::single::SingleNode;
 
 /// The runtime of this test has one thread, which drives Raft and serves clients: a read that

@@ -1,16 +1,16 @@
 //! Every node serves every client: followers forward writes to the leader.
 
 use raft_core::NodeId;
-use raft_server::NodeHandle;
-use raft_server::kv::client::{Client, Retry};
-use raft_server::kv::protocol::{MemberChange, Request, RequestBody, Response, ResponseBody};
-use raft_server::kv::state_machine::{
+use raft_server_client::{Client, Retry};
+use raft_server_fixtures::raw_client::RawClient;
+use raft_server_fixtures::setup::within;
+use raft_server_node::NodeHandle;
+use raft_server_protocol::commands::{
     Command, Op, Output, Revision, SessionLimit, SessionLimitChange,
 };
+use raft_server_protocol::wire::{MemberChange, Request, RequestBody, Response, ResponseBody};
 
 use super::cluster::{Cluster, put};
-use super::raw_client::RawClient;
-use super::setup::within;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_that_reaches_only_a_follower_writes_and_reads() {

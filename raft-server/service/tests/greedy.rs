@@ -4,13 +4,13 @@ use std::net::Ipv4Addr;
 
 use futures_util::FutureExt;
 use quinn::{Connection, ConnectionError, Endpoint};
-use raft_server::kv::protocol::{Response, ResponseBody};
-use raft_server::kv::state_machine::Put;
+use raft_server_fixtures::raw_client::{RawClient, put_request};
+use raft_server_fixtures::setup::within;
+use raft_server_protocol::commands::Put;
+use raft_server_protocol::wire::{Response, ResponseBody};
 use raft_storage::MemLogStore;
 use raft_transport_quic::tls::{Protocol, SERVER_NAME, client_config};
 
-use super::raw_client::{RawClient, put_request};
-use super::setup::within;
 use super::single::SingleNode;
 
 async fn try_connect(node: &SingleNode) -> Result<Connection, ConnectionError> {
@@ -23,7 +23,7 @@ async fn try_connect(node: &SingleNode) -> Result<Connection, ConnectionError> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connections_beyond_the_limit_are_refused_until_one_is_closed() {
     const CONNECTIONS: usize = 4;
-    let limit = |config: &mut raft_server::kv::client_api::ClientApiConfig| {
+    let limit = |config: &mut raft_server_service::native_port::ClientApiConfig| {
         config.connections_max = CONNECTIONS;
     };
     let node = SingleNode::with_log(MemLogStore::default(), limit).await;
@@ -57,7 +57,7 @@ async fn client_opens_no_more_than_two_streams() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_requests_of_a_client_wait_until_there_is_space() {
     const VALUE_BYTES: usize = 600 << 10;
-    let limit = |config: &mut raft_server::kv::client_api::ClientApiConfig| {
+    let limit = |config: &mut raft_server_service::native_port::ClientApiConfig| {
         config.identity_request_bytes_max = 1 << 20;
     };
     let node = SingleNode::with_log(MemLogStore::default(), limit).await;

@@ -6,15 +6,15 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 use quinn::{Connecting, Endpoint};
-use raft_server::kv::client::{Client, ClientConfig};
+use raft_server_client::{Client, ClientConfig};
+use raft_server_fixtures::raw_client::RawClient;
+use raft_server_fixtures::setup::within;
+use raft_server_fixtures::tls::Issuer;
 use raft_storage::MemLogStore;
 use raft_transport_quic::tls::{Protocol, SERVER_NAME, client_config};
 
 use super::cluster::{CONNECTIONS_MAX, Cluster};
-use super::raw_client::RawClient;
-use super::setup::within;
 use super::single::SingleNode;
-use super::tls::Issuer;
 
 const WAIT_MAX: Duration = Duration::from_secs(60);
 

@@ -4,22 +4,22 @@ use std::net::Ipv4Addr;
 
 use quinn::{Connection, ConnectionError, Endpoint};
 use raft_core::ClusterId;
-use raft_server::kv::client::{Client, ClientConfig};
-use raft_server::kv::client_api::ClientApiConfig;
-use raft_server::kv::protocol::{
+use raft_server_client::{Client, ClientConfig};
+use raft_server_fixtures::fake_node::FakeNode;
+use raft_server_fixtures::raw_client::{HELLO, RawClient, dial, frame};
+use raft_server_fixtures::setup::within;
+use raft_server_fixtures::tls::{CLUSTER, Issuer};
+use raft_server_protocol::wire::{
     ClientHello, REQUEST_BYTES_MAX, Request, RequestBody, Response, ResponseBody,
     SUPPORTED_VERSIONS, ServerHello,
 };
+use raft_server_service::native_port::ClientApiConfig;
 use raft_storage::MemLogStore;
 use raft_transport_quic::tls::{self, Protocol, SERVER_NAME, TlsIdentity};
 use raft_transport_quic::{CloseCode, VersionRange};
 
 use super::cluster::Cluster;
-use super::fake_node::FakeNode;
-use super::raw_client::{HELLO, RawClient, dial, frame};
-use super::setup::within;
 use super::single::SingleNode;
-use super::tls::{CLUSTER, Issuer};
 
 async fn connect(cluster: &Cluster, identity: &TlsIdentity) -> Connection {
     dial(cluster.members[0].api.address(), identity, Protocol::Client).await

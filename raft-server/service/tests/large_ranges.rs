@@ -2,17 +2,17 @@
 
 use futures_util::future::join_all;
 use raft_core::NodeId;
-use raft_server::kv::client::{Client, Error, Retry};
-use raft_server::kv::protocol::{Consistency, Request, RequestBody, Response, ResponseBody};
-use raft_server::kv::state_machine::{
+use raft_server_client::{Client, Error, Retry};
+use raft_server_fixtures::raw_client::RawClient;
+use raft_server_fixtures::setup::{Setup, range_result, with_node, within};
+use raft_server_protocol::commands::{
     Command, DeleteRange, KeyRange, Op, Outcome, Projection, Put, QueryResult, QueryResultBody,
     RangeRequest, Revision, Rules, SessionId, SessionSerial, StoreRefusal, Txn, TxnOp,
 };
+use raft_server_protocol::wire::{Consistency, Request, RequestBody, Response, ResponseBody};
 use raft_storage::MemLogStore;
 
 use super::cluster::Cluster;
-use super::raw_client::RawClient;
-use super::setup::{Setup, range_result, with_node, within};
 use super::single::SingleNode;
 
 /// One more than a command may visit.

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use raft_core::{Incarnation, LogIndex, NodeId};
-use raft_server::kv::protocol::{
+use raft_server_protocol::settings::{SettingChange, SettingValue};
+use raft_server_protocol::wire::{
     MemberChange, MemberRole, MembershipMember, MembershipReport, RequestBody, SettingReport,
     SettingsReport,
 };
-use raft_server::kv::settings::{SettingChange, SettingValue};
 
 /// Every kind of change of the membership.
-pub(super) fn changes() -> [(MemberChange, Option<u64>); 7] {
+pub(crate) fn changes() -> [(MemberChange, Option<u64>); 7] {
     let node = NodeId(4);
     let (peer_address, client_address) = ("host:7001".to_owned(), "host:7002".to_owned());
     let add = MemberChange::Add {
@@ -31,7 +31,7 @@ pub(super) fn changes() -> [(MemberChange, Option<u64>); 7] {
 }
 
 /// A membership of one member.
-pub(super) fn membership() -> MembershipReport {
+pub(crate) fn membership() -> MembershipReport {
     let member = MembershipMember {
         node: NodeId(1),
         role: MemberRole::Voter,
@@ -47,7 +47,7 @@ pub(super) fn membership() -> MembershipReport {
 }
 
 /// Requests about the settings of the cluster, with every kind of value.
-pub(super) fn settings_requests() -> [RequestBody; 2] {
+pub(crate) fn settings_requests() -> [RequestBody; 2] {
     let change = |name: &str, value| SettingChange { name: name.to_owned(), value };
     let timeout = SettingValue::Duration(Duration::from_millis(500));
     let changes = vec![
@@ -61,7 +61,7 @@ pub(super) fn settings_requests() -> [RequestBody; 2] {
 }
 
 /// The settings of a node that has one of the cluster.
-pub(super) fn settings() -> SettingsReport {
+pub(crate) fn settings() -> SettingsReport {
     let value = SettingValue::Boolean(true);
     let setting = SettingReport { name: "pre_vote".to_owned(), value, replicated: Some(value) };
     let (node, version) = (NodeId(1), LogIndex(7));

@@ -4,18 +4,18 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft_core::{Incarnation, LogId, LogIndex, Membership, NodeId, Term};
-use raft_server::kv::client::{Error, Retry};
-use raft_server::kv::protocol::{
+use raft_server_client::{Error, Retry};
+use raft_server_fixtures::fake_node::FakeConnection;
+use raft_server_fixtures::raw_client::RawClient;
+use raft_server_fixtures::setup::{Setup, put, with_node, within};
+use raft_server_protocol::settings::{SettingChange, SettingValue};
+use raft_server_protocol::wire::{
     MemberChange, MemberRole, Request, RequestBody, Response, ResponseBody, SnapshotRequest,
     SnapshotResponse,
 };
-use raft_server::kv::settings::{SettingChange, SettingValue};
 use raft_storage::MemLogStore;
 
 use super::cluster::Cluster;
-use super::fake_node::FakeConnection;
-use super::raw_client::RawClient;
-use super::setup::{Setup, put, with_node, within};
 use super::single::SingleNode;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -24,7 +24,7 @@ async fn captured_state_is_read_in_parts() {
     let client = node.client();
     for key in ["a", "b", "c"] {
         let large =
-            raft_server::kv::state_machine::Put { value: vec![7; 900_000].into(), ..put(key) };
+            raft_server_protocol::commands::Put { value: vec![7; 900_000].into(), ..put(key) };
         within(client.put(large)).await.unwrap();
     }
     let address = node.api.address().to_string();

@@ -5,25 +5,26 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use raft_core::{ClusterId, LogId, LogIndex, NodeId, Term};
-use raft_server::kv::client_api::ClientApiConfig;
-use raft_server::kv::protocol::{
-    ClientHello, Consistency, ExplanationReport, FRAME_BYTES_MAX, FindingReport, FollowerReport,
-    LeaderHint, MemberReport, PROTOCOL_VERSION, REQUEST_BYTES_MAX, Refusal, Request, RequestBody,
-    Response, ResponseBody, Role, ServerHello, SnapshotRequest, SnapshotResponse, StatusReport,
-    TransferReport, read_extensible, read_message,
-};
-use raft_server::kv::state_machine::{
+use raft_server_fixtures::raw_client::frame;
+use raft_server_fixtures::setup::status;
+use raft_server_fixtures::tls::Issuer;
+use raft_server_protocol::commands::{
     Command, Compare, DeleteRange, Deleted, Expected, HashResult, KeyRange, KeyValue, Limits, Op,
     Outcome, Output, Projection, Put, QueryResult, QueryResultBody, RangeRequest, RangeResult,
     Relation, Revision, Rules, SessionId, SessionLimit, SessionLimitChange, SessionLimits,
     SessionSerial, StoreRefusal, Txn, TxnOp, TxnOpResult, TxnResult,
 };
-use raft_server::space::{NoSpace, SpaceLevel, SpaceReport};
+use raft_server_protocol::space::{NoSpace, SpaceLevel, SpaceReport};
+use raft_server_protocol::wire::{
+    ClientHello, Consistency, ExplanationReport, FRAME_BYTES_MAX, FindingReport, FollowerReport,
+    LeaderHint, MemberReport, PROTOCOL_VERSION, REQUEST_BYTES_MAX, Refusal, Request, RequestBody,
+    Response, ResponseBody, Role, ServerHello, SnapshotRequest, SnapshotResponse, StatusReport,
+    TransferReport, read_extensible, read_message,
+};
+use raft_server_service::native_port::ClientApiConfig;
 use raft_transport_quic::{CloseCode, VersionRange, tls};
 
 use super::membership_examples::{changes, membership, settings, settings_requests};
-use super::raw_client::frame;
-use super::tls::Issuer;
 
 const MARK: &str = "<!-- examples: UPDATE=1 rewrites this table -->\n";
 const CLUSTER: ClusterId = ClusterId(0x1122_3344_5566_7788_99aa_bbcc_ddee_ff00);
@@ -151,37 +152,6 @@ fn outcomes() -> Vec<Outcome> {
         idle_entries_max: None,
     })])
     .collect()
-}
-
-pub(super) fn status() -> StatusReport {
-    StatusReport {
-        release: "0.1.0".to_owned(),
-        cluster: CLUSTER,
-        node: NodeId(1),
-        role: Role::Leader,
-        term: Term(3),
-        leader: Some(NodeId(1)),
-        first_index: LogIndex(1),
-        last_log: LogId::new(Term(3), LogIndex(9)),
-        commit_index: LogIndex(8),
-        applied_index: LogIndex(7),
-        revision: Some(Revision(300)),
-        followers: vec![FollowerReport { node: NodeId(2), match_index: LogIndex(8) }],
-        problem: None,
-        space: Some(SpaceReport {
-            free_bytes: 1_000_000,
-            reserve_bytes: 1_000,
-            level: SpaceLevel::Ample,
-            refused: 0,
-        }),
-        transfers: vec![TransferReport {
-            peer: NodeId(3),
-            sends: true,
-            last_index: LogIndex(7),
-            bytes: 300,
-            size_bytes: 1_000,
-        }],
-    }
 }
 
 fn explanation() -> ExplanationReport {
@@ -312,7 +282,7 @@ fn examples() -> String {
 }
 
 fn path() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/client-protocol.md")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/client-protocol.md")
 }
 
 fn document() -> String {

@@ -6,19 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::NodeId;
-use raft_server::kv::access::Access;
-use raft_server::kv::messages::etcd::{UserAddOptions, UserAddRequest, UserGrantRoleRequest};
-use raft_server::kv::messages::store::auth_change::Change;
-use raft_server::kv::protocol::{
+use raft_server_fixtures::raw_client::{RawClient, frame};
+use raft_server_fixtures::setup::{WAIT_MAX, within};
+use raft_server_protocol::commands::{KeyRange, QueryResultBody, RangeRequest};
+use raft_server_protocol::wire::{
     Consistency, Refusal, Request, RequestBody, Response, ResponseBody,
 };
-use raft_server::kv::services::Caller;
-use raft_server::kv::state_machine::{KeyRange, QueryResultBody, RangeRequest};
-use raft_server::kv::timing::{RequestReporter, Stage};
+use raft_server_service::service::Caller;
+use raft_server_service::timing::{RequestReporter, Stage};
+use raft_server_store::access::Access;
+use raft_server_store::etcd_types::etcd::{UserAddOptions, UserAddRequest, UserGrantRoleRequest};
+use raft_server_store::etcd_types::store::auth_change::Change;
 
 use super::cluster::{Cluster, put};
-use super::raw_client::{RawClient, frame};
-use super::setup::{WAIT_MAX, within};
 
 const LEADER: NodeId = NodeId(1);
 const FOLLOWER: NodeId = NodeId(3);

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
-use raft_server::kv::client_api::{ClientApiMonitor, ClientApiStatus};
-use raft_server::kv::protocol::{Consistency, Request, RequestBody, Response, ResponseBody};
-use raft_server::kv::state_machine::{KeyRange, QueryResultBody, RangeRequest};
+use raft_server_fixtures::raw_client::{RawClient, frame};
+use raft_server_fixtures::setup::{WAIT_MAX, within};
+use raft_server_protocol::commands::{KeyRange, QueryResultBody, RangeRequest};
+use raft_server_protocol::wire::{Consistency, Request, RequestBody, Response, ResponseBody};
+use raft_server_service::native_port::{ClientApiMonitor, ClientApiStatus};
 
-use super::raw_client::{RawClient, frame};
-use super::setup::{WAIT_MAX, within};
 use super::single::SingleNode;
 
 const MIB: usize = 1 << 20;

@@ -10,26 +10,26 @@ use raft_core::{
     Config, GroupId, Identity, Incarnation, LogId, LogIndex, Membership, NodeId, RoleKind,
     Settings, Term,
 };
-use raft_server::kv::client::{Client, ClientConfig};
-use raft_server::kv::client_api::{ClientApi, ClientApiConfig};
-use raft_server::kv::state_machine::{Command, KvOptions, KvReader, KvStateMachine, Op, Put};
-use raft_server::{Node, NodeHandle};
+use raft_server_client::{Client, ClientConfig};
+use raft_server_fixtures::raw_client::RawClient;
+use raft_server_fixtures::setup::{StoppedOnDrop, WAIT_MAX, within};
+use raft_server_fixtures::tls::{CLUSTER, Issuer};
+use raft_server_node::{Node, NodeHandle};
+use raft_server_protocol::commands::{Command, Op, Put};
+use raft_server_service::native_port::{ClientApi, ClientApiConfig};
+use raft_server_store::{KvOptions, KvReader, KvStateMachine};
 use raft_storage::MemLogStore;
 use raft_transport_mem::Hub;
 use tempfile::TempDir;
-
-use super::raw_client::RawClient;
-use super::setup::{StoppedOnDrop, WAIT_MAX, within};
-use super::tls::{CLUSTER, Issuer};
 
 const IDENTITY: Identity =
     Identity { cluster: CLUSTER, group: GroupId(0), node: NodeId(1), incarnation: Incarnation(1) };
 const KV: KvOptions = KvOptions { block_cache_bytes: 8 << 20, write_buffer_bytes: 8 << 20 };
 
 /// The node and its client port.
-pub(super) struct SingleNode {
-    pub(super) issuer: Issuer,
-    pub(super) api: ClientApi,
+pub(crate) struct SingleNode {
+    pub(crate) issuer: Issuer,
+    pub(crate) api: ClientApi,
     _node: StoppedOnDrop,
     /// The store that clients read, if it is not the one of the node.
     _read_store: Option<KvStateMachine>,
@@ -38,7 +38,7 @@ pub(super) struct SingleNode {
 
 impl SingleNode {
     /// Starts the node with this log. Its clients read what it applies.
-    pub(super) async fn with_log(
+    pub(crate) async fn with_log(
         log: impl LogStore + 'static,
         configure: impl FnOnce(&mut ClientApiConfig),
     ) -> Self {
@@ -52,7 +52,7 @@ impl SingleNode {
 
     /// Starts the node. Its clients read these keys and values from a store that was just opened:
     /// all of it is in table files and none of it in the block cache.
-    pub(super) async fn with_cold_store(
+    pub(crate) async fn with_cold_store(
         kvs: impl IntoIterator<Item = (String, Bytes)>,
         configure: impl FnOnce(&mut ClientApiConfig),
     ) -> Self {
@@ -65,18 +65,18 @@ impl SingleNode {
     }
 
     /// Ends the client port and the node, and opens the store of the node again.
-    pub(super) async fn reopen_store(self) {
+    pub(crate) async fn reopen_store(self) {
         let Self { api, _node: node, _data: data, .. } = self;
         within(api.shutdown(WAIT_MAX)).await;
         drop(node);
         drop(KvStateMachine::open(data[0].path(), IDENTITY, &KV).unwrap());
     }
 
-    pub(super) fn client(&self) -> Client {
+    pub(crate) fn client(&self) -> Client {
         self.client_with(|_| {})
     }
 
-    pub(super) fn client_with(&self, configure: impl FnOnce(&mut ClientConfig)) -> Client {
+    pub(crate) fn client_with(&self, configure: impl FnOnce(&mut ClientConfig)) -> Client {
         let endpoints = vec![self.api.address().to_string()];
         let mut config = ClientConfig::new(endpoints, self.issuer.client());
         config.timeout = Duration::from_secs(20);
@@ -85,7 +85,7 @@ impl SingleNode {
     }
 
     /// A raw client after the hello exchange.
-    pub(super) async fn raw_client(&self) -> RawClient {
+    pub(crate) async fn raw_client(&self) -> RawClient {
         RawClient::open(self.api.address(), &self.issuer.client()).await.0
     }
 }

@@ -7,13 +7,13 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use raft_core::ports::{LogReader, LogStore, Recovered, StoreError};
 use raft_core::{LogId, Persist};
-use raft_server::kv::client::Retry;
-use raft_server::kv::protocol::{Request, RequestBody, Response, ResponseBody, ServerHello};
-use raft_server::kv::state_machine::Put;
+use raft_server_client::Retry;
+use raft_server_fixtures::raw_client::{RawClient, frame, put_request};
+use raft_server_fixtures::setup::{WAIT_MAX, within};
+use raft_server_protocol::commands::Put;
+use raft_server_protocol::wire::{Request, RequestBody, Response, ResponseBody, ServerHello};
 use raft_storage::MemLogStore;
 
-use super::raw_client::{RawClient, frame, put_request};
-use super::setup::{WAIT_MAX, within};
 use super::single::SingleNode;
 
 /// The most requests in flight on one connection.

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use raft_core::Identity;
+use raft_server_protocol::commands::StoreRefusal;
 
-use super::layout::DamagedRecord;
-use crate::kv::data::StoreRefusal;
-use crate::kv::messages::{Code, Error};
+use super::etcd_types::{Code, Error};
+use super::format::layout::DamagedRecord;
 
 /// Why the store could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -32,7 +32,7 @@ pub enum ReadError {
 }
 
 impl ReadError {
-    pub(super) const fn io(operation: &'static str, source: rocksdb::Error) -> Self {
+    pub(crate) const fn io(operation: &'static str, source: rocksdb::Error) -> Self {
         Self::Io { operation, source }
     }
 }
@@ -45,7 +45,7 @@ impl From<DamagedRecord> for ReadError {
 
 /// Why an operation of a command, or a read, has no result.
 #[derive(Debug)]
-pub(super) enum OperationError {
+pub(crate) enum OperationError {
     /// The store refuses it, on every node alike.
     Refused(StoreRefusal),
     /// The storage of this node failed: the command is not applied here.
@@ -72,7 +72,8 @@ impl From<DamagedRecord> for OperationError {
 
 /// As [`OperationError`], for the operations of etcd's API.
 #[derive(Debug)]
-pub(in crate::kv) enum CallError {
+#[doc(hidden)]
+pub enum CallError {
     Refused(Error),
     Failed(ReadError),
 }

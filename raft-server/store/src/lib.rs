@@ -9,74 +9,40 @@
 //! a read and [`QueryResult`] its result. [`Limits::check`] refuses what is too large before it is
 //! proposed; [`Rules`] hold every constant that decides what a command in the log does.
 //!
-//! Commands of version 3 are in [`messages`](super::messages). They add leases, an index of changes for
+//! Commands of version 3 are in [`etcd_types`]. They add leases, an index of changes for
 //! watches, and users.
 //!
 //! [`KvStateMachine`] applies commands; [`KvReader`] reads on other threads. The `layout` module
 //! describes the records on disk, `snapshot::format` a captured state.
 
+pub mod access;
 mod apply;
-mod background;
-mod budget;
-mod cached;
-mod changes;
-mod cost;
-mod counts;
-mod cursor;
-mod database;
-mod directory;
 mod error;
+pub mod etcd_types;
+mod format;
 #[cfg(any(test, fuzzing))]
-pub(in crate::kv) mod fuzz_target;
-mod hash;
-mod history;
-mod holds;
-mod identity;
-mod layout;
-mod lease_table;
-mod long_range;
-mod lookup;
+pub mod fuzz_targets;
 mod machine;
 mod maintenance;
 mod options;
 #[cfg(test)]
 mod random_work;
-mod range_read;
-mod rank;
-mod reader;
-mod recent;
-mod record_keys;
-mod selection;
-mod session;
-mod session_index;
-mod shared;
-pub(in crate::kv) mod snapshot;
-mod staged;
-mod store;
-mod sweep;
+mod read;
+mod snapshot;
+mod storage;
 mod tables;
 #[cfg(test)]
-pub(super) mod test_store;
-mod tokens;
-mod txn;
-mod version3;
-mod versions;
-mod view;
-mod work;
+mod test_store;
 
-pub use super::data::*;
-pub use error::{OpenError, ReadError};
+pub use error::{CallError, OpenError, ReadError};
 pub use machine::KvStateMachine;
 pub use options::KvOptions;
-pub use reader::KvReader;
+pub use read::history::{EventFilter, HeldStore, History, HistoryBytes};
+pub use read::long_range::{LongRange, RangeTurn};
+pub use read::range_read::RangeRest;
+pub use read::reader::KvReader;
+pub use read::work::{Waiting, Work};
 pub use snapshot::{
-    CapturedSummary, EtcdSnapshot, EtcdSnapshotError, ImportedState, ImportedSummary,
+    CapturedSummary, EtcdSnapshot, EtcdSnapshotError, ExportedFile, ImportedState, ImportedSummary,
 };
-
-pub(in crate::kv) use error::CallError;
-pub(in crate::kv) use history::{EventFilter, HeldStore, History, HistoryBytes};
-pub(in crate::kv) use lease_table::LeaseTable;
-pub(in crate::kv) use long_range::{LongRange, RangeTurn};
-pub(in crate::kv) use range_read::RangeRest;
-pub(in crate::kv) use snapshot::ExportedFile;
-pub(in crate::kv) use work::{Waiting, Work};
+pub use tables::lease_table::LeaseTable;

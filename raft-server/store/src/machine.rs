@@ -9,30 +9,34 @@ use raft_core::ports::{
     ApplyError, QueryError, SnapshotSource, StateCheck, StateMachine, StorageFailure,
 };
 use raft_core::{Identity, LogId, LogIndex};
-
-use super::apply;
-use super::counts::CHANGES_PER_TALLY;
-use super::database::Database;
-use super::directory::StoreDirectory;
-use super::error::{OpenError, ReadError};
-use super::identity;
-use super::layout::State;
-use super::maintenance::Maintenance;
-use super::options::KvOptions;
-use super::rank::Rank;
-use super::reader::KvReader;
-use super::session::Lookup;
-use super::shared::SharedDatabase;
-use super::snapshot::{self, CapturedState, Header, Origin, RestoreError};
-use super::store::Store;
-use super::version3;
-use crate::kv::access::Grants;
-use crate::kv::data::{
-    self, Command, FormatError, Outcome, Output, Query, Revision, Rules, StoreRefusal,
+use raft_server_protocol::commands;
+use raft_server_protocol::commands::{
+    Command, FormatError, Outcome, Output, Query, Revision, Rules, StoreRefusal,
 };
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::{self, output};
-use crate::kv::messages::{self, Error};
+
+use super::access::Grants;
+use super::apply::session::Lookup;
+use super::apply::store::Store;
+use super::apply::{etcd, operation};
+use super::error::{OpenError, ReadError};
+use super::etcd_types;
+use super::etcd_types::store::command::Op;
+use super::etcd_types::store::output;
+use super::etcd_types::{Error, store};
+use super::format::layout::State;
+use super::maintenance::counter::CHANGES_PER_TALLY;
+use super::maintenance::threads::Maintenance;
+use super::options::KvOptions;
+use super::read::reader::KvReader;
+use super::snapshot::{self, CapturedState, Header, Origin, RestoreError};
+use super::storage::database::Database;
+use super::storage::directory::StoreDirectory;
+use super::storage::identity;
+use super::storage::shared::SharedDatabase;
+use super::storage::sweep_order::Rank;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::state_machine::machine";
 
 /// Written bytes after which a flush to table files is requested. The log retains the commands since
 /// the last one. More bytes mean fewer writes of keys that change often, and a longer recovery.
@@ -133,7 +137,7 @@ impl KvStateMachine {
     }
 
     fn apply_bytes(&mut self, id: LogId, bytes: &Bytes) -> Result<Bytes, ApplyError> {
-        if bytes.first() == Some(&messages::VERSION) {
+        if bytes.first() == Some(&etcd_types::VERSION) {
             return self.apply_version3(id, bytes).map_err(ApplyError::Storage);
         }
         let (rules, command) = match Command::decode_shared(bytes) {
@@ -141,7 +145,7 @@ impl KvStateMachine {
             // Nodes of another release can apply this command. If this node skipped it, its state
             // would differ from theirs.
             Err(FormatError::Version { found, .. }) => {
-                let error = FormatError::Version { found, supported: messages::VERSION };
+                let error = FormatError::Version { found, supported: etcd_types::VERSION };
                 return Err(ApplyError::Unsupported { reason: error.to_string() });
             }
             Err(FormatError::Empty | FormatError::Damaged) => {
@@ -151,8 +155,10 @@ impl KvStateMachine {
         };
         // A node that lagged has proposed it, unaware that authentication is enabled. Sessions, and the compaction
         // that only takes a serial of one, change no key.
-        let is_harmless =
-            matches!(command.op, data::Op::OpenSession | data::Op::Compact(Revision(u64::MAX)));
+        let is_harmless = matches!(
+            command.op,
+            commands::Op::OpenSession | commands::Op::Compact(Revision(u64::MAX))
+        );
         let is_denied = !is_harmless && self.store.database.tables().users.is_enabled;
         self.apply_command(
             rules,
@@ -177,7 +183,7 @@ impl KvStateMachine {
                 rights.and_then(|user| Ok(Grants::of_user(user).permit_op(&checked.op)?));
             self.apply_command(rules, id, &checked, permitted)
         } else {
-            version3::apply(&mut self.store, id, command).map(|outcome| self.output3(outcome))
+            etcd::apply(&mut self.store, id, command).map(|outcome| self.output3(outcome))
         };
         output.map_err(|error| self.record_failure(&error))
     }
@@ -210,7 +216,7 @@ impl KvStateMachine {
         if let Err(denied) = permitted {
             return Ok(self.output3(Some(output::Outcome::Failure(denied.into()))));
         }
-        let outcome = apply::apply(&mut self.store, id.index, &command.op, rules)?;
+        let outcome = operation::apply(&mut self.store, id.index, &command.op, rules)?;
         let output = self.output(outcome, rules);
         if let Some(session) = command.session {
             let revision = self.store.state.revision;
@@ -354,7 +360,7 @@ impl Drop for KvStateMachine {
         if self.failed.is_none()
             && let Err(error) = self.store.database.flush()
         {
-            tracing::warn!(%error, "the next start applies commands again");
+            tracing::warn!(target: TARGET, %error, "the next start applies commands again");
         }
         self.maintenance.stop(&self.store.database);
     }
@@ -439,10 +445,10 @@ impl StateMachine for KvStateMachine {
 #[cfg(test)]
 mod tests {
     use raft_core::{ClusterId, GroupId, Incarnation, NodeId, Term};
+    use raft_server_protocol::commands::{Op, Put, SessionId, SessionSerial};
 
-    use super::super::database::Family;
     use super::*;
-    use crate::kv::data::{Op, Put, SessionId, SessionSerial};
+    use crate::storage::database::Family;
 
     fn open(directory: &Path) -> KvStateMachine {
         let identity = Identity {

@@ -1,7 +1,7 @@
 //! How the store uses the machine.
 
 /// How the store uses the machine. No option changes the output of a command: the
-/// [`Rules`](super::Rules) decide that, and they are the same on every node.
+/// [`Rules`](raft_server_protocol::commands::Rules) decide that, and they are the same on every node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct KvOptions {
     /// Memory for blocks that were read, in bytes. The newest versions of recently written keys take up to half

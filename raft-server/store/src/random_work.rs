@@ -5,17 +5,17 @@
 
 use fastrand::Rng;
 use raft_core::ports::StateMachine;
-use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
-
-use super::database::Family;
-use super::long_range::{LongRange, RangeTurn};
-use super::reader::view;
-use super::test_store::TestStore;
-use super::work::{Waiting, Work};
-use crate::kv::data::{
+use raft_server_protocol::commands::{
     Compare, DeleteRange, Expected, KeyRange, Op, Projection, Put, RangeRequest, Relation,
     Revision, Txn, TxnOp,
 };
+use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
+
+use super::read::long_range::{LongRange, RangeTurn};
+use super::read::reader::view;
+use super::read::work::{Waiting, Work};
+use super::storage::database::Family;
+use super::test_store::TestStore;
 
 /// Few enough to stay in the write buffer, where RocksDB counts steps.
 const KEYS: u32 = 1_500;

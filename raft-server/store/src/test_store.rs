@@ -2,19 +2,20 @@
 
 use raft_core::ports::StateMachine;
 use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, LogIndex, NodeId, Term};
+use raft_server_protocol::commands::{
+    Command, DeleteRange, KeyRange, Op, Put, Revision, SessionId, SessionSerial,
+};
 use rocksdb::WriteBatch;
 use tempfile::TempDir;
 
-use super::database::{Database, Family};
-use super::directory::StoreDirectory;
-use super::layout::{self, STATE_KEY, State, Version};
+use super::format::layout;
+use super::format::layout::{STATE_KEY, State, Version};
 use super::machine::KvStateMachine;
 use super::options::KvOptions;
-use super::reader::KvReader;
-use super::staged::EMPTY;
-use crate::kv::data::{
-    Command, DeleteRange, KeyRange, Op, Put, Revision, SessionId, SessionSerial,
-};
+use super::read::reader::KvReader;
+use super::storage::database::{Database, Family};
+use super::storage::directory::StoreDirectory;
+use super::storage::staged::EMPTY;
 
 const IDENTITY: Identity = Identity {
     cluster: ClusterId(7),
@@ -25,50 +26,50 @@ const IDENTITY: Identity = Identity {
 const OPTIONS: KvOptions = KvOptions { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20 };
 
 /// A store that applies commands.
-pub(in crate::kv) struct TestStore {
-    pub(super) machine: KvStateMachine,
+pub(crate) struct TestStore {
+    pub(crate) machine: KvStateMachine,
     last: LogId,
     dir: TempDir,
 }
 
 impl TestStore {
-    pub(in crate::kv) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let machine = KvStateMachine::open(dir.path(), IDENTITY, &OPTIONS).unwrap();
         Self { machine, last: LogId::ORIGIN, dir }
     }
 
     /// Closes it and opens it again.
-    pub(super) fn reopened(self) -> Self {
+    pub(crate) fn reopened(self) -> Self {
         let Self { machine, last, dir } = self;
         drop(machine);
         let machine = KvStateMachine::open(dir.path(), IDENTITY, &OPTIONS).unwrap();
         Self { machine, last, dir }
     }
 
-    pub(in crate::kv) fn reader(&self) -> KvReader {
+    pub(crate) fn reader(&self) -> KvReader {
         self.machine.reader()
     }
 
-    pub(super) fn put(&mut self, key: &str, value: &str) {
+    pub(crate) fn put(&mut self, key: &str, value: &str) {
         let (key, value) = (key.to_owned().into(), value.to_owned().into());
         self.run(Op::Put(Put { key, value, prev_kv: false }));
     }
 
-    pub(super) fn delete(&mut self, range: KeyRange) {
+    pub(crate) fn delete(&mut self, range: KeyRange) {
         self.run(Op::DeleteRange(DeleteRange { range, prev_kv: false }));
     }
 
-    pub(super) fn compact(&mut self, revision: Revision) {
+    pub(crate) fn compact(&mut self, revision: Revision) {
         self.run(Op::Compact(revision));
     }
 
-    pub(super) fn run(&mut self, op: Op) {
+    pub(crate) fn run(&mut self, op: Op) {
         self.apply(&Command::without_session(op));
     }
 
     /// Opens a session for an operation, whose output the store keeps.
-    pub(super) fn run_in_session(&mut self, op: Op) {
+    pub(crate) fn run_in_session(&mut self, op: Op) {
         self.run(Op::OpenSession);
         let session = SessionSerial { session: SessionId(self.last.index.get()), serial: 1 };
         self.apply(&Command { session: Some(session), op });
@@ -82,13 +83,13 @@ impl TestStore {
 }
 
 /// A database without background threads.
-pub(super) struct TestDatabase {
+pub(crate) struct TestDatabase {
     database: Database,
     dir: TempDir,
 }
 
 impl TestDatabase {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::open(tempfile::tempdir().unwrap())
     }
 
@@ -99,19 +100,19 @@ impl TestDatabase {
     }
 
     /// Closes it and opens it again.
-    pub(super) fn reopened(self) -> Self {
+    pub(crate) fn reopened(self) -> Self {
         let Self { database, dir } = self;
         database.flush().unwrap();
         drop(database);
         Self::open(dir)
     }
 
-    pub(super) const fn database(&self) -> &Database {
+    pub(crate) const fn database(&self) -> &Database {
         &self.database
     }
 
     /// Writes a key at a revision, which must rise.
-    pub(super) fn write(&self, key: &str, revision: u64) {
+    pub(crate) fn write(&self, key: &str, revision: u64) {
         let mut batch = WriteBatch::default();
         let at = Revision(revision);
         let mut record = Vec::new();
@@ -123,7 +124,7 @@ impl TestDatabase {
     }
 
     /// Writes that the store is compacted at its newest revision.
-    pub(super) fn write_compaction(&self, revision: u64) {
+    pub(crate) fn write_compaction(&self, revision: u64) {
         self.write_state(WriteBatch::default(), revision, revision);
     }
 

@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, Term};
-use raft_server::kv::state_machine::{
-    Command, DeleteRange, KeyRange, KvOptions, KvStateMachine, Op, Outcome, Output, Projection,
-    Put, QueryResultBody, RangeRequest, Revision, Rules, StoreRefusal, Txn, TxnOp, TxnOpResult,
+use raft_server_protocol::commands::{
+    Command, DeleteRange, KeyRange, Op, Outcome, Output, Projection, Put, QueryResultBody,
+    RangeRequest, Revision, Rules, StoreRefusal, Txn, TxnOp, TxnOpResult,
 };
+use raft_server_store::{KvOptions, KvStateMachine};
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 
 use super::store::{IDENTITY, OPTIONS, Store, bytes, delete, key, prefix, put, txn};
@@ -145,7 +146,7 @@ fn staged_bytes_grow_with_commands_and_are_zero_after_a_flush() {
     let after_put = store.machine().staged_bytes();
     assert!((1_000..2_000).contains(&after_put), "{after_put}");
     // The kept output, which contains the deleted value, counts as well.
-    let serial = raft_server::kv::state_machine::SessionSerial { session, serial: 1 };
+    let serial = raft_server_protocol::commands::SessionSerial { session, serial: 1 };
     store.apply(&Command { session: Some(serial), op: delete(key("a")) });
     let after_delete = store.machine().staged_bytes();
     assert!((after_put + 1_000..after_put + 2_000).contains(&after_delete), "{after_delete}");

@@ -1,8 +1,8 @@
 //! Reads that use memory only.
 
+use raft_server_protocol::commands::{QueryResultBody, RangeRequest, Revision};
+use raft_server_store::KvOptions;
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
-
-use raft_server::kv::state_machine::{KvOptions, QueryResultBody, RangeRequest, Revision};
 
 use super::store::{OPTIONS, Store, key, put};
 

@@ -4,9 +4,8 @@ use std::fs::{self, File};
 use std::io::Write;
 
 use raft_core::ports::StateMachine;
-use raft_server::kv::state_machine::{
-    Command, HashResult, KvOptions, KvStateMachine, QueryResultBody,
-};
+use raft_server_protocol::commands::{Command, HashResult, QueryResultBody};
+use raft_server_store::{KvOptions, KvStateMachine};
 
 use super::crash_image;
 use super::store::{IDENTITY, OPTIONS, Store, put};

@@ -3,13 +3,13 @@
 use std::fs;
 use std::path::Path;
 
-use raft_server::kv::state_machine::{KvOptions, KvStateMachine};
+use raft_server_store::{KvOptions, KvStateMachine};
 use tempfile::TempDir;
 
 use super::store::IDENTITY;
 
 /// Copies the files of an open store, as a crash would leave them.
-pub(super) fn take(store: &Path, options: &KvOptions) -> TempDir {
+pub(crate) fn take(store: &Path, options: &KvOptions) -> TempDir {
     loop {
         let image = tempfile::tempdir().unwrap();
         // The database removes files in the background. The copy is complete if it can be opened.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, StateMachine};
 use raft_core::{LogId, LogIndex, Term};
-use raft_server::kv::state_machine::{
+use raft_server_protocol::commands::{
     Command, Compare, Expected, FormatError, KeyRange, LimitExceeded, Limits, Op, Outcome, Put,
     RangeRequest, Relation, Revision, Rules, SessionId, SessionLimit, SessionLimitChange,
     SessionSerial, StoreRefusal, Txn, TxnOp,

@@ -10,7 +10,6 @@ mod cached;
 mod crash;
 mod crash_image;
 mod limits;
-pub(crate) mod model;
 mod open;
 mod random;
 mod reads;

@@ -5,9 +5,8 @@ use std::path::{Path, PathBuf};
 
 use raft_core::ports::{ApplyError, StateMachine};
 use raft_core::{ClusterId, Identity, LogId, LogIndex, NodeId, Term};
-use raft_server::kv::state_machine::{
-    Command, KvOptions, KvStateMachine, Op, OpenError, Put, Revision, SessionSerial,
-};
+use raft_server_protocol::commands::{Command, Op, Put, Revision, SessionSerial};
+use raft_server_store::{KvOptions, KvStateMachine, OpenError};
 
 use super::store::{IDENTITY, OPTIONS, Store, bytes, put};
 

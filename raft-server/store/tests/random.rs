@@ -4,13 +4,13 @@ use bytes::Bytes;
 use fastrand::Rng;
 use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, Term};
-use raft_server::kv::state_machine::{
-    Command, Compare, DeleteRange, Expected, KeyRange, KvOptions, KvStateMachine, Op, Projection,
-    Put, RangeRequest, Relation, Revision, SessionId, SessionLimit, SessionLimitChange,
-    SessionSerial, Txn, TxnOp,
+use raft_server_fixtures::model::Model;
+use raft_server_protocol::commands::{
+    Command, Compare, DeleteRange, Expected, KeyRange, Op, Projection, Put, RangeRequest, Relation,
+    Revision, SessionId, SessionLimit, SessionLimitChange, SessionSerial, Txn, TxnOp,
 };
+use raft_server_store::{KvOptions, KvStateMachine};
 
-use super::model::Model;
 use super::snapshot::{capture, last, restore};
 use super::store::{IDENTITY, OPTIONS, Store};
 
@@ -143,7 +143,7 @@ fn release_compacted(store: &mut Store) {
     store.open();
 }
 
-fn replay_in_one_batch(store: &Store, expected: &raft_server::kv::state_machine::HashResult) {
+fn replay_in_one_batch(store: &Store, expected: &raft_server_protocol::commands::HashResult) {
     let dir = tempfile::tempdir().unwrap();
     let options = KvOptions { write_buffer_bytes: 1 << 20, ..OPTIONS };
     let mut machine = KvStateMachine::open(dir.path(), IDENTITY, &options).unwrap();
@@ -154,7 +154,7 @@ fn replay_in_one_batch(store: &Store, expected: &raft_server::kv::state_machine:
     }
     machine.flush(last).unwrap();
     let found = machine.reader().hash(None).unwrap();
-    let body = raft_server::kv::state_machine::QueryResultBody::Hash(*expected);
+    let body = raft_server_protocol::commands::QueryResultBody::Hash(*expected);
     assert_eq!(found.body, body);
 }
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use raft_server::kv::state_machine::{
+use raft_server_protocol::commands::{
     Command, KeyRange, Op, Outcome, Projection, QueryResultBody, RangeRequest, Revision, Rules,
     StoreRefusal, Txn, TxnOp,
 };

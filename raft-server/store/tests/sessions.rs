@@ -1,6 +1,6 @@
 //! Commands that are retried.
 
-use raft_server::kv::state_machine::{
+use raft_server_protocol::commands::{
     DeleteRange, Op, Outcome, Put, Revision, Rules, SessionId, SessionLimit, SessionLimitChange,
     SessionLimits, StoreRefusal,
 };

@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use raft_core::Identity;
 use raft_core::ports::{StateMachine, StorageFailure};
-use raft_server::kv::state_machine::{
-    Command, KeyRange, KvStateMachine, Op, Output, Put, Query, QueryResult, RangeRequest,
+use raft_server_protocol::commands::{
+    Command, KeyRange, Op, Output, Put, Query, QueryResult, RangeRequest,
 };
+use raft_server_store::KvStateMachine;
 use raft_testkit::node_swarm::{NodeSwarm, Workload};
 use tempfile::TempDir;
 

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use raft_core::ports::{STATE_CHECK_BYTES, StateMachine, StorageFailure};
 use raft_core::{ClusterId, GroupId, Identity, LogId, LogIndex, NodeId, Term};
-use raft_server::kv::state_machine::{
-    CapturedSummary, Command, KeyRange, KvStateMachine, Op, OpenError, QueryResultBody,
-    RangeRequest, Revision, StoreRefusal,
+use raft_server_protocol::commands::{
+    Command, KeyRange, Op, QueryResultBody, RangeRequest, Revision, StoreRefusal,
 };
+use raft_server_store::{CapturedSummary, KvStateMachine, OpenError};
 
 use super::store::{IDENTITY, OPTIONS, Store, bytes, delete, key, put};
 
@@ -27,15 +27,15 @@ fn filled(commands: u64) -> Store {
     store
 }
 
-pub(super) fn last(store: &Store) -> LogId {
+pub(crate) fn last(store: &Store) -> LogId {
     LogId::new(Term(1), LogIndex(store.commands().len() as u64))
 }
 
-pub(super) fn capture(store: &mut Store) -> Bytes {
+pub(crate) fn capture(store: &mut Store) -> Bytes {
     Bytes::from(store.machine().capture().unwrap().read_to_end(BYTES_MAX).unwrap())
 }
 
-pub(super) fn restore(store: &mut Store, at: LogId, bytes: &Bytes) -> Result<(), StorageFailure> {
+pub(crate) fn restore(store: &mut Store, at: LogId, bytes: &Bytes) -> Result<(), StorageFailure> {
     store.machine().restore(at, &mut bytes.clone())
 }
 

@@ -3,14 +3,15 @@
 use bytes::Bytes;
 use raft_core::ports::StateMachine;
 use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, LogIndex, NodeId, Term};
-use raft_server::kv::state_machine::{
-    Command, DeleteRange, HashResult, KeyRange, KeyValue, KvOptions, KvStateMachine, Op, Outcome,
-    Output, Put, Query, QueryResult, QueryResultBody, RangeRequest, RangeResult, Revision, Rules,
-    SessionId, SessionSerial, StoreRefusal, Txn,
+use raft_server_protocol::commands::{
+    Command, DeleteRange, HashResult, KeyRange, KeyValue, Op, Outcome, Output, Put, Query,
+    QueryResult, QueryResultBody, RangeRequest, RangeResult, Revision, Rules, SessionId,
+    SessionSerial, StoreRefusal, Txn,
 };
+use raft_server_store::{KvOptions, KvStateMachine};
 use tempfile::TempDir;
 
-pub(super) const IDENTITY: Identity = Identity {
+pub(crate) const IDENTITY: Identity = Identity {
     cluster: ClusterId(7),
     group: GroupId(1),
     node: NodeId(1),
@@ -18,42 +19,42 @@ pub(super) const IDENTITY: Identity = Identity {
 };
 
 /// Small, so that tests write table files.
-pub(super) const OPTIONS: KvOptions =
+pub(crate) const OPTIONS: KvOptions =
     KvOptions { block_cache_bytes: 1 << 20, write_buffer_bytes: 64 << 10 };
 
 /// A machine, its directory, and the log that it has applied.
-pub(super) struct Store {
+pub(crate) struct Store {
     machine: Option<KvStateMachine>,
-    pub(super) dir: TempDir,
+    pub(crate) dir: TempDir,
     /// Every command in the order of its index, from 1, with its output.
     log: Vec<(Bytes, Bytes)>,
     options: KvOptions,
 }
 
 impl Store {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::with_options(OPTIONS)
     }
 
-    pub(super) fn with_options(options: KvOptions) -> Self {
+    pub(crate) fn with_options(options: KvOptions) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let machine = KvStateMachine::open(dir.path(), IDENTITY, &options).unwrap();
         Self { machine: Some(machine), dir, log: Vec::new(), options }
     }
 
-    pub(super) fn machine(&mut self) -> &mut KvStateMachine {
+    pub(crate) fn machine(&mut self) -> &mut KvStateMachine {
         self.machine.as_mut().unwrap()
     }
 
     /// Applies and flushes a command without a session.
-    pub(super) fn run(&mut self, op: Op) -> Output {
+    pub(crate) fn run(&mut self, op: Op) -> Output {
         let output = self.apply(&Command::without_session(op));
         self.flush();
         output
     }
 
     /// Applies and flushes a command of a session.
-    pub(super) fn run_in(&mut self, session: SessionId, serial: u64, op: Op) -> Output {
+    pub(crate) fn run_in(&mut self, session: SessionId, serial: u64, op: Op) -> Output {
         let session = Some(SessionSerial { session, serial });
         let output = self.apply(&Command { session, op });
         self.flush();
@@ -61,25 +62,25 @@ impl Store {
     }
 
     /// Applies a command without a flush.
-    pub(super) fn apply(&mut self, command: &Command) -> Output {
+    pub(crate) fn apply(&mut self, command: &Command) -> Output {
         self.apply_bytes(command.encode())
     }
 
-    pub(super) fn apply_bytes(&mut self, command: Bytes) -> Output {
+    pub(crate) fn apply_bytes(&mut self, command: Bytes) -> Output {
         let id = self.last_id(self.log.len() + 1);
         let output = self.machine().apply(id, &command).unwrap();
         self.log.push((command, output.clone()));
         Output::decode(&output).unwrap()
     }
 
-    pub(super) fn flush(&mut self) {
+    pub(crate) fn flush(&mut self) {
         let id = self.last_id(self.log.len());
         self.machine().flush(id).unwrap();
     }
 
     /// Closes the machine without a flush, opens it again, and applies the lost commands again:
     /// every output must equal the first one. Returns the number of lost commands.
-    pub(super) fn crash_and_replay(&mut self) -> usize {
+    pub(crate) fn crash_and_replay(&mut self) -> usize {
         self.close();
         self.open();
         let applied = usize::try_from(self.machine().applied().unwrap().get()).unwrap();
@@ -93,34 +94,34 @@ impl Store {
         self.log.len() - applied
     }
 
-    pub(super) fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.machine = None;
     }
 
-    pub(super) fn open(&mut self) {
+    pub(crate) fn open(&mut self) {
         let machine = KvStateMachine::open(self.dir.path(), IDENTITY, &self.options).unwrap();
         self.machine = Some(machine);
     }
 
-    pub(super) fn applied(&mut self) -> LogIndex {
+    pub(crate) fn applied(&mut self) -> LogIndex {
         self.machine().applied().unwrap()
     }
 
     /// Commands so far.
-    pub(super) fn commands(&self) -> Vec<Bytes> {
+    pub(crate) fn commands(&self) -> Vec<Bytes> {
         self.log.iter().map(|(command, _)| command.clone()).collect()
     }
 
-    pub(super) fn outputs(&self) -> Vec<Bytes> {
+    pub(crate) fn outputs(&self) -> Vec<Bytes> {
         self.log.iter().map(|(_, output)| output.clone()).collect()
     }
 
     /// Queries through the port, as the node does.
-    pub(super) fn query(&mut self, query: &Query) -> QueryResult {
+    pub(crate) fn query(&mut self, query: &Query) -> QueryResult {
         QueryResult::decode(&self.machine().query(&query.encode()).unwrap()).unwrap()
     }
 
-    pub(super) fn range(&mut self, request: RangeRequest) -> Result<RangeResult, StoreRefusal> {
+    pub(crate) fn range(&mut self, request: RangeRequest) -> Result<RangeResult, StoreRefusal> {
         match self.query(&Query::Range(request)).body {
             QueryResultBody::Range(result) => Ok(result),
             QueryResultBody::Refused(refused) => Err(refused),
@@ -129,7 +130,7 @@ impl Store {
     }
 
     /// Every key, as of a revision.
-    pub(super) fn all(
+    pub(crate) fn all(
         &mut self,
         revision: Option<Revision>,
     ) -> Result<Vec<KeyValue>, StoreRefusal> {
@@ -137,12 +138,12 @@ impl Store {
         self.range(request).map(|result| result.kvs)
     }
 
-    pub(super) fn get(&mut self, key: &str) -> Option<KeyValue> {
+    pub(crate) fn get(&mut self, key: &str) -> Option<KeyValue> {
         let range = KeyRange::Key(Bytes::copy_from_slice(key.as_bytes()));
         self.range(RangeRequest::new(range)).unwrap().kvs.pop()
     }
 
-    pub(super) fn hash(&mut self, revision: Option<Revision>) -> Result<HashResult, StoreRefusal> {
+    pub(crate) fn hash(&mut self, revision: Option<Revision>) -> Result<HashResult, StoreRefusal> {
         match self.query(&Query::Hash(revision)).body {
             QueryResultBody::Hash(hash) => Ok(hash),
             QueryResultBody::Refused(refused) => Err(refused),
@@ -151,7 +152,7 @@ impl Store {
     }
 
     /// Opens sessions in one batch until only `left` more fit without an eviction. Returns them.
-    pub(super) fn fill_sessions(&mut self, left: usize) -> Vec<SessionId> {
+    pub(crate) fn fill_sessions(&mut self, left: usize) -> Vec<SessionId> {
         let open = Command::without_session(Op::OpenSession);
         let sessions = (left..Rules::CURRENT.sessions_max)
             .map(|_| match self.apply(&open).outcome {
@@ -163,7 +164,7 @@ impl Store {
         sessions
     }
 
-    pub(super) fn open_session(&mut self) -> SessionId {
+    pub(crate) fn open_session(&mut self) -> SessionId {
         match self.run(Op::OpenSession).outcome {
             Outcome::SessionOpened { session } => session,
             other => panic!("no session but {other:?}"),
@@ -175,26 +176,26 @@ impl Store {
     }
 }
 
-pub(super) fn bytes(text: &str) -> Bytes {
+pub(crate) fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-pub(super) fn put(key: &str, value: &str) -> Op {
+pub(crate) fn put(key: &str, value: &str) -> Op {
     Op::Put(Put { key: bytes(key), value: bytes(value), prev_kv: false })
 }
 
-pub(super) fn delete(range: KeyRange) -> Op {
+pub(crate) fn delete(range: KeyRange) -> Op {
     Op::DeleteRange(DeleteRange { range, prev_kv: true })
 }
 
-pub(super) fn key(key: &str) -> KeyRange {
+pub(crate) fn key(key: &str) -> KeyRange {
     KeyRange::Key(bytes(key))
 }
 
-pub(super) fn prefix(prefix: &str) -> KeyRange {
+pub(crate) fn prefix(prefix: &str) -> KeyRange {
     KeyRange::Prefix(bytes(prefix))
 }
 
-pub(super) fn txn(txn: Txn) -> Op {
+pub(crate) fn txn(txn: Txn) -> Op {
     Op::Txn(txn)
 }

@@ -8,10 +8,11 @@ use raft_core::ports::{
     ApplyError, QueryError, SnapshotSource, StateCheck, StateMachine, StorageFailure,
 };
 use raft_core::{LogId, LogIndex};
-use raft_server::kv::state_machine::{
-    Command, Compare, Expected, KeyRange, KvOptions, KvStateMachine, Op, Projection, Query,
-    RangeRequest, Relation, Revision, SessionId, SessionSerial, Txn, TxnOp,
+use raft_server_protocol::commands::{
+    Command, Compare, Expected, KeyRange, Op, Projection, Query, RangeRequest, Relation, Revision,
+    SessionId, SessionSerial, Txn, TxnOp,
 };
+use raft_server_store::{KvOptions, KvStateMachine};
 use raft_testkit::suite::state_machine::StateMachineFactory;
 use tempfile::TempDir;
 
@@ -173,10 +174,10 @@ raft_testkit::state_machine_suite!(Stores::new(LARGE_BUFFERS));
 
 /// The same with commands of both versions. The state of the tables shows in the outputs.
 mod upgraded {
-    use raft_server::kv::messages::etcd::{AlarmRequest, LeaseRequest, NameRequest};
-    use raft_server::kv::messages::store::auth_change::Change;
-    use raft_server::kv::messages::store::command::Op;
-    use raft_server::kv::messages::store::{Command, Lease, Member};
+    use raft_server_store::etcd_types::etcd::{AlarmRequest, LeaseRequest, NameRequest};
+    use raft_server_store::etcd_types::store::auth_change::Change;
+    use raft_server_store::etcd_types::store::command::Op;
+    use raft_server_store::etcd_types::store::{Command, Lease, Member};
 
     use super::super::version3::{auth, put};
     use super::{Bytes, CrashingStore, LARGE_BUFFERS, StateMachineFactory, Stores};

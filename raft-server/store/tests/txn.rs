@@ -1,7 +1,7 @@
 //! Transactions.
 
 use bytes::Bytes;
-use raft_server::kv::state_machine::{
+use raft_server_protocol::commands::{
     Command, Compare, DeleteRange, Expected, KeyRange, Op, Outcome, Put, RangeRequest, Relation,
     Revision, Rules, StoreRefusal, Txn, TxnOp, TxnOpResult, TxnResult,
 };

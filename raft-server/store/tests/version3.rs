@@ -5,16 +5,16 @@ use std::fs;
 use bytes::Bytes;
 use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, Term};
-use raft_server::kv::messages::Error;
-use raft_server::kv::messages::etcd::{
+use raft_server_protocol::commands;
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::{
     LeaseRequest, NameRequest, Permission, PutRequest, RoleGrantPermissionRequest, UserAddRequest,
     UserChangePasswordRequest, UserGrantRoleRequest, UserRevokeRoleRequest,
 };
-use raft_server::kv::messages::store::auth_change::Change;
-use raft_server::kv::messages::store::command::Op;
-use raft_server::kv::messages::store::output::Outcome;
-use raft_server::kv::messages::store::{Account, AuthChange, Command, Expire, Lease, Output};
-use raft_server::kv::state_machine;
+use raft_server_store::etcd_types::store::auth_change::Change;
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::store::output::Outcome;
+use raft_server_store::etcd_types::store::{Account, AuthChange, Command, Expire, Lease, Output};
 
 use super::store::{self, Store};
 
@@ -71,11 +71,11 @@ impl Log {
     }
 }
 
-pub(super) fn put(key: &str, lease: i64) -> Op {
+pub(crate) fn put(key: &str, lease: i64) -> Op {
     Op::Put(PutRequest { key: store::bytes(key), lease, ..Default::default() })
 }
 
-pub(super) const fn auth(change: Change) -> Op {
+pub(crate) const fn auth(change: Change) -> Op {
     Op::Auth(AuthChange { change: Some(change) })
 }
 
@@ -130,13 +130,12 @@ fn rights_are_checked_when_a_command_is_applied() {
     log.reopen();
     assert_eq!(log.run(put("a", 0)), Err(Error::USER_EMPTY));
     log.1 += 1;
-    let unchecked = state_machine::Command::without_session(store::put("a", "")).encode();
+    let unchecked = commands::Command::without_session(store::put("a", "")).encode();
     let output = log.0.machine().apply(LogId::new(Term(1), LogIndex(log.1)), &unchecked).unwrap();
     assert_eq!(Output::from_bytes(&output), Err(Error::USER_EMPTY));
     log.run_as(Some(&web), put("a", 0)).unwrap();
-    let old =
-        |key| Op::Checked(state_machine::Command::without_session(store::put(key, "")).encode());
-    state_machine::Output::decode(&log.apply_as(Some(&web), old("a"))).unwrap();
+    let old = |key| Op::Checked(commands::Command::without_session(store::put(key, "")).encode());
+    commands::Output::decode(&log.apply_as(Some(&web), old("a"))).unwrap();
     let revoke = Op::Revoke(LeaseRequest { id: 7 });
     for op in [put("b", 0), old("b"), put("a", 7), revoke, auth(Change::SetEnabled(false))] {
         assert_eq!(log.run_as(Some(&web), op.clone()), Err(Error::PERMISSION_DENIED), "{op:?}");

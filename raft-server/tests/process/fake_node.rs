@@ -4,12 +4,11 @@ use std::process::Stdio;
 
 use raft_core::LogIndex;
 use raft_server::kv::protocol::{Refusal, RequestBody, ResponseBody, SnapshotRequest};
+use raft_server_fixtures::fake_node::FakeNode;
+use raft_server_fixtures::setup::{status, with_node, within};
+use raft_server_fixtures::tls::Issuer;
 use tokio::process::Command;
 
-use super::fake_node::FakeNode;
-use super::protocol_document::status;
-use super::setup::{with_node, within};
-use super::tls::Issuer;
 use crate::process::cluster::BINARY;
 
 /// What a command prints that fails at this node.

@@ -4,12 +4,12 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use raft_server::kv::protocol::{Consistency, Request, RequestBody};
 use raft_server::kv::state_machine::{KeyRange, Put, RangeRequest};
+use raft_server_fixtures::raw_client::{RawClient, frame};
+use raft_server_fixtures::tls::CLUSTER;
 use tokio::task::JoinSet;
 
 use super::cluster::Cluster;
 use super::poll;
-use crate::client::raw_client::{RawClient, frame};
-use crate::client::tls::CLUSTER;
 
 const MIB: u64 = 1 << 20;
 const CONNECTIONS: u64 = 200;

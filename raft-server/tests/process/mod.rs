@@ -13,6 +13,7 @@ mod coordination;
 mod crash_loop;
 mod dashboard;
 mod dev;
+mod fake_node;
 mod forwarding;
 mod full_disk;
 mod history;

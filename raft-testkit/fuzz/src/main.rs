@@ -5,10 +5,10 @@
 
 #![no_main]
 
-#[path = "../../../raft-server/src/bin/raft-server/config/mod.rs"]
+#[path = "../../../raft-server/daemon/src/config/mod.rs"]
 #[allow(dead_code, unused_imports, reason = "the program uses all of it")]
 mod config;
-#[path = "../../../raft-server/src/bin/raft-server/node_log.rs"]
+#[path = "../../../raft-server/daemon/src/data/node_log.rs"]
 #[allow(dead_code, reason = "the program uses all of it")]
 mod node_log;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{NodeId, ReadConsistency};
-use raft_server::{Consistency, ProposeError};
+use raft_server_node::{Consistency, ProposeError};
 use tokio::time::{sleep, timeout};
 
 use super::nodes::Nodes;

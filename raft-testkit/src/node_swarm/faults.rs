@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::NodeId;
-use raft_server::NodeThread;
+use raft_server_node::NodeThread;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 

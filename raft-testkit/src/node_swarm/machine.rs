@@ -7,7 +7,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use raft_core::{Effect, Input};
-use raft_server::{NodeTask, NodeThread, SimulatedHost};
+use raft_server_node::{NodeTask, NodeThread, SimulatedHost};
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
@@ -85,7 +85,7 @@ impl Machine {
     }
 
     /// This machine, for the node of a process
-    /// ([`NodeBuilder::simulated`](raft_server::NodeBuilder::simulated)).
+    /// ([`NodeBuilder::simulated`](raft_server_node::NodeBuilder::simulated)).
     #[must_use]
     pub fn host(self: &Arc<Self>) -> impl SimulatedHost + use<> {
         ProcessHost { machine: Arc::clone(self), observer: None }

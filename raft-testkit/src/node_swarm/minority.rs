@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_core::NodeId;
-use raft_server::NodeThread;
+use raft_server_node::NodeThread;
 use tokio::time::timeout;
 
 use super::clients::Client;

@@ -8,7 +8,7 @@ use raft_core::ports::Transport;
 use raft_core::{
     ClusterId, Config, GroupId, Identity, Incarnation, MemberInfo, Membership, NodeId, RoleKind,
 };
-use raft_server::{Leadership, Node, NodeHandle, SnapshotOptions, StopReason};
+use raft_server_node::{Leadership, Node, NodeHandle, SnapshotOptions, StopReason};
 use raft_storage::{MemLogStore, MemSnapshotStore};
 use tokio::sync::watch;
 

@@ -8,7 +8,7 @@ use raft_core::{
     LogIndex, MemberInfo, Membership, MembershipChange, NodeId, PromoteWhen, ReadConsistency,
     RoleKind,
 };
-use raft_server::{ChangeMembershipError, NodeHandle};
+use raft_server_node::{ChangeMembershipError, NodeHandle};
 use tokio::sync::RwLock;
 use tokio::time::{sleep, timeout};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_core::{
     ApplyFailurePolicy, CompactionPolicy, FollowerProposals, FollowerReads, NodeId, Settings,
 };
-use raft_server::QueueLimits;
+use raft_server_node::QueueLimits;
 
 use super::shared::Shared;
 

@@ -16,7 +16,7 @@ const WAITS: &[(&str, &str)] = &[
         "raft-server/tests/process/poll.rs",
         "polls other processes, which do not notify a test when their state changes",
     ),
-    ("raft-server/tests/client/simulated/virtual_time.rs", "its time is virtual"),
+    ("raft-server/daemon/tests/simulated/virtual_time.rs", "its time is virtual"),
 ];
 
 /// Code without the unit tests behind it.

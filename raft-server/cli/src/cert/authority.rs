@@ -5,6 +5,17 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use raft_core::ClusterId;
+use raft_server_daemon::certificates::certificate::{CLUSTER_UNIT, Certificate};
+use raft_server_daemon::certificates::cluster_directory::ClusterDirectory;
+use raft_server_daemon::certificates::host::Host;
+use raft_server_daemon::certificates::layout::{
+    AUTHORITY_FILE, ISSUED_DIRECTORY, KEY_FILE, REVOKED_FILE,
+};
+use raft_server_daemon::certificates::lifetime::Lifetime;
+use raft_server_daemon::certificates::revocations::Revocations;
+use raft_server_daemon::certificates::{lifetime, pem};
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::terminal::stderr::lines;
 use raft_transport_quic::tls::PeerIdentity;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -14,16 +25,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject;
 
-use super::certificate::{CLUSTER_UNIT, Certificate};
-use super::cluster_directory::ClusterDirectory;
-use super::host::Host;
-use super::layout::{AUTHORITY_FILE, ISSUED_DIRECTORY, KEY_FILE, REVOKED_FILE};
-use super::pem;
-use super::revocations::Revocations;
-use crate::cli::lifetime::{self, Lifetime};
-use crate::cli::new_files::{NewFiles, PRIVATE, PUBLIC};
-use crate::exit::{Exit, Failure};
-use crate::stderr::lines;
+use crate::new_files::{NewFiles, PRIVATE, PUBLIC};
 
 /// An authority with its private key.
 pub(crate) struct Authority {

@@ -1,9 +1,9 @@
 //! The commands on certificates.
 
 use clap::Subcommand;
+use raft_server_daemon::process::exit::Failure;
 
 use super::{issue, renew, revoke, show};
-use crate::exit::Failure;
 
 /// The commands on certificates.
 #[derive(Subcommand, Debug)]

@@ -4,21 +4,21 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_core::{ClusterId, NodeId};
+use raft_server_daemon::certificates::certificate::{Certificate, cluster_id};
+use raft_server_daemon::certificates::cluster_directory::CLIENT_AUTHORITY_DIRECTORY;
+use raft_server_daemon::certificates::host::Host;
+use raft_server_daemon::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
+use raft_server_daemon::certificates::lifetime::Lifetime;
+use raft_server_daemon::certificates::lists::Lists;
+use raft_server_daemon::certificates::{lifetime, pem};
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::terminal::stderr::lines;
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::authority::{Authority, Request, new_cluster_id};
-use super::certificate::{Certificate, cluster_id};
-use super::cluster_directory::CLIENT_AUTHORITY_DIRECTORY;
-use super::host::Host;
-use super::layout::{AUTHORITY_FILE, REVOKED_FILE};
-use super::lists::Lists;
-use super::pem;
-use crate::cli::client_file::ClientFile;
-use crate::cli::lifetime::{self, Lifetime};
-use crate::cli::new_files::{NewFiles, PUBLIC};
-use crate::cli::output::print_text;
-use crate::exit::{Exit, Failure};
-use crate::stderr::lines;
+use crate::client_file::ClientFile;
+use crate::new_files::{NewFiles, PUBLIC};
+use crate::output::print_text;
 
 #[derive(Args, Debug)]
 pub(crate) struct AuthorityArgs {

@@ -4,20 +4,21 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use raft_server_daemon::certificates::certificate::Certificate;
+use raft_server_daemon::certificates::cluster_directory::ClusterDirectory;
+use raft_server_daemon::certificates::host::Host;
+use raft_server_daemon::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
+use raft_server_daemon::certificates::lifetime::Lifetime;
+use raft_server_daemon::certificates::revocations::Revocations;
+use raft_server_daemon::certificates::{lifetime, pem};
+use raft_server_daemon::process::exit::{Exit, Failure};
 use rcgen::SubjectPublicKeyInfo;
 
 use super::authority::{Authority, Request, copies};
-use super::certificate::Certificate;
-use super::cluster_directory::ClusterDirectory;
-use super::host::Host;
 use super::issue::AuthorityDirectory;
-use super::layout::{AUTHORITY_FILE, REVOKED_FILE};
-use super::pem;
-use super::revocations::Revocations;
-use crate::cli::lifetime::{self, Lifetime};
-use crate::cli::new_files::{self, NewFiles};
-use crate::cli::output::print_text;
-use crate::exit::{Exit, Failure};
+use crate::new_files;
+use crate::new_files::NewFiles;
+use crate::output::print_text;
 
 #[derive(Args, Debug)]
 pub(crate) struct RenewArgs {

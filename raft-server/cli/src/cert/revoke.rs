@@ -4,20 +4,20 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
+use raft_server_daemon::certificates::certificate::Certificate;
+use raft_server_daemon::certificates::cluster_directory::ClusterDirectory;
+use raft_server_daemon::certificates::lists::Lists;
+use raft_server_daemon::certificates::pem;
+use raft_server_daemon::certificates::revocations::Revocations;
+use raft_server_daemon::process::exit::Failure;
+use raft_server_daemon::terminal::printable::one_line;
+use raft_server_daemon::terminal::stderr::lines;
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::authority::{Authority, copies};
-use super::certificate::Certificate;
-use super::cluster_directory::ClusterDirectory;
 use super::issue::AuthorityDirectory;
-use super::lists::Lists;
-use super::pem;
-use super::revocations::Revocations;
-use crate::cli::new_files;
-use crate::cli::output::print_text;
-use crate::exit::Failure;
-use crate::printable::one_line;
-use crate::stderr::lines;
+use crate::new_files;
+use crate::output::print_text;
 
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("revoked").required(true).multiple(true)))]

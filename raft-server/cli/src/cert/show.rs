@@ -3,15 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use raft_server_daemon::certificates::certificate::Certificate;
+use raft_server_daemon::certificates::lifetime::days_left;
+use raft_server_daemon::certificates::{lifetime, pem};
+use raft_server_daemon::process::exit::Failure;
+use raft_server_daemon::terminal::printable::printable;
 use serde_json::{Value, json};
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
-use super::certificate::Certificate;
-use super::pem;
-use crate::cli::lifetime::{self, days_left};
-use crate::cli::output::{Format, print_json, print_text};
-use crate::exit::Failure;
-use crate::printable::printable;
+use crate::output::{Format, print_json, print_text};
 
 #[derive(Args, Debug)]
 pub(crate) struct ShowArgs {

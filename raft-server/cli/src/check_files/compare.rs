@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use raft_server_daemon::certificates::certificate::Certificate;
+use raft_server_daemon::config::{Config, Span};
+use raft_server_daemon::terminal::printable::one_line;
+
 use super::findings::Findings;
 use super::read::{Files, Holder, Node};
-use crate::cli::cert::Certificate;
-use crate::config::{Config, Span};
-use crate::printable::one_line;
 
 /// The name of a setting, and its value in a configuration.
 type Setting = (&'static str, fn(&Config) -> String);

@@ -5,5 +5,5 @@ mod findings;
 mod read;
 mod report;
 
-pub(super) use read::etcd_host_warning;
-pub(super) use report::run;
+pub(crate) use read::etcd_host_warning;
+pub(crate) use report::run;

@@ -5,15 +5,19 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use raft_core::ClusterId;
+use raft_server_daemon::certificates::certificate::Certificate;
+use raft_server_daemon::certificates::host::Host;
+use raft_server_daemon::certificates::identity;
+use raft_server_daemon::certificates::layout::REVOKED_FILE;
+use raft_server_daemon::certificates::trust::TrustFiles;
+use raft_server_daemon::config;
+use raft_server_daemon::config::{Config, Settings};
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::terminal::printable::one_line;
 use raft_transport_quic::tls::{TlsIdentity, TlsLoader};
 
 use super::findings::Findings;
-use crate::cli::cert::{Certificate, Host, REVOKED_FILE, TrustFiles};
-use crate::cli::client_file::ClientFile;
-use crate::config::{self, Config, Settings};
-use crate::exit::{Exit, Failure};
-use crate::identity;
-use crate::printable::one_line;
+use crate::client_file::ClientFile;
 
 const NODE_FILE: &str = "node.toml";
 const CLIENT_FILE: &str = "client.toml";

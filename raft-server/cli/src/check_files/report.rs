@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 
+use raft_server_daemon::config::Settings;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::terminal::stderr::lines;
+
 use super::compare::compare;
 use super::findings::Findings;
 use super::read::Files;
-use crate::config::Settings;
-use crate::exit::{Exit, Failure};
-use crate::stderr::lines;
 
 /// Checks and compares the files. Disks, data and ports are not looked at: they are those of other machines.
 pub(crate) fn run(paths: &[PathBuf], above: &Settings) -> Result<String, Failure> {

@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::NodeId;
-use raft_server::kv::client::{Client, ClientConfig};
+use raft_server_client::{Client, ClientConfig};
+use raft_server_daemon::config;
+use raft_server_daemon::config::Settings;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::server::start_conditions;
 use raft_transport_quic::tls::TlsIdentity;
 
 use super::directory::{ClusterOptions, DevDirectory, DirectoryError};
 use super::nodes::{self, Ended, Nodes};
-use crate::cli::client_file::ClientFile;
-use crate::config::{self, Settings};
-use crate::exit::{Exit, Failure};
-use crate::start_conditions;
+use crate::client_file::ClientFile;
 
 /// The time limit for a first leader, and for a restarted node to catch up.
 pub(super) const READY_TIME_MAX: Duration = Duration::from_secs(30);

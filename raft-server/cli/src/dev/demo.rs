@@ -4,12 +4,12 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Instant;
 
+use raft_server_daemon::process::exit::{Exit, Failure};
 use tokio::process::Command;
 
 use super::cluster::{DevCluster, POLL_INTERVAL, READY_TIME_MAX};
 use super::instructions::quote;
-use crate::cli::output::show;
-use crate::exit::{Exit, Failure};
+use crate::output::show;
 
 /// Writes, kills the leader, writes again, reads, and restarts the killed node. Returns the id of
 /// the leader at the end.

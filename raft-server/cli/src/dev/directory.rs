@@ -5,13 +5,13 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use raft_core::{ClusterId, MEMBERS_MAX, NodeId};
-use raft_server::certificates::{Authority, CertificateError, Validity};
-use raft_server::loopback_ports::LoopbackPorts;
+use raft_server_daemon::loopback::ports::LoopbackPorts;
+use raft_server_protocol::certificates::{Authority, CertificateError, Validity};
 use raft_storage::data_directory::{DirectoryError as LockError, DirectoryLock};
 use raft_transport_quic::tls::PeerIdentity;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::client_file::ClientFile;
+use crate::client_file::ClientFile;
 
 /// The file that describes the cluster.
 const CLUSTER_FILE: &str = "cluster.toml";
@@ -327,8 +327,10 @@ fn write(directory: &Path, name: &str, text: &str) -> Result<(), DirectoryError>
 
 #[cfg(test)]
 mod tests {
+    use raft_server_daemon::config;
+    use raft_server_daemon::config::Settings;
+
     use super::*;
-    use crate::config::{self, Settings};
 
     const ANY: ClusterOptions = ClusterOptions { nodes: None, base_port: None };
 
@@ -376,7 +378,7 @@ mod tests {
             assert_eq!(warnings, []);
             assert_eq!(config.node, NodeId(node.id));
             assert_eq!(config.listen.peer, node.peer);
-            crate::identity::load(&config).unwrap();
+            raft_server_daemon::certificates::identity::load(&config).unwrap();
         }
         assert_eq!(ClientFile::read(&dev.client_file()).unwrap().endpoints.len(), 3);
     }

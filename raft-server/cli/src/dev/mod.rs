@@ -7,4 +7,4 @@ mod instructions;
 mod nodes;
 mod run;
 
-pub(super) use run::{DevArgs, run};
+pub(crate) use run::{DevArgs, run};

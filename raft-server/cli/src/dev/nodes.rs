@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
+use raft_server_daemon::config::variables_of_one_node;
+use raft_server_daemon::terminal::stderr::lines;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::directory::{DevDirectory, DevNode};
-use crate::config::variables_of_one_node;
-use crate::stderr::lines;
 
 /// The time that nodes have to exit after SIGTERM before they are killed.
 const GRACE: Duration = Duration::from_secs(10);

@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::process::signals::Signals;
+use raft_server_daemon::terminal::stderr::lines;
 
 use super::cluster::DevCluster;
 use super::directory::ClusterOptions;
 use super::nodes::Ended;
 use super::{demo, instructions};
-use crate::cli::output::show;
-use crate::exit::{Exit, Failure};
-use crate::signals::Signals;
-use crate::stderr::lines;
+use crate::output::show;
 
 /// The time between the end of a killed node and its restart.
 const RESTART_DELAY: Duration = Duration::from_secs(3);

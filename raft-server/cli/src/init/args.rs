@@ -6,9 +6,8 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::Args;
-
-use crate::cli::cert::Host;
-use crate::cli::lifetime::Lifetime;
+use raft_server_daemon::certificates::host::Host;
+use raft_server_daemon::certificates::lifetime::Lifetime;
 
 /// The flags of `init`.
 #[derive(Args, Debug)]

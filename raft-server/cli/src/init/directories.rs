@@ -3,26 +3,29 @@
 use std::io::{IsTerminal, stderr, stdin};
 
 use raft_core::{ClusterId, NodeId};
+use raft_server_daemon::certificates::cluster_directory::{
+    CLIENT_AUTHORITY_DIRECTORY, CLIENT_AUTHORITY_FILE, CLIENT_AUTHORITY_NAME,
+};
+use raft_server_daemon::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
+use raft_server_daemon::certificates::lifetime::Lifetime;
+use raft_server_daemon::config;
+use raft_server_daemon::config::Settings;
+use raft_server_daemon::process::exit::{Cause, Exit, Failure};
+use raft_server_daemon::terminal::stderr::lines;
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::args::InitArgs;
 use super::instructions::instructions;
 use super::plan::check_out;
 use super::questions::Questions;
-use crate::cli::cert::{
-    AUTHORITY_FILE, Authority, CLIENT_AUTHORITY_DIRECTORY, CLIENT_AUTHORITY_FILE,
-    CLIENT_AUTHORITY_NAME, REVOKED_FILE, Request, new_cluster_id,
-};
-use crate::cli::client_file::ClientFile;
-use crate::cli::lifetime::Lifetime;
-use crate::cli::new_files::{EXECUTABLE, NewFiles, PUBLIC};
-use crate::cli::output::print_text;
-use crate::config::{self, Settings};
-use crate::exit::{Cause, Exit, Failure};
-use crate::stderr::lines;
+use crate::cert::{Authority, Request, new_cluster_id};
+use crate::client_file::ClientFile;
+use crate::new_files::{EXECUTABLE, NewFiles, PUBLIC};
+use crate::output::print_text;
 
-const UNIT: &str = include_str!("../../../../../packaging/raft-server.service");
-const INSTALL_SCRIPT: &str = include_str!("../../../../../packaging/install-node.sh");
+// Links to the files in `raft-server/packaging`: a published crate contains only what is below its own directory.
+const UNIT: &str = include_str!("raft-server.service");
+const INSTALL_SCRIPT: &str = include_str!("install-node.sh");
 
 /// Writes the files of a new cluster, and prints the next steps.
 pub(crate) fn run(mut args: InitArgs) -> Result<(), Failure> {

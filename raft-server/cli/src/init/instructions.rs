@@ -4,9 +4,9 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use raft_core::ClusterId;
+use raft_server_daemon::certificates::host::Host;
 
 use super::args::{Http, InitArgs};
-use crate::cli::cert::Host;
 
 /// The text that `init` prints.
 pub(super) fn instructions(args: &InitArgs, cluster: ClusterId) -> String {

@@ -6,5 +6,5 @@ mod instructions;
 mod plan;
 mod questions;
 
-pub(super) use args::InitArgs;
-pub(super) use directories::run;
+pub(crate) use args::InitArgs;
+pub(crate) use directories::run;

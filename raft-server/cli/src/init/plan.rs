@@ -4,9 +4,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
 use raft_core::{ClusterId, MEMBERS_MAX};
+use raft_server_daemon::certificates::cluster_directory::CLIENT_AUTHORITY_FILE;
+use raft_server_daemon::certificates::host::Host;
+use raft_server_daemon::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
 
 use super::args::{Http, InitArgs};
-use crate::cli::cert::{AUTHORITY_FILE, CLIENT_AUTHORITY_FILE, Host, REVOKED_FILE};
 
 /// Refuses a list of machines that is no cluster.
 pub(super) fn check_nodes(hosts: &[Host]) -> Result<(), String> {
@@ -116,7 +118,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    pub(in crate::cli::init) fn args(flags: &str) -> InitArgs {
+    pub(in crate::init) fn args(flags: &str) -> InitArgs {
         #[derive(Parser)]
         struct Flags {
             #[command(flatten)]

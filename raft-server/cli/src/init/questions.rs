@@ -4,11 +4,12 @@ use std::fmt::Display;
 use std::io::{BufRead, Write};
 use std::path::PathBuf;
 
+use raft_server_daemon::certificates::host::Host;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::terminal::printable::printable;
+
 use super::args::InitArgs;
 use super::plan::{check_nodes, check_out};
-use crate::cli::cert::Host;
-use crate::exit::{Exit, Failure};
-use crate::printable::printable;
 
 /// A dialogue on a terminal.
 pub(super) struct Questions<I, O> {

@@ -3,9 +3,9 @@
 use std::io;
 use std::time::Duration;
 
-use raft_server::kv::client::Lock;
-use raft_server::kv::protocol::{Event, EventKind, LeaseId};
-use raft_server::kv::state_machine::{KeyValue, Projection};
+use raft_server_client::Lock;
+use raft_server_protocol::commands::{KeyValue, Projection};
+use raft_server_protocol::wire::{Event, EventKind, LeaseId};
 use serde_json::{Map, Value, json};
 
 use super::json::{insert_bytes, key_value};

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use raft_core::NodeId;
+use raft_server_daemon::certificates::lifetime::days_left;
 use serde_json::Value;
-
-use crate::cli::lifetime::days_left;
 
 /// When the certificate of each node expires, in seconds since 1970.
 #[derive(Default, Debug)]

@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
-use raft_server::kv::protocol::{ExplanationReport, FindingReport};
+use raft_server_daemon::terminal::printable::printable;
+use raft_server_protocol::wire::{ExplanationReport, FindingReport};
 use serde_json::{Value, json};
 
 use super::text::role;
-use crate::printable::printable;
 
 /// The explanation of each endpoint, or why there is none.
 type Reports = [(String, Result<ExplanationReport, String>)];
@@ -62,7 +62,7 @@ pub(super) fn json(reports: &Reports) -> Value {
 #[cfg(test)]
 mod tests {
     use raft_core::{NodeId, Term};
-    use raft_server::kv::protocol::Role;
+    use raft_server_protocol::wire::Role;
 
     use super::*;
 

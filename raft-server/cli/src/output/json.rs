@@ -2,9 +2,11 @@
 
 use raft_core::ports::SnapshotMetadata;
 use raft_core::{Incarnation, LogIndex};
-use raft_server::kv::protocol::{MembershipMember, MembershipReport, StatusReport, TransferReport};
-use raft_server::kv::state_machine::{
+use raft_server_protocol::commands::{
     Deleted, KeyValue, Projection, RangeResult, Revision, TxnOpResult,
+};
+use raft_server_protocol::wire::{
+    MembershipMember, MembershipReport, StatusReport, TransferReport,
 };
 use serde_json::{Map, Value, json};
 

@@ -2,12 +2,12 @@
 
 use std::io;
 
-use raft_server::kv::protocol::LogLevelReport;
+use raft_server_daemon::terminal::printable::printable;
+use raft_server_protocol::wire::LogLevelReport;
 use serde_json::{Value, json};
 
 use super::printer::{Format, Printer};
 use super::stdout::{json_line, write};
-use crate::printable::printable;
 
 /// The report of the node at an address, or why there is none.
 type NodeReport = (String, Result<LogLevelReport, String>);

@@ -14,9 +14,9 @@ mod stdout;
 mod text;
 mod top;
 
-pub(super) use expiries::Expiries;
-pub(super) use printer::{Format, Printer};
-pub(super) use screen::Screen;
-pub(super) use stdout::{print_json, print_text, show, written};
-pub(super) use text::{size, table};
-pub(super) use top::top_frame;
+pub(crate) use expiries::Expiries;
+pub(crate) use printer::{Format, Printer};
+pub(crate) use screen::Screen;
+pub(crate) use stdout::{print_json, print_text, show, written};
+pub(crate) use text::{size, table};
+pub(crate) use top::top_frame;

@@ -7,18 +7,19 @@ use std::time::Duration;
 use clap::ValueEnum;
 use raft_core::ports::SnapshotMetadata;
 use raft_core::{LogIndex, NodeId};
-use raft_server::kv::protocol::{
+use raft_server_daemon::terminal::printable::printable;
+use raft_server_protocol::commands::{
+    Deleted, KeyValue, Projection, RangeResult, Revision, TxnOpResult, TxnResult,
+};
+use raft_server_protocol::wire::{
     ExplanationReport, MembershipReport, SettingReport, SettingsReport, StatusReport,
 };
-use raft_server::kv::state_machine::{
-    CapturedSummary, Deleted, KeyValue, Projection, RangeResult, Revision, TxnOpResult, TxnResult,
-};
+use raft_server_store::CapturedSummary;
 use serde_json::{Value, json};
 
 use super::expiries::Expiries;
 use super::stdout::{json_line, write};
 use super::{explanation, json as values, settings, text};
-use crate::printable::printable;
 
 /// The format of results.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
@@ -221,7 +222,7 @@ impl Printer {
         })?;
         // Scripts count the rows and the columns of stdout.
         if let Some(line) = expiries.line().filter(|_| self.format == Format::Table) {
-            crate::stderr::lines(line);
+            raft_server_daemon::terminal::stderr::lines(line);
         }
         Ok(())
     }

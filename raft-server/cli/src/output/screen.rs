@@ -2,8 +2,9 @@
 
 use std::io::{self, IsTerminal};
 
+use raft_server_daemon::terminal::printable::printable;
+
 use super::stdout::write;
-use crate::printable::printable;
 
 /// The size of a terminal that reports none.
 const SIZE_DEFAULT: ScreenSize = ScreenSize { columns: 80, rows: 24 };

@@ -1,10 +1,10 @@
 //! The settings of the cluster, as text and as JSON.
 
-use raft_server::kv::protocol::{SettingReport, SettingsReport};
+use raft_server_daemon::config::{Written, is_of_node};
+use raft_server_protocol::wire::{SettingReport, SettingsReport};
 use serde_json::{Map, Value, json};
 
 use super::text::table;
-use crate::config::{Written, is_of_node};
 
 /// The node and the version, and a line for each setting.
 pub(super) fn text(report: &SettingsReport) -> String {
@@ -54,7 +54,7 @@ mod tests {
     use std::time::Duration;
 
     use raft_core::{LogIndex, NodeId};
-    use raft_server::kv::settings::SettingValue;
+    use raft_server_protocol::settings::SettingValue;
 
     use super::*;
 

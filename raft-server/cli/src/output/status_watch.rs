@@ -3,7 +3,9 @@
 use std::io;
 use std::time::{Duration, SystemTime};
 
-use raft_server::kv::protocol::{Role, StatusReport};
+use raft_server_daemon::config::Span;
+use raft_server_daemon::terminal::printable::printable;
+use raft_server_protocol::wire::{Role, StatusReport};
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 
@@ -12,8 +14,6 @@ use super::printer::{Format, Printer};
 use super::screen::Screen;
 use super::stdout::{json_line, write_to_reader};
 use super::text::status_table;
-use crate::config::Span;
-use crate::printable::printable;
 
 type Reports = [(String, Result<StatusReport, String>)];
 

@@ -2,10 +2,9 @@
 
 use std::io::{self, Write};
 
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::terminal::printable::{printable_json, printable_lines};
 use serde_json::Value;
-
-use crate::exit::{Exit, Failure};
-use crate::printable::{printable_json, printable_lines};
 
 /// Writes bytes and flushes them. A reader that has closed the pipe is not an error.
 pub(super) fn write(bytes: &[u8]) -> io::Result<()> {

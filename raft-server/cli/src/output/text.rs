@@ -4,15 +4,15 @@ use std::path::Path;
 
 use raft_core::NodeId;
 use raft_core::ports::SnapshotMetadata;
-use raft_server::kv::protocol::{
+use raft_server_daemon::terminal::printable::printable;
+use raft_server_node::{TransferDirection, TransferProgress};
+use raft_server_protocol::commands::{
+    Deleted, KeyValue, Projection, Revision, TxnOpResult, TxnResult,
+};
+use raft_server_protocol::wire::{
     MembershipMember, MembershipReport, Role, StatusReport, TransferReport,
 };
-use raft_server::kv::state_machine::{
-    CapturedSummary, Deleted, KeyValue, Projection, Revision, TxnOpResult, TxnResult,
-};
-use raft_server::{TransferDirection, TransferProgress};
-
-use crate::printable::printable;
+use raft_server_store::CapturedSummary;
 
 pub(super) fn deleted_text(revision: Revision, deleted: &Deleted) -> String {
     let count = deleted.count;
@@ -256,10 +256,9 @@ fn hex(byte: u8) -> String {
 #[cfg(test)]
 mod tests {
     use raft_core::{ClusterId, Incarnation, LogId, LogIndex, Term};
-    use raft_server::kv::protocol::{FollowerReport, MemberRole};
-    use raft_server::space::{SpaceLevel, SpaceReport};
-
-    use raft_server::kv::state_machine::RangeResult;
+    use raft_server_protocol::commands::RangeResult;
+    use raft_server_protocol::space::{SpaceLevel, SpaceReport};
+    use raft_server_protocol::wire::{FollowerReport, MemberRole};
 
     use super::*;
 

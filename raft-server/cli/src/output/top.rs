@@ -3,12 +3,13 @@
 use std::fmt::Write as _;
 use std::io;
 
+use raft_server_daemon::overview::{ClusterOverview, MemberOverview, Percentiles, ProtocolEvent};
+use raft_server_daemon::terminal::printable::printable;
+
 use super::printer::{Format, Printer};
 use super::screen::ScreenSize;
 use super::stdout::{json_line, write};
 use super::text::{size, table};
-use crate::overview::{ClusterOverview, MemberOverview, Percentiles, ProtocolEvent};
-use crate::printable::printable;
 
 /// The columns of the members. Those at the end are left out where the terminal is narrow.
 const HEAD: [&str; 15] = [
@@ -149,8 +150,9 @@ fn or_dash(value: Option<impl ToString>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use raft_server_daemon::overview::sample::{cluster_of, healthy_members};
+
     use super::*;
-    use crate::overview::sample::{cluster_of, healthy_members};
 
     fn cluster() -> ClusterOverview {
         let mut members = healthy_members(3);

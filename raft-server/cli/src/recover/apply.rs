@@ -7,14 +7,14 @@ use raft_core::{
     Entry, HardState, Incarnation, LogId, LogIndex, MemberInfo, Membership, NodeId, Persist,
     PersistId, Term,
 };
+use raft_server_daemon::config::Member;
+use raft_server_daemon::data::node_record::fingerprint_of;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::server::open_failure;
 
 use super::inspect::Inspected;
 use super::plan::{Part, Plan};
 use super::report::Report;
-use crate::config::Member;
-use crate::exit::{Exit, Failure};
-use crate::node_record::fingerprint_of;
-use crate::server::open_failure;
 
 /// Writes the epoch and, if this node is the one that leads, the membership.
 ///

@@ -4,21 +4,22 @@ use std::path::PathBuf;
 
 use clap::Args;
 use raft_core::NodeId;
+use raft_server_daemon::config::{Member, Members};
+use raft_server_daemon::data::ownership::KeptOwner;
+use raft_server_daemon::process::exit::{Exit, Failure};
 use serde_json::json;
 
 use super::inspect::Inspected;
 use super::plan::{Force, Plan};
 use super::report::Report;
 use super::{apply, text};
-use crate::cli::data_dir_args::DataDirArgs;
-use crate::cli::output::{self, Format};
-use crate::config::{Member, Members};
-use crate::exit::{Exit, Failure};
-use crate::ownership::KeptOwner;
+use crate::data_dir_args::DataDirArgs;
+use crate::output;
+use crate::output::Format;
 
 /// The data directory, the reports of other nodes, and what to do.
 #[derive(Args, Debug)]
-pub(in crate::cli) struct RecoverArgs {
+pub(crate) struct RecoverArgs {
     #[command(flatten)]
     directory: DataDirArgs,
     /// Report of another node: the output of this command with `--output json` on that node. Repeat
@@ -41,7 +42,7 @@ pub(in crate::cli) struct RecoverArgs {
 }
 
 /// Inspects a data directory, prints what it holds and the plan, and carries it out if requested.
-pub(in crate::cli) fn run(args: &RecoverArgs) -> Result<(), Failure> {
+pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let data_dir = args.directory.resolve()?;
     // Dropped after the stores are closed.
     let _kept = KeptOwner::of(&data_dir);

@@ -4,16 +4,18 @@ use std::path::Path;
 
 use raft_core::ports::{LogStore, SnapshotStore};
 use raft_core::{Membership, NodeId, Recovered};
-use raft_server::kv::state_machine::{KvOptions, KvStateMachine};
+use raft_server_daemon::data::node_log;
+use raft_server_daemon::data::node_log::LogStoreKind;
+use raft_server_daemon::data::node_record::NodeRecord;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::server::{
+    LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, check_formats, open_failure, store_failure,
+};
+use raft_server_store::{KvOptions, KvStateMachine};
 use raft_storage::FileSnapshotStore;
 
 use super::plan::TERMS_SKIPPED;
 use super::report::{PendingRecovery, Report};
-use crate::exit::{Exit, Failure};
-use crate::node_log::{self, LogStoreKind};
-use crate::node_record::NodeRecord;
-use crate::server::{LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY};
-use crate::server::{check_formats, open_failure, store_failure};
 
 /// A data directory whose stores are open: no node runs on it meanwhile.
 pub(super) struct Inspected {

@@ -10,4 +10,4 @@ mod plan;
 mod report;
 mod text;
 
-pub(super) use args::{RecoverArgs, run};
+pub(crate) use args::{RecoverArgs, run};

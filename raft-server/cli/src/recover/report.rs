@@ -2,10 +2,9 @@
 
 use std::path::Path;
 
+use raft_server_daemon::config::saved_text;
+use raft_server_daemon::process::exit::{Exit, Failure};
 use serde::{Deserialize, Serialize};
-
-use crate::exit::{Exit, Failure};
-use crate::saved_text;
 
 /// The format of a report.
 const FORMAT: u32 = 1;

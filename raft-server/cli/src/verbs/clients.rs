@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use futures_util::future::join_all;
-use raft_server::kv::client::{Client, ClientConfig, Error};
+use raft_server_client::{Client, ClientConfig, Error};
 
 /// All clients of this process, which runs one command.
 static OPEN: Mutex<Vec<Client>> = Mutex::new(Vec::new());

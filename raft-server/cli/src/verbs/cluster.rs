@@ -4,12 +4,12 @@ use std::cell::RefCell;
 
 use clap::Args;
 use raft_core::NodeId;
-use raft_server::kv::state_machine::Revision;
+use raft_server_protocol::commands::Revision;
 
 use super::cluster_args::ClusterArgs;
 use super::each_node::{Responses, at_each_node};
 use super::outcome::{Ended, VerbError};
-use crate::cli::output::{Expiries, Printer};
+use crate::output::{Expiries, Printer};
 
 #[derive(Args, Debug)]
 pub(crate) struct CompactArgs {

@@ -1,12 +1,12 @@
 //! The arguments of every command that sends requests to a cluster.
 
 use clap::Args;
-use raft_server::kv::client::Client;
+use raft_server_client::Client;
 
 use super::clients;
 use super::connection::ConnectionArgs;
 use super::outcome::VerbError;
-use crate::cli::output::{Format, Printer};
+use crate::output::{Format, Printer};
 
 /// The cluster, and the format of the result.
 #[derive(Args, Debug)]

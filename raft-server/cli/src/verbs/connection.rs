@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use raft_server::kv::client::ClientConfig;
+use raft_server_client::ClientConfig;
+use raft_server_daemon::config::Span;
+use raft_server_daemon::terminal::printable::one_line;
 use raft_transport_quic::tls::{TlsError, TlsLoader};
 
-use crate::cli::client_file::{ClientFile, ClientFileError};
-use crate::cli::sourced::Sourced;
-use crate::config::Span;
-use crate::printable::one_line;
+use crate::client_file::{ClientFile, ClientFileError};
+use crate::sourced::Sourced;
 
 /// The client file that `raft-server dev` writes by default.
 const DEFAULT_FILE: &str = "raft-dev/client.toml";

@@ -1,9 +1,8 @@
 //! `del` of a range that may be too large for one command.
 
-use raft_server::kv::client::{Client, Error, Revisioned};
-use raft_server::kv::state_machine::{DeleteRange, Deleted, KeyRange, Revision, StoreRefusal};
-
-use crate::stderr::note;
+use raft_server_client::{Client, Error, Revisioned};
+use raft_server_daemon::terminal::stderr::note;
+use raft_server_protocol::commands::{DeleteRange, Deleted, KeyRange, Revision, StoreRefusal};
 
 /// Deleted keys between two reports of the progress.
 const KEYS_PER_REPORT: u64 = 100_000;

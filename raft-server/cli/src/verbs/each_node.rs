@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use raft_core::NodeId;
-use raft_server::kv::client::{Client, Error};
-use raft_server::kv::protocol::MembershipReport;
+use raft_server_client::{Client, Error};
+use raft_server_protocol::wire::MembershipReport;
 
 use super::clients;
 use super::cluster_args::ClusterArgs;
@@ -95,7 +95,7 @@ pub(super) fn in_order<T>(endpoints: &[String], mut nodes: Vec<Node<T>>) -> Resp
 #[cfg(test)]
 mod tests {
     use raft_core::LogIndex;
-    use raft_server::kv::protocol::{MemberRole, MembershipMember};
+    use raft_server_protocol::wire::{MemberRole, MembershipMember};
 
     use super::*;
 

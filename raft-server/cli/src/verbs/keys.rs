@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
-use raft_server::kv::client::{Client, Error, Read, Revisioned};
-use raft_server::kv::protocol::{Consistency, LeaseId};
-use raft_server::kv::state_machine::{
+use raft_server_client::{Client, Error, Read, Revisioned};
+use raft_server_daemon::config::Span;
+use raft_server_daemon::terminal::stderr::note;
+use raft_server_protocol::commands::{
     DeleteRange, KeyRange, Limits, Projection, Put, RangeRequest, RangeResult, Revision,
     StoreRefusal,
 };
+use raft_server_protocol::wire::{Consistency, LeaseId};
 
 use super::cluster_args::ClusterArgs;
 use super::deletion;
@@ -19,9 +21,7 @@ use super::leases::lease_id;
 use super::outcome::{Ended, VerbError};
 use super::repeat::repeat;
 use super::stdin::{self, Wanted};
-use crate::cli::output::Format;
-use crate::config::Span;
-use crate::stderr::note;
+use crate::output::Format;
 
 #[derive(Args, Debug)]
 pub(crate) struct PutArgs {

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use raft_server::kv::protocol::LeaseId;
+use raft_server_daemon::config::Span;
+use raft_server_daemon::terminal::stderr::note;
+use raft_server_protocol::wire::LeaseId;
 
 use super::cluster_args::ClusterArgs;
 use super::outcome::{Ended, VerbError};
-use crate::config::Span;
-use crate::stderr::note;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum LeaseCommand {

@@ -7,18 +7,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
-use raft_server::kv::client::{Client, Error, Lease, Lock};
+use raft_server_client::{Client, Error, Lease, Lock};
+use raft_server_daemon::process::signals::Signals;
+use raft_server_daemon::terminal::printable::printable;
+use raft_server_daemon::terminal::stderr::note;
 use tokio::time::timeout;
 
 use super::cluster_args::ClusterArgs;
-use super::guarded::run_while_held;
 use super::keys::bytes;
 use super::leases::{seconds_or_time, time_to_live};
+use super::locked_child::run_while_held;
 use super::outcome::{Ended, VerbError};
-use crate::cli::output::Printer;
-use crate::printable::printable;
-use crate::signals::Signals;
-use crate::stderr::note;
+use crate::output::Printer;
 
 /// The part of `--help` that documents the exit codes of these commands.
 pub(crate) const HELP: &str = "\

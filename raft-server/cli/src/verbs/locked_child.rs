@@ -5,13 +5,13 @@ use std::io::IsTerminal;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::ExitStatusExt;
 
-use raft_server::kv::client::Lock;
+use raft_server_client::Lock;
+use raft_server_daemon::process::signals::Signals;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::outcome::{Ended, VerbError};
-use crate::signals::Signals;
 
 /// Shells add this to the number of the signal that has ended a program.
 const SIGNALLED: i32 = 128;

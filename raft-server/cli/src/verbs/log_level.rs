@@ -1,13 +1,13 @@
 //! `log-level`.
 
 use clap::Args;
-use raft_server::kv::protocol::LogLevelChange;
+use raft_server_daemon::config::Span;
+use raft_server_protocol::wire::LogLevelChange;
 
 use super::cluster_args::ClusterArgs;
 use super::each_node::at_each_node;
 use super::outcome::{Ended, VerbError};
-use crate::cli::output::Printer;
-use crate::config::Span;
+use crate::output::Printer;
 
 #[derive(Args, Debug)]
 pub(crate) struct LogLevelArgs {

@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use futures_util::future::select_ok;
 use raft_core::NodeId;
-use raft_server::kv::client::{Client, ClientConfig, Error};
-use raft_server::kv::protocol::{MemberChange, MemberRole, MembershipMember};
+use raft_server_client::{Client, ClientConfig, Error};
+use raft_server_daemon::overview::{NodeOverview, overview_at};
+use raft_server_protocol::wire::{MemberChange, MemberRole, MembershipMember};
 use tokio::time::{sleep, timeout};
-
-use crate::overview::{NodeOverview, overview_at};
 
 /// The pause before a node that knows no leader is asked again.
 const PAUSE: Duration = Duration::from_millis(50);

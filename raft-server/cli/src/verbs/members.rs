@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use raft_core::{Incarnation, LogIndex, NodeId};
-use raft_server::kv::client::{Client, Error};
-use raft_server::kv::protocol::MemberChange;
+use raft_server_client::{Client, Error};
+use raft_server_daemon::config::{Member, MemberError, check_advertised};
+use raft_server_daemon::terminal::printable::one_line;
+use raft_server_daemon::terminal::progress::{Progress, Reached};
+use raft_server_daemon::terminal::stderr::{lines, note};
+use raft_server_protocol::wire::MemberChange;
 use tokio::time::Instant;
 
 use super::cluster_args::ClusterArgs;
 use super::member_checks::objection;
 use super::outcome::{Ended, VerbError};
-use crate::config::{Member, MemberError, check_advertised};
-use crate::printable::one_line;
-use crate::progress::{Progress, Reached};
-use crate::stderr::{lines, note};
 
 /// The pause between two attempts to promote a learner that lags.
 const PROMOTION_PAUSE: Duration = Duration::from_millis(100);

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use raft_server::kv::client::{Error, Loss};
+use raft_server_client::{Error, Loss};
+use raft_server_daemon::process::exit::{Cause, Failure};
+use raft_server_daemon::terminal::printable::printable;
 
 use super::connection::ConnectionError;
-use crate::exit::{Cause, Failure};
-use crate::printable::printable;
 
 /// The part of `--help` that documents the exit codes of these commands.
 pub(crate) const EXIT_CODES: &str = "\

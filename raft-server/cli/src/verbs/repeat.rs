@@ -1,7 +1,8 @@
 //! Long commands that begin again after an interruption.
 
+use raft_server_daemon::terminal::stderr::note;
+
 use super::outcome::VerbError;
-use crate::stderr::note;
 
 /// How often a command begins in all.
 const ATTEMPTS: u32 = 3;

@@ -2,13 +2,13 @@
 
 use clap::{Args, Subcommand};
 use raft_core::LogIndex;
-use raft_server::kv::protocol::SettingReport;
-use raft_server::kv::settings::{SettingChange, SettingValue, session_limit, store_settings};
-use raft_server::kv::state_machine::SessionLimitChange;
+use raft_server_daemon::config::{replicated_name, replicated_value};
+use raft_server_protocol::commands::SessionLimitChange;
+use raft_server_protocol::settings::{SettingChange, SettingValue, session_limit, store_settings};
+use raft_server_protocol::wire::SettingReport;
 
 use super::cluster_args::ClusterArgs;
 use super::outcome::{Ended, VerbError};
-use crate::config::{replicated_name, replicated_value};
 
 /// The key-value store has these settings, and the membership all others.
 const MIXED: &str = "limit_sessions and limit_session_idle_entries have no version, and are changed in \

@@ -3,15 +3,15 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use raft_server::kv::client::{Error, SnapshotDownload};
+use raft_server_client::{Error, SnapshotDownload};
+use raft_server_daemon::terminal::progress::{Progress, Reached};
 use raft_storage::{SnapshotFileWriter, open_snapshot_file};
 
 use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{Ended, VerbError};
 use super::repeat::repeat;
-use crate::cli::output::Printer;
-use crate::progress::{Progress, Reached};
+use crate::output::Printer;
 
 #[derive(Args, Debug)]
 pub(crate) struct SaveArgs {

@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use clap::Args;
+use raft_server_daemon::config::Span;
+use raft_server_daemon::process::signals::Signals;
 use tokio::time::MissedTickBehavior;
 
 use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{Ended, VerbError};
 use super::statuses::{Scope, Statuses};
-use crate::cli::output::{Format, Printer, Screen};
-use crate::config::Span;
-use crate::signals::Signals;
+use crate::output::{Format, Printer, Screen};
 
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use raft_server::kv::client::Client;
-use raft_server::kv::protocol::{Role, StatusReport};
+use raft_server_client::Client;
+use raft_server_protocol::wire::{Role, StatusReport};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 

@@ -4,8 +4,9 @@ use std::fs::File;
 use std::io::{IsTerminal, Read, Seek, stdin};
 use std::os::fd::AsFd;
 
+use raft_server_daemon::terminal::stderr::note;
+
 use super::outcome::VerbError;
-use crate::stderr::note;
 
 /// What a command reads from standard input because an argument is missing.
 #[derive(Clone, Copy, Debug)]

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use clap::Args;
+use raft_server_daemon::overview::{ClusterOverview, Survey};
+use raft_server_daemon::process::signals::Signals;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{Ended, VerbError};
-use crate::cli::output::{Format, Printer, Screen, top_frame};
-use crate::overview::{ClusterOverview, Survey};
-use crate::signals::Signals;
+use crate::output::{Format, Printer, Screen, top_frame};
 
 #[derive(Args, Debug)]
 pub(crate) struct TopArgs {

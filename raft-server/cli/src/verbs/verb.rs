@@ -3,15 +3,14 @@
 use std::process::ExitCode;
 
 use clap::Subcommand;
+use raft_server_daemon::process::exit::Failure;
 
-use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{EXIT_CODES, Ended, VerbError};
 use super::{
-    cluster, keys, leases, lock, log_level, members, settings, snapshot, status_watch, top, txn,
-    watch,
+    clients, cluster, keys, leases, lock, log_level, members, settings, snapshot, status_watch,
+    top, txn, watch,
 };
-use crate::exit::Failure;
 
 /// A command that sends requests to a cluster.
 #[derive(Subcommand, Debug)]

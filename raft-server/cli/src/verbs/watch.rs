@@ -3,15 +3,15 @@
 use std::ffi::OsString;
 
 use clap::Args;
-use raft_server::kv::client::Error;
-use raft_server::kv::protocol::WatchRequest;
-use raft_server::kv::state_machine::Revision;
+use raft_server_client::Error;
+use raft_server_daemon::terminal::printable::printable;
+use raft_server_daemon::terminal::stderr::note;
+use raft_server_protocol::commands::Revision;
+use raft_server_protocol::wire::WatchRequest;
 
 use super::cluster_args::ClusterArgs;
 use super::keys::selected;
 use super::outcome::{Ended, VerbError};
-use crate::printable::printable;
-use crate::stderr::note;
 
 #[derive(Args, Debug)]
 pub(crate) struct WatchArgs {

@@ -10,18 +10,18 @@ use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 use super::host::Host;
 use super::pem;
-use crate::exit::Failure;
+use crate::process::exit::Failure;
 
 /// What precedes the cluster id in the organizational unit of an authority.
-pub(super) const CLUSTER_UNIT: &str = "cluster ";
+pub const CLUSTER_UNIT: &str = "cluster ";
 
 /// A certificate that can be parsed, in DER form.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Certificate(Vec<u8>);
+pub struct Certificate(Vec<u8>);
 
 impl Certificate {
     /// `path` is for the message.
-    pub(super) fn parse(path: &Path, der: Vec<u8>) -> Result<Self, Failure> {
+    pub fn parse(path: &Path, der: Vec<u8>) -> Result<Self, Failure> {
         match X509Certificate::from_der(&der) {
             Ok(_) => Ok(Self(der)),
             Err(error) => {
@@ -31,7 +31,7 @@ impl Certificate {
     }
 
     /// All certificates of a file: at least one.
-    pub(crate) fn read_all(path: &Path) -> Result<Vec<Self>, Failure> {
+    pub fn read_all(path: &Path) -> Result<Vec<Self>, Failure> {
         let blocks = pem::read(path)?.into_iter().filter(|block| block.label == pem::CERTIFICATE);
         let found: Vec<Self> =
             blocks.map(|block| Self::parse(path, block.contents)).collect::<Result<_, _>>()?;
@@ -43,43 +43,43 @@ impl Certificate {
     }
 
     /// The first certificate of a file: that of the holder.
-    pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
+    pub fn read(path: &Path) -> Result<Self, Failure> {
         Ok(Self::read_all(path)?.swap_remove(0))
     }
 
-    pub(super) fn der(&self) -> &[u8] {
+    pub fn der(&self) -> &[u8] {
         &self.0
     }
 
-    pub(super) fn pem(&self) -> String {
+    pub fn pem(&self) -> String {
         pem::encode(pem::CERTIFICATE, &self.0)
     }
 
-    pub(super) fn fields(&self) -> X509Certificate<'_> {
+    pub fn fields(&self) -> X509Certificate<'_> {
         X509Certificate::from_der(&self.0).expect("it was parsed before").1
     }
 
     /// The node or client that it names.
-    pub(super) fn holder(&self) -> Option<PeerIdentity> {
+    pub fn holder(&self) -> Option<PeerIdentity> {
         PeerIdentity::from_certificate(&self.0).ok()
     }
 
     /// The holder, or else the subject.
-    pub(super) fn name(&self) -> String {
+    pub fn name(&self) -> String {
         self.holder().map_or_else(|| self.fields().subject().to_string(), |it| it.to_string())
     }
 
     /// The serial number, in hexadecimal digits.
-    pub(super) fn serial(&self) -> String {
+    pub fn serial(&self) -> String {
         self.fields().serial.to_str_radix(16)
     }
 
-    pub(super) fn expires(&self) -> OffsetDateTime {
+    pub fn expires(&self) -> OffsetDateTime {
         self.fields().validity().not_after.to_datetime()
     }
 
     /// The host names and addresses for which it is valid.
-    pub(crate) fn hosts(&self) -> Vec<Host> {
+    pub fn hosts(&self) -> Vec<Host> {
         let fields = self.fields();
         let Ok(Some(names)) = fields.subject_alternative_name() else { return Vec::new() };
         let host = |name: &GeneralName<'_>| {
@@ -97,37 +97,37 @@ impl Certificate {
     }
 
     /// Whether the holder of `authority` has signed it.
-    pub(super) fn is_issued_by(&self, authority: &Self) -> bool {
+    pub fn is_issued_by(&self, authority: &Self) -> bool {
         let (own, authority) = (self.fields(), authority.fields());
         own.issuer().as_raw() == authority.subject().as_raw()
             && own.verify_signature(Some(authority.public_key())).is_ok()
     }
 
     /// Whether it is its own issuer.
-    pub(super) fn is_root(&self) -> bool {
+    pub fn is_root(&self) -> bool {
         let fields = self.fields();
         fields.subject().as_raw() == fields.issuer().as_raw()
     }
 
     /// The cluster for which an authority was made, unless another program has made it.
-    pub(super) fn cluster(&self) -> Option<ClusterId> {
+    pub fn cluster(&self) -> Option<ClusterId> {
         let fields = self.fields();
         let mut units = fields.subject().iter_organizational_unit();
         units.find_map(|unit| cluster_id(unit.as_str().ok()?.strip_prefix(CLUSTER_UNIT)?).ok())
     }
 
-    pub(super) fn has_key_of(&self, other: &Self) -> bool {
+    pub fn has_key_of(&self, other: &Self) -> bool {
         self.public_key() == other.public_key()
     }
 
     /// Its key, for comparisons with many others: each call parses the certificate.
-    pub(super) fn public_key(&self) -> Vec<u8> {
+    pub fn public_key(&self) -> Vec<u8> {
         self.fields().public_key().raw.to_vec()
     }
 }
 
 /// Parses a cluster id as a configuration has it.
-pub(super) fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {
+pub fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {
     let is_complete = text.len() == 32 && text.chars().all(|c| c.is_ascii_hexdigit());
     text.parse().ok().filter(|_| is_complete).ok_or("write 32 hexadecimal digits")
 }

@@ -12,25 +12,25 @@ use super::lists::Lists;
 use super::revocations::Revocations;
 
 /// Where `init` puts the authority of clients, beside that of nodes.
-pub(crate) const CLIENT_AUTHORITY_DIRECTORY: &str = "client-authority";
+pub const CLIENT_AUTHORITY_DIRECTORY: &str = "client-authority";
 /// The file with the authority of clients, in the directory of a node.
-pub(crate) const CLIENT_AUTHORITY_FILE: &str = "client-ca.pem";
+pub const CLIENT_AUTHORITY_FILE: &str = "client-ca.pem";
 /// The name that `init` gives to the authority of clients.
-pub(crate) const CLIENT_AUTHORITY_NAME: &str = "raft client authority";
+pub const CLIENT_AUTHORITY_NAME: &str = "raft client authority";
 
 /// What is beside the directory of an authority, a node or a client.
 #[derive(Default)]
-pub(super) struct ClusterDirectory {
+pub struct ClusterDirectory {
     root: Option<PathBuf>,
     directories: Vec<PathBuf>,
     /// The authorities that this program has made for the cluster, each with its directory.
-    pub(super) authorities: Vec<(PathBuf, Certificate)>,
+    pub authorities: Vec<(PathBuf, Certificate)>,
 }
 
 impl ClusterDirectory {
     /// Looks into the parent of a directory. Without a cluster, as for the authority of another program, nothing
     /// there belongs to it.
-    pub(super) fn around(directory: &Path, cluster: Option<ClusterId>) -> Self {
+    pub fn around(directory: &Path, cluster: Option<ClusterId>) -> Self {
         let Some(cluster) = cluster else { return Self::default() };
         let parent = directory.file_name().and_then(|_| directory.parent());
         let parent = parent.map_or_else(|| directory.join(".."), Path::to_owned);
@@ -48,13 +48,13 @@ impl ClusterDirectory {
     }
 
     /// Waits until no other process renews or revokes here, if the directory can be locked.
-    pub(super) fn lock(&self) -> Option<File> {
+    pub fn lock(&self) -> Option<File> {
         let file = File::open(self.root.as_ref()?).ok()?;
         file.lock().ok().map(|()| file)
     }
 
     /// The list that each authority has in its own directory.
-    pub(super) fn current_lists(&self) -> Lists {
+    pub fn current_lists(&self) -> Lists {
         let mut current = Lists::default();
         for (directory, authority) in &self.authorities {
             let path = directory.join(REVOKED_FILE);
@@ -68,7 +68,7 @@ impl ClusterDirectory {
     }
 
     /// The files `revoked.pem` that have a list of one of the authorities.
-    pub(super) fn list_files(&self) -> Vec<(PathBuf, Lists)> {
+    pub fn list_files(&self) -> Vec<(PathBuf, Lists)> {
         let paths = self.directories.iter().map(|directory| directory.join(REVOKED_FILE));
         let files = paths.filter_map(|path| Lists::read(&path).ok().map(|lists| (path, lists)));
         files
@@ -77,7 +77,7 @@ impl ClusterDirectory {
     }
 
     /// Whether an authority is one for clients only, by its name or by the files of the nodes.
-    pub(super) fn is_of_clients(&self, authority: &Certificate) -> bool {
+    pub fn is_of_clients(&self, authority: &Certificate) -> bool {
         let fields = authority.fields();
         let mut names = fields.subject().iter_common_name().filter_map(|name| name.as_str().ok());
         let is_in_its_place = |(directory, other): &(PathBuf, Certificate)| {
@@ -89,7 +89,7 @@ impl ClusterDirectory {
     }
 
     /// Whether a node here trusts an authority for nodes, and refuses its clients.
-    pub(super) fn is_of_nodes(&self, authority: &Certificate) -> bool {
+    pub fn is_of_nodes(&self, authority: &Certificate) -> bool {
         self.is_only_in(authority, AUTHORITY_FILE, CLIENT_AUTHORITY_FILE)
     }
 

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 /// A machine, as others reach it.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) enum Host {
+pub enum Host {
     /// An IP address.
     Address(IpAddr),
     /// A name in the DNS, in lower case.
@@ -15,7 +15,7 @@ pub(crate) enum Host {
 
 impl Host {
     /// `HOST:PORT`.
-    pub(crate) fn with_port(&self, port: u16) -> String {
+    pub fn with_port(&self, port: u16) -> String {
         match self {
             Self::Address(address) => SocketAddr::new(*address, port).to_string(),
             Self::Name(name) => format!("{name}:{port}"),
@@ -23,7 +23,7 @@ impl Host {
     }
 
     /// Whether a certificate with this name is valid for a host: a name may begin with `*.`.
-    pub(crate) fn covers(&self, host: &Self) -> bool {
+    pub fn covers(&self, host: &Self) -> bool {
         let (Self::Name(pattern), Self::Name(name)) = (self, host) else { return self == host };
         let domain = name.split_once('.').map(|(_, domain)| domain);
         pattern == name || pattern.strip_prefix("*.").is_some_and(|of| Some(of) == domain)

@@ -4,7 +4,7 @@ use raft_core::{ClusterId, NodeId};
 use raft_transport_quic::tls::{PeerIdentity, TlsError, TlsLoader};
 
 use crate::config::Config;
-use crate::printable::one_line;
+use crate::terminal::printable::one_line;
 
 /// A certificate that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +30,7 @@ pub(crate) enum IdentityError {
 }
 
 /// Reads and checks the certificate, its key and the authorities.
-pub(crate) fn load(config: &Config) -> Result<TlsLoader, IdentityError> {
+pub fn load(config: &Config) -> Result<TlsLoader, IdentityError> {
     let loader = TlsLoader::load_with_client_ca(
         config.tls.clone(),
         config.revocation_lists.clone(),

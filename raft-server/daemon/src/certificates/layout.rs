@@ -3,15 +3,15 @@
 use std::path::Path;
 
 /// The file of an authority's certificate.
-pub(crate) const AUTHORITY_FILE: &str = "ca.pem";
+pub const AUTHORITY_FILE: &str = "ca.pem";
 /// The file of its revocation list.
-pub(crate) const REVOKED_FILE: &str = "revoked.pem";
+pub const REVOKED_FILE: &str = "revoked.pem";
 /// The file of its private key.
-pub(super) const KEY_FILE: &str = "ca.key";
+pub const KEY_FILE: &str = "ca.key";
 /// The directory with the copies of certificates.
-pub(super) const ISSUED_DIRECTORY: &str = "issued";
+pub const ISSUED_DIRECTORY: &str = "issued";
 
 /// Whether a directory is that of an authority, whose key may have been taken away.
-pub(super) fn is_authority_directory(directory: &Path) -> bool {
+pub(crate) fn is_authority_directory(directory: &Path) -> bool {
     directory.join(KEY_FILE).exists() || directory.join(ISSUED_DIRECTORY).is_dir()
 }

@@ -12,14 +12,14 @@ const BACKDATED: Duration = Duration::from_secs(3600);
 
 /// The time from the issue of a certificate to its expiry.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Lifetime(Duration);
+pub struct Lifetime(Duration);
 
 impl Lifetime {
     /// That of the authorities of a new cluster.
-    pub(crate) const OF_AUTHORITY: Self = Self(Duration::from_secs(3650 * DAY_SECONDS));
+    pub const OF_AUTHORITY: Self = Self(Duration::from_secs(3650 * DAY_SECONDS));
 
     /// The beginning and the end of a validity from now.
-    pub(crate) fn validity(self) -> (OffsetDateTime, OffsetDateTime) {
+    pub fn validity(self) -> (OffsetDateTime, OffsetDateTime) {
         let now = now();
         (now - BACKDATED, now + self.0)
     }
@@ -40,23 +40,23 @@ impl FromStr for Lifetime {
 }
 
 /// The present time, in whole seconds.
-pub(crate) fn now() -> OffsetDateTime {
+pub fn now() -> OffsetDateTime {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     OffsetDateTime::UNIX_EPOCH + Duration::from_secs(since.as_secs())
 }
 
 /// The whole days until a time in seconds since 1970; negative once it has passed.
-pub(crate) fn days_left(expires_unix: i64) -> i64 {
+pub fn days_left(expires_unix: i64) -> i64 {
     expires_unix.saturating_sub(now().unix_timestamp()).div_euclid(DAY_SECONDS.cast_signed())
 }
 
 /// A time for people.
-pub(crate) fn date(time: OffsetDateTime) -> String {
+pub fn date(time: OffsetDateTime) -> String {
     format!("{} {:02}:{:02}:{:02} UTC", time.date(), time.hour(), time.minute(), time.second())
 }
 
 /// The end of a validity for people, with the days that are left.
-pub(crate) fn expiry(time: OffsetDateTime) -> String {
+pub fn expiry(time: OffsetDateTime) -> String {
     let left = match days_left(time.unix_timestamp()) {
         ..0 => "expired".to_owned(),
         0 => "less than a day left".to_owned(),

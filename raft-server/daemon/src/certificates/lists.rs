@@ -7,25 +7,25 @@ use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
 use super::certificate::Certificate;
 use super::pem;
-use crate::exit::Failure;
+use crate::process::exit::Failure;
 
 /// The list with the highest number of each authority, which is the one that counts.
 #[derive(Clone, PartialEq, Eq, Default)]
-pub(super) struct Lists(Vec<List>);
+pub struct Lists(Vec<List>);
 
 /// One revocation list.
 #[derive(Clone, PartialEq, Eq)]
-pub(super) struct List {
+pub struct List {
     /// The name of its authority, in DER form.
     issuer: Vec<u8>,
-    pub(super) number: BigUint,
-    pub(super) serials: Vec<BigUint>,
+    pub number: BigUint,
+    pub serials: Vec<BigUint>,
     der: Vec<u8>,
 }
 
 impl Lists {
     /// Reads the lists of a file. Their signatures are not checked.
-    pub(super) fn read(path: &Path) -> Result<Self, Failure> {
+    pub fn read(path: &Path) -> Result<Self, Failure> {
         let mut found = Self::default();
         for block in pem::read(path)?.into_iter().filter(|it| it.label == pem::REVOCATION_LIST) {
             let (_, list) = CertificateRevocationList::from_der(&block.contents)
@@ -41,7 +41,7 @@ impl Lists {
     }
 
     /// Adds a list, unless its authority has a later one here.
-    pub(super) fn add(&mut self, list: &List) {
+    pub fn add(&mut self, list: &List) {
         match self.0.iter_mut().find(|own| own.issuer == list.issuer) {
             Some(own) if own.number < list.number => own.clone_from(list),
             Some(_) => {}
@@ -49,17 +49,17 @@ impl Lists {
         }
     }
 
-    pub(super) fn add_all(&mut self, others: &Self) {
+    pub fn add_all(&mut self, others: &Self) {
         others.0.iter().for_each(|list| self.add(list));
     }
 
-    pub(super) fn of(&self, authority: &Certificate) -> Option<&List> {
+    pub fn of(&self, authority: &Certificate) -> Option<&List> {
         let fields = authority.fields();
         self.0.iter().find(|list| list.issuer == fields.subject().as_raw())
     }
 
     /// Whether the list of its authority has a certificate.
-    pub(super) fn contains(&self, certificate: &Certificate) -> bool {
+    pub fn contains(&self, certificate: &Certificate) -> bool {
         let fields = certificate.fields();
         let has_it = |list: &List| {
             list.issuer == fields.issuer().as_raw() && list.serials.contains(&fields.serial)
@@ -68,7 +68,7 @@ impl Lists {
     }
 
     /// The text of the file.
-    pub(super) fn pem(&self) -> String {
+    pub fn pem(&self) -> String {
         self.0.iter().map(|list| pem::encode(pem::REVOCATION_LIST, &list.der)).collect()
     }
 }

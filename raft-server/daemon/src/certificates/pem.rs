@@ -7,16 +7,16 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use x509_parser::pem::Pem;
 
-use crate::exit::{Exit, Failure};
-use crate::printable::one_line;
+use crate::process::exit::{Exit, Failure};
+use crate::terminal::printable::one_line;
 
 /// The label of a certificate.
-pub(super) const CERTIFICATE: &str = "CERTIFICATE";
+pub const CERTIFICATE: &str = "CERTIFICATE";
 /// The label of a revocation list.
-pub(super) const REVOCATION_LIST: &str = "X509 CRL";
+pub const REVOCATION_LIST: &str = "X509 CRL";
 
 /// The blocks of a file: at least one.
-pub(super) fn read(path: &Path) -> Result<Vec<Pem>, Failure> {
+pub fn read(path: &Path) -> Result<Vec<Pem>, Failure> {
     if path.is_dir() {
         return Err(unusable(path, "is a directory: name the PEM files in it"));
     }
@@ -31,13 +31,13 @@ pub(super) fn read(path: &Path) -> Result<Vec<Pem>, Failure> {
 }
 
 /// The text of a block.
-pub(super) fn encode(label: &str, der: &[u8]) -> String {
+pub(crate) fn encode(label: &str, der: &[u8]) -> String {
     const LINE_BYTES: usize = 48;
     let lines: String = der.chunks(LINE_BYTES).map(|line| STANDARD.encode(line) + "\n").collect();
     format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
 }
 
 /// The failure of a file whose content cannot be used. `fault` continues a sentence that begins with the path.
-pub(super) fn unusable(path: &Path, fault: impl Display) -> Failure {
+pub fn unusable(path: &Path, fault: impl Display) -> Failure {
     Failure::new(Exit::Config, one_line(format_args!("{} {fault}", path.display())))
 }

@@ -6,7 +6,10 @@ use raft_transport_quic::tls::TlsLoader;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::cli::{Trust, TrustFiles};
+use super::trust::{Trust, TrustFiles};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::server::certificates";
 
 /// The time between two looks at the files.
 const LOOK_INTERVAL: Duration = Duration::from_secs(1);
@@ -14,11 +17,11 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// Renews the certificate of the node whenever its files have changed.
-pub(super) fn renew(loader: TlsLoader, files: TrustFiles) -> impl Future<Output = ()> {
+pub(crate) fn renew(loader: TlsLoader, files: TrustFiles) -> impl Future<Output = ()> {
     // Now, and not when the task first runs: this is what the loader has read.
     let trust = files.read();
     for warning in trust.dependent_authorities() {
-        tracing::warn!("{warning}");
+        tracing::warn!(target: TARGET, "{warning}");
     }
     watch(loader, files, trust)
 }
@@ -44,20 +47,20 @@ async fn watch(mut loader: TlsLoader, files: TrustFiles, mut trust: Trust) {
                 for warning in
                     loaded.lost_lists(&trust).into_iter().chain(loaded.dependent_authorities())
                 {
-                    tracing::warn!("{warning}");
+                    tracing::warn!(target: TARGET, "{warning}");
                 }
                 trust = loaded;
-                tracing::info!("loaded the renewed certificates");
+                tracing::info!(target: TARGET, "loaded the renewed certificates");
             }
             Some(Err(error)) => tracing::error!(
-                "the changed files of the certificates cannot be used, and the earlier ones stay in use: \
+                target: TARGET, "the changed files of the certificates cannot be used, and the earlier ones stay in use: \
                  {error}"
             ),
             None => {}
         }
         let found = loader.identity().expiry_warning(SystemTime::now());
         if let Some(warning) = warnings.due(found, Instant::now()) {
-            tracing::warn!("{warning}");
+            tracing::warn!(target: TARGET, "{warning}");
         }
     }
 }

@@ -9,13 +9,13 @@ use x509_parser::num_bigint::BigUint;
 use x509_parser::prelude::{CertificateRevocationList, FromDer, ParsedExtension};
 
 use super::certificate::Certificate;
-use super::pem;
-use crate::cli::lifetime::{self, Lifetime};
-use crate::exit::Failure;
+use super::lifetime::Lifetime;
+use super::{lifetime, pem};
+use crate::process::exit::Failure;
 
 /// What an authority has revoked.
 #[derive(Default)]
-pub(super) struct Revocations {
+pub struct Revocations {
     /// The serial numbers, each with the time of its revocation.
     revoked: BTreeMap<BigUint, OffsetDateTime>,
     /// The highest number of its lists.
@@ -26,7 +26,7 @@ pub(super) struct Revocations {
 
 impl Revocations {
     /// Reads all lists of an authority in a file. Only the authority of another program may have none yet.
-    pub(super) fn read(path: &Path, authority: &Certificate) -> Result<Self, Failure> {
+    pub fn read(path: &Path, authority: &Certificate) -> Result<Self, Failure> {
         let mut found = Self::default();
         if !matches!(path.try_exists(), Ok(false)) {
             found.include(path, authority)?;
@@ -40,11 +40,7 @@ impl Revocations {
     }
 
     /// Adds the lists of the authority in a copy of the file, which may be ahead of a restored one.
-    pub(super) fn include_copy(
-        &mut self,
-        path: &Path,
-        authority: &Certificate,
-    ) -> Result<(), Failure> {
+    pub fn include_copy(&mut self, path: &Path, authority: &Certificate) -> Result<(), Failure> {
         let mut copy = Self::default();
         copy.include(path, authority)?;
         self.revoked.extend(copy.revoked);
@@ -76,16 +72,16 @@ impl Revocations {
         Ok(())
     }
 
-    pub(super) fn contains(&self, certificate: &Certificate) -> bool {
+    pub fn contains(&self, certificate: &Certificate) -> bool {
         self.revoked.contains_key(&certificate.fields().serial)
     }
 
-    pub(super) fn add(&mut self, certificate: &Certificate) {
+    pub fn add(&mut self, certificate: &Certificate) {
         self.revoked.entry(certificate.fields().serial.clone()).or_insert_with(lifetime::now);
     }
 
     /// The text of the file, with the next list of the authority in place of its earlier ones.
-    pub(super) fn signed_by(
+    pub fn signed_by(
         &self,
         authority: &Certificate,
         issuer: &Issuer<'_, KeyPair>,

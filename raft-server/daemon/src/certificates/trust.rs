@@ -8,25 +8,25 @@ use super::certificate::Certificate;
 use super::cluster_directory::ClusterDirectory;
 use super::lists::Lists;
 use crate::config::Config;
-use crate::printable::one_line;
+use crate::terminal::printable::one_line;
 
 /// The files that decide whom a node or a client accepts.
 #[derive(Clone)]
-pub(crate) struct TrustFiles {
-    pub(crate) ca: PathBuf,
-    pub(crate) client_ca: Option<PathBuf>,
-    pub(crate) lists: Option<PathBuf>,
+pub struct TrustFiles {
+    pub ca: PathBuf,
+    pub client_ca: Option<PathBuf>,
+    pub lists: Option<PathBuf>,
 }
 
 /// Their content. A file that cannot be read counts as empty: loading the certificate reports it.
-pub(crate) struct Trust {
+pub struct Trust {
     of_nodes: Vec<Certificate>,
     of_clients: Vec<Certificate>,
     lists: Lists,
 }
 
 impl TrustFiles {
-    pub(crate) fn of(config: &Config) -> Self {
+    pub fn of(config: &Config) -> Self {
         Self {
             ca: config.tls.ca.clone(),
             client_ca: config.client_ca.clone(),
@@ -34,7 +34,7 @@ impl TrustFiles {
         }
     }
 
-    pub(crate) fn read(&self) -> Trust {
+    pub fn read(&self) -> Trust {
         let read = |path: &Path| Certificate::read_all(path).unwrap_or_default();
         Trust {
             of_nodes: read(&self.ca),
@@ -47,7 +47,7 @@ impl TrustFiles {
 impl Trust {
     /// A warning for each authority of clients that another one has certified. Clients know only the authorities
     /// of nodes, and accept every chain that leads to one of them.
-    pub(crate) fn dependent_authorities(&self) -> Vec<String> {
+    pub fn dependent_authorities(&self) -> Vec<String> {
         let dependent =
             self.of_clients.iter().filter(|it| !it.is_root() && !self.of_nodes.contains(it));
         let warning = |authority: &Certificate| {
@@ -81,7 +81,7 @@ impl Trust {
     }
 
     /// The directory of a trusted authority beside `directory` that has revoked more than these lists have.
-    pub(crate) fn ahead(&self, directory: &Path, cluster: ClusterId) -> Option<PathBuf> {
+    pub fn ahead(&self, directory: &Path, cluster: ClusterId) -> Option<PathBuf> {
         let around = ClusterDirectory::around(directory, Some(cluster));
         let current = around.current_lists();
         let is_ahead = |authority: &Certificate| {

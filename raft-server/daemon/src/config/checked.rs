@@ -6,48 +6,48 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use raft_core::{ClusterId, NodeId, Settings as RaftSettings};
-use raft_server::QueueLimits;
-use raft_server::kv::access::Access;
-use raft_server::kv::services::ServiceOptions;
+use raft_server_node::QueueLimits;
+use raft_server_service::service::ServiceOptions;
+use raft_server_store::access::Access;
 use raft_transport_quic::tls::TlsFiles;
 
 use super::etcd::EtcdPort;
 use super::log::LogSettings;
 use super::member::Member;
 use super::requests::RequestSettings;
-use crate::node_log::LogStoreKind;
+use crate::data::node_log::LogStoreKind;
 
 /// The configuration of one node. It follows all rules.
 #[derive(Clone, Debug)]
-pub(crate) struct Config {
+pub struct Config {
     /// The cluster.
-    pub(crate) cluster: ClusterId,
+    pub cluster: ClusterId,
     /// This node.
-    pub(crate) node: NodeId,
+    pub node: NodeId,
     /// The directory of the log, the key-value store and the snapshots.
-    pub(crate) data_dir: PathBuf,
+    pub data_dir: PathBuf,
     /// The store of a new log.
     pub(crate) log_store: LogStoreKind,
     /// Whether an empty data directory becomes that of a member of a new cluster.
-    pub(crate) bootstrap: bool,
+    pub bootstrap: bool,
     /// The members, ascending, with distinct ids and addresses; this node is one of them.
-    pub(crate) members: Vec<Member>,
+    pub members: Vec<Member>,
     /// The addresses of the sockets.
-    pub(crate) listen: Listen,
+    pub listen: Listen,
     /// The port for clients of etcd.
-    pub(crate) etcd: Option<EtcdPort>,
+    pub etcd: Option<EtcdPort>,
     /// How watches, leases and users are served.
-    pub(crate) services: ServiceOptions,
+    pub services: ServiceOptions,
     /// The files of the node's certificate.
-    pub(crate) tls: TlsFiles,
+    pub tls: TlsFiles,
     /// The file of the certificate revocation lists.
-    pub(crate) revocation_lists: Option<PathBuf>,
+    pub revocation_lists: Option<PathBuf>,
     /// The file of the authorities of clients, if they are not those of nodes.
-    pub(crate) client_ca: Option<PathBuf>,
+    pub client_ca: Option<PathBuf>,
     /// What clients may do.
     pub(crate) access: Access,
     /// Timing, policies and limits of the algorithm.
-    pub(crate) raft: RaftSettings,
+    pub raft: RaftSettings,
     /// The queues of the node.
     pub(crate) queues: QueueLimits,
     /// Free bytes on the disk below which writes are refused; zero disables the check.
@@ -55,20 +55,20 @@ pub(crate) struct Config {
     /// Bytes of a snapshot that are sent in one second; zero for no limit.
     pub(crate) snapshot_bytes_per_second_max: u64,
     /// Limits on the requests of clients.
-    pub(crate) clients: ClientSettings,
+    pub clients: ClientSettings,
     /// The log on stderr.
-    pub(crate) log: LogSettings,
+    pub log: LogSettings,
     /// Which requests are reported.
-    pub(crate) requests: RequestSettings,
+    pub requests: RequestSettings,
     /// Threads of the asynchronous runtime.
-    pub(crate) runtime_threads: usize,
+    pub runtime_threads: usize,
     /// The time limit of an orderly shutdown.
-    pub(crate) shutdown_grace: Duration,
+    pub shutdown_grace: Duration,
 }
 
 impl Config {
     /// The ids of the members.
-    pub(crate) fn member_ids(&self) -> BTreeSet<NodeId> {
+    pub fn member_ids(&self) -> BTreeSet<NodeId> {
         self.members.iter().map(|member| NodeId(member.id)).collect()
     }
 }
@@ -77,11 +77,11 @@ impl Config {
 #[derive(Clone, Debug)]
 pub(crate) struct Listen {
     /// For peers (UDP).
-    pub(crate) peer: SocketAddr,
+    pub peer: SocketAddr,
     /// For clients (UDP).
-    pub(crate) client: SocketAddr,
+    pub client: SocketAddr,
     /// For probes, metrics and status (TCP); `None` disables the port.
-    pub(crate) http: Option<SocketAddr>,
+    pub http: Option<SocketAddr>,
 }
 
 /// Limits on the requests of clients. `None` selects the default of the client port.

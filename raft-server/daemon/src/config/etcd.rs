@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use clap::ValueEnum;
-use raft_server::kv::etcd_api::Security;
+use raft_server_service::etcd_port::Security;
 use raft_transport_quic::tls::ClientCertificates;
 use serde::Deserialize;
 
@@ -23,8 +23,8 @@ pub(crate) enum EtcdSecurity {
 /// The port, if it is enabled.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EtcdPort {
-    pub(crate) listen: SocketAddr,
-    pub(crate) security: EtcdSecurity,
+    pub listen: SocketAddr,
+    pub security: EtcdSecurity,
 }
 
 impl From<EtcdSecurity> for Security {

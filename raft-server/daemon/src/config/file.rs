@@ -2,13 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use raft_server::kv::settings::nearest;
+use raft_server_protocol::settings::nearest;
 use toml::de::{DeTable, DeValue};
 
 use super::member::MEMBER_KEYS;
 use super::role::ROLE_KEYS;
+use super::saved_text;
 use super::settings::{KEYS, Settings};
-use crate::saved_text;
 
 /// A configuration file that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -59,7 +59,7 @@ fn hint(key: &str, nearest: &Option<&'static str>, valid: &[&str]) -> String {
 }
 
 /// Reads a file. Paths in it are relative to its directory.
-pub(crate) fn read(path: &Path) -> Result<Settings, FileError> {
+pub fn read(path: &Path) -> Result<Settings, FileError> {
     let text = saved_text::read(path)
         .map_err(|source| FileError::Read { path: path.to_owned(), source })?;
     let settings = parse(path, &text)?;

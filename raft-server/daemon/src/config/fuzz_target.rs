@@ -5,7 +5,7 @@ use std::path::Path;
 use super::{file, rules};
 
 /// A file is refused with a reason, or gives a configuration that is checked as a whole.
-pub(crate) fn config(bytes: &[u8]) {
+pub fn config(bytes: &[u8]) {
     match file::parse(Path::new("node.toml"), &String::from_utf8_lossy(bytes)) {
         Ok(settings) => match rules::check(settings) {
             Ok((config, _)) => assert!(!config.members.is_empty()),
@@ -51,7 +51,9 @@ peer = '[::1]:7002'
 client = 'node-2:7102'
 ";
 
-pub(crate) fn samples() -> Vec<Vec<u8>> {
+/// Valid files.
+#[must_use]
+pub fn samples() -> Vec<Vec<u8>> {
     vec![SAMPLE.as_bytes().to_vec()]
 }
 
@@ -61,13 +63,10 @@ mod tests {
 
     use super::*;
 
-    /// The allocator of the program does not count.
     #[test]
     fn altered_files_are_refused_with_a_reason() {
-        altered::check(&[("config", config, samples)], 5_000, |run| {
-            run();
-            0
-        });
+        let allocated = |run: &mut dyn FnMut()| allocation_counter::measure(run).bytes_max;
+        altered::check(&[("config", config, samples)], 5_000, allocated);
     }
 
     #[test]

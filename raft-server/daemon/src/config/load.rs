@@ -24,10 +24,7 @@ fn list(problems: &[Problem]) -> String {
 
 /// Merges flags and environment variables (`above`) with a file, if there is one, and checks the
 /// result.
-pub(crate) fn load(
-    above: Settings,
-    path: Option<&Path>,
-) -> Result<(Config, Vec<Warning>), ConfigError> {
+pub fn load(above: Settings, path: Option<&Path>) -> Result<(Config, Vec<Warning>), ConfigError> {
     let file = path.map(file::read).transpose()?.unwrap_or_default();
     rules::check(above.or(file)).map_err(ConfigError::Invalid)
 }

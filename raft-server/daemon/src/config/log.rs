@@ -12,9 +12,9 @@ use tracing_subscriber::filter::ParseError;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct LogSettings {
     /// The format.
-    pub(crate) format: LogFormat,
+    pub format: LogFormat,
     /// The filter.
-    pub(crate) filter: LogFilter,
+    pub filter: LogFilter,
 }
 
 /// The format of log lines.

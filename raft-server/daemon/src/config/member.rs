@@ -9,13 +9,13 @@ use serde::Deserialize;
 /// One member of the cluster.
 #[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Member {
+pub struct Member {
     /// The node id, from 1.
-    pub(crate) id: u64,
+    pub id: u64,
     /// The address for the other nodes, `HOST:PORT` (UDP).
-    pub(crate) peer: String,
+    pub peer: String,
     /// The address for clients, `HOST:PORT` (UDP).
-    pub(crate) client: String,
+    pub client: String,
 }
 
 /// The keys of a member's table.
@@ -27,7 +27,7 @@ pub(crate) const MEMBER_KEYS: [&str; 3] = ["id", "peer", "client"];
     "`{0}` is not a member: write ID=PEER/CLIENT, such as 1=10.0.0.1:7001/10.0.0.1:7101, and \
      separate members with commas"
 )]
-pub(crate) struct MemberError(String);
+pub struct MemberError(String);
 
 impl FromStr for Member {
     type Err = MemberError;
@@ -47,7 +47,7 @@ impl FromStr for Member {
 /// All members, as one setting.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct Members(pub(crate) Vec<Member>);
+pub struct Members(pub Vec<Member>);
 
 impl FromStr for Members {
     type Err = MemberError;
@@ -78,7 +78,7 @@ pub(crate) enum AddressFault {
 }
 
 /// Checks an address to which others connect: a host name or IP address, and a port.
-pub(crate) fn check_advertised(address: &str) -> Result<(), AddressFault> {
+pub fn check_advertised(address: &str) -> Result<(), AddressFault> {
     if let Ok(socket) = address.parse::<SocketAddr>() {
         return match (socket.ip().is_unspecified(), socket.port()) {
             (true, _) => Err(AddressFault::Unspecified),

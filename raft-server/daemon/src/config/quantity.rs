@@ -9,12 +9,12 @@ use serde::Deserialize;
 /// A duration with a unit: `ms`, `s`, `m` or `h`. Zero needs none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(try_from = "QuantityText")]
-pub(crate) struct Span(pub(crate) Duration);
+pub struct Span(pub Duration);
 
 /// A number of bytes, with or without a unit: `B`, `KiB`, `MiB`, `GiB`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(try_from = "QuantityText")]
-pub(crate) struct Size(pub(crate) u64);
+pub struct Size(pub u64);
 
 /// A text that is not a quantity.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -1,6 +1,6 @@
 //! The configuration reference, made from the declared settings.
 
-use raft_server::kv::settings::names;
+use raft_server_protocol::settings::names;
 
 use super::setting::{DefaultValue, Group, Setting};
 use super::settings::groups;
@@ -21,7 +21,7 @@ changes them. The value of the cluster then replaces that of each node.
 ";
 
 /// The configuration reference as Markdown.
-pub(crate) fn reference() -> String {
+pub fn reference() -> String {
     let groups: Vec<String> = groups().iter().map(group).collect();
     format!("{INTRODUCTION}{}", groups.concat())
 }
@@ -77,6 +77,6 @@ mod tests {
 
     #[test]
     fn document_is_the_reference_of_this_program() {
-        crate::document::compare("docs/configuration.md", &reference());
+        raft_server_fixtures::document::compare("docs/configuration.md", &reference());
     }
 }

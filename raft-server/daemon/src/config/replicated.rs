@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use raft_server::kv::settings::{SettingValue, names, names_and_kinds, nearest};
+use raft_server_protocol::settings::{SettingValue, names, names_and_kinds, nearest};
 use serde::{Serialize, Serializer};
 
 use super::quantity::{QuantityError, Size, Span};
@@ -29,17 +29,17 @@ pub(crate) enum ReplicatedError {
 }
 
 /// The name of a setting that the cluster can replicate.
-pub(crate) fn replicated_name(name: &str) -> Result<&'static str, ReplicatedError> {
+pub fn replicated_name(name: &str) -> Result<&'static str, ReplicatedError> {
     kind(name).map(|(name, _)| name)
 }
 
 /// Whether a node has a value of its own, in its configuration.
-pub(crate) fn is_of_node(name: &str) -> bool {
+pub fn is_of_node(name: &str) -> bool {
     KEYS.contains(&name)
 }
 
 /// The value of a setting that the cluster can replicate, from its text.
-pub(crate) fn replicated_value(name: &str, text: &str) -> Result<SettingValue, ReplicatedError> {
+pub fn replicated_value(name: &str, text: &str) -> Result<SettingValue, ReplicatedError> {
     let (name, kind) = kind(name)?;
     let text = text.trim();
     let value = match kind {
@@ -73,7 +73,7 @@ fn kind(name: &str) -> Result<(&'static str, SettingValue), ReplicatedError> {
 }
 
 /// A value as it is written in a configuration file.
-pub(crate) struct Written(pub(crate) SettingValue);
+pub struct Written(pub SettingValue);
 
 impl fmt::Display for Written {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -102,7 +102,7 @@ impl Serialize for Written {
 #[cfg(test)]
 mod tests {
     use raft_core::{ClusterSettings, Settings as RaftSettings};
-    use raft_server::kv::settings::settings;
+    use raft_server_protocol::settings::settings;
 
     use super::super::setting::DefaultValue;
     use super::super::settings::groups;

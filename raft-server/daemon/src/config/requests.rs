@@ -18,7 +18,7 @@ pub(crate) struct RequestSettings {
 #[derive(Clone, Debug)]
 pub(crate) struct TraceSettings {
     /// Has the scheme `http`, a port and a path.
-    pub(crate) endpoint: Uri,
+    pub endpoint: Uri,
     /// One of so many requests is traced.
     pub(crate) one_in: NonZeroU64,
 }

@@ -32,7 +32,7 @@ pub(crate) struct Roles(pub(super) Vec<RoleSetting>);
 
 impl Roles {
     /// Each right of each client, such as `web read "app/"`.
-    pub(crate) fn rights(&self) -> BTreeSet<String> {
+    pub fn rights(&self) -> BTreeSet<String> {
         let mut rights = BTreeSet::new();
         for role in &self.0 {
             for client in &role.clients {

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 /// Reads a text file.
-pub(crate) fn read(path: &Path) -> io::Result<String> {
+pub fn read(path: &Path) -> io::Result<String> {
     let bytes = std::fs::read(path)?;
     decode(bytes).ok_or_else(|| {
         io::Error::new(io::ErrorKind::InvalidData, "the file is no text: save it as UTF-8")
@@ -12,7 +12,7 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
 }
 
 /// The text of UTF-8, or of UTF-16 with a byte order mark, without that mark.
-pub(crate) fn decode(bytes: Vec<u8>) -> Option<String> {
+pub fn decode(bytes: Vec<u8>) -> Option<String> {
     let utf_16 = |unit: fn([u8; 2]) -> u16| {
         let (pairs, rest) = bytes[2..].as_chunks::<2>();
         let units: Vec<u16> = pairs.iter().copied().map(unit).collect();

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use raft_core::{ApplyFailurePolicy, CommitNotification, MEMBERS_MAX, Settings as RaftSettings};
-use raft_server::QueueLimits;
-use raft_server::kv::client_api::{
+use raft_server_node::QueueLimits;
+use raft_server_protocol::space::RESERVE_BYTES_DEFAULT;
+use raft_server_service::native_port::{
     CONNECTION_RESPONSE_BYTES_MAX_DEFAULT, CONNECTIONS_MAX_DEFAULT,
     IDENTITY_REQUEST_BYTES_MAX_DEFAULT, IDENTITY_RESPONSE_BYTES_MAX_DEFAULT,
 };
-use raft_server::kv::services::{ServiceLimits, ServiceOptions};
-use raft_server::space::RESERVE_BYTES_DEFAULT;
+use raft_server_service::service::{ServiceLimits, ServiceOptions};
 use serde::Deserialize;
 
 use super::defaults::{
@@ -24,7 +24,7 @@ use super::member::Members;
 use super::quantity::{Size, Span};
 use super::role::Roles;
 use super::setting::{DefaultValue, Group, Kind, Setting};
-use crate::node_log::LogStoreKind;
+use crate::data::node_log::LogStoreKind;
 
 /// Declares the settings. A key `a_b` is also the flag `--a-b`.
 macro_rules! settings {
@@ -39,7 +39,7 @@ macro_rules! settings {
         /// required here: the sources are merged first and checked afterwards.
         #[derive(Args, Clone, Default, Debug, Deserialize)]
         #[serde(deny_unknown_fields)]
-        pub(crate) struct Settings {
+        pub struct Settings {
             $($(
                 #[arg(
                     long,
@@ -78,7 +78,7 @@ macro_rules! settings {
 
         impl Settings {
             /// The settings of `self`, and those of `below` where `self` has none.
-            pub(crate) fn or(self, below: Self) -> Self {
+            pub fn or(self, below: Self) -> Self {
                 Self { $($($key: self.$key.or(below.$key)),+),+ }
             }
         }
@@ -86,7 +86,7 @@ macro_rules! settings {
 }
 
 /// The variables of the settings that no two nodes share, or that belong to one cluster.
-pub(crate) fn variables_of_one_node() -> impl Iterator<Item = &'static str> {
+pub fn variables_of_one_node() -> impl Iterator<Item = &'static str> {
     let of_one = groups().into_iter().filter(|group| OF_ONE_NODE.contains(&group.name));
     of_one.flat_map(|group| group.settings).map(|setting| setting.variable)
 }

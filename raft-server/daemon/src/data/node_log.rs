@@ -13,7 +13,7 @@ use serde::Deserialize;
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum, Deserialize)]
 #[value(rename_all = "lower")]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum LogStoreKind {
+pub enum LogStoreKind {
     /// A RocksDB database.
     #[default]
     RocksDb,
@@ -34,7 +34,7 @@ impl LogStoreKind {
 ///
 /// # Errors
 /// See [`OpenError`].
-pub(crate) fn open(
+pub fn open(
     directory: &Path,
     identity: Identity,
     new: LogStoreKind,
@@ -64,7 +64,7 @@ pub(crate) fn other_store(directory: &Path, setting: LogStoreKind) -> Option<Str
 ///
 /// # Errors
 /// When the directory cannot be read, is damaged, or is of another format.
-pub(crate) fn identity_of(directory: &Path) -> Result<Option<Identity>, OpenError> {
+pub fn identity_of(directory: &Path) -> Result<Option<Identity>, OpenError> {
     match LogStoreKind::of(directory)? {
         Some(LogStoreKind::Files) => FileLogStore::identity_of(directory),
         Some(LogStoreKind::RocksDb) | None => RocksLogStore::identity_of(directory),
@@ -75,7 +75,7 @@ pub(crate) fn identity_of(directory: &Path) -> Result<Option<Identity>, OpenErro
 ///
 /// # Errors
 /// When the directory is in use, contains no log, or cannot be read or written.
-pub(crate) fn mark_fixed(directory: &Path) -> Result<Option<BrokenMark>, OpenError> {
+pub fn mark_fixed(directory: &Path) -> Result<Option<BrokenMark>, OpenError> {
     match LogStoreKind::of(directory)? {
         Some(LogStoreKind::Files) => FileLogStore::mark_fixed(directory),
         Some(LogStoreKind::RocksDb) | None => RocksLogStore::mark_fixed(directory),

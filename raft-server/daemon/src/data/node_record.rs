@@ -30,26 +30,26 @@ static UPDATE: Mutex<()> = Mutex::new(());
 /// What the identity file of a data directory states. It is written before the log and the
 /// key-value store are created, and is the only record of the incarnation then.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct NodeRecord {
+pub struct NodeRecord {
     /// The node and its incarnation.
-    pub(crate) identity: Identity,
+    pub identity: Identity,
     /// [`Stage::Creating`] until the log and the key-value store exist and the log is bootstrapped:
     /// until then the node has not started.
     pub(crate) stage: Stage,
     /// The fingerprint of the membership that this node was bootstrapped with. If it joined a running
     /// cluster, that of the cluster, or `None` until the cluster has admitted it.
-    pub(crate) bootstrap: Option<u64>,
+    pub bootstrap: Option<u64>,
     /// How often the cluster was recovered after it had lost its quorum, as far as this node was
     /// part of that.
-    pub(crate) epoch: u64,
+    pub epoch: u64,
     /// The last entry of the log when the last recovery began. The recovered cluster appends entries
     /// after it. `None` without a recovery, or after one by release 0.1.0.
-    pub(crate) recovered_at: Option<LogId>,
+    pub recovered_at: Option<LogId>,
     /// The ids in `members` of the configuration at the last start.
-    pub(crate) members: BTreeSet<NodeId>,
+    pub members: BTreeSet<NodeId>,
     /// The addresses that these members have in the membership, as far as the configuration has had them. Empty
     /// if release 0.1.0 wrote the record.
-    pub(crate) addresses: Vec<Member>,
+    pub addresses: Vec<Member>,
 }
 
 impl NodeRecord {
@@ -57,7 +57,7 @@ impl NodeRecord {
     ///
     /// # Errors
     /// When the file cannot be read, is damaged, or has another format.
-    pub(crate) fn read(data_dir: &Path) -> Result<Option<Self>, DirectoryError> {
+    pub fn read(data_dir: &Path) -> Result<Option<Self>, DirectoryError> {
         let file = file(data_dir);
         let Some(record) = file.read_record()? else { return Ok(None) };
         let parsed = Self::parse(&record);
@@ -68,10 +68,7 @@ impl NodeRecord {
     ///
     /// # Errors
     /// When the file cannot be read or written.
-    pub(crate) fn update(
-        data_dir: &Path,
-        change: impl FnOnce(&mut Self),
-    ) -> Result<(), DirectoryError> {
+    pub fn update(data_dir: &Path, change: impl FnOnce(&mut Self)) -> Result<(), DirectoryError> {
         let _lock = UPDATE.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(mut record) = Self::read(data_dir)? else { return Ok(()) };
         change(&mut record);
@@ -82,7 +79,7 @@ impl NodeRecord {
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub(crate) fn write(&self, data_dir: &Path) -> Result<(), DirectoryError> {
+    pub fn write(&self, data_dir: &Path) -> Result<(), DirectoryError> {
         let members: Vec<_> = self.members.iter().map(ToString::to_string).collect();
         let bootstrap = self.bootstrap.map_or_else(|| NONE.to_owned(), |it| format!("{it:016x}"));
         let recovered_at = self.recovered_at.map(|last| format!("{} {}", last.term, last.index));
@@ -148,7 +145,7 @@ fn log_id(text: &str) -> Option<LogId> {
 
 /// The fingerprint of the membership that consists of these members: FNV-1a over a line for each,
 /// as the flag `--members` has it, in ascending order.
-pub(crate) fn fingerprint_of(members: &[Member]) -> u64 {
+pub fn fingerprint_of(members: &[Member]) -> u64 {
     const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     let lines: String = members.iter().map(|member| format!("{member}\n")).collect();
     fnv(BASIS, lines.as_bytes())

@@ -18,7 +18,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 use rustix::process::{Gid, Uid, geteuid};
 
-use crate::stderr::lines;
+use crate::terminal::stderr::lines;
 
 /// What file systems create at the root of a volume. It belongs to root.
 pub(crate) const LOST_AND_FOUND: &str = "lost+found";
@@ -26,7 +26,7 @@ pub(crate) const LOST_AND_FOUND: &str = "lost+found";
 /// Gives files that this process creates in a data directory to the owner of that directory, when it is dropped.
 /// Has an effect only for root, and if the directory belongs to another user.
 #[derive(Debug)]
-pub(crate) struct KeptOwner(Option<Owned>);
+pub struct KeptOwner(Option<Owned>);
 
 /// A directory of another user than root.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ struct Owned {
 
 impl KeptOwner {
     /// Of a directory that may not exist yet: then its nearest parent that exists decides.
-    pub(crate) fn of(directory: &Path) -> Self {
+    pub fn of(directory: &Path) -> Self {
         Self(geteuid().is_root().then(|| Owned::find(directory)).flatten())
     }
 
@@ -118,7 +118,7 @@ impl Drop for KeptOwner {
 
 /// A file of a data directory that its node cannot open because of its owner, and what to do. Root can open all
 /// files: then one that has another owner than the directory.
-pub(crate) fn problem(data_dir: &Path) -> Option<String> {
+pub fn problem(data_dir: &Path) -> Option<String> {
     let process = geteuid();
     let data_dir = fs::canonicalize(data_dir).ok()?;
     let node =

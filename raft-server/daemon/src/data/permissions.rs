@@ -9,7 +9,7 @@ use std::path::Path;
 const OF_OTHER_USERS: u32 = 0o077;
 
 /// A warning if the directory exists and other users have access to it.
-pub(crate) fn warning(path: &Path) -> Option<String> {
+pub fn warning(path: &Path) -> Option<String> {
     let metadata = fs::metadata(path).ok()?;
     let mode = metadata.permissions().mode() & 0o7777;
     (metadata.is_dir() && mode & OF_OTHER_USERS != 0).then(|| {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft_core::{Finding, FollowerFinding, Status};
-use raft_server::{HostFinding, NodeExplanation, NodeHandle, NodeStatus};
+use raft_server_node::{HostFinding, NodeExplanation, NodeHandle, NodeStatus};
 
 /// A wait that is over after this time is of no interest.
 const USUAL_WAIT_MAX: Duration = Duration::from_millis(100);

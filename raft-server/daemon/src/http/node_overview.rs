@@ -3,12 +3,12 @@
 use std::time::{Duration, SystemTime};
 
 use raft_core::{NodeId, ProgressStatus};
-use raft_server::kv::protocol::MemberRole;
-use raft_server::space::{SpaceLevel, SpaceReport};
-use raft_server::{
+use raft_server_node::{
     DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations, NodeStatus,
     TransferDirection, TransferProgress,
 };
+use raft_server_protocol::space::{SpaceLevel, SpaceReport};
+use raft_server_protocol::wire::MemberRole;
 use raft_transport_quic::PeerStatus;
 
 use super::lasting_findings::lasting_findings;

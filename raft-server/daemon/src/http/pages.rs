@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::watched::Watched;
 use super::{dashboard, metrics, probe, status};
-use crate::printable::{printable, printable_json, printable_lines};
+use crate::terminal::printable::{printable, printable_json, printable_lines};
 
 /// The node that the pages describe; empty until it has started.
 pub(super) type StartedNode = Arc<OnceLock<Watched>>;

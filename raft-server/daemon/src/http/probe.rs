@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use raft_core::{LogIndex, Participation};
-use raft_server::NodeStatus;
+use raft_server_node::NodeStatus;
 
 /// The age of the status from which the node counts as unresponsive. A node that responds publishes
 /// a status on each request; `NodeHandle::status` waits a second for it.
@@ -81,7 +81,7 @@ mod tests {
 
     use raft_core::ports::PeerRefusal;
     use raft_core::{Incarnation, NodeId};
-    use raft_server::{RefusedBy, StopReason};
+    use raft_server_node::{RefusedBy, StopReason};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use raft_core::{LogId, LogIndex, Membership, NodeId, Participation, RoleKind, Status, Term};
-use raft_server::{NodeCounters, NodeStatus, QueueDepths};
+use raft_server_node::{NodeCounters, NodeStatus, QueueDepths};
 
 /// A follower that is ready.
 pub(super) fn healthy_node() -> NodeStatus {

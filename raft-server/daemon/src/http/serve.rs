@@ -23,6 +23,9 @@ use tokio::time::timeout;
 
 use super::pages::{StartedNode, probes, router};
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::http::serve";
+
 /// Concurrent connections for all pages.
 const CONNECTIONS_MAX: usize = 128;
 /// Further connections, for probes alone. The oldest one is closed when another one needs its place: a probe
@@ -69,7 +72,7 @@ pub(crate) struct HttpPort {
 
 impl HttpPort {
     /// Binds the port.
-    pub(crate) async fn bind(address: SocketAddr) -> Result<Self, HttpError> {
+    pub async fn bind(address: SocketAddr) -> Result<Self, HttpError> {
         let error = |source| HttpError::Bind { address, source };
         let listener = TcpListener::bind(address).await.map_err(error)?;
         let address = listener.local_addr().map_err(error)?;
@@ -77,12 +80,12 @@ impl HttpPort {
     }
 
     /// The bound address.
-    pub(crate) const fn address(&self) -> SocketAddr {
+    pub const fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// Serves until the task is dropped.
-    pub(crate) async fn serve(self, started: StartedNode) {
+    pub async fn serve(self, started: StartedNode) {
         let (pages, probes) = (router(Arc::clone(&started)), probes(started));
         let (pages, probes) = (self.for_local_hosts(pages), self.for_local_hosts(probes));
         let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
@@ -92,7 +95,7 @@ impl HttpPort {
                 Ok((stream, _)) => stream,
                 Err(error) => {
                     // The process is likely out of file descriptors until connections close.
-                    tracing::warn!(%error, "cannot accept an HTTP connection");
+                    tracing::warn!(target: TARGET, %error, "cannot accept an HTTP connection");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
                 }
@@ -137,7 +140,7 @@ async fn connection(stream: TcpStream, pages: Router, keep_alive: bool) {
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(pages))
         .await;
     if let Err(error) = served {
-        tracing::debug!(%error, "an HTTP connection ended early");
+        tracing::debug!(target: TARGET, %error, "an HTTP connection ended early");
     }
 }
 

@@ -8,10 +8,10 @@ use raft_core::{
     Incarnation, MemberInfo, Membership, NodeId, Participation, Priority, ProgressKind, RoleKind,
     SnapshotProgress, SnapshotStage,
 };
-use raft_server::TransferProgress;
-use raft_server::kv::protocol::PROTOCOL_VERSION;
-use raft_server::kv::settings::{ReplicatedSetting, settings as replicated_settings};
-use raft_server::space::SpaceReport;
+use raft_server_node::TransferProgress;
+use raft_server_protocol::settings::{ReplicatedSetting, settings as replicated_settings};
+use raft_server_protocol::space::SpaceReport;
+use raft_server_protocol::wire::PROTOCOL_VERSION;
 use raft_transport_quic::PeerStatus;
 use serde::Serialize;
 

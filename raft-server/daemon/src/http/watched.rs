@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
-use raft_server::NodeHandle;
-use raft_server::kv::client_api::ClientApiMonitor;
-use raft_server::kv::services::ServicesMonitor;
-use raft_server::space::SpaceMonitor;
+use raft_server_node::NodeHandle;
+use raft_server_protocol::space::SpaceMonitor;
+use raft_server_service::native_port::ClientApiMonitor;
+use raft_server_service::service::ServicesMonitor;
 use raft_transport_quic::QuicTransport;
 use raft_transport_quic::tls::TlsIdentity;
 
@@ -18,34 +18,34 @@ use crate::overview::EventRing;
 #[derive(Debug)]
 pub(crate) struct Watched {
     /// The node.
-    pub(crate) node: NodeHandle,
+    pub node: NodeHandle,
     /// The transport to the peers.
     pub(crate) transport: Arc<QuicTransport>,
     /// The monitor of the free disk space.
-    pub(crate) space: Arc<SpaceMonitor>,
+    pub space: Arc<SpaceMonitor>,
     /// The monitor of the client port.
-    pub(crate) clients: ClientApiMonitor,
+    pub clients: ClientApiMonitor,
     /// The monitor of watches, leases and the port for clients of etcd.
-    pub(crate) services: ServicesMonitor,
+    pub services: ServicesMonitor,
     /// The last events of the node.
-    pub(crate) events: EventRing,
+    pub events: EventRing,
     /// The constant facts.
-    pub(crate) about: About,
+    pub about: About,
 }
 
 /// The facts that do not change while a node runs, and its certificate, which may be renewed.
 #[derive(Debug)]
 pub(crate) struct About {
     /// The node and its incarnation.
-    pub(crate) identity: raft_core::Identity,
+    pub identity: raft_core::Identity,
     /// The members with their addresses.
-    pub(crate) members: Vec<Member>,
+    pub members: Vec<Member>,
     /// The data directory.
-    pub(crate) data_dir: PathBuf,
+    pub data_dir: PathBuf,
     /// The certificate of the node.
-    pub(crate) certificate: TlsIdentity,
+    pub certificate: TlsIdentity,
     /// The time of the start.
-    pub(crate) started: Instant,
+    pub started: Instant,
 }
 
 /// Seconds since 1970; zero for earlier times.

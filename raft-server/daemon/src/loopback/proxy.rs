@@ -263,7 +263,7 @@ async fn deliver(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::loopback_ports::LoopbackPorts;
+    use crate::loopback::ports::LoopbackPorts;
 
     /// Each datagram arrives as often as its length exceeds a multiple of three.
     #[derive(Debug)]

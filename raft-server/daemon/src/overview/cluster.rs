@@ -14,30 +14,30 @@ const EVENTS_MAX: usize = 120;
 
 /// A cluster at one moment: the content of the page `/v1/overview`.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct ClusterOverview {
+pub struct ClusterOverview {
     /// The id of the cluster; absent if no node has responded.
-    pub(crate) cluster: Option<String>,
+    pub cluster: Option<String>,
     /// The node that has asked the others, if a node has.
     pub(crate) seen_from: Option<u64>,
-    pub(crate) unix_microseconds: i64,
-    pub(crate) verdict: Verdict,
-    pub(crate) leader: Option<u64>,
+    pub unix_microseconds: i64,
+    pub verdict: Verdict,
+    pub leader: Option<u64>,
     /// The highest term of a member that responds.
-    pub(crate) term: Option<u64>,
+    pub term: Option<u64>,
     /// The entries that were committed.
-    pub(crate) writes_per_second: Option<f64>,
+    pub writes_per_second: Option<f64>,
     /// The reads of all members.
-    pub(crate) reads_per_second: Option<f64>,
+    pub reads_per_second: Option<f64>,
     /// Of the commands that any member has proposed.
-    pub(crate) write_time: Option<Percentiles>,
+    pub write_time: Option<Percentiles>,
     /// At the leader.
-    pub(crate) sync_time: Option<Percentiles>,
-    pub(crate) leases: Option<u64>,
+    pub sync_time: Option<Percentiles>,
+    pub leases: Option<u64>,
     /// The watches of all members.
-    pub(crate) watches: Option<u64>,
-    pub(crate) members: Vec<MemberOverview>,
+    pub watches: Option<u64>,
+    pub members: Vec<MemberOverview>,
     /// The last events of all members, the oldest first, by the clock of the one who asked.
-    pub(crate) events: Vec<ProtocolEvent>,
+    pub events: Vec<ProtocolEvent>,
 }
 
 impl ClusterOverview {

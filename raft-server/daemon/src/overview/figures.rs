@@ -10,19 +10,19 @@ use super::node::{Histogram, NodeOverview};
 /// nothing was measured.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
 pub(crate) struct Figures {
-    pub(crate) commits_per_second: Option<f64>,
-    pub(crate) reads_per_second: Option<f64>,
+    pub commits_per_second: Option<f64>,
+    pub reads_per_second: Option<f64>,
     /// Part of the figures of the cluster.
     #[serde(skip)]
     pub(crate) write_times: Option<Histogram>,
-    pub(crate) sync_time: Option<Percentiles>,
+    pub sync_time: Option<Percentiles>,
 }
 
 /// Two percentiles of durations, interpolated within their buckets.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize)]
-pub(crate) struct Percentiles {
-    pub(crate) p50_milliseconds: f64,
-    pub(crate) p99_milliseconds: f64,
+pub struct Percentiles {
+    pub p50_milliseconds: f64,
+    pub p99_milliseconds: f64,
 }
 
 impl Figures {

@@ -7,26 +7,26 @@ use super::node::{ListedMember, NodeOverview, Transfer};
 
 /// One member, whether it responds or not.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct MemberOverview {
+pub struct MemberOverview {
     #[serde(flatten)]
-    pub(crate) listed: ListedMember,
+    pub listed: ListedMember,
     /// What it reports, without its events; absent if it does not respond.
-    pub(crate) overview: Option<NodeOverview>,
+    pub overview: Option<NodeOverview>,
     /// Whether it has sent only its status, as nodes of release 0.1.0 do.
-    pub(crate) is_status_only: bool,
+    pub is_status_only: bool,
     /// Why it has sent no overview.
-    pub(crate) error: Option<String>,
+    pub error: Option<String>,
     /// The time since its last response, if it has responded earlier and does not now.
     pub(crate) silent_seconds: Option<u64>,
     /// The commit index in its last response, even if it does not respond now.
     pub(crate) last_commit_index: Option<u64>,
-    pub(crate) figures: Figures,
+    pub figures: Figures,
     /// The entries of the leader that it has neither acknowledged nor committed; absent for the leader.
-    pub(crate) lag_entries: Option<u64>,
+    pub lag_entries: Option<u64>,
     /// Whether the leader has found that it needs a snapshot.
     pub(crate) needs_snapshot: bool,
     /// The snapshot that it receives.
-    pub(crate) transfer: Option<Transfer>,
+    pub transfer: Option<Transfer>,
 }
 
 impl MemberOverview {

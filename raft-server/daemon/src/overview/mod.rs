@@ -9,19 +9,18 @@ mod figures;
 mod member;
 mod node;
 mod request;
-#[cfg(test)]
-pub(crate) mod sample;
+pub mod sample;
 mod source;
 mod survey;
 mod verdict;
 
-pub(crate) use cluster::ClusterOverview;
+pub use cluster::ClusterOverview;
 pub(crate) use event_ring::EventRing;
-pub(crate) use figures::Percentiles;
-pub(crate) use member::MemberOverview;
-pub(crate) use node::{
+pub use figures::Percentiles;
+pub use member::MemberOverview;
+pub use node::{
     Disk, Finding, Follower, Histogram, ListedMember, Log, NodeOverview, ProtocolEvent, Services,
     Transfer, unix_microseconds,
 };
-pub(crate) use request::overview_at;
-pub(crate) use survey::Survey;
+pub use request::overview_at;
+pub use survey::Survey;

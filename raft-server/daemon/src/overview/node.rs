@@ -10,109 +10,109 @@ use serde::{Deserialize, Serialize};
 /// The state of one node at one moment.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct NodeOverview {
-    pub(crate) cluster: String,
-    pub(crate) node: u64,
-    pub(crate) incarnation: Option<u64>,
-    pub(crate) release: String,
+pub struct NodeOverview {
+    pub cluster: String,
+    pub node: u64,
+    pub incarnation: Option<u64>,
+    pub release: String,
     /// The moment, by the clock of the node.
-    pub(crate) unix_microseconds: Option<i64>,
+    pub unix_microseconds: Option<i64>,
     pub(crate) uptime_seconds: Option<u64>,
     /// `follower`, `pre-candidate`, `candidate` or `leader`.
-    pub(crate) role: String,
-    pub(crate) term: u64,
+    pub role: String,
+    pub term: u64,
     /// The leader that the node is in contact with; the node itself if it leads.
-    pub(crate) leader: Option<u64>,
+    pub leader: Option<u64>,
     /// Why the node is not ready, if it is not.
-    pub(crate) problem: Option<String>,
-    pub(crate) membership_version: u64,
-    pub(crate) members: Vec<ListedMember>,
-    pub(crate) log: Log,
+    pub problem: Option<String>,
+    pub membership_version: u64,
+    pub members: Vec<ListedMember>,
+    pub log: Log,
     /// The transfers of snapshots that are in progress.
-    pub(crate) transfers: Vec<Transfer>,
+    pub transfers: Vec<Transfer>,
     /// Empty unless the node leads.
-    pub(crate) followers: Vec<Follower>,
+    pub followers: Vec<Follower>,
     /// Reads since the start, without those that failed.
-    pub(crate) reads: Option<u64>,
+    pub reads: Option<u64>,
     /// The times from the proposal of a command at this node to its result.
     pub(crate) write_times: Option<Histogram>,
     /// The times to make a batch of entries durable.
     pub(crate) sync_times: Option<Histogram>,
-    pub(crate) services: Option<Services>,
-    pub(crate) disk: Option<Disk>,
+    pub services: Option<Services>,
+    pub disk: Option<Disk>,
     /// Negative once the certificate has expired.
-    pub(crate) certificate_seconds_left: Option<i64>,
+    pub certificate_seconds_left: Option<i64>,
     /// Whether the node warns of the expiry.
     pub(crate) certificate_expires_soon: bool,
     /// What `raft-server explain` shows.
-    pub(crate) findings: Vec<Finding>,
+    pub findings: Vec<Finding>,
     /// The last events, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) events: Vec<ProtocolEvent>,
+    pub events: Vec<ProtocolEvent>,
 }
 
 /// A member in the membership of a node.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct ListedMember {
-    pub(crate) node: u64,
+    pub node: u64,
     /// `voter`, `outgoing voter` or `learner`; `not a member` for a node that waits to be added.
-    pub(crate) part: String,
+    pub part: String,
     /// The address of its client port.
-    pub(crate) address: String,
+    pub address: String,
 }
 
 /// The log and the latest snapshot.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Log {
-    pub(crate) first_index: u64,
-    pub(crate) last_index: u64,
-    pub(crate) commit_index: u64,
-    pub(crate) applied_index: u64,
-    pub(crate) bytes: Option<u64>,
-    pub(crate) snapshot_index: Option<u64>,
+pub struct Log {
+    pub first_index: u64,
+    pub last_index: u64,
+    pub commit_index: u64,
+    pub applied_index: u64,
+    pub bytes: Option<u64>,
+    pub snapshot_index: Option<u64>,
     pub(crate) snapshot_bytes: Option<u64>,
 }
 
 /// A transfer of a snapshot.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Transfer {
-    pub(crate) from: u64,
-    pub(crate) to: u64,
-    pub(crate) bytes: u64,
-    pub(crate) size_bytes: u64,
+pub struct Transfer {
+    pub from: u64,
+    pub to: u64,
+    pub bytes: u64,
+    pub size_bytes: u64,
 }
 
 /// A follower, as the leader knows it.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Follower {
-    pub(crate) node: u64,
-    pub(crate) match_index: u64,
+pub struct Follower {
+    pub node: u64,
+    pub match_index: u64,
     /// Whether it needs a snapshot before further entries.
     pub(crate) needs_snapshot: bool,
     /// Whether the leader is known to have no connection to it.
-    pub(crate) is_disconnected: bool,
+    pub is_disconnected: bool,
 }
 
 /// Durations since the start of the node.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Histogram {
+pub struct Histogram {
     /// The upper bounds of the buckets, ascending.
     pub(crate) bounds_microseconds: Vec<u64>,
     /// The number of durations in each bucket, and beyond the last one.
-    pub(crate) counts: Vec<u64>,
+    pub counts: Vec<u64>,
 }
 
 /// Leases and watches.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Services {
-    pub(crate) leases: u64,
-    pub(crate) watches: u64,
+    pub leases: u64,
+    pub watches: u64,
     pub(crate) slow_watches: u64,
 }
 
@@ -120,8 +120,8 @@ pub(crate) struct Services {
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Disk {
-    pub(crate) free_bytes: u64,
-    pub(crate) reserve_bytes: u64,
+    pub free_bytes: u64,
+    pub reserve_bytes: u64,
     /// Whether the node would refuse writes as the leader.
     pub(crate) is_low: bool,
 }
@@ -130,48 +130,48 @@ pub(crate) struct Disk {
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Finding {
-    pub(crate) topic: String,
-    pub(crate) text: String,
+    pub topic: String,
+    pub text: String,
 }
 
 /// Something that happened at a node.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct ProtocolEvent {
-    pub(crate) node: u64,
-    pub(crate) unix_microseconds: i64,
+pub struct ProtocolEvent {
+    pub node: u64,
+    pub unix_microseconds: i64,
     /// `start`, `role`, `vote`, `append`, `transfer`, `snapshot`, `membership`, `compaction`, `log`, `refused`,
     /// `fault` or `recovery`.
-    pub(crate) kind: String,
-    pub(crate) text: String,
+    pub kind: String,
+    pub text: String,
     /// The role of the node afterwards; `down` if it does not respond.
-    pub(crate) role: String,
+    pub role: String,
     /// The term of the node afterwards.
-    pub(crate) term: u64,
+    pub term: u64,
     /// The sender of the message that caused the event.
     pub(crate) received_from: Option<u64>,
     /// The receiver of the message that the event stands for.
     pub(crate) sent_to: Option<u64>,
     /// How often it happened again, with no other event between.
-    pub(crate) repeats: u64,
+    pub repeats: u64,
 }
 
 impl NodeOverview {
     /// Whether the node leads, as far as it knows.
-    pub(crate) fn leads(&self) -> bool {
+    pub fn leads(&self) -> bool {
         self.role == "leader"
     }
 }
 
 impl Transfer {
     /// The part that was transferred, rounded down.
-    pub(crate) fn percent(&self) -> u64 {
+    pub fn percent(&self) -> u64 {
         self.bytes.saturating_mul(100).checked_div(self.size_bytes).unwrap_or(100).min(100)
     }
 }
 
 /// Microseconds since 1970; zero for earlier times.
-pub(crate) fn unix_microseconds(time: SystemTime) -> i64 {
+pub fn unix_microseconds(time: SystemTime) -> i64 {
     let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_micros()).unwrap_or(i64::MAX)
 }

@@ -3,11 +3,11 @@
 use std::time::{Duration, SystemTime};
 
 use raft_core::NodeId;
-use raft_server::kv::client::{Client, Error};
-use raft_server::kv::protocol::{
+use raft_server_client::{Client, Error};
+use raft_server_protocol::space::SpaceLevel;
+use raft_server_protocol::wire::{
     FollowerReport, MembershipMember, Role, StatusReport, TransferReport,
 };
-use raft_server::space::SpaceLevel;
 use tokio::time::{Instant, timeout};
 
 use super::node::{
@@ -40,7 +40,7 @@ impl Response {
 }
 
 /// The overview of a node, if it responds soon.
-pub(crate) async fn overview_at(client: &Client, address: &str) -> Option<NodeOverview> {
+pub async fn overview_at(client: &Client, address: &str) -> Option<NodeOverview> {
     request(client.clone(), address.to_owned()).await.overview.ok()
 }
 

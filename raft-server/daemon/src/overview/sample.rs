@@ -1,11 +1,11 @@
-//! The members of a cluster, for tests.
+//! The members of a cluster, for the tests of this crate and of the command line.
 
 use super::cluster::ClusterOverview;
 use super::member::MemberOverview;
 use super::node::{Follower, ListedMember, Log, NodeOverview};
 
 /// Voters with 100 entries each. Node 1 leads in term 2.
-pub(crate) fn healthy_members(count: u64) -> Vec<MemberOverview> {
+pub fn healthy_members(count: u64) -> Vec<MemberOverview> {
     let member = |node| {
         let follower = |node| Follower { node, match_index: 100, ..Follower::default() };
         let (last_index, commit_index, applied_index) = (100, 100, 100);
@@ -25,6 +25,6 @@ pub(crate) fn healthy_members(count: u64) -> Vec<MemberOverview> {
 }
 
 /// The cluster of these members, without events.
-pub(crate) fn cluster_of(members: Vec<MemberOverview>) -> ClusterOverview {
+pub fn cluster_of(members: Vec<MemberOverview>) -> ClusterOverview {
     ClusterOverview::new(None, 0, members, Vec::new())
 }

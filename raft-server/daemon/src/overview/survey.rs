@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
-use raft_server::kv::client::Client;
+use raft_server_client::Client;
 use tokio::task::JoinHandle;
 
 use super::cluster::ClusterOverview;
@@ -21,7 +21,7 @@ const DELAY_MAX: Duration = Duration::from_secs(5);
 ///
 /// A member that does not respond delays one survey. From then on its requests run in the background, one at a time.
 #[derive(Debug)]
-pub(crate) struct Survey {
+pub struct Survey {
     client: Client,
     /// The addresses to begin with.
     endpoints: Vec<String>,
@@ -35,14 +35,14 @@ pub(crate) struct Survey {
 
 impl Survey {
     /// A survey that begins at these addresses and is taken once in an interval.
-    pub(crate) fn new(client: Client, endpoints: Vec<String>, interval: Duration) -> Self {
+    pub fn new(client: Client, endpoints: Vec<String>, interval: Duration) -> Self {
         let (sources, requests) = (BTreeMap::new(), BTreeMap::new());
         let interval_max = interval.saturating_add(DELAY_MAX);
         Self { client, endpoints, interval_max, members: Vec::new(), sources, requests }
     }
 
     /// The present state. A node passes its own overview, and asks only the others.
-    pub(crate) async fn take(&mut self, own: Option<NodeOverview>) -> ClusterOverview {
+    pub async fn take(&mut self, own: Option<NodeOverview>) -> ClusterOverview {
         let seen_from = own.as_ref().map(|own| own.node);
         if let Some(own) = own {
             let source = self.sources.entry(OWN.to_owned()).or_default();
@@ -72,7 +72,7 @@ impl Survey {
     }
 
     /// The addresses at which the last request failed, and why.
-    pub(crate) fn failures(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub fn failures(&self) -> impl Iterator<Item = (&str, &str)> {
         self.sources.iter().filter_map(|(address, source)| Some((&**address, source.error()?)))
     }
 

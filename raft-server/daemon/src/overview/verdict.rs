@@ -9,9 +9,9 @@ const LAG_ENTRIES_MAX: u64 = 10_000;
 
 /// Whether the cluster works, and the most urgent reason if it needs attention.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub(crate) struct Verdict {
-    pub(crate) level: Level,
-    pub(crate) text: String,
+pub struct Verdict {
+    pub level: Level,
+    pub text: String,
 }
 
 /// How urgent a verdict is.
@@ -28,7 +28,7 @@ pub(crate) enum Level {
 
 impl Level {
     /// The name, as the first word of a line.
-    pub(crate) const fn title(self) -> &'static str {
+    pub const fn title(self) -> &'static str {
         match self {
             Self::Healthy => "Healthy",
             Self::Degraded => "Degraded",

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::process::ExitCode;
 
-use crate::stderr::note;
+use crate::terminal::stderr::note;
 
 /// The part of `--help` that documents the codes.
-pub(crate) const HELP: &str = "\
+pub const HELP: &str = "\
 Exit codes of commands that start or inspect a node (those above 63 as in sysexits.h):
    0  success; after SIGTERM or SIGINT: an orderly shutdown
    1  any other error
@@ -22,7 +22,7 @@ Exit codes of commands that start or inspect a node (those above 63 as in sysexi
 /// The exit codes, as [`HELP`] documents them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[repr(u8)]
-pub(crate) enum Exit {
+pub enum Exit {
     /// Any other error.
     Failure = 1,
     /// A port cannot be bound.
@@ -39,7 +39,7 @@ pub(crate) enum Exit {
 
 /// The failure of a command: its message and exit code.
 #[derive(Debug)]
-pub(crate) struct Failure {
+pub struct Failure {
     code: u8,
     message: String,
     cause: Cause,
@@ -47,7 +47,7 @@ pub(crate) struct Failure {
 
 /// What may have caused a failure, beside what its message names.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Cause {
+pub enum Cause {
     /// A setting, or what it names.
     Settings,
     /// The addresses or the certificate of a connection.
@@ -58,7 +58,7 @@ pub(crate) enum Cause {
 
 impl Failure {
     /// A failure with the message of an error.
-    pub(crate) fn new(exit: Exit, error: impl fmt::Display) -> Self {
+    pub fn new(exit: Exit, error: impl fmt::Display) -> Self {
         let cause = match exit {
             Exit::Port | Exit::Storage | Exit::Locked | Exit::Config => Cause::Settings,
             Exit::Failure | Exit::Halted => Cause::Other,
@@ -67,12 +67,12 @@ impl Failure {
     }
 
     /// A failure with an exit code of the commands that send requests.
-    pub(crate) fn with_code(code: u8, error: impl fmt::Display, cause: Cause) -> Self {
+    pub fn with_code(code: u8, error: impl fmt::Display, cause: Cause) -> Self {
         Self { code, message: error.to_string(), cause }
     }
 
     /// A failure with the messages of an error and of its sources.
-    pub(crate) fn with_sources(exit: Exit, error: &dyn std::error::Error) -> Self {
+    pub fn with_sources(exit: Exit, error: &dyn std::error::Error) -> Self {
         let mut message = error.to_string();
         let mut source = error.source();
         while let Some(error) = source {
@@ -91,7 +91,7 @@ impl Failure {
     }
 
     /// The same failure with its cause or remedy after the message, if it is one of the storage.
-    pub(crate) fn because(self, cause: Option<String>) -> Self {
+    pub fn because(self, cause: Option<String>) -> Self {
         match cause {
             Some(cause) if self.code == Exit::Storage as u8 => {
                 Self { message: format!("{}; {cause}", self.message), ..self }
@@ -101,13 +101,13 @@ impl Failure {
     }
 
     /// The message, for a command that goes on.
-    pub(crate) fn into_message(self) -> String {
+    pub fn into_message(self) -> String {
         self.message
     }
 
     /// Prints the message to stderr and returns the exit code. Names the `variables` that the command has
     /// values from if one of them may be the cause: nothing else shows that they override a file.
-    pub(crate) fn report(&self, variables: &[String]) -> ExitCode {
+    pub fn report(&self, variables: &[String]) -> ExitCode {
         let remedy = if self.message.contains("Too many open files") {
             "; raise the limit of open files (`ulimit -Hn`, or LimitNOFILE of a systemd service)"
         } else {

@@ -8,8 +8,11 @@ use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use raft_core::{NodeId, RoleKind};
-use raft_server::{Leadership, NodeHandle};
+use raft_server_node::{Leadership, NodeHandle};
 use sd_notify::NotifyState;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::supervisor";
 
 /// The time between two reports of a start that is in progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
@@ -18,7 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Awaits the start of a node, and extends its time limit meanwhile: the recovery of a long log takes minutes,
 /// and would begin again after each timeout.
-pub(crate) async fn while_starting<T>(start: impl Future<Output = T>) -> T {
+pub async fn while_starting<T>(start: impl Future<Output = T>) -> T {
     tokio::select! {
         biased;
         never = report_start() => match never {},
@@ -69,6 +72,6 @@ fn extension(time: Duration) -> NotifyState<'static> {
 
 fn notify(states: &[NotifyState<'_>]) {
     if let Err(error) = sd_notify::notify(false, states) {
-        tracing::warn!(%error, "cannot notify systemd at the socket that NOTIFY_SOCKET names");
+        tracing::warn!(target: TARGET, %error, "cannot notify systemd at the socket that NOTIFY_SOCKET names");
     }
 }

@@ -7,10 +7,13 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use raft_server::NodeHandle;
+use raft_server_node::NodeHandle;
 use raft_transport_quic::QuicTransport;
 
-use crate::node_record::NodeRecord;
+use crate::data::node_record::NodeRecord;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::server::cluster_mark";
 
 /// Waits until a cluster has admitted the node, and writes its fingerprint to the data directory.
 pub(super) async fn keep(node: NodeHandle, transport: Arc<QuicTransport>, data_dir: PathBuf) {
@@ -29,6 +32,6 @@ pub(super) async fn keep(node: NodeHandle, transport: Arc<QuicTransport>, data_d
     });
     if let Ok(Err(error)) = written.await {
         let error: &dyn std::error::Error = &error;
-        tracing::warn!(error, "the next start writes to which cluster this node belongs");
+        tracing::warn!(target: TARGET, error, "the next start writes to which cluster this node belongs");
     }
 }

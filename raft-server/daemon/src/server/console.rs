@@ -3,8 +3,8 @@
 use std::sync::{Arc, OnceLock, Weak};
 
 use futures_util::future::BoxFuture;
-use raft_server::kv::client_api::Console;
-use raft_server::kv::protocol::{LogLevelChange, LogLevelReport};
+use raft_server_protocol::wire::{LogLevelChange, LogLevelReport};
+use raft_server_service::native_port::Console;
 
 use crate::http::{Watched, node_overview};
 use crate::telemetry::LogLevel;
@@ -19,7 +19,7 @@ pub(crate) struct NodeConsole {
 
 impl NodeConsole {
     /// The console of a node that may not have started yet.
-    pub(crate) fn new(watched: &Arc<OnceLock<Watched>>, log_level: Arc<LogLevel>) -> Self {
+    pub fn new(watched: &Arc<OnceLock<Watched>>, log_level: Arc<LogLevel>) -> Self {
         Self { watched: Arc::downgrade(watched), log_level }
     }
 }

@@ -3,13 +3,13 @@
 use std::net::TcpListener;
 use std::sync::{Arc, OnceLock};
 
-use raft_server::kv::client_api::ClientApiConfig;
-use raft_server::kv::etcd_api::{EtcdApi, EtcdApiConfig, MetricsPage};
-use raft_server::kv::services::Services;
+use raft_server_service::etcd_port::{EtcdApi, EtcdApiConfig, MetricsPage};
+use raft_server_service::native_port::ClientApiConfig;
+use raft_server_service::service::Services;
 
 use crate::config::{Config, EtcdPort};
-use crate::exit::{Exit, Failure};
 use crate::http::{METRICS_CONTENT_TYPE, Watched, metrics_page};
+use crate::process::exit::{Exit, Failure};
 
 /// Serves the port, if the configuration has one.
 pub(super) fn open(

@@ -3,16 +3,16 @@
 use std::path::Path;
 
 use raft_core::RecoveryError;
-use raft_server::kv::client_api::ClientApiError;
-use raft_server::kv::state_machine::OpenError as StoreOpenError;
-use raft_server::{StartError, StopReason};
+use raft_server_node::{StartError, StopReason};
+use raft_server_service::native_port::ClientApiError;
+use raft_server_store::OpenError as StoreOpenError;
 use raft_storage::OpenError;
 use raft_transport_quic::TransportError;
 
-use crate::exit::{Exit, Failure};
+use crate::process::exit::{Exit, Failure};
 
 /// A log that cannot be opened.
-pub(crate) fn open_failure(error: &OpenError) -> Failure {
+pub fn open_failure(error: &OpenError) -> Failure {
     let exit = match error {
         OpenError::Locked { .. } => Exit::Locked,
         OpenError::OtherIdentity { .. }
@@ -28,7 +28,7 @@ pub(crate) fn open_failure(error: &OpenError) -> Failure {
 }
 
 /// A key-value store that cannot be opened.
-pub(crate) fn store_failure(error: &StoreOpenError) -> Failure {
+pub fn store_failure(error: &StoreOpenError) -> Failure {
     let exit = match error {
         StoreOpenError::Locked { .. } => Exit::Locked,
         StoreOpenError::OtherIdentity { .. } | StoreOpenError::OtherFormat { .. } => Exit::Config,

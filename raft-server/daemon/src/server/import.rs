@@ -4,16 +4,16 @@ use std::fs;
 use std::path::Path;
 
 use raft_core::ports::SnapshotSource;
-use raft_server::kv::state_machine::{EtcdSnapshot, EtcdSnapshotError, ImportedSummary};
+use raft_server_store::{EtcdSnapshot, EtcdSnapshotError, ImportedSummary};
 use raft_storage::data_directory;
 
 use super::failure::open_failure;
 use super::restore::{Beginning, check_empty, check_space, create, write};
 use crate::config::Config;
-use crate::exit::{Exit, Failure};
-use crate::node_record::imported_fingerprint;
-use crate::progress::{Progress, Reached};
-use crate::stderr::note;
+use crate::data::node_record::imported_fingerprint;
+use crate::process::exit::{Exit, Failure};
+use crate::terminal::progress::{Progress, Reached};
+use crate::terminal::stderr::note;
 
 /// The directory in the draft in which the records are sorted.
 const SCRATCH_DIRECTORY: &str = "sorting";
@@ -23,7 +23,7 @@ const SCRATCH_DIRECTORY: &str = "sorting";
 ///
 /// # Errors
 /// When the data directory holds anything, the snapshot is damaged, or the disk fails.
-pub(crate) fn import(
+pub fn import(
     config: &Config,
     file: &Path,
     skipped_revisions: u64,

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use raft_server::space::{SpaceLevel, SpaceMonitor};
-use raft_server::{HostFinding, HostInsight, NodeHandle};
+use raft_server_node::{HostFinding, HostInsight, NodeHandle};
+use raft_server_protocol::space::{SpaceLevel, SpaceMonitor};
 use raft_transport_quic::QuicTransport;
 
 /// Adds both to what the node explains.

@@ -17,7 +17,7 @@ pub(crate) enum MembersOf {
 ///
 /// Such a list is no error: it names addresses to try, and may be ahead of the membership or behind it. But an
 /// operator may expect that it changes the membership.
-pub(crate) fn difference(
+pub fn difference(
     listed: &BTreeSet<NodeId>,
     members: &BTreeSet<NodeId>,
     of: MembersOf,

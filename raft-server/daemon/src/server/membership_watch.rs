@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 
 use raft_core::ports::PeerRefusal;
 use raft_core::{Identity, Membership, NodeId, Participation};
-use raft_server::{NodeHandle, RefusedBy};
+use raft_server_node::{NodeHandle, RefusedBy};
 
-use crate::exit::{Exit, Failure};
-use crate::printable::printable;
+use crate::process::exit::{Exit, Failure};
+use crate::terminal::printable::printable;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::server::membership_watch";
 
 /// What prevents this node from taking part.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -40,7 +43,7 @@ pub(super) async fn watch(node: NodeHandle, identity: Identity) -> Failure {
             match found {
                 Some(Obstacle::OtherBootstrap) => return other_bootstrap(&refused_by),
                 Some(obstacle) => log(obstacle, &identity),
-                None => tracing::info!("the cluster admits this node"),
+                None => tracing::info!(target: TARGET, "the cluster admits this node"),
             }
         }
         let changed = tokio::select! {
@@ -79,14 +82,14 @@ fn log(obstacle: Obstacle, identity: &Identity) {
     let Identity { node, incarnation, .. } = identity;
     match obstacle {
         Obstacle::NotAdmitted => tracing::error!(
-            "the data directory of this node was created anew (incarnation {incarnation}), and the \
+            target: TARGET, "the data directory of this node was created anew (incarnation {incarnation}), and the \
              cluster has admitted an earlier one: it neither votes nor counts until an operator runs \
              `raft-server members replace {node} --incarnation {incarnation}` and then \
              `raft-server members promote {node}`; if a majority of the members has lost its data, no \
              leader can do this: run `raft-server recover` at a member that has kept its data"
         ),
         Obstacle::NotAMember => tracing::warn!(
-            "this node is not a member of the cluster: it was removed, or is not added yet; stop it, \
+            target: TARGET, "this node is not a member of the cluster: it was removed, or is not added yet; stop it, \
              or run `raft-server members add {node}=PEER/CLIENT`"
         ),
         // The caller ends the process with a message.

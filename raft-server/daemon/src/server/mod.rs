@@ -1,7 +1,7 @@
 //! A whole node of the key-value server: its data on disk, its ports, its start and its shutdown.
 
-mod certificates;
 mod cluster_mark;
+mod console;
 mod etcd_port;
 mod failure;
 mod import;
@@ -15,13 +15,14 @@ mod restore;
 mod run;
 mod snapshots;
 mod start;
+pub mod start_conditions;
 
-pub(crate) use failure::{open_failure, store_failure};
-pub(crate) use import::import;
-pub(crate) use member_list::{MembersOf, difference};
-pub(crate) use open::{
+pub use failure::{open_failure, store_failure};
+pub use import::import;
+pub use member_list::{MembersOf, difference};
+pub use open::{
     LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, check_data, check_formats,
     wait_until_closed,
 };
-pub(crate) use restore::{ClusterIdRule, open_saved, restore, unusable};
-pub(crate) use start::start;
+pub use restore::{ClusterIdRule, open_saved, restore, unusable};
+pub use start::start;

@@ -16,13 +16,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{Membership, MembershipChange, NodeId, RoleKind};
-use raft_server::NodeHandle;
+use raft_server_node::NodeHandle;
 use raft_transport_quic::QuicTransport;
 use tokio::net::lookup_host;
 use tokio::time::sleep;
 
 use crate::config::Member;
-use crate::node_record::{NodeRecord, fingerprint_of};
+use crate::data::node_record::{NodeRecord, fingerprint_of};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::server::moved_members";
 
 /// The pause between two comparisons of the changes with the membership, until all of them are in it.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -110,7 +113,7 @@ impl MovedMembers {
             NodeRecord::update(&data_dir, |record| record.addresses = listed)
         });
         if let Ok(Err(error)) = written.await {
-            tracing::warn!(%error, "the addresses of the members are recorded at the next start");
+            tracing::warn!(target: TARGET, %error, "the addresses of the members are recorded at the next start");
         }
     }
 
@@ -136,8 +139,12 @@ impl MovedMembers {
                 client_address: to.client.clone(),
             };
             match self.node.change_membership(change, Some(status.if_version())).await {
-                Ok(_) => tracing::info!("the cluster has the new addresses of a member: {to}"),
-                Err(error) => tracing::debug!(%error, "the addresses of {to} are not updated yet"),
+                Ok(_) => {
+                    tracing::info!(target: TARGET, "the cluster has the new addresses of a member: {to}")
+                }
+                Err(error) => {
+                    tracing::debug!(target: TARGET, %error, "the addresses of {to} are not updated yet")
+                }
             }
             break;
         }
@@ -172,7 +179,7 @@ impl MovedMembers {
 /// A change that the cluster may not notice by itself.
 fn warn(Change { from, to }: &Change) {
     tracing::warn!(
-        "the cluster has the addresses {}/{} for node {}, and members names others: if the node has moved, run: \
+        target: TARGET, "the cluster has the addresses {}/{} for node {}, and members names others: if the node has moved, run: \
          raft-server members update {to}",
         from.peer,
         from.client,

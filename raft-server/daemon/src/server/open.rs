@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use raft_core::{Identity, MemberInfo, Membership, NodeId};
-use raft_server::kv::state_machine::{KvOptions, KvStateMachine};
+use raft_server_store::{KvOptions, KvStateMachine};
 use raft_storage::data_directory::{self, DirectoryLock, Stage, wait_until_unlocked};
 use raft_storage::{FileSnapshotStore, OpenError, new_identity};
 
@@ -15,28 +15,29 @@ use super::member_list::{MembersOf, difference};
 use super::moved_members;
 use super::recovered_log::RecoveredLog;
 use crate::config::Config;
-use crate::data_dir;
-use crate::exit::{Exit, Failure};
-use crate::node_log;
-use crate::node_record::{NodeRecord, fingerprint_of, is_restoring};
-use crate::ownership;
+use crate::data::node_record::{NodeRecord, fingerprint_of, is_restoring};
+use crate::data::{node_log, ownership, permissions};
+use crate::process::exit::{Exit, Failure};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::server::open";
 
 /// The directory of the log inside the data directory.
-pub(crate) const LOG_DIRECTORY: &str = "log";
+pub const LOG_DIRECTORY: &str = "log";
 /// The directory of the key-value store inside the data directory.
-pub(crate) const STORE_DIRECTORY: &str = "store";
+pub const STORE_DIRECTORY: &str = "store";
 /// The directory of the snapshots inside the data directory.
-pub(crate) const SNAPSHOT_DIRECTORY: &str = "snapshots";
+pub const SNAPSHOT_DIRECTORY: &str = "snapshots";
 
 /// Waits until the stores in a data directory are closed, at most for `timeout`. A store that is
 /// open when the process exits aborts the process, and the exit code is lost.
-pub(crate) fn wait_until_closed(data_dir: &Path, timeout: Duration) {
+pub fn wait_until_closed(data_dir: &Path, timeout: Duration) {
     let deadline = Instant::now() + timeout;
     let directories = [LOG_DIRECTORY, STORE_DIRECTORY, SNAPSHOT_DIRECTORY];
     for directory in directories.map(|name| data_dir.join(name)) {
         let remaining = deadline.saturating_duration_since(Instant::now());
         if !wait_until_unlocked(&directory, remaining) {
-            tracing::warn!(directory = %directory.display(), "exiting while this store is open");
+            tracing::warn!(target: TARGET, directory = %directory.display(), "exiting while this store is open");
         }
     }
 }
@@ -67,12 +68,12 @@ impl Opened {
     fn open_all(config: &Config) -> Result<Self, Failure> {
         let log_dir = config.data_dir.join(LOG_DIRECTORY);
         let mut record = claim(config, &log_dir)?;
-        if let Some(warning) = data_dir::warning(&config.data_dir) {
-            tracing::warn!("{warning}");
+        if let Some(warning) = permissions::warning(&config.data_dir) {
+            tracing::warn!(target: TARGET, "{warning}");
         }
         check_formats(&config.data_dir, &record.identity)?;
         if let Some(warning) = node_log::other_store(&log_dir, config.log_store) {
-            tracing::warn!("{warning}");
+            tracing::warn!(target: TARGET, "{warning}");
         }
         let log = node_log::open(&log_dir, record.identity, config.log_store)
             .map_err(|error| open_failure(&error))?;
@@ -94,14 +95,14 @@ impl Opened {
             }
             Stage::Ready => {
                 if config.bootstrap {
-                    tracing::warn!("bootstrap has no effect: the data directory holds data");
+                    tracing::warn!(target: TARGET, "bootstrap has no effect: the data directory holds data");
                 }
                 let listed = config.member_ids();
                 if record.members != listed
                     && let Some(members) = log.membership().map(Membership::members)
                     && let Some(found) = difference(&listed, &members, MembersOf::Cluster)
                 {
-                    tracing::warn!("{found}");
+                    tracing::warn!(target: TARGET, "{found}");
                 }
                 let addresses = moved_members::recorded(&record, log.membership(), &config.members);
                 if (&record.members, &record.addresses) != (&listed, &addresses) {
@@ -116,7 +117,7 @@ impl Opened {
 
 /// Checks the format and the owner of every store before one is opened, because that writes to it: a
 /// release that does not support one of the formats changes nothing.
-pub(crate) fn check_formats(data_dir: &Path, identity: &Identity) -> Result<(), Failure> {
+pub fn check_formats(data_dir: &Path, identity: &Identity) -> Result<(), Failure> {
     node_log::identity_of(&data_dir.join(LOG_DIRECTORY)).map_err(|e| open_failure(&e))?;
     KvStateMachine::check(&data_dir.join(STORE_DIRECTORY), identity)
         .map_err(|error| store_failure(&error))?;
@@ -126,7 +127,7 @@ pub(crate) fn check_formats(data_dir: &Path, identity: &Identity) -> Result<(), 
 
 /// Checks that a start would accept the data directory: its owner and its formats. Writes nothing, and
 /// reads only what this user may read.
-pub(crate) fn check_data(config: &Config) -> Result<(), Failure> {
+pub fn check_data(config: &Config) -> Result<(), Failure> {
     let access = std::fs::read_dir(&config.data_dir);
     if access.is_err_and(|error| error.kind() == std::io::ErrorKind::PermissionDenied) {
         return Ok(());
@@ -193,7 +194,7 @@ fn create(config: &Config) -> Result<NodeRecord, Failure> {
     let record = new_record(config, bootstrap);
     write(&record, data_dir)?;
     let (directory, incarnation) = (data_dir.display(), record.identity.incarnation);
-    tracing::info!(%directory, %incarnation, bootstrap = config.bootstrap, "data directory created");
+    tracing::info!(target: TARGET, %directory, %incarnation, bootstrap = config.bootstrap, "data directory created");
     Ok(record)
 }
 

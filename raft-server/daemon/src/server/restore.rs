@@ -7,23 +7,25 @@ use std::path::Path;
 
 use raft_core::ports::{HardState, LogReset, SnapshotReader, SnapshotSource};
 use raft_core::{Entries, LogId, Persist, PersistId};
-use raft_server::kv::state_machine::{CapturedSummary, KvOptions, KvStateMachine};
-use raft_server::space;
+use raft_server_protocol::space;
+use raft_server_store::{CapturedSummary, KvOptions, KvStateMachine};
 use raft_storage::data_directory::{self, DirectoryLock, LOCK_FILE, Stage};
 use raft_storage::open_snapshot_file;
 
 use super::failure::{open_failure, store_failure};
 use super::open::{LOG_DIRECTORY, STORE_DIRECTORY, first_membership, new_record};
 use crate::config::Config;
-use crate::exit::{Exit, Failure};
-use crate::node_log;
-use crate::node_record::{DRAFT_DIRECTORY, IDENTITY_FILE, is_restoring, restored_fingerprint};
-use crate::ownership::{self, KeptOwner, LOST_AND_FOUND};
-use crate::progress::ShownSource;
+use crate::data::node_record::{
+    DRAFT_DIRECTORY, IDENTITY_FILE, is_restoring, restored_fingerprint,
+};
+use crate::data::ownership::{KeptOwner, LOST_AND_FOUND};
+use crate::data::{node_log, ownership};
+use crate::process::exit::{Exit, Failure};
+use crate::terminal::progress::ShownSource;
 
 /// Whether the new cluster may have the id of the saved one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum ClusterIdRule {
+pub enum ClusterIdRule {
     /// A new id: nodes of the saved cluster that still run refuse the new one.
     New,
     /// The saved one: the caller knows that every node of the saved cluster is gone.
@@ -36,7 +38,7 @@ pub(crate) enum ClusterIdRule {
 ///
 /// # Errors
 /// When the data directory holds anything, the snapshot is damaged, or the disk fails.
-pub(crate) fn restore(
+pub fn restore(
     config: &Config,
     file: &Path,
     rule: ClusterIdRule,
@@ -89,7 +91,7 @@ pub(super) fn create<T>(
 ///
 /// # Errors
 /// When there is no such file, or it is none.
-pub(crate) fn open_saved(file: &Path) -> Result<Box<dyn SnapshotReader>, Failure> {
+pub fn open_saved(file: &Path) -> Result<Box<dyn SnapshotReader>, Failure> {
     if !file.exists() {
         return Err(Failure::new(Exit::Failure, format!("there is no file {}", file.display())));
     }
@@ -97,7 +99,7 @@ pub(crate) fn open_saved(file: &Path) -> Result<Box<dyn SnapshotReader>, Failure
 }
 
 /// A saved snapshot that cannot be read to its end.
-pub(crate) fn unusable(file: &Path, reason: &dyn Display) -> Failure {
+pub fn unusable(file: &Path, reason: &dyn Display) -> Failure {
     let message = format!("{} is not a usable snapshot: {reason}", file.display());
     Failure::new(Exit::Storage, message)
 }

@@ -5,17 +5,20 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use raft_core::{Identity, RoleKind};
-use raft_server::NodeHandle;
-use raft_server::kv::client_api::ClientApi;
-use raft_server::kv::etcd_api::EtcdApi;
+use raft_server_node::NodeHandle;
+use raft_server_service::etcd_port::EtcdApi;
+use raft_server_service::native_port::ClientApi;
 use raft_transport_quic::QuicTransport;
 
 use super::failure::stop_failure;
 use super::membership_watch;
-use crate::exit::{Exit, Failure};
 use crate::http::Watched;
-use crate::signals::Signals;
-use crate::supervisor;
+use crate::process::exit::{Exit, Failure};
+use crate::process::signals::Signals;
+use crate::process::supervisor;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::server::run";
 
 /// A running node with its ports.
 #[derive(Debug)]
@@ -43,14 +46,14 @@ pub(super) struct Http {
 
 impl Server {
     /// Runs until the node stops by itself or a signal arrives.
-    pub(crate) async fn run(self, mut signals: Signals) -> Result<(), Failure> {
+    pub async fn run(self, mut signals: Signals) -> Result<(), Failure> {
         let node = self.node.clone();
         tokio::select! {
             reason = node.stopped() => Err(stop_failure(&reason)),
             failure = membership_watch::watch(node.clone(), self.identity) => Err(failure),
             never = supervisor::report_running(&node, self.identity.node) => match never {},
             signal = signals.next() => {
-                tracing::info!(signal, grace = ?self.grace, "shutting down; a second signal exits at once");
+                tracing::info!(target: TARGET, signal, grace = ?self.grace, "shutting down; a second signal exits at once");
                 signals.exit_at_next();
                 supervisor::report_stopping(self.grace);
                 self.shut_down().await
@@ -67,7 +70,7 @@ impl Server {
             if node.leadership().role == RoleKind::Leader
                 && let Err(error) = node.transfer_leadership(None).await
             {
-                tracing::warn!(%error, "shutting down a leader; the others elect another one");
+                tracing::warn!(target: TARGET, %error, "shutting down a leader; the others elect another one");
             }
             if let Some(etcd) = etcd {
                 etcd.shutdown(grace / 4).await;
@@ -86,7 +89,7 @@ impl Server {
                 format!("the shutdown took longer than {grace:?}; no acknowledged write is lost");
             return Err(Failure::new(Exit::Failure, message));
         }
-        tracing::info!("shut down");
+        tracing::info!(target: TARGET, "shut down");
         Ok(())
     }
 }

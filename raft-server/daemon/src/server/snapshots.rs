@@ -2,7 +2,8 @@
 
 use std::num::NonZeroU64;
 
-use raft_server::{SnapshotOptions, space};
+use raft_server_node::SnapshotOptions;
+use raft_server_protocol::space;
 use raft_storage::FileSnapshotStore;
 
 use crate::config::Config;

@@ -8,38 +8,41 @@ use std::time::Instant;
 
 use raft_core::ports::{PeerAddress, Transport};
 use raft_core::{FollowerProposals, Incarnation, NodeId};
-use raft_server::kv::client_api::{ClientApi, ClientApiConfig, MemberAddresses};
-use raft_server::kv::etcd_api::EtcdApi;
-use raft_server::kv::state_machine::KvReader;
-use raft_server::space::SpaceMonitor;
-use raft_server::{Node, NodeHandle};
+use raft_server_node::{Node, NodeHandle};
+use raft_server_protocol::space::SpaceMonitor;
+use raft_server_service::etcd_port::EtcdApi;
+use raft_server_service::native_port::{ClientApi, ClientApiConfig, MemberAddresses};
+use raft_server_store::KvReader;
 use raft_transport_quic::tls::TlsIdentity;
 use raft_transport_quic::{QuicConfig, QuicTransport};
 
+use super::console::NodeConsole;
 use super::failure::{client_api_failure, start_failure};
 use super::moved_members::MovedMembers;
 use super::open::Opened;
 use super::run::{Http, Server};
-use super::{certificates, cluster_mark, etcd_port, insights, snapshots};
-use crate::cli::TrustFiles;
+use super::{cluster_mark, etcd_port, insights, snapshots};
+use crate::certificates::trust::TrustFiles;
+use crate::certificates::{identity, renewal};
 use crate::config::{Config, Member};
-use crate::console::NodeConsole;
-use crate::exit::{Exit, Failure};
 use crate::http::{About, HttpPort, Watched};
-use crate::identity;
 use crate::overview::EventRing;
-use crate::signals::Signals;
+use crate::process::exit::{Exit, Failure};
+use crate::process::signals::Signals;
 use crate::telemetry::{LogLevel, RequestReports};
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::server::start";
+
 /// Serves the HTTP port, then starts the node. Returns `None` if a signal arrives first.
-pub(crate) async fn start(
+pub async fn start(
     config: Config,
     log_level: Arc<LogLevel>,
     signals: &mut Signals,
 ) -> Result<Option<Server>, Failure> {
     let loader = identity::load(&config).map_err(|error| Failure::new(Exit::Config, error))?;
     let tls = loader.identity().clone();
-    tokio::spawn(certificates::renew(loader, TrustFiles::of(&config)));
+    tokio::spawn(renewal::renew(loader, TrustFiles::of(&config)));
     let watched = Arc::<OnceLock<Watched>>::default();
     let http = match config.listen.http {
         Some(address) => {
@@ -61,7 +64,7 @@ pub(crate) async fn start(
             Err(error) => Err(Failure::new(Exit::Halted, format!("the start failed: {error}"))),
         },
         signal = signals.next() => {
-            tracing::info!(signal, "shutting down during the start");
+            tracing::info!(target: TARGET, signal, "shutting down during the start");
             Ok(None)
         }
     }
@@ -109,7 +112,7 @@ async fn bring_up(
     };
     reports.serve(clients.services().clone(), node.clone(), identity);
     tracing::info!(
-        node = %config.node, cluster = %config.cluster, incarnation = %identity.incarnation,
+        target: TARGET, node = %config.node, cluster = %config.cluster, incarnation = %identity.incarnation,
         peer = %transport.local_addr(), client = %clients.address(),
         http = ?http.as_ref().map(|http| http.address), data = %config.data_dir.display(), "started"
     );
@@ -149,10 +152,10 @@ async fn bring_up(
 /// Logs what a node without a membership, or with an empty log, waits for.
 fn log_first_steps(config: &Config, incarnation: Incarnation, waits: bool, first_voters: usize) {
     if waits {
-        tracing::warn!("{}", waiting(config, incarnation));
+        tracing::warn!(target: TARGET, "{}", waiting(config, incarnation));
     }
     if first_voters > 1 {
-        tracing::info!("{EMPTY_LOG}");
+        tracing::info!(target: TARGET, "{EMPTY_LOG}");
     }
 }
 
@@ -255,7 +258,7 @@ fn space_monitor(config: &Config) -> Arc<SpaceMonitor> {
     let data_dir = config.data_dir.clone();
     let monitor = SpaceMonitor::of_file_system(config.storage_reserve_bytes, data_dir);
     if let Err(error) = monitor.sample() {
-        tracing::warn!(%error, "the free space of the disk cannot be read");
+        tracing::warn!(target: TARGET, %error, "the free space of the disk cannot be read");
     }
     Arc::new(monitor)
 }

@@ -1,14 +1,17 @@
 //! What an operator can correct before a start, beside the settings themselves: the disk, the files on it, the
 //! list of members, and the limits of the process.
 
-use raft_server::space;
+use raft_server_protocol::space;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::Config;
-use crate::node_log::{self, LogStoreKind};
-use crate::node_record::NodeRecord;
+use crate::data::node_log::LogStoreKind;
+use crate::data::node_record::NodeRecord;
+use crate::data::{node_log, ownership, permissions};
 use crate::server::{LOG_DIRECTORY, MembersOf, difference};
-use crate::{data_dir, ownership};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::start_conditions";
 
 /// Files that a node may hold open: those of two databases and of a snapshot, and its sockets.
 const OPEN_FILES: u64 = 2048;
@@ -16,9 +19,9 @@ const OPEN_FILES: u64 = 2048;
 const FIRST_LOG_BYTES: u64 = 141 << 20;
 
 /// The findings, each with what to do. Writes nothing.
-pub(crate) fn warnings(config: &Config) -> Vec<String> {
+pub fn warnings(config: &Config) -> Vec<String> {
     let findings = [
-        data_dir::warning(&config.data_dir),
+        permissions::warning(&config.data_dir),
         ownership::problem(&config.data_dir),
         little_space(config),
         other_members(config),
@@ -29,7 +32,7 @@ pub(crate) fn warnings(config: &Config) -> Vec<String> {
 }
 
 /// A volume on which a leader would refuse writes.
-pub(crate) fn little_space(config: &Config) -> Option<String> {
+pub fn little_space(config: &Config) -> Option<String> {
     let reserves_log =
         config.log_store == LogStoreKind::RocksDb && !config.data_dir.join(LOG_DIRECTORY).exists();
     let log_bytes = if reserves_log { FIRST_LOG_BYTES } else { 0 };
@@ -59,17 +62,17 @@ fn other_members(config: &Config) -> Option<String> {
 }
 
 /// Raises the limit of open files as far as the system permits.
-pub(crate) fn raise_open_files() {
+pub fn raise_open_files() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if current != maximum
         && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
     {
-        tracing::debug!(%error, "the limit of open files is not raised");
+        tracing::debug!(target: TARGET, %error, "the limit of open files is not raised");
     }
 }
 
 /// A limit of open files that a node may reach.
-pub(crate) fn few_open_files() -> Option<String> {
+pub fn few_open_files() -> Option<String> {
     let maximum = getrlimit(Resource::Nofile).maximum?;
     (maximum < OPEN_FILES).then(|| {
         format!(

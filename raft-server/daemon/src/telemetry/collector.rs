@@ -10,13 +10,16 @@ use hyper::header::{CONTENT_TYPE, HOST};
 use hyper::{Request, Uri};
 use hyper_util::rt::TokioIo;
 use raft_core::Identity;
-use raft_server::kv::services::Services;
-use raft_server::kv::timing::RequestReport;
+use raft_server_service::service::Services;
+use raft_server_service::timing::RequestReport;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::spans::export_request;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::telemetry::collector";
 
 /// The traces of one request to the collector.
 const BATCH_MAX: usize = 128;
@@ -53,10 +56,12 @@ pub(super) async fn export(
         let sent = sent.context("it does not respond").and_then(|sent| sent);
         match (&sent, has_failed) {
             (Err(error), false) => tracing::warn!(
-                "traces are lost until the collector at {endpoint} accepts them: {error:#}; check \
+                target: TARGET, "traces are lost until the collector at {endpoint} accepts them: {error:#}; check \
                  trace_endpoint, which needs the port for OTLP over HTTP, usually 4318"
             ),
-            (Ok(()), true) => tracing::info!("the collector at {endpoint} accepts traces again"),
+            (Ok(()), true) => {
+                tracing::info!(target: TARGET, "the collector at {endpoint} accepts traces again")
+            }
             (Err(_), true) | (Ok(()), false) => {}
         }
         has_failed = sent.is_err();

@@ -14,10 +14,10 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use super::log_level::LogLevel;
 use crate::config::{LogFilter, LogFormat, LogSettings};
-use crate::printable::{printable, printable_json};
+use crate::terminal::printable::{printable, printable_json};
 
 /// Starts logging for the whole process. Called once.
-pub(crate) fn start(settings: &LogSettings) -> Arc<LogLevel> {
+pub fn start(settings: &LogSettings) -> Arc<LogLevel> {
     let (filter, handle) = reload::Layer::new(settings.filter.to_env_filter());
     let filtered = tracing_subscriber::registry().with(filter);
     let lines = tracing_subscriber::fmt::layer().with_ansi(false);

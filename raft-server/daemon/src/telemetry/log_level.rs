@@ -4,11 +4,14 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raft_server::kv::protocol::{LogLevelChange, LogLevelReport};
+use raft_server_protocol::wire::{LogLevelChange, LogLevelReport};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
 use crate::config::LogFilter;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::telemetry::log_level";
 
 /// The longest time of a change. A detailed log that is forgotten fills a disk.
 const TIME_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -19,7 +22,7 @@ const FILTER_BYTES_MAX: usize = 1024;
 type Apply = Box<dyn Fn(&LogFilter) + Send + Sync>;
 
 /// The filter of the log.
-pub(crate) struct LogLevel {
+pub struct LogLevel {
     configured: LogFilter,
     apply: Apply,
     changed: Mutex<Option<Changed>>,
@@ -39,7 +42,7 @@ impl LogLevel {
     }
 
     /// What is in force, and for how long.
-    pub(crate) fn report(&self) -> LogLevelReport {
+    pub fn report(&self) -> LogLevelReport {
         let changed = self.changed();
         let left = |changed: &Changed| changed.until.saturating_duration_since(Instant::now());
         LogLevelReport {
@@ -50,11 +53,7 @@ impl LogLevel {
     }
 
     /// Makes a change that replaces any earlier one. Needs a runtime with timers.
-    pub(crate) fn change(
-        self: &Arc<Self>,
-        client: &str,
-        change: LogLevelChange,
-    ) -> Result<(), String> {
+    pub fn change(self: &Arc<Self>, client: &str, change: LogLevelChange) -> Result<(), String> {
         let LogLevelChange::Set { filter, seconds } = change else {
             self.reset(&mut self.changed());
             return Ok(());
@@ -68,7 +67,7 @@ impl LogLevel {
         let filter = checked(&filter)?;
         let mut changed = self.changed();
         // Before the change, and as a warning: the new filter may hide it.
-        tracing::warn!(%filter, ?time, client, "the filter of the log is changed");
+        tracing::warn!(target: TARGET, %filter, ?time, client, "the filter of the log is changed");
         (self.apply)(&filter);
         let until = Instant::now() + time;
         let expiry = tokio::spawn(Arc::clone(self).expire(until));
@@ -91,7 +90,7 @@ impl LogLevel {
         let Some(changed) = changed.take() else { return };
         changed.expiry.abort();
         (self.apply)(&self.configured);
-        tracing::info!(filter = %self.configured, "the configured filter of the log is in force again");
+        tracing::info!(target: TARGET, filter = %self.configured, "the configured filter of the log is in force again");
     }
 
     fn changed(&self) -> MutexGuard<'_, Option<Changed>> {

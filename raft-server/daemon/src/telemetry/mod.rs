@@ -7,6 +7,6 @@ mod requests;
 mod slow_log;
 mod spans;
 
-pub(crate) use log::start;
-pub(crate) use log_level::LogLevel;
+pub use log::start;
+pub use log_level::LogLevel;
 pub(crate) use requests::RequestReports;

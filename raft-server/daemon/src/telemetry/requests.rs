@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use raft_core::Identity;
-use raft_server::NodeHandle;
-use raft_server::kv::services::{ServiceOptions, Services};
-use raft_server::kv::timing::{RequestReport, RequestReporter};
+use raft_server_node::NodeHandle;
+use raft_server_service::service::{ServiceOptions, Services};
+use raft_server_service::timing::{RequestReport, RequestReporter};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
@@ -26,7 +26,7 @@ pub(crate) struct RequestReports {
 
 impl RequestReports {
     /// Makes the ports with these options report their requests, if the settings need any report.
-    pub(crate) fn of(settings: &RequestSettings, options: &mut ServiceOptions) -> Self {
+    pub fn of(settings: &RequestSettings, options: &mut ServiceOptions) -> Self {
         let RequestSettings { slow_time, traces } = settings.clone();
         let (reporter, reports) =
             RequestReporter::new(slow_time, traces.as_ref().map(|it| it.one_in));
@@ -36,7 +36,7 @@ impl RequestReports {
     }
 
     /// Serves the reports in a task, until the node stops.
-    pub(crate) fn serve(mut self, services: Services, node: NodeHandle, identity: Identity) {
+    pub fn serve(mut self, services: Services, node: NodeHandle, identity: Identity) {
         let (traced, waiting) = mpsc::channel(TRACES_MAX);
         let traces = self.traces.take();
         let export = async move {

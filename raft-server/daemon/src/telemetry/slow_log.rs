@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_server::kv::timing::{RequestReport, Stage};
+use raft_server_service::timing::{RequestReport, Stage};
 use tokio::time::Instant;
 
 /// The shortest time between two lines.

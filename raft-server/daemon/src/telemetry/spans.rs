@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use raft_core::{Identity, LogIndex, NodeId};
-use raft_server::kv::timing::{MemberTimes, RequestReport};
+use raft_server_service::timing::{MemberTimes, RequestReport};
 use serde_json::{Value, json};
 
 const KIND_INTERNAL: u8 = 1;

@@ -5,22 +5,22 @@ use std::borrow::Cow;
 use std::fmt;
 
 /// A part of a line, with all control characters escaped, line breaks included.
-pub(crate) fn printable(text: &str) -> Cow<'_, str> {
+pub fn printable(text: &str) -> Cow<'_, str> {
     escaped(text, is_control, |c| c.escape_default().to_string())
 }
 
 /// The message of an error that may contain text of others, as a part of a line.
-pub(crate) fn one_line(error: impl fmt::Display) -> String {
+pub fn one_line(error: impl fmt::Display) -> String {
     printable(&error.to_string()).into_owned()
 }
 
 /// Lines of text, with all control characters but the line breaks escaped.
-pub(crate) fn printable_lines(text: &str) -> Cow<'_, str> {
+pub fn printable_lines(text: &str) -> Cow<'_, str> {
     escaped(text, |c| c != '\n' && is_control(c), |c| c.escape_default().to_string())
 }
 
 /// JSON with the control characters escaped that JSON permits in a text. The value stays the same.
-pub(crate) fn printable_json(json: &str) -> Cow<'_, str> {
+pub fn printable_json(json: &str) -> Cow<'_, str> {
     escaped(json, is_control, |c| format!("\\u{:04x}", u32::from(c)))
 }
 

@@ -13,7 +13,7 @@ const BAR_COLUMNS: u64 = 30;
 /// Shows on stderr how far a command is, if that is a terminal: as a bar while the total is known.
 /// Programs that read the result from stdout see nothing of it.
 #[derive(Debug)]
-pub(crate) struct Progress {
+pub struct Progress {
     what: String,
     started: Instant,
     /// The last update; `None` if nothing is shown.
@@ -22,7 +22,7 @@ pub(crate) struct Progress {
 
 /// How far something is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Reached {
+pub enum Reached {
     /// So many bytes, of about so many.
     Bytes(u64, Option<u64>),
     /// So many entries of the log, of so many.
@@ -34,19 +34,19 @@ pub(crate) enum Reached {
 }
 
 impl Progress {
-    pub(crate) fn new(what: impl Into<String>) -> Self {
+    pub fn new(what: impl Into<String>) -> Self {
         let started = Instant::now();
         let shown = io::stderr().is_terminal().then_some(started);
         Self { what: what.into(), started, shown }
     }
 
     /// Whether it is shown.
-    pub(crate) const fn is_shown(&self) -> bool {
+    pub const fn is_shown(&self) -> bool {
         self.shown.is_some()
     }
 
     /// Shows how far the command is, unless that was shown a moment ago.
-    pub(crate) fn update(&mut self, reached: Reached) {
+    pub fn update(&mut self, reached: Reached) {
         let Some(shown) = self.shown else { return };
         if shown.elapsed() < INTERVAL {
             return;
@@ -67,7 +67,7 @@ impl Drop for Progress {
 }
 
 /// A captured state that shows how much of it was read.
-pub(crate) struct ShownSource<'a> {
+pub struct ShownSource<'a> {
     source: &'a mut dyn SnapshotSource,
     progress: Progress,
     read_bytes: u64,
@@ -75,11 +75,7 @@ pub(crate) struct ShownSource<'a> {
 }
 
 impl<'a> ShownSource<'a> {
-    pub(crate) fn new(
-        what: &'static str,
-        source: &'a mut dyn SnapshotSource,
-        total_bytes: u64,
-    ) -> Self {
+    pub fn new(what: &'static str, source: &'a mut dyn SnapshotSource, total_bytes: u64) -> Self {
         Self { source, progress: Progress::new(what), read_bytes: 0, total_bytes }
     }
 }

@@ -3,15 +3,15 @@
 use std::fmt;
 use std::io::{self, Write};
 
-use crate::printable::printable_lines;
+use super::printable::printable_lines;
 
 /// Writes a message of this program.
-pub(crate) fn note(message: impl fmt::Display) {
+pub fn note(message: impl fmt::Display) {
     lines(format_args!("raft-server: {message}"));
 }
 
 /// Writes lines, with the control characters of others escaped. A reader that has closed the pipe changes
 /// nothing about the command: a failure to write is ignored.
-pub(crate) fn lines(text: impl fmt::Display) {
+pub fn lines(text: impl fmt::Display) {
     let _ = writeln!(io::stderr(), "{}", printable_lines(&text.to_string()));
 }

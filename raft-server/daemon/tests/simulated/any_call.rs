@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use raft_core::{LogIndex, NodeId};
-use raft_server::kv::client::{Client, Error};
-use raft_server::kv::protocol::{Consistency, RequestBody, SnapshotRequest};
-use raft_server::kv::state_machine::{DeleteRange, KeyRange, Op, RangeRequest, StoreRefusal};
+use raft_server_client::{Client, Error};
+use raft_server_protocol::commands::{DeleteRange, KeyRange, Op, RangeRequest, StoreRefusal};
+use raft_server_protocol::wire::{Consistency, RequestBody, SnapshotRequest};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 

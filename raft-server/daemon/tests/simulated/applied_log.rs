@@ -6,9 +6,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StateMachine, StorageFailure};
 use raft_core::{LogId, LogIndex};
-use raft_server::kv::state_machine::{
-    KeyRange, KvStateMachine, QueryResultBody, RangeRequest, Revision, StoreRefusal,
+use raft_server_protocol::commands::{
+    KeyRange, QueryResultBody, RangeRequest, Revision, StoreRefusal,
 };
+use raft_server_store::KvStateMachine;
 use raft_testkit::node_swarm::Shared;
 
 /// Each command with its output, by its index. It outlives the nodes and what they compact.

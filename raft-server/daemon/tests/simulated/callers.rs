@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::Prng;
-use raft_server::kv::client::{Client, Error, Retry, Revisioned};
-use raft_server::kv::protocol::RequestBody;
-use raft_server::kv::state_machine::{
+use raft_server_client::{Client, Error, Retry, Revisioned};
+use raft_server_protocol::commands::{
     Command, Compare, Expected, Op, Put, Relation, Revision, SessionId, SessionSerial, Txn, TxnOp,
 };
+use raft_server_protocol::wire::RequestBody;
 use raft_testkit::history::{History, Operation, Seen};
 use raft_testkit::node_swarm::Shared;
 

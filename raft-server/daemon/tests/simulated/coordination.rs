@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{NodeId, Prng};
-use raft_server::kv::client::{Client, Error, Lock, Loss, Retry, Watch};
-use raft_server::kv::protocol::{Event, EventKind, LeaseId, MemberChange, WatchRequest};
-use raft_server::kv::state_machine::{DeleteRange, KeyRange, Put, Revision, StoreRefusal, Txn};
+use raft_server_client::{Client, Error, Lock, Loss, Retry, Watch};
+use raft_server_protocol::commands::{DeleteRange, KeyRange, Put, Revision, StoreRefusal, Txn};
+use raft_server_protocol::wire::{Event, EventKind, LeaseId, MemberChange, WatchRequest};
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};

@@ -8,12 +8,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
-use raft_server::kv::protocol::{Consistency, MemberChange, RequestBody, SnapshotRequest};
-use raft_server::kv::settings::SettingChange;
-use raft_server::kv::state_machine::{
+use raft_server_protocol::commands::{
     Command, Compare, DeleteRange, Expected, KeyRange, Limits, Op, Projection, Put, RangeRequest,
     Relation, Rules, SessionLimit, SessionLimitChange, Txn, TxnOp,
 };
+use raft_server_protocol::settings::SettingChange;
+use raft_server_protocol::wire::{Consistency, MemberChange, RequestBody, SnapshotRequest};
 
 const SIZES: &[&str] = &["empty", "small", "16 KiB", "512 KiB", "the greatest", "too large"];
 const OPTIONAL: &[&str] = &["none", "some"];

@@ -3,13 +3,13 @@
 use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
-use raft_server::kv::state_machine::{
+use raft_server_fixtures::model::Model;
+use raft_server_protocol::commands::{
     Command, KeyRange, KeyValue, Op, Output, Projection, Put, RangeRequest, RangeResult, Revision,
     TxnOp,
 };
 
 use super::applied_log::AppliedLog;
-use crate::kv::model::Model;
 
 /// The log, applied by the model.
 pub(super) struct Effects {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft_server::kv::state_machine::{DeleteRange, KeyRange};
+use raft_server_protocol::commands::{DeleteRange, KeyRange};
 
 use super::coordination::{put, with_cluster};
 use super::nodes::node_ip;

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use raft_core::NodeId;
-use raft_server::kv::access::Access;
-use raft_server::kv::messages::etcd::watch_request::Request;
-use raft_server::kv::messages::etcd::{WatchCreateRequest, WatchRequest};
-use raft_server::kv::services::Caller;
-use raft_server::kv::state_machine::{DeleteRange, KeyRange};
+use raft_server_protocol::commands::{DeleteRange, KeyRange};
+use raft_server_service::service::Caller;
+use raft_server_store::access::Access;
+use raft_server_store::etcd_types::etcd::watch_request::Request;
+use raft_server_store::etcd_types::etcd::{WatchCreateRequest, WatchRequest};
 use tokio::time::timeout;
 
 use super::coordination::{put, with_cluster};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raft_core::NodeId;
-use raft_server::kv::client::Retry;
-use raft_server::kv::state_machine::Put;
+use raft_server_client::Retry;
+use raft_server_protocol::commands::Put;
 use tokio::task::JoinSet;
 
 use super::coordination::{Cluster, put, with_cluster};

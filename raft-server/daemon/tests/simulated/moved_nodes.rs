@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::NodeId;
-use raft_server::kv::client::Retry;
-use raft_server::kv::state_machine::Revision;
+use raft_server_client::Retry;
+use raft_server_fixtures::fake_node::FakeNode;
+use raft_server_fixtures::setup::{client, range, range_result};
+use raft_server_fixtures::tls::Issuer;
+use raft_server_protocol::commands::Revision;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 
 use super::nodes::{client_address, client_ip};
 use super::virtual_time::{in_virtual_time, pass};
-use crate::client::fake_node::FakeNode;
-use crate::client::setup::{client, range, range_result};
-use crate::client::tls::Issuer;
 
 /// Serves reads on one connection. Each result has the id of the node as its revision.
 async fn serve(node: FakeNode, id: u64, members: [(NodeId, String); 2]) {

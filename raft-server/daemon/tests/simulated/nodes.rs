@@ -11,15 +11,15 @@ use raft_core::{
     Config, Event, FollowerProposals, FollowerReads, GroupId, Identity, Incarnation, Membership,
     NodeId, RoleKind, Settings, Term,
 };
-use raft_server::kv::client_api::{ClientApi, ClientApiConfig, MemberAddresses};
-use raft_server::kv::services::{ServiceOptions, Services};
-use raft_server::kv::state_machine::{
-    HashResult, KvOptions, KvReader, KvStateMachine, QueryResultBody,
-};
-use raft_server::space::SpaceMonitor;
-use raft_server::{
+use raft_server_fixtures::tls::{CLUSTER, Issuer};
+use raft_server_node::{
     BoxError, EventStream, Node, NodeHandle, SnapshotOptions, StopReason, StreamedEvent,
 };
+use raft_server_protocol::commands::{HashResult, QueryResultBody};
+use raft_server_protocol::space::SpaceMonitor;
+use raft_server_service::native_port::{ClientApi, ClientApiConfig, MemberAddresses};
+use raft_server_service::service::{ServiceOptions, Services};
+use raft_server_store::{KvOptions, KvReader, KvStateMachine};
 use raft_storage::{MemLogStore, MemSnapshotStore};
 use raft_testkit::node_swarm::{LossyUdp, Machine, Shared};
 use raft_transport_quic::tls::TlsIdentity;
@@ -28,7 +28,6 @@ use tempfile::TempDir;
 
 use super::applied_log::{AppliedLog, RecordedStore};
 use super::virtual_time::pass;
-use crate::client::tls::{CLUSTER, Issuer};
 
 pub(super) const NODES: u64 = 3;
 const PEER_PORT: u16 = 7_001;

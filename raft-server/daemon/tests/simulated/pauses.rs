@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use raft_core::{NodeId, Prng};
-use raft_server::kv::access::Access;
-use raft_server::kv::client::{Error, Retry};
-use raft_server::kv::messages::etcd::PutRequest;
-use raft_server::kv::protocol::{Refusal, RequestBody};
-use raft_server::kv::services::Caller;
-use raft_server::kv::state_machine::Revision;
+use raft_server_client::{Error, Retry};
+use raft_server_fixtures::fake_node::{FakeNode, put_output};
+use raft_server_fixtures::setup::{client, put, range, range_result};
+use raft_server_fixtures::tls::Issuer;
+use raft_server_protocol::commands::Revision;
+use raft_server_protocol::wire::{Refusal, RequestBody};
+use raft_server_service::service::Caller;
+use raft_server_store::access::Access;
+use raft_server_store::etcd_types::etcd::PutRequest;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -18,9 +21,6 @@ use tokio::time::Instant;
 use super::coordination::with_cluster;
 use super::nodes::{client_address, client_ip, node_ip};
 use super::virtual_time::{in_virtual_time, pass};
-use crate::client::fake_node::{FakeNode, put_output};
-use crate::client::setup::{client, put, range, range_result};
-use crate::client::tls::Issuer;
 
 /// What a node with many connections permits on each of them.
 const IN_FLIGHT_MAX_OF_MANY: u32 = 32;

@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use raft_core::{Incarnation, LogIndex, NodeId, Prng};
-use raft_server::kv::protocol::{Consistency, MemberChange};
-use raft_server::kv::settings::{SettingChange, SettingValue};
-use raft_server::kv::state_machine::{
+use raft_server_protocol::commands::{
     Compare, DeleteRange, Expected, KeyRange, Limits, Projection, Put, RangeRequest, Relation,
     Revision, Rules, SessionLimit, SessionLimitChange, Txn, TxnOp,
 };
+use raft_server_protocol::settings::{SettingChange, SettingValue};
+use raft_server_protocol::wire::{Consistency, MemberChange};
 
 /// Few, so that callers write to the same ones.
 const HOT_KEYS: u64 = 3;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_server::kv::client::Retry;
-use raft_server::kv::state_machine::Put;
+use raft_server_client::Retry;
+use raft_server_protocol::commands::Put;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 
 use super::nodes::{Certificates, Nodes, node_ip};

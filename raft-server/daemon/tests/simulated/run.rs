@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{NodeId, Prng};
-use raft_server::kv::client::{Client, ClientConfig, Error, Retry};
-use raft_server::kv::state_machine::{DeleteRange, KeyRange};
+use raft_server_client::{Client, ClientConfig, Error, Retry};
+use raft_server_protocol::commands::{DeleteRange, KeyRange};
 use raft_testkit::history::History;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, NodeStatistics, Shared};
 use serde::{Deserialize, Serialize};

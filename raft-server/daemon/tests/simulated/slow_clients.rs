@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use quinn::{Connection, ConnectionError, TransportConfig};
 use raft_core::NodeId;
-use raft_server::kv::client::Retry;
-use raft_server::kv::protocol::{Consistency, Request, RequestBody, ServerHello};
-use raft_server::kv::state_machine::{Command, KeyRange, Op, Put, RangeRequest};
+use raft_server_client::Retry;
+use raft_server_fixtures::raw_client::{HELLO, RawClient, frame};
+use raft_server_protocol::commands::{Command, KeyRange, Op, Put, RangeRequest};
+use raft_server_protocol::wire::{Consistency, Request, RequestBody, ServerHello};
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use raft_transport_quic::CloseCode;
 use raft_transport_quic::tls::{self, Protocol, SERVER_NAME};
@@ -16,7 +17,6 @@ use raft_transport_quic::tls::{self, Protocol, SERVER_NAME};
 use super::nodes::{Certificates, Nodes, client_address, client_ip};
 use super::run::client;
 use super::virtual_time::{in_virtual_time, pass};
-use crate::client::raw_client::{HELLO, RawClient, frame};
 
 const NODE: NodeId = NodeId(1);
 const VALUE_BYTES: usize = 1 << 20;

@@ -17,17 +17,17 @@ use super::forwarding::Forwarding;
 use super::next_batch::NextBatch;
 use super::pauses::Pauses;
 use super::pending_requests::PendingRequests;
-use crate::node::clock::{Clock, Timer};
-use crate::node::error::StopReason;
-use crate::node::mailbox::arrivals::{ApplierReport, Arrivals};
-use crate::node::observation::counters::Counters;
-use crate::node::observation::event_log::EventLog;
-use crate::node::observation::status::Leadership;
-use crate::node::peers::peer_set::{Connections, PeerSet};
-use crate::node::shared::{PublishedStatus, Shared, StopGuard};
-use crate::node::snapshots::dispatch::SnapshotDispatch;
-use crate::node::threads::Threads;
-use crate::node::threads::executor::panic_message;
+use crate::clock::{Clock, Timer};
+use crate::error::StopReason;
+use crate::mailbox::arrivals::{ApplierReport, Arrivals};
+use crate::observation::counters::Counters;
+use crate::observation::event_log::EventLog;
+use crate::observation::status::Leadership;
+use crate::peers::peer_set::{Connections, PeerSet};
+use crate::shared::{PublishedStatus, Shared, StopGuard};
+use crate::snapshots::dispatch::SnapshotDispatch;
+use crate::threads::Threads;
+use crate::threads::executor::panic_message;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::driver";
@@ -36,7 +36,7 @@ const TARGET: &str = "raft_server::node::driver";
 ///
 /// Fields are dropped in the order of declaration: the transport is closed and the threads have
 /// ended when the guard reports that the node has stopped.
-pub(in crate::node) struct Driver {
+pub(crate) struct Driver {
     pub(super) core: raft_core::Node,
     clock: Clock,
     /// The core's time in the current cycle.
@@ -72,7 +72,7 @@ pub(in crate::node) struct Driver {
 impl Driver {
     /// A driver for a core that has not made a step. A shutdown waits at most `drain_time_max` for
     /// pending requests.
-    pub(in crate::node) fn new(
+    pub(crate) fn new(
         shared: Arc<Shared>,
         core: raft_core::Node,
         clock: Clock,
@@ -115,7 +115,7 @@ impl Driver {
     }
 
     /// Runs the node until it stops. A panic of the core or the transport stops this node only.
-    pub(in crate::node) async fn run(mut self) {
+    pub(crate) async fn run(mut self) {
         self.snapshots.limit_log(&mut self.core);
         let reason = loop {
             self.receive().await;

@@ -14,12 +14,15 @@ use raft_core::{
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::oneshot::{self, Receiver, Sender};
 
-use crate::node::error::{ChangeMembershipError, TransferError};
-use crate::node::mailbox::arrivals::Arrivals;
-use crate::node::mailbox::host_message::{ForwardId, HostMessage, LeaderRequest, LeaderResponse};
-use crate::node::mailbox::queue_limits::busy;
-use crate::node::mailbox::request::{QueuedLeaderRequest, QueuedMembershipChange, QueuedTransfer};
-use crate::node::mailbox::service_messages::ServiceMessages;
+use crate::error::{ChangeMembershipError, TransferError};
+use crate::mailbox::arrivals::Arrivals;
+use crate::mailbox::host_message::{ForwardId, HostMessage, LeaderRequest, LeaderResponse};
+use crate::mailbox::queue_limits::busy;
+use crate::mailbox::request::{QueuedLeaderRequest, QueuedMembershipChange, QueuedTransfer};
+use crate::mailbox::service_messages::ServiceMessages;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::driver::forwarding";
 
 /// The requests of this node that may wait for a leader. It carries out one at a time.
 const SENT_MAX: usize = 16;
@@ -97,7 +100,9 @@ impl Forwarding {
                 Err(Some(id)) => {
                     Origin::Peer(from, id).respond(LeaderResponse::Unsupported, transport)
                 }
-                Err(None) => tracing::debug!(%from, "a host message of an unknown kind is dropped"),
+                Err(None) => {
+                    tracing::debug!(target: TARGET, %from, "a host message of an unknown kind is dropped")
+                }
             }
         }
     }

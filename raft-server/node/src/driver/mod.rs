@@ -5,7 +5,7 @@ mod cycle;
 mod forwarding;
 mod next_batch;
 mod pauses;
-pub(super) mod pending_requests;
+pub(crate) mod pending_requests;
 mod requests;
 
-pub(super) use cycle::Driver;
+pub(crate) use cycle::Driver;

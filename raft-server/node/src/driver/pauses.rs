@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_core::{Node, Timestamp};
 
-use crate::node::running_clock::RunningClock;
+use crate::running_clock::RunningClock;
 
 /// The driver runs a cycle at least so many times in an election timeout.
 const CYCLES_MIN: u32 = 3;

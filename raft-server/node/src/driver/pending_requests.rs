@@ -12,15 +12,15 @@ use raft_core::{
 use rustc_hash::FxHashMap;
 
 use super::ages::Ages;
-use crate::node::consistency::{AppliedCommand, Freshness, ReadOutput};
-use crate::node::error::{ChangeMembershipError, ProposeError, ReadError, TransferError};
-use crate::node::mailbox::arrivals::ApplierReport;
-use crate::node::mailbox::queue_limits::{QueueLimits, busy};
-use crate::node::mailbox::request::{
+use crate::consistency::{AppliedCommand, Freshness, ReadOutput};
+use crate::error::{ChangeMembershipError, ProposeError, ReadError, TransferError};
+use crate::mailbox::arrivals::ApplierReport;
+use crate::mailbox::queue_limits::{QueueLimits, busy};
+use crate::mailbox::request::{
     MembershipChangeSender, ProposalSender, QueuedMembershipChange, QueuedProposal, QueuedRead,
     QueuedTransfer, ReadSender, TransferSender,
 };
-use crate::node::observation::counters::Counters;
+use crate::observation::counters::Counters;
 
 /// What a request counts for beside its query: its entry here, the channel for its outcome, and
 /// what the core and the threads hold of it.
@@ -30,7 +30,7 @@ const REQUEST_BYTES: u64 = 256;
 /// caller that no longer waits stays here until the core or the applier ends it, so that the limits
 /// cover everything that those two hold.
 #[derive(Debug)]
-pub(in crate::node) struct PendingRequests {
+pub(crate) struct PendingRequests {
     requests: FxHashMap<RequestId, Charged>,
     /// The proposals among them whose callers wait.
     proposals: usize,
@@ -82,7 +82,7 @@ impl Pending {
 
 /// What the driver does next for a read.
 #[derive(Debug)]
-pub(in crate::node) enum AdmittedRead {
+pub(crate) enum AdmittedRead {
     /// Have the core confirm that the state is fresh enough.
     Confirm(RequestId, ReadConsistency),
     /// Submit the query to the state machine.
@@ -91,11 +91,7 @@ pub(in crate::node) enum AdmittedRead {
 
 impl PendingRequests {
     /// A proposal or a read ends after `time_max` at the latest.
-    pub(in crate::node) fn new(
-        limits: QueueLimits,
-        time_max: Duration,
-        counters: Arc<Counters>,
-    ) -> Self {
+    pub(crate) fn new(limits: QueueLimits, time_max: Duration, counters: Arc<Counters>) -> Self {
         Self {
             requests: FxHashMap::default(),
             proposals: 0,
@@ -109,27 +105,27 @@ impl PendingRequests {
         }
     }
 
-    pub(in crate::node) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.requests.len()
     }
 
     /// The number of pending proposals.
-    pub(in crate::node) const fn proposals(&self) -> usize {
+    pub(crate) const fn proposals(&self) -> usize {
         self.proposals
     }
 
-    pub(in crate::node) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.requests.is_empty()
     }
 
     /// When the next requests have waited for too long.
-    pub(in crate::node) fn deadline(&self) -> Option<Timestamp> {
+    pub(crate) fn deadline(&self) -> Option<Timestamp> {
         self.ages.deadline()
     }
 
     /// Responds to the callers whose proposal or read has waited for too long: its outcome is unknown, or
     /// it has no result. A transfer or a change of the membership ends with the leadership at the latest.
-    pub(in crate::node) fn end_old(&mut self, now: Timestamp, leader: Option<NodeId>) {
+    pub(crate) fn end_old(&mut self, now: Timestamp, leader: Option<NodeId>) {
         self.now = now;
         let Some(first_young) = self.ages.take_old(now) else { return };
         let is_old = |id: &RequestId| first_young.is_none_or(|first| *id < first);
@@ -160,7 +156,7 @@ impl PendingRequests {
     }
 
     /// Admits a proposal unless its caller no longer waits or the limits refuse it.
-    pub(in crate::node) fn admit_proposal(&mut self, proposal: QueuedProposal) -> Option<Proposal> {
+    pub(crate) fn admit_proposal(&mut self, proposal: QueuedProposal) -> Option<Proposal> {
         let QueuedProposal { command, outcome } = proposal;
         if outcome.is_closed() {
             self.counters.proposals_failed_otherwise.add(1);
@@ -176,7 +172,7 @@ impl PendingRequests {
     }
 
     /// Admits a read unless its caller no longer waits or the limits refuse it.
-    pub(in crate::node) fn admit_read(&mut self, read: QueuedRead) -> Option<AdmittedRead> {
+    pub(crate) fn admit_read(&mut self, read: QueuedRead) -> Option<AdmittedRead> {
         if read.is_cancelled() {
             self.counters.reads_failed.add(1);
             return None;
@@ -206,7 +202,7 @@ impl PendingRequests {
     }
 
     /// Admits a transfer of the leadership unless the limits refuse it.
-    pub(in crate::node) fn admit_transfer(&mut self, transfer: QueuedTransfer) -> Option<Input> {
+    pub(crate) fn admit_transfer(&mut self, transfer: QueuedTransfer) -> Option<Input> {
         let QueuedTransfer { to, outcome } = transfer;
         if !self.has_room_for(0) {
             let _ = outcome.send(Err(busy(Budget::Pending).into()));
@@ -217,7 +213,7 @@ impl PendingRequests {
     }
 
     /// Admits a change of the membership unless the limits refuse it.
-    pub(in crate::node) fn admit_membership_change(
+    pub(crate) fn admit_membership_change(
         &mut self,
         change: QueuedMembershipChange,
     ) -> Option<Input> {
@@ -232,7 +228,7 @@ impl PendingRequests {
 
     /// Passes a response of the core to the caller. Returns the query of a linearizable read that
     /// may be submitted to the state machine now.
-    pub(in crate::node) fn respond(&mut self, response: Response) -> Option<Bytes> {
+    pub(crate) fn respond(&mut self, response: Response) -> Option<Bytes> {
         let Response { id, outcome: result } = response;
         let Charged { request, bytes, admitted } = self.remove(id)?;
         match request {
@@ -269,7 +265,7 @@ impl PendingRequests {
 
     /// Responds to the callers whose requests the applier has completed. Returns the input that
     /// reports its progress to the core.
-    pub(in crate::node) fn complete(&mut self, report: ApplierReport) -> Option<Input> {
+    pub(crate) fn complete(&mut self, report: ApplierReport) -> Option<Input> {
         match report {
             ApplierReport::Applied { last, outputs } => {
                 for (id, output) in outputs {
@@ -296,7 +292,7 @@ impl PendingRequests {
     }
 
     /// Ends all requests: the node stops. The outcome of a proposal is unknown then.
-    pub(in crate::node) fn abandon_all(&mut self, leader: Option<NodeId>) {
+    pub(crate) fn abandon_all(&mut self, leader: Option<NodeId>) {
         (self.bytes, self.proposals) = (0, 0);
         for (_, Charged { request, .. }) in self.requests.drain() {
             let failed = match request {

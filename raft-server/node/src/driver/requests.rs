@@ -5,9 +5,9 @@ use raft_core::{Input, ReadConsistency, RequestId};
 use super::cycle::Driver;
 use super::next_batch::Backlog;
 use super::pending_requests::AdmittedRead;
-use crate::node::error::{ProposeError, ReadError};
-use crate::node::mailbox::arrivals::Arrivals;
-use crate::node::mailbox::request::QueuedRead;
+use crate::error::{ProposeError, ReadError};
+use crate::mailbox::arrivals::Arrivals;
+use crate::mailbox::request::QueuedRead;
 
 impl Driver {
     /// Proposals may wait for a later cycle. No transfer, change of the membership, admin command, status or

@@ -5,10 +5,10 @@ use std::sync::{Arc, PoisonError};
 use raft_core::{LogIndex, NodeId};
 
 use super::node_handle::{NodeHandle, STATUS_TIME_MAX};
-use crate::node::observation::entry_times::EntryTimes;
-use crate::node::observation::event_stream::EventStream;
-use crate::node::observation::exclusion::Exclusion;
-use crate::node::observation::explanation::{HostFinding, HostInsight, NodeExplanation};
+use crate::observation::entry_times::EntryTimes;
+use crate::observation::event_stream::EventStream;
+use crate::observation::exclusion::Exclusion;
+use crate::observation::explanation::{HostFinding, HostInsight, NodeExplanation};
 
 impl NodeHandle {
     /// What the node waits for, and why: a missing leader, entries that are not committed, reads,

@@ -3,7 +3,6 @@
 mod insight;
 mod node_handle;
 mod retries;
-#[cfg(feature = "server")]
 mod services;
 mod settings;
 

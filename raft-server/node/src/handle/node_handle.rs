@@ -10,18 +10,16 @@ use raft_core::{Contradiction, Input, LogIndex, MembershipChange, NodeId, ReadCo
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::node::consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
-use crate::node::error::{
-    ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError,
-};
-use crate::node::mailbox::request::{
+use crate::consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
+use crate::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
+use crate::mailbox::request::{
     AdminCommand, QueuedMembershipChange, QueuedProposal, QueuedRead, QueuedTransfer,
 };
-use crate::node::observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
-use crate::node::peers::peer_refusals::RefusedBy;
-use crate::node::shared::Shared;
-use crate::node::snapshots::report::SnapshotRequest;
-use crate::node::snapshots::{CapturedState, SnapshotRequestError};
+use crate::observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
+use crate::peers::peer_refusals::RefusedBy;
+use crate::shared::Shared;
+use crate::snapshots::report::SnapshotRequest;
+use crate::snapshots::{CapturedState, SnapshotRequestError};
 
 /// How long [`NodeHandle::status`] waits for the driver.
 pub(super) const STATUS_TIME_MAX: Duration = Duration::from_secs(1);
@@ -71,7 +69,7 @@ struct LastHandle {
 }
 
 impl NodeHandle {
-    pub(in crate::node) fn new(shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
         Self { inner: Arc::new(LastHandle { shared }) }
     }
 
@@ -117,7 +115,8 @@ impl NodeHandle {
     }
 
     /// The same with the index of each command.
-    pub(crate) async fn propose_entries(
+    #[doc(hidden)]
+    pub async fn propose_entries(
         &self,
         commands: impl IntoIterator<Item = Bytes>,
         time_max: Option<Duration>,

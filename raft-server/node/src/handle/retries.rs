@@ -14,12 +14,10 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::node_handle::NodeHandle;
-use crate::node::consistency::{Consistency, ReadOutput};
-use crate::node::error::{
-    ChangeMembershipError, ProposeError, ReadError, TransferError, WaitError,
-};
-use crate::node::mailbox::host_message::{LeaderRequest, LeaderResponse};
-use crate::node::mailbox::request::QueuedLeaderRequest;
+use crate::consistency::{Consistency, ReadOutput};
+use crate::error::{ChangeMembershipError, ProposeError, ReadError, TransferError, WaitError};
+use crate::mailbox::host_message::{LeaderRequest, LeaderResponse};
+use crate::mailbox::request::QueuedLeaderRequest;
 
 /// The pauses between attempts double from the first of these to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(2);

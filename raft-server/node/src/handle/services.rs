@@ -7,28 +7,32 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::NodeHandle;
-use crate::node::consistency::Freshness;
-use crate::node::error::ReadError;
-use crate::node::mailbox::request::QueuedRead;
+use crate::consistency::Freshness;
+use crate::error::ReadError;
+use crate::mailbox::request::QueuedRead;
 
 impl NodeHandle {
     /// Sends a message to the services of a peer. It arrives at most once.
-    pub(crate) fn send_to_services(&self, to: NodeId, payload: Vec<u8>) -> Result<(), NotSent> {
+    #[doc(hidden)]
+    pub fn send_to_services(&self, to: NodeId, payload: Vec<u8>) -> Result<(), NotSent> {
         self.shared().service_messages.send(to, payload)
     }
 
     /// The present time, less that in which this node has not run.
-    pub(crate) fn running_time(&self) -> Instant {
+    #[doc(hidden)]
+    pub fn running_time(&self) -> Instant {
         self.shared().running_clock.now()
     }
 
     /// Counts a proposal that was refused as busy before it reached this node.
-    pub(crate) fn count_busy_proposal(&self) {
+    #[doc(hidden)]
+    pub fn count_busy_proposal(&self) {
         self.shared().counters.proposals_busy.add(1);
     }
 
     /// As [`read_barrier`](Self::read_barrier), for several reads. The counters have each of them.
-    pub(crate) async fn read_barrier_for(
+    #[doc(hidden)]
+    pub async fn read_barrier_for(
         &self,
         reads: usize,
         consistency: ReadConsistency,
@@ -42,7 +46,8 @@ impl NodeHandle {
     }
 
     /// Receives the messages for the services of this node from now on. A sender may be no member any more.
-    pub(crate) fn service_messages(&self) -> mpsc::Receiver<(NodeId, Bytes)> {
+    #[doc(hidden)]
+    pub fn service_messages(&self) -> mpsc::Receiver<(NodeId, Bytes)> {
         self.shared().service_messages.receive()
     }
 }

@@ -5,7 +5,7 @@ use raft_core::{
 };
 
 use super::NodeHandle;
-use crate::node::error::ChangeMembershipError;
+use crate::error::ChangeMembershipError;
 
 impl NodeHandle {
     /// Changes the settings that the cluster replicates, and returns the version of the membership

@@ -12,50 +12,48 @@ use super::request::{
     AdminCommand, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal, QueuedRead,
     QueuedTransfer,
 };
-use crate::node::consistency::AppliedCommand;
-use crate::node::error::{
-    ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError,
-};
-use crate::node::snapshots::report::{SnapshotReport, SnapshotRequest};
+use crate::consistency::AppliedCommand;
+use crate::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
+use crate::snapshots::report::{SnapshotReport, SnapshotRequest};
 
 /// Everything that has arrived since the driver's last cycle.
 #[derive(Debug, Default)]
-pub(in crate::node) struct Arrivals {
+pub(crate) struct Arrivals {
     /// From peers, in the order of arrival.
-    pub(in crate::node) messages: Vec<Message>,
+    pub(crate) messages: Vec<Message>,
     /// The weight of `messages`.
-    pub(in crate::node) message_bytes: u64,
+    pub(crate) message_bytes: u64,
     /// Peers that the transport cannot reach, without duplicates.
-    pub(in crate::node) unreachable: Vec<NodeId>,
-    pub(in crate::node) proposals: Vec<QueuedProposal>,
+    pub(crate) unreachable: Vec<NodeId>,
+    pub(crate) proposals: Vec<QueuedProposal>,
     /// The length of the commands in `proposals`.
-    pub(in crate::node) proposal_bytes: u64,
-    pub(in crate::node) reads: Vec<QueuedRead>,
+    pub(crate) proposal_bytes: u64,
+    pub(crate) reads: Vec<QueuedRead>,
     /// The length of the queries in `reads`.
-    pub(in crate::node) read_bytes: u64,
-    pub(in crate::node) transfers: Vec<QueuedTransfer>,
-    pub(in crate::node) membership_changes: Vec<QueuedMembershipChange>,
-    pub(in crate::node) leader_requests: Vec<QueuedLeaderRequest>,
+    pub(crate) read_bytes: u64,
+    pub(crate) transfers: Vec<QueuedTransfer>,
+    pub(crate) membership_changes: Vec<QueuedMembershipChange>,
+    pub(crate) leader_requests: Vec<QueuedLeaderRequest>,
     /// From the hosts of peers.
-    pub(in crate::node) host_messages: Vec<(NodeId, Bytes)>,
-    pub(in crate::node) admin_commands: Vec<AdminCommand>,
-    pub(in crate::node) snapshot_requests: Vec<SnapshotRequest>,
+    pub(crate) host_messages: Vec<(NodeId, Bytes)>,
+    pub(crate) admin_commands: Vec<AdminCommand>,
+    pub(crate) snapshot_requests: Vec<SnapshotRequest>,
     /// Notified when the driver has published the status.
-    pub(in crate::node) status_requests: Vec<oneshot::Sender<()>>,
+    pub(crate) status_requests: Vec<oneshot::Sender<()>>,
     /// The highest persist that is durable.
-    pub(in crate::node) persisted: Option<PersistId>,
-    pub(in crate::node) fetched: Vec<EntriesFetched>,
-    pub(in crate::node) applier_reports: Vec<ApplierReport>,
-    pub(in crate::node) snapshot_reports: Vec<SnapshotReport>,
+    pub(crate) persisted: Option<PersistId>,
+    pub(crate) fetched: Vec<EntriesFetched>,
+    pub(crate) applier_reports: Vec<ApplierReport>,
+    pub(crate) snapshot_reports: Vec<SnapshotReport>,
     /// Whether the node shuts down once its pending requests have an outcome.
-    pub(in crate::node) shutdown: bool,
+    pub(crate) shutdown: bool,
     /// Why the node must stop now.
-    pub(in crate::node) failure: Option<StopReason>,
+    pub(crate) failure: Option<StopReason>,
 }
 
 /// A completion of the applier.
 #[derive(Debug)]
-pub(in crate::node) enum ApplierReport {
+pub(crate) enum ApplierReport {
     /// Everything up to `last` is applied and flushed, with these outputs.
     Applied { last: LogIndex, outputs: Vec<(RequestId, AppliedCommand)> },
     /// The effect of every entry up to this one is durable in the state machine.
@@ -68,7 +66,7 @@ pub(in crate::node) enum ApplierReport {
 
 impl Arrivals {
     /// Ends the requests that a driver has not taken before it stopped.
-    pub(in crate::node) fn refuse_requests(self) {
+    pub(crate) fn refuse_requests(self) {
         for proposal in self.proposals {
             let _ = proposal.outcome.send(Err(ProposeError::Stopped));
         }
@@ -87,7 +85,7 @@ impl Arrivals {
     }
 
     /// Prepares the processed content for reuse: its vectors are empty and keep their capacity.
-    pub(in crate::node) const fn reset_weights(&mut self) {
+    pub(crate) const fn reset_weights(&mut self) {
         self.message_bytes = 0;
         self.proposal_bytes = 0;
         self.read_bytes = 0;

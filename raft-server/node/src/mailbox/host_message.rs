@@ -7,14 +7,14 @@ use raft_core::{Incarnation, LogIndex, MembershipChange, NodeId, Refusal, Term, 
 use serde::{Deserialize, Serialize};
 
 use crate::encoding::{decode, encode};
-use crate::node::error::{ChangeMembershipError, TransferError};
+use crate::error::{ChangeMembershipError, TransferError};
 
 /// Relates a response to its request.
-pub(in crate::node) type ForwardId = [u8; 8];
+pub(crate) type ForwardId = [u8; 8];
 
 /// A request or a response.
 #[derive(PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(in crate::node) enum HostMessage {
+pub(crate) enum HostMessage {
     /// For the leader of `term` only: a request that is delayed beyond an election has no effect.
     Request {
         id: ForwardId,
@@ -32,14 +32,14 @@ pub(in crate::node) enum HostMessage {
 
 /// What only a leader can do.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(in crate::node) enum LeaderRequest {
+pub(crate) enum LeaderRequest {
     Transfer { to: Option<NodeId> },
     ChangeMembership { change: MembershipChange, if_version: Option<LogIndex> },
 }
 
 /// How a [`LeaderRequest`] has ended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(in crate::node) enum LeaderResponse {
+pub(crate) enum LeaderResponse {
     Refused(Refusal),
     /// It may or may not take effect.
     Unknown,
@@ -58,12 +58,12 @@ enum Head {
 }
 
 impl HostMessage {
-    pub(in crate::node) fn encode(&self) -> Bytes {
+    pub(crate) fn encode(&self) -> Bytes {
         encode(self).expect("postcard supports these types")
     }
 
     /// A response of a later release is an unknown outcome. For a request of one, the error has its id.
-    pub(in crate::node) fn decode(payload: &[u8]) -> Result<Self, Option<ForwardId>> {
+    pub(crate) fn decode(payload: &[u8]) -> Result<Self, Option<ForwardId>> {
         decode(payload).or_else(|_| match postcard::from_bytes(payload) {
             Ok(Head::Request(id)) => Err(Some(id)),
             Ok(Head::Response(id)) => Ok(Self::Response { id, response: LeaderResponse::Unknown }),

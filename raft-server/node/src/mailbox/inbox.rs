@@ -7,9 +7,9 @@ use raft_core::ports::{Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, Snaps
 use raft_core::{Message, NodeId};
 
 use super::queue::Mailbox;
-use crate::node::observation::counters::Counters;
-use crate::node::peers::peer_refusals::{PeerRefusals, RefusedBy};
-use crate::node::snapshots::Snapshots;
+use crate::observation::counters::Counters;
+use crate::peers::peer_refusals::{PeerRefusals, RefusedBy};
+use crate::snapshots::Snapshots;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::inbox";
@@ -19,12 +19,12 @@ const HOST_MESSAGES_MAX: usize = 256;
 
 /// Puts what the transport receives into the mailbox.
 #[derive(Debug)]
-pub(in crate::node) struct NodeInbox {
-    pub(in crate::node) mailbox: Arc<Mailbox>,
-    pub(in crate::node) counters: Arc<Counters>,
-    pub(in crate::node) refusals: Arc<PeerRefusals>,
+pub(crate) struct NodeInbox {
+    pub(crate) mailbox: Arc<Mailbox>,
+    pub(crate) counters: Arc<Counters>,
+    pub(crate) refusals: Arc<PeerRefusals>,
     /// `None` in a node without a snapshot store.
-    pub(in crate::node) snapshots: Option<Arc<Snapshots>>,
+    pub(crate) snapshots: Option<Arc<Snapshots>>,
 }
 
 impl Inbox for NodeInbox {
@@ -90,7 +90,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::node::mailbox::queue_limits::QueueLimits;
+    use crate::mailbox::queue_limits::QueueLimits;
 
     /// An append with one entry that weighs `payload_bytes` and the allowance for an entry.
     fn append(payload_bytes: usize) -> Message {

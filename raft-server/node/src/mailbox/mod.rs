@@ -1,11 +1,11 @@
 //! Everything on its way to the driver: requests of callers, messages of peers, completions of threads.
 
-pub(super) mod arrivals;
-pub(super) mod host_message;
-pub(super) mod inbox;
+pub(crate) mod arrivals;
+pub(crate) mod host_message;
+pub(crate) mod inbox;
 mod queue;
-pub(super) mod queue_limits;
-pub(super) mod request;
-pub(super) mod service_messages;
+pub(crate) mod queue_limits;
+pub(crate) mod request;
+pub(crate) mod service_messages;
 
-pub(super) use queue::Mailbox;
+pub(crate) use queue::Mailbox;

@@ -13,11 +13,9 @@ use super::request::{
     AdminCommand, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal, QueuedRead,
     QueuedTransfer,
 };
-use crate::node::error::{
-    ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError,
-};
-use crate::node::snapshots::SnapshotRequestError;
-use crate::node::snapshots::report::SnapshotRequest;
+use crate::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
+use crate::snapshots::SnapshotRequestError;
+use crate::snapshots::report::SnapshotRequest;
 
 /// Transfers, and changes of the membership, that wait for the driver. The core carries out one at a time.
 const TRANSFERS_MAX: usize = 16;
@@ -28,7 +26,7 @@ const SNAPSHOT_REQUESTS_MAX: usize = 16;
 /// Collects what arrives from callers, peers and threads, and wakes the driver once for all of it.
 /// The driver takes the whole content in exchange for an empty one.
 #[derive(Debug)]
-pub(in crate::node) struct Mailbox {
+pub(crate) struct Mailbox {
     limits: QueueLimits,
     state: Mutex<State>,
 }
@@ -57,17 +55,17 @@ enum Phase {
 }
 
 impl Mailbox {
-    pub(in crate::node) fn new(limits: QueueLimits) -> Self {
+    pub(crate) fn new(limits: QueueLimits) -> Self {
         Self { limits, state: Mutex::default() }
     }
 
     /// Queues a proposal.
-    pub(in crate::node) fn propose(&self, proposal: QueuedProposal) -> Result<(), ProposeError> {
+    pub(crate) fn propose(&self, proposal: QueuedProposal) -> Result<(), ProposeError> {
         self.propose_all([proposal])
     }
 
     /// Queues all of these proposals, or none. An empty queue takes any number.
-    pub(in crate::node) fn propose_all(
+    pub(crate) fn propose_all(
         &self,
         proposals: impl AsRef<[QueuedProposal]> + IntoIterator<Item = QueuedProposal>,
     ) -> Result<(), ProposeError> {
@@ -90,7 +88,7 @@ impl Mailbox {
     }
 
     /// Queues a read.
-    pub(in crate::node) fn read(&self, read: QueuedRead) -> Result<(), ReadError> {
+    pub(crate) fn read(&self, read: QueuedRead) -> Result<(), ReadError> {
         let mut state = self.state();
         if state.phase > Phase::Open {
             return Err(ReadError::Stopped);
@@ -109,7 +107,7 @@ impl Mailbox {
     }
 
     /// Queues a transfer of the leadership.
-    pub(in crate::node) fn transfer(&self, transfer: QueuedTransfer) -> Result<(), TransferError> {
+    pub(crate) fn transfer(&self, transfer: QueuedTransfer) -> Result<(), TransferError> {
         let mut state = self.state();
         if state.phase > Phase::Open {
             return Err(TransferError::Stopped);
@@ -123,10 +121,7 @@ impl Mailbox {
     }
 
     /// Queues a request for a capture or a compaction.
-    pub(in crate::node) fn snapshot(
-        &self,
-        request: SnapshotRequest,
-    ) -> Result<(), SnapshotRequestError> {
+    pub(crate) fn snapshot(&self, request: SnapshotRequest) -> Result<(), SnapshotRequestError> {
         let mut state = self.state();
         if state.phase > Phase::Open {
             return Err(SnapshotRequestError::Stopped);
@@ -140,7 +135,7 @@ impl Mailbox {
     }
 
     /// Queues a change of the membership.
-    pub(in crate::node) fn change_membership(
+    pub(crate) fn change_membership(
         &self,
         change: QueuedMembershipChange,
     ) -> Result<(), ChangeMembershipError> {
@@ -157,10 +152,7 @@ impl Mailbox {
     }
 
     /// Queues a request for the leader.
-    pub(in crate::node) fn request_of_leader(
-        &self,
-        request: QueuedLeaderRequest,
-    ) -> Result<(), Refusal> {
+    pub(crate) fn request_of_leader(&self, request: QueuedLeaderRequest) -> Result<(), Refusal> {
         let mut state = self.state();
         if state.phase > Phase::Open {
             return Err(Refusal::Stopped);
@@ -174,7 +166,7 @@ impl Mailbox {
     }
 
     /// Queues an admin command. It is dropped when the node shuts down or has stopped.
-    pub(in crate::node) fn admin(&self, command: AdminCommand) {
+    pub(crate) fn admin(&self, command: AdminCommand) {
         let mut state = self.state();
         if state.phase == Phase::Open {
             state.arrivals.admin_commands.push(command);
@@ -184,7 +176,7 @@ impl Mailbox {
 
     /// Requests that the driver publishes the status. The request is dropped once the driver has
     /// published the last one.
-    pub(in crate::node) fn request_status(&self, published: oneshot::Sender<()>) {
+    pub(crate) fn request_status(&self, published: oneshot::Sender<()>) {
         let mut state = self.state();
         if state.phase < Phase::Stopping {
             state.arrivals.status_requests.push(published);
@@ -193,7 +185,7 @@ impl Mailbox {
     }
 
     /// Queues messages with their weights in bytes; returns how many did not fit.
-    pub(in crate::node) fn deliver(&self, messages: impl Iterator<Item = (Message, u64)>) -> u64 {
+    pub(crate) fn deliver(&self, messages: impl Iterator<Item = (Message, u64)>) -> u64 {
         let mut dropped = 0;
         let mut state = self.state();
         if state.phase >= Phase::Stopping {
@@ -217,7 +209,7 @@ impl Mailbox {
 
     /// Adds content that needs no limit here: completions, whose number the core's limits bound,
     /// and unreachable peers.
-    pub(in crate::node) fn post(&self, add: impl FnOnce(&mut Arrivals)) {
+    pub(crate) fn post(&self, add: impl FnOnce(&mut Arrivals)) {
         let mut state = self.state();
         if state.phase < Phase::Closed {
             add(&mut state.arrivals);
@@ -226,24 +218,20 @@ impl Mailbox {
     }
 
     /// Refuses further requests and lets the driver stop once no request is pending.
-    pub(in crate::node) fn shut_down(&self) {
+    pub(crate) fn shut_down(&self) {
         self.advance(Phase::Draining);
         self.post(|arrivals| arrivals.shutdown = true);
     }
 
     /// Stops the node; the first of several reasons counts.
-    pub(in crate::node) fn fail(&self, reason: StopReason) {
+    pub(crate) fn fail(&self, reason: StopReason) {
         self.post(|arrivals| {
             arrivals.failure.get_or_insert(reason);
         });
     }
 
     /// Exchanges the content for `empty`, or registers the driver's waker if there is none.
-    pub(in crate::node) fn poll_take(
-        &self,
-        context: &Context<'_>,
-        empty: &mut Arrivals,
-    ) -> Poll<()> {
+    pub(crate) fn poll_take(&self, context: &Context<'_>, empty: &mut Arrivals) -> Poll<()> {
         let mut state = self.state();
         if state.pending {
             state.pending = false;
@@ -258,18 +246,18 @@ impl Mailbox {
     }
 
     /// Accepts only completions from now on, and drops the status requests.
-    pub(in crate::node) fn stop(&self) {
+    pub(crate) fn stop(&self) {
         self.advance(Phase::Stopping);
         self.state().arrivals.status_requests.clear();
     }
 
     /// Whether the driver runs no further cycle.
-    pub(in crate::node) fn is_stopping(&self) -> bool {
+    pub(crate) fn is_stopping(&self) -> bool {
         self.state().phase >= Phase::Stopping
     }
 
     /// Accepts nothing from now on, and returns the content.
-    pub(in crate::node) fn close(&self) -> Arrivals {
+    pub(crate) fn close(&self) -> Arrivals {
         self.advance(Phase::Closed);
         let mut state = self.state();
         state.pending = false;
@@ -277,12 +265,12 @@ impl Mailbox {
     }
 
     /// The bounds of the queues.
-    pub(in crate::node) const fn limits(&self) -> QueueLimits {
+    pub(crate) const fn limits(&self) -> QueueLimits {
         self.limits
     }
 
     /// The number of messages, proposals and reads in the mailbox.
-    pub(in crate::node) fn depths(&self) -> (usize, usize, usize) {
+    pub(crate) fn depths(&self) -> (usize, usize, usize) {
         let state = self.state();
         let queued = &state.arrivals;
         (queued.messages.len(), queued.proposals.len(), queued.reads.len())
@@ -313,7 +301,7 @@ fn wake(mut state: MutexGuard<'_, State>) {
 #[cfg(test)]
 impl Mailbox {
     /// What the driver would take now.
-    pub(in crate::node) fn take_now(&self) -> Option<Arrivals> {
+    pub(crate) fn take_now(&self) -> Option<Arrivals> {
         let mut arrivals = Arrivals::default();
         let taken = self.poll_take(&Context::from_waker(Waker::noop()), &mut arrivals);
         taken.is_ready().then_some(arrivals)
@@ -326,7 +314,7 @@ mod tests {
     use raft_core::{Input, MembershipChange, NodeId};
 
     use super::*;
-    use crate::node::consistency::Consistency;
+    use crate::consistency::Consistency;
 
     fn mailbox() -> Mailbox {
         let mut limits = QueueLimits::default();

@@ -45,7 +45,7 @@ pub struct QueueLimits {
 }
 
 /// The refusal of a request that exceeds one of the bounds.
-pub(in crate::node) const fn busy(budget: Budget) -> Refusal {
+pub(crate) const fn busy(budget: Budget) -> Refusal {
     Refusal::Busy { budget, retry_after: RETRY_AFTER }
 }
 

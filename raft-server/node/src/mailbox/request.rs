@@ -8,31 +8,30 @@ use raft_core::{Input, LogIndex, MembershipChange, NodeId, ReadConsistency};
 use tokio::sync::oneshot;
 
 use super::host_message::{LeaderRequest, LeaderResponse};
-use crate::node::consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
-use crate::node::error::{ChangeMembershipError, ProposeError, ReadError, TransferError};
+use crate::consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
+use crate::error::{ChangeMembershipError, ProposeError, ReadError, TransferError};
 
 /// Sends the outcome of a proposal to its caller.
-pub(in crate::node) type ProposalSender = oneshot::Sender<Result<AppliedCommand, ProposeError>>;
+pub(crate) type ProposalSender = oneshot::Sender<Result<AppliedCommand, ProposeError>>;
 /// Sends the outcome of a read to its caller.
-pub(in crate::node) type ReadSender<T> = oneshot::Sender<Result<T, ReadError>>;
+pub(crate) type ReadSender<T> = oneshot::Sender<Result<T, ReadError>>;
 
 /// Sends the outcome of a transfer of the leadership to its caller.
-pub(in crate::node) type TransferSender = oneshot::Sender<Result<NodeId, TransferError>>;
+pub(crate) type TransferSender = oneshot::Sender<Result<NodeId, TransferError>>;
 
 /// Sends the outcome of a change of the membership to its caller: the version of the final one.
-pub(in crate::node) type MembershipChangeSender =
-    oneshot::Sender<Result<LogIndex, ChangeMembershipError>>;
+pub(crate) type MembershipChangeSender = oneshot::Sender<Result<LogIndex, ChangeMembershipError>>;
 
 /// A command to replicate.
 #[derive(Debug)]
-pub(in crate::node) struct QueuedProposal {
-    pub(in crate::node) command: Bytes,
-    pub(in crate::node) outcome: ProposalSender,
+pub(crate) struct QueuedProposal {
+    pub(crate) command: Bytes,
+    pub(crate) outcome: ProposalSender,
 }
 
 /// A read.
 #[derive(Debug)]
-pub(in crate::node) enum QueuedRead {
+pub(crate) enum QueuedRead {
     /// Wait until the state is fresh enough; the caller reads it itself.
     Barrier { consistency: ReadConsistency, outcome: ReadSender<Freshness> },
     /// Query the state machine once its state is fresh enough.
@@ -41,39 +40,39 @@ pub(in crate::node) enum QueuedRead {
 
 /// A transfer of the leadership.
 #[derive(Debug)]
-pub(in crate::node) struct QueuedTransfer {
+pub(crate) struct QueuedTransfer {
     /// The target; `None` for one that the leader chooses.
-    pub(in crate::node) to: Option<NodeId>,
-    pub(in crate::node) outcome: TransferSender,
+    pub(crate) to: Option<NodeId>,
+    pub(crate) outcome: TransferSender,
 }
 
 /// A change of the membership.
 #[derive(Debug)]
-pub(in crate::node) struct QueuedMembershipChange {
-    pub(in crate::node) change: MembershipChange,
+pub(crate) struct QueuedMembershipChange {
+    pub(crate) change: MembershipChange,
     /// The version that the membership must have.
-    pub(in crate::node) if_version: Option<LogIndex>,
-    pub(in crate::node) outcome: MembershipChangeSender,
+    pub(crate) if_version: Option<LogIndex>,
+    pub(crate) outcome: MembershipChangeSender,
 }
 
 /// A request for the leader, whichever node that is.
 #[derive(Debug)]
-pub(in crate::node) struct QueuedLeaderRequest {
-    pub(in crate::node) request: LeaderRequest,
-    pub(in crate::node) outcome: oneshot::Sender<LeaderResponse>,
+pub(crate) struct QueuedLeaderRequest {
+    pub(crate) request: LeaderRequest,
+    pub(crate) outcome: oneshot::Sender<LeaderResponse>,
 }
 
 /// An input that an operator requests.
 #[derive(Debug)]
-pub(in crate::node) struct AdminCommand {
-    pub(in crate::node) input: Input,
+pub(crate) struct AdminCommand {
+    pub(crate) input: Input,
     /// Notified when the core has taken the input.
-    pub(in crate::node) taken: oneshot::Sender<()>,
+    pub(crate) taken: oneshot::Sender<()>,
 }
 
 impl QueuedRead {
     /// Whether the caller no longer waits.
-    pub(in crate::node) fn is_cancelled(&self) -> bool {
+    pub(crate) fn is_cancelled(&self) -> bool {
         match self {
             Self::Barrier { outcome, .. } => outcome.is_closed(),
             Self::Query { outcome, .. } => outcome.is_closed(),
@@ -82,7 +81,7 @@ impl QueuedRead {
 
     /// Whether the state machine has to apply more for this read, or to execute its query. If not, the
     /// caller accepts a state of some age, and reads it itself.
-    pub(in crate::node) const fn waits_for_state_machine(&self) -> bool {
+    pub(crate) const fn waits_for_state_machine(&self) -> bool {
         match self {
             Self::Barrier { consistency, .. } => {
                 !matches!(consistency, ReadConsistency::Local { .. })
@@ -92,7 +91,7 @@ impl QueuedRead {
     }
 
     /// The length of its query.
-    pub(in crate::node) fn query_bytes(&self) -> u64 {
+    pub(crate) fn query_bytes(&self) -> u64 {
         match self {
             Self::Barrier { .. } => 0,
             Self::Query { query, .. } => query.len() as u64,
@@ -100,7 +99,7 @@ impl QueuedRead {
     }
 
     /// Sends an error to the caller.
-    pub(in crate::node) fn fail(self, error: ReadError) {
+    pub(crate) fn fail(self, error: ReadError) {
         match self {
             Self::Barrier { outcome, .. } => drop(outcome.send(Err(error))),
             Self::Query { outcome, .. } => drop(outcome.send(Err(error))),

@@ -1,5 +1,4 @@
 //! Host messages between the services that run beside the nodes of a cluster.
-#![cfg_attr(not(feature = "server"), allow(dead_code, reason = "only the server has services"))]
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 
@@ -15,31 +14,31 @@ const RECEIVED_MAX: usize = 1024;
 
 /// Passes messages between the transport and the services of this node.
 #[derive(Default)]
-pub(in crate::node) struct ServiceMessages {
+pub(crate) struct ServiceMessages {
     /// The driver owns it, and closes it by dropping it.
     transport: OnceLock<Weak<dyn Transport>>,
     received: Mutex<Option<mpsc::Sender<(NodeId, Bytes)>>>,
 }
 
 impl ServiceMessages {
-    pub(in crate::node) fn connect(&self, transport: &Arc<dyn Transport>) {
+    pub(crate) fn connect(&self, transport: &Arc<dyn Transport>) {
         // A node has one driver.
         let _ = self.transport.set(Arc::downgrade(transport));
     }
 
-    pub(in crate::node) fn send(&self, to: NodeId, payload: Vec<u8>) -> Result<(), NotSent> {
+    pub(crate) fn send(&self, to: NodeId, payload: Vec<u8>) -> Result<(), NotSent> {
         let transport = self.transport.get().and_then(Weak::upgrade).ok_or(NotSent::Unreachable)?;
         transport.send_to_host(to, HostMessage::Service(payload).encode())
     }
 
     /// Replaces the earlier receiver.
-    pub(in crate::node) fn receive(&self) -> mpsc::Receiver<(NodeId, Bytes)> {
+    pub(crate) fn receive(&self) -> mpsc::Receiver<(NodeId, Bytes)> {
         let (sender, receiver) = mpsc::channel(RECEIVED_MAX);
         *self.received.lock().unwrap_or_else(PoisonError::into_inner) = Some(sender);
         receiver
     }
 
-    pub(in crate::node) fn deliver(&self, from: NodeId, payload: Bytes) {
+    pub(crate) fn deliver(&self, from: NodeId, payload: Bytes) {
         if let Some(sender) = &*self.received.lock().unwrap_or_else(PoisonError::into_inner) {
             // The sender repeats its call, or gives up.
             let _ = sender.try_send((from, payload));

@@ -75,62 +75,62 @@ pub struct NodeCounters {
 
 /// A write of the log.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::node) struct LogWrite {
-    pub(in crate::node) began: Instant,
-    pub(in crate::node) changes: u64,
+pub(crate) struct LogWrite {
+    pub(crate) began: Instant,
+    pub(crate) changes: u64,
     /// The weight of the entries.
-    pub(in crate::node) bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 /// The counters while the node runs.
 #[derive(Debug, Default)]
-pub(in crate::node) struct Counters {
-    pub(in crate::node) proposals: Count,
-    pub(in crate::node) proposals_busy: Count,
-    pub(in crate::node) proposals_redirected: Count,
-    pub(in crate::node) proposals_failed_otherwise: Count,
-    pub(in crate::node) proposal_time: DurationRecorder,
-    pub(in crate::node) reads: Count,
-    pub(in crate::node) reads_failed: Count,
-    pub(in crate::node) persists: Count,
-    pub(in crate::node) persist_time: DurationRecorder,
-    pub(in crate::node) apply_batches: Count,
-    pub(in crate::node) applied_entries: Count,
-    pub(in crate::node) apply_failures: Count,
-    pub(in crate::node) apply_nanos: Count,
-    pub(in crate::node) messages_received: Count,
-    pub(in crate::node) messages_sent: Count,
-    pub(in crate::node) inbox_dropped: Count,
-    pub(in crate::node) messages_refused: Count,
-    pub(in crate::node) acknowledgements_fell: Count,
-    pub(in crate::node) leader_changes: Count,
-    pub(in crate::node) leaders_seen: Count,
-    pub(in crate::node) storage_stalls: Count,
-    pub(in crate::node) snapshots_taken: Count,
-    pub(in crate::node) snapshots_failed: Count,
-    pub(in crate::node) snapshots_sent: Count,
-    pub(in crate::node) snapshots_received: Count,
-    pub(in crate::node) snapshots_restored: Count,
+pub(crate) struct Counters {
+    pub(crate) proposals: Count,
+    pub(crate) proposals_busy: Count,
+    pub(crate) proposals_redirected: Count,
+    pub(crate) proposals_failed_otherwise: Count,
+    pub(crate) proposal_time: DurationRecorder,
+    pub(crate) reads: Count,
+    pub(crate) reads_failed: Count,
+    pub(crate) persists: Count,
+    pub(crate) persist_time: DurationRecorder,
+    pub(crate) apply_batches: Count,
+    pub(crate) applied_entries: Count,
+    pub(crate) apply_failures: Count,
+    pub(crate) apply_nanos: Count,
+    pub(crate) messages_received: Count,
+    pub(crate) messages_sent: Count,
+    pub(crate) inbox_dropped: Count,
+    pub(crate) messages_refused: Count,
+    pub(crate) acknowledgements_fell: Count,
+    pub(crate) leader_changes: Count,
+    pub(crate) leaders_seen: Count,
+    pub(crate) storage_stalls: Count,
+    pub(crate) snapshots_taken: Count,
+    pub(crate) snapshots_failed: Count,
+    pub(crate) snapshots_sent: Count,
+    pub(crate) snapshots_received: Count,
+    pub(crate) snapshots_restored: Count,
     /// The write of the log that is in progress; no part of [`NodeCounters`].
-    pub(in crate::node) log_write: Mutex<Option<LogWrite>>,
+    pub(crate) log_write: Mutex<Option<LogWrite>>,
     /// The number of pending requests: it may fall, and is no part of [`NodeCounters`].
-    pub(in crate::node) pending: Count,
+    pub(crate) pending: Count,
     /// The proposals among them.
-    pub(in crate::node) pending_proposals: Count,
+    pub(crate) pending_proposals: Count,
 }
 
 impl Counters {
     /// A write of the log begins, or has ended.
-    pub(in crate::node) fn set_log_write(&self, write: Option<LogWrite>) {
+    pub(crate) fn set_log_write(&self, write: Option<LogWrite>) {
         *self.log_write.lock().unwrap_or_else(PoisonError::into_inner) = write;
     }
 
     /// The write of the log that is in progress.
-    pub(in crate::node) fn log_write(&self) -> Option<LogWrite> {
+    pub(crate) fn log_write(&self) -> Option<LogWrite> {
         *self.log_write.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(in crate::node) fn values(&self) -> NodeCounters {
+    pub(crate) fn values(&self) -> NodeCounters {
         let (persist_time, long_persists) = self.persist_time.values();
         let (proposal_time, long_proposals) = self.proposal_time.values();
         let proposals_busy = self.proposals_busy.get();

@@ -25,7 +25,7 @@ pub struct EntryTimes {
 
 /// The times of recent entries. They are recorded for batches, so an entry costs nothing.
 #[derive(Debug, Default)]
-pub(in crate::node) struct EntryJournal {
+pub(crate) struct EntryJournal {
     writes: Mutex<Batches<PersistId>>,
     applications: Mutex<Batches<LogIndex>>,
 }
@@ -45,28 +45,28 @@ struct Batch<K> {
 }
 
 impl EntryJournal {
-    pub(in crate::node) fn on_persist(&self, id: PersistId, entries: &Entries) {
+    pub(crate) fn on_persist(&self, id: PersistId, entries: &Entries) {
         if let Some((first, last)) = bounds(entries) {
             locked(&self.writes).begin(id, first, last, Instant::now());
         }
     }
 
-    pub(in crate::node) fn on_persisted(&self, id: PersistId) {
+    pub(crate) fn on_persisted(&self, id: PersistId) {
         locked(&self.writes).end(id, Instant::now());
     }
 
-    pub(in crate::node) fn on_apply(&self, entries: &Entries) {
+    pub(crate) fn on_apply(&self, entries: &Entries) {
         if let Some((first, last)) = bounds(entries) {
             locked(&self.applications).begin(last, first, last, Instant::now());
         }
     }
 
-    pub(in crate::node) fn on_applied(&self, last: LogIndex) {
+    pub(crate) fn on_applied(&self, last: LogIndex) {
         locked(&self.applications).end(last, Instant::now());
     }
 
     /// The times of the entry that has this index now.
-    pub(in crate::node) fn times(&self, index: LogIndex) -> EntryTimes {
+    pub(crate) fn times(&self, index: LogIndex) -> EntryTimes {
         let (appended, durable) = locked(&self.writes).times(index);
         let (committed, applied) = locked(&self.applications).times(index);
         EntryTimes { appended, durable, committed, applied }

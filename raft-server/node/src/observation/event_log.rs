@@ -16,7 +16,7 @@ const TARGET: &str = "raft_server::node::event_log";
 /// Publishes, logs and counts the events of the core. Events that a peer or a failing state machine can cause
 /// at any rate have a limit on their lines.
 #[derive(Debug)]
-pub(in crate::node) struct EventLog {
+pub(crate) struct EventLog {
     counters: Arc<Counters>,
     publisher: EventPublisher,
     pre_votes: LogLimit,
@@ -26,7 +26,7 @@ pub(in crate::node) struct EventLog {
 }
 
 impl EventLog {
-    pub(in crate::node) fn new(counters: Arc<Counters>, publisher: EventPublisher) -> Self {
+    pub(crate) fn new(counters: Arc<Counters>, publisher: EventPublisher) -> Self {
         Self {
             counters,
             publisher,
@@ -37,7 +37,7 @@ impl EventLog {
         }
     }
 
-    pub(in crate::node) fn record(&mut self, event: Event) {
+    pub(crate) fn record(&mut self, event: Event) {
         self.publisher.publish(&event);
         match event {
             Event::RoleChanged { role, term, cause } => self.record_role(role, term, cause),
@@ -173,7 +173,7 @@ mod tests {
     use tracing::span;
 
     use super::*;
-    use crate::node::observation::event_stream::EventSource;
+    use crate::observation::event_stream::EventSource;
 
     /// Keeps what is logged: the level, the message, and the fields in their order.
     #[derive(Clone, Default)]

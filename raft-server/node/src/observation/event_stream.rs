@@ -52,20 +52,20 @@ impl EventStream {
 
 /// The driver's end. The streams end when it is dropped.
 #[derive(Debug)]
-pub(in crate::node) struct EventPublisher {
+pub(crate) struct EventPublisher {
     sender: broadcast::Sender<Event>,
 }
 
 /// What the handles make streams of. It keeps none of them open.
 #[derive(Debug, Default)]
-pub(in crate::node) struct EventSource {
+pub(crate) struct EventSource {
     /// Set when the driver is created.
     sender: OnceLock<broadcast::WeakSender<Event>>,
 }
 
 impl EventPublisher {
     /// Passes an event to every stream. Without one it costs a comparison.
-    pub(in crate::node) fn publish(&self, event: &Event) {
+    pub(crate) fn publish(&self, event: &Event) {
         if self.sender.receiver_count() > 0 {
             // All readers may be gone by now.
             let _ = self.sender.send(event.clone());
@@ -75,14 +75,14 @@ impl EventPublisher {
 
 impl EventSource {
     /// The end of the driver. Called once.
-    pub(in crate::node) fn publisher(&self) -> EventPublisher {
+    pub(crate) fn publisher(&self) -> EventPublisher {
         let sender = broadcast::Sender::new(CAPACITY);
         self.sender.set(sender.downgrade()).expect("a node has one driver");
         EventPublisher { sender }
     }
 
     /// A stream of the events from now on.
-    pub(in crate::node) fn subscribe(&self) -> EventStream {
+    pub(crate) fn subscribe(&self) -> EventStream {
         // The stream of a node that has stopped ends at once.
         let running = self.sender.get().and_then(broadcast::WeakSender::upgrade);
         let sender = running.unwrap_or_else(|| broadcast::Sender::new(1));

@@ -6,12 +6,11 @@ use std::fmt;
 use raft_core::ports::PeerRefusal;
 use raft_core::{Identity, Incarnation, NodeId, Participation};
 
-use crate::node::peers::peer_refusals::RefusedBy;
+use crate::peers::peer_refusals::RefusedBy;
 
 /// Why a node takes no part in its cluster. Displayed with the command that ends it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[cfg_attr(feature = "server", derive(serde::Serialize))]
-#[cfg_attr(feature = "server", serde(rename_all = "snake_case"))]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Exclusion {
     /// The node is a member that has lost its data: the cluster has admitted another incarnation.
@@ -31,7 +30,7 @@ pub enum Exclusion {
 impl Exclusion {
     /// What the configuration in force and the peers make of a node. A node that knows a leader is refused
     /// only if that leader refuses it: what other followers think may be older than its admission.
-    pub(in crate::node) fn of(
+    pub(crate) fn of(
         identity: Identity,
         participation: Participation,
         leader: Option<NodeId>,

@@ -6,13 +6,12 @@ use std::time::Duration;
 use raft_core::NodeId;
 
 use super::exclusion::Exclusion;
-use crate::node::snapshots::{TransferDirection, TransferProgress};
+use crate::snapshots::{TransferDirection, TransferProgress};
 
 /// What a node waits for at one moment, and why.
 ///
 /// Displayed as the core's lines ([`raft_core::Explanation`]) and one for each finding of the host.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[cfg_attr(feature = "server", derive(serde::Serialize))]
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize)]
 #[non_exhaustive]
 pub struct NodeExplanation {
     /// What the core finds.
@@ -22,9 +21,8 @@ pub struct NodeExplanation {
 }
 
 /// One thing that the host of a node knows and its core does not. Displayed in words.
-#[derive(Clone, PartialEq, Eq, Debug)]
-#[cfg_attr(feature = "server", derive(serde::Serialize))]
-#[cfg_attr(feature = "server", serde(rename_all = "snake_case"))]
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum HostFinding {
     /// The node has stopped: what the core finds is its last state.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::count::Count;
-use crate::node::clock::nanos;
+use crate::clock::nanos;
 
 /// Upper bounds of the buckets of a [`DurationHistogram`]: 50 µs, doubling up to 409.6 ms.
 pub const DURATION_BUCKETS: [Duration; 14] = {
@@ -43,21 +43,21 @@ pub struct DurationHistogram {
 
 /// Records durations into a [`DurationHistogram`].
 #[derive(Debug, Default)]
-pub(in crate::node) struct DurationRecorder {
+pub(crate) struct DurationRecorder {
     buckets: [Count; DURATION_BUCKETS.len()],
     long: [Count; LONG_DURATION_BUCKETS.len() + 1],
     sum_nanos: Count,
 }
 
 impl DurationRecorder {
-    pub(in crate::node) fn record(&self, duration: Duration) {
+    pub(crate) fn record(&self, duration: Duration) {
         let place = |bounds: &[Duration]| bounds.partition_point(|bound| *bound < duration);
         let short = self.buckets.get(place(&DURATION_BUCKETS));
         short.unwrap_or_else(|| &self.long[place(&LONG_DURATION_BUCKETS)]).add(1);
         self.sum_nanos.add(nanos(duration));
     }
 
-    pub(in crate::node) fn values(&self) -> (DurationHistogram, LongDurations) {
+    pub(crate) fn values(&self) -> (DurationHistogram, LongDurations) {
         let long = self.long.each_ref().map(Count::get);
         let beyond = long.iter().sum();
         let buckets =

@@ -1,12 +1,12 @@
 //! What a node shows of itself: status, counters, events and explanations. Nothing here affects the node.
 
 mod count;
-pub(super) mod counters;
-pub(super) mod entry_times;
-pub(super) mod event_log;
-pub(super) mod event_stream;
-pub(super) mod exclusion;
-pub(super) mod explanation;
-pub(super) mod histogram;
+pub(crate) mod counters;
+pub(crate) mod entry_times;
+pub(crate) mod event_log;
+pub(crate) mod event_stream;
+pub(crate) mod exclusion;
+pub(crate) mod explanation;
+pub(crate) mod histogram;
 mod log_limit;
-pub(super) mod status;
+pub(crate) mod status;

@@ -8,9 +8,9 @@ use raft_core::ports::SnapshotMetadata;
 use raft_core::{LogIndex, Membership, NodeId, Participation, RoleKind, Term};
 
 use super::counters::NodeCounters;
-use crate::node::error::StopReason;
-use crate::node::peers::peer_refusals::RefusedBy;
-use crate::node::snapshots::TransferProgress;
+use crate::error::StopReason;
+use crate::peers::peer_refusals::RefusedBy;
+use crate::snapshots::TransferProgress;
 
 /// The leader, as one node knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -74,7 +74,7 @@ pub struct QueueDepths {
 
 impl MembershipInForce {
     /// The configuration in force at `core`.
-    pub(in crate::node) fn of(core: &raft_core::Node) -> Self {
+    pub(crate) fn of(core: &raft_core::Node) -> Self {
         let status = core.status();
         Self {
             version: status.membership_version,
@@ -86,7 +86,7 @@ impl MembershipInForce {
 
 impl Leadership {
     /// The leader, as `core` knows it.
-    pub(in crate::node) const fn of(core: &raft_core::Node) -> Self {
+    pub(crate) const fn of(core: &raft_core::Node) -> Self {
         Self { term: core.term(), role: core.role(), leader: core.leader() }
     }
 }

@@ -1,5 +1,5 @@
 //! Which nodes the transport connects to, and which of them refuse this one.
 
 mod outsiders;
-pub(super) mod peer_refusals;
-pub(super) mod peer_set;
+pub(crate) mod peer_refusals;
+pub(crate) mod peer_set;

@@ -18,7 +18,7 @@ pub struct RefusedBy {
 
 /// The peers that refuse this node and have sent no message since.
 #[derive(Debug, Default)]
-pub(in crate::node) struct PeerRefusals {
+pub(crate) struct PeerRefusals {
     by_peer: watch::Sender<BTreeMap<NodeId, RefusedBy>>,
     /// The number of entries, so that a message of a peer needs no lock while there are none.
     count: AtomicUsize,
@@ -26,7 +26,7 @@ pub(in crate::node) struct PeerRefusals {
 
 impl PeerRefusals {
     /// A peer refuses this node.
-    pub(in crate::node) fn insert(&self, peer: NodeId, refused: RefusedBy) {
+    pub(crate) fn insert(&self, peer: NodeId, refused: RefusedBy) {
         self.by_peer.send_modify(|by_peer| {
             by_peer.insert(peer, refused);
             self.count.store(by_peer.len(), Ordering::Relaxed);
@@ -34,7 +34,7 @@ impl PeerRefusals {
     }
 
     /// A message of a peer has arrived, which does not refuse this node any more.
-    pub(in crate::node) fn remove(&self, peer: NodeId) {
+    pub(crate) fn remove(&self, peer: NodeId) {
         if self.count.load(Ordering::Relaxed) == 0 {
             return;
         }
@@ -45,11 +45,11 @@ impl PeerRefusals {
         });
     }
 
-    pub(in crate::node) fn current(&self) -> BTreeMap<NodeId, RefusedBy> {
+    pub(crate) fn current(&self) -> BTreeMap<NodeId, RefusedBy> {
         self.by_peer.borrow().clone()
     }
 
-    pub(in crate::node) fn subscribe(&self) -> watch::Receiver<BTreeMap<NodeId, RefusedBy>> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<BTreeMap<NodeId, RefusedBy>> {
         self.by_peer.subscribe()
     }
 }

@@ -9,7 +9,7 @@ use raft_core::{Event, LogIndex, Membership, NodeId, Participation, Timestamp};
 use tokio::sync::watch;
 
 use super::outsiders::Outsiders;
-use crate::node::observation::status::MembershipInForce;
+use crate::observation::status::MembershipInForce;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::peer_set";
@@ -26,7 +26,7 @@ const PATIENCE_ELECTION_TIMEOUTS: u32 = 10;
 /// A peer is accepted only under the incarnation that a committed configuration pins, unless it may have
 /// a later configuration. This is an early refusal with a reason for the operator; the core checks every
 /// message itself.
-pub(in crate::node) struct PeerSet {
+pub(crate) struct PeerSet {
     transport: Arc<dyn Transport>,
     /// The addresses that the host knows without a configuration.
     listed: BTreeMap<NodeId, PeerAddress>,
@@ -49,15 +49,15 @@ pub(in crate::node) struct PeerSet {
 }
 
 /// The transport and its peers.
-pub(in crate::node) struct Connections {
-    pub(in crate::node) transport: Arc<dyn Transport>,
-    pub(in crate::node) peers: PeerSet,
+pub(crate) struct Connections {
+    pub(crate) transport: Arc<dyn Transport>,
+    pub(crate) peers: PeerSet,
 }
 
 impl PeerSet {
     /// Sets the peers of a transport for the first time. `is_committed` is whether the published
     /// configuration is known to be committed.
-    pub(in crate::node) fn new(
+    pub(crate) fn new(
         transport: Arc<dyn Transport>,
         own: NodeId,
         listed: Vec<PeerAddress>,
@@ -92,7 +92,7 @@ impl PeerSet {
     }
 
     /// Notices that another configuration is in force.
-    pub(in crate::node) fn on_event(&mut self, event: &Event) {
+    pub(crate) fn on_event(&mut self, event: &Event) {
         if let Event::MembershipInForce { version, membership } = event {
             self.on_membership(*version, membership);
         }
@@ -113,7 +113,7 @@ impl PeerSet {
 
     /// Follows the state of the core: whether the configuration in force is committed, and which leader is in
     /// contact.
-    pub(in crate::node) fn observe(&mut self, core: &raft_core::Node, now: Timestamp) {
+    pub(crate) fn observe(&mut self, core: &raft_core::Node, now: Timestamp) {
         self.settle(core);
         let patience = core.election_timeout_min().saturating_mul(PATIENCE_ELECTION_TIMEOUTS);
         self.observe_leader(core.leader_in_contact(), now, patience);
@@ -173,7 +173,7 @@ impl PeerSet {
     }
 
     /// When [`observe`](Self::observe) has to be called again although nothing happens.
-    pub(in crate::node) fn deadline(&self) -> Option<Timestamp> {
+    pub(crate) fn deadline(&self) -> Option<Timestamp> {
         let removal = self.previous_until.filter(|_| !self.previous.members().is_empty());
         [removal, self.outsiders.deadline()].into_iter().flatten().min()
     }

@@ -10,6 +10,9 @@ use raft_core::ports::{
 
 use super::host::Snapshots;
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::snapshots::acceptance";
+
 /// The beginning of a state that is received.
 pub(super) struct Beginning {
     last: LogId,
@@ -62,7 +65,7 @@ impl Snapshots {
         self.check(last, &beginning).inspect_err(|_| {
             if let Err(error) = self.store().remove(last) {
                 let error: &dyn std::error::Error = &error;
-                tracing::warn!(%last, error, "a refused snapshot cannot be removed");
+                tracing::warn!(target: TARGET, %last, error, "a refused snapshot cannot be removed");
             }
         })
     }
@@ -93,7 +96,7 @@ impl Snapshots {
 }
 
 fn refused(last: LogId, reason: &str) -> SnapshotRefusal {
-    tracing::warn!(%last, reason, "a snapshot is refused, because this node cannot restore it");
+    tracing::warn!(target: TARGET, %last, reason, "a snapshot is refused, because this node cannot restore it");
     SnapshotRefusal::Failed(reason.to_owned())
 }
 
@@ -107,8 +110,8 @@ mod tests {
 
     use super::super::options::SnapshotOptions;
     use super::*;
-    use crate::node::mailbox::Mailbox;
-    use crate::node::mailbox::queue_limits::QueueLimits;
+    use crate::mailbox::Mailbox;
+    use crate::mailbox::queue_limits::QueueLimits;
 
     /// A transfer that continues begins after the bytes that are checked.
     #[test]

@@ -9,12 +9,11 @@ use tokio::sync::oneshot;
 use super::error::SnapshotRequestError;
 
 /// Sends a captured state to its caller.
-pub(in crate::node) type CaptureSender =
-    oneshot::Sender<Result<CapturedState, SnapshotRequestError>>;
+pub(crate) type CaptureSender = oneshot::Sender<Result<CapturedState, SnapshotRequestError>>;
 
 /// Why the state machine is captured.
 #[derive(Debug)]
-pub(in crate::node) enum CapturePurpose {
+pub(crate) enum CapturePurpose {
     /// The core requests a snapshot for a follower.
     ForFollowers,
     /// The log must not depend on entries that are only in memory: a state machine that does not
@@ -25,14 +24,14 @@ pub(in crate::node) enum CapturePurpose {
 }
 
 /// The state machine after its entry `last`.
-pub(in crate::node) struct Captured {
-    pub(in crate::node) last: LogId,
-    pub(in crate::node) source: Box<dyn SnapshotSource>,
-    pub(in crate::node) purpose: CapturePurpose,
+pub(crate) struct Captured {
+    pub(crate) last: LogId,
+    pub(crate) source: Box<dyn SnapshotSource>,
+    pub(crate) purpose: CapturePurpose,
 }
 
 /// A captured state that no caller reads. Dropping it may take long: it may have files.
-pub(in crate::node) struct Unwanted(pub(in crate::node) Box<dyn SnapshotSource>);
+pub(crate) struct Unwanted(pub(crate) Box<dyn SnapshotSource>);
 
 /// A captured state of the state machine, with what a snapshot of it carries.
 pub struct CapturedState {

@@ -14,12 +14,15 @@ use super::error::SnapshotRequestError;
 use super::host::Snapshots;
 use super::report::{CompactionSender, SnapshotReport, SnapshotRequest};
 use super::writer::SnapshotTask;
-use crate::node::mailbox::Mailbox;
-use crate::node::threads::Threads;
+use crate::mailbox::Mailbox;
+use crate::threads::Threads;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::snapshots::dispatch";
 
 /// Executes the core's effects that concern snapshots.
 #[derive(Debug)]
-pub(in crate::node) struct SnapshotDispatch {
+pub(crate) struct SnapshotDispatch {
     /// `None` in a node without a snapshot store.
     snapshots: Option<Arc<Snapshots>>,
     mailbox: Arc<Mailbox>,
@@ -33,10 +36,7 @@ pub(in crate::node) struct SnapshotDispatch {
 }
 
 impl SnapshotDispatch {
-    pub(in crate::node) const fn new(
-        snapshots: Option<Arc<Snapshots>>,
-        mailbox: Arc<Mailbox>,
-    ) -> Self {
+    pub(crate) const fn new(snapshots: Option<Arc<Snapshots>>, mailbox: Arc<Mailbox>) -> Self {
         Self {
             snapshots,
             mailbox,
@@ -47,7 +47,7 @@ impl SnapshotDispatch {
     }
 
     /// Captures the state machine for the followers.
-    pub(in crate::node) fn take(&self, threads: &mut Threads) {
+    pub(crate) fn take(&self, threads: &mut Threads) {
         if self.snapshots.is_some() {
             threads.capture(CapturePurpose::ForFollowers);
         } else {
@@ -57,7 +57,7 @@ impl SnapshotDispatch {
     }
 
     /// Sends the snapshot that this message installs.
-    pub(in crate::node) fn send(&mut self, message: Message, transport: &dyn Transport) {
+    pub(crate) fn send(&mut self, message: Message, transport: &dyn Transport) {
         let Body::InstallSnapshot(install) = message.body() else { return };
         let (to, last) = (message.to, install.last);
         let Some(snapshots) = &self.snapshots else { return };
@@ -71,7 +71,7 @@ impl SnapshotDispatch {
     }
 
     /// Passes on what the log may take for a follower that is replicated by a snapshot.
-    pub(in crate::node) fn limit_log(&self, core: &mut raft_core::Node) {
+    pub(crate) fn limit_log(&self, core: &mut raft_core::Node) {
         if let Some(snapshots) = &self.snapshots {
             core.limit_log_for_snapshots(snapshots.log_bytes_max());
         }
@@ -79,14 +79,14 @@ impl SnapshotDispatch {
 
     /// The log is compacted: snapshots that end before its base can neither be sent nor restored. A
     /// follower that received one would need another one at once, so their transfers end.
-    pub(in crate::node) fn on_compacted(
+    pub(crate) fn on_compacted(
         &self,
         base: LogIndex,
         transport: &dyn Transport,
         threads: &mut Threads,
     ) {
         for (&to, last) in self.sending.iter().filter(|(_, last)| last.index < base) {
-            tracing::warn!(%to, %last, %base, "the log is compacted past a snapshot that is being sent");
+            tracing::warn!(target: TARGET, %to, %last, %base, "the log is compacted past a snapshot that is being sent");
             transport.cancel_snapshot(to);
         }
         if self.snapshots.is_some() {
@@ -96,12 +96,7 @@ impl SnapshotDispatch {
 
     /// The core has handled the message of a received snapshot. If it did not install that, the snapshot is
     /// removed.
-    pub(in crate::node) fn on_handled(
-        &self,
-        last: LogId,
-        core: &raft_core::Node,
-        threads: &mut Threads,
-    ) {
+    pub(crate) fn on_handled(&self, last: LogId, core: &raft_core::Node, threads: &mut Threads) {
         let is_installed = core.term_at(last.index) == Some(last.term);
         if let Some(snapshots) = &self.snapshots
             && snapshots.deliveries.end(last, is_installed)
@@ -111,7 +106,7 @@ impl SnapshotDispatch {
     }
 
     /// A node that does not lead sends no snapshots.
-    pub(in crate::node) fn on_role(&mut self, role: RoleKind, transport: &dyn Transport) {
+    pub(crate) fn on_role(&mut self, role: RoleKind, transport: &dyn Transport) {
         if role != RoleKind::Leader {
             for to in mem::take(&mut self.sending).into_keys() {
                 transport.cancel_snapshot(to);
@@ -120,7 +115,7 @@ impl SnapshotDispatch {
     }
 
     /// Begins what a caller requests.
-    pub(in crate::node) fn request(
+    pub(crate) fn request(
         &mut self,
         request: SnapshotRequest,
         applied: LogIndex,
@@ -139,7 +134,7 @@ impl SnapshotDispatch {
     }
 
     /// The inputs by which the core learns of a report.
-    pub(in crate::node) fn complete(
+    pub(crate) fn complete(
         &mut self,
         report: SnapshotReport,
         core: &raft_core::Node,
@@ -172,7 +167,7 @@ impl SnapshotDispatch {
     }
 
     /// Ends the requests for a compaction that the core has executed.
-    pub(in crate::node) fn finish_cycle(&mut self) {
+    pub(crate) fn finish_cycle(&mut self) {
         for outcome in self.compacted.drain(..) {
             let _ = outcome.send(Ok(()));
         }
@@ -214,7 +209,7 @@ impl SnapshotDispatch {
                 threads.snapshot(SnapshotTask::Write(Captured { purpose, ..captured }, membership));
             }
             (CapturePurpose::ForFollowers | CapturePurpose::Durability, None) => {
-                tracing::info!(%last, missing, "captured state discarded");
+                tracing::info!(target: TARGET, %last, missing, "captured state discarded");
                 threads.snapshot(SnapshotTask::Free(Unwanted(captured.source)));
                 self.report(SnapshotReport::NotTaken(missing.to_owned()));
             }

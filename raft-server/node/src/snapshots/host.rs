@@ -13,12 +13,12 @@ use super::progress::{TransferProgress, Transfers};
 use super::reception::Receptions;
 use super::report::SnapshotReport;
 use super::spare_space::SpareSpace;
-use crate::node::host::Host;
-use crate::node::mailbox::Mailbox;
-use crate::node::observation::counters::Counters;
+use crate::host::Host;
+use crate::mailbox::Mailbox;
+use crate::observation::counters::Counters;
 
 /// The snapshot store of a node, and what its parts share about it.
-pub(in crate::node) struct Snapshots {
+pub(crate) struct Snapshots {
     pub(super) options: SnapshotOptions,
     pub(super) mailbox: Arc<Mailbox>,
     pub(super) counters: Arc<Counters>,
@@ -34,7 +34,7 @@ pub(in crate::node) struct Snapshots {
 }
 
 impl Snapshots {
-    pub(in crate::node) fn new(
+    pub(crate) fn new(
         options: SnapshotOptions,
         mailbox: Arc<Mailbox>,
         counters: Arc<Counters>,
@@ -63,7 +63,7 @@ impl Snapshots {
     }
 
     /// Reads it at intervals from now on.
-    pub(in crate::node) fn watch_space(&self, host: &Host) {
+    pub(crate) fn watch_space(&self, host: &Host) {
         if let Some(space) = &self.spare_space {
             space.watch(host);
         }
@@ -76,12 +76,12 @@ impl Snapshots {
     }
 
     /// The complete snapshots, ascending.
-    pub(in crate::node) fn list(&self) -> Vec<SnapshotMetadata> {
+    pub(crate) fn list(&self) -> Vec<SnapshotMetadata> {
         self.store().list()
     }
 
     /// The transfers in progress.
-    pub(in crate::node) fn transfers(&self) -> Vec<TransferProgress> {
+    pub(crate) fn transfers(&self) -> Vec<TransferProgress> {
         self.transfers.list()
     }
 
@@ -95,7 +95,7 @@ impl Snapshots {
     }
 
     /// The state machine has applied and flushed every entry up to this one.
-    pub(in crate::node) fn on_flushed(&self, applied: LogIndex) {
+    pub(crate) fn on_flushed(&self, applied: LogIndex) {
         self.applied.store(applied.get(), Ordering::Release);
     }
 
@@ -107,7 +107,7 @@ impl Snapshots {
         LogIndex(self.applied.load(Ordering::Acquire))
     }
 
-    pub(in crate::node) fn report(&self, report: SnapshotReport) {
+    pub(crate) fn report(&self, report: SnapshotReport) {
         self.mailbox.post(|arrivals| arrivals.snapshot_reports.push(report));
     }
 }

@@ -14,25 +14,25 @@
 //! [`dispatch`] is the driver's side: it passes on what the core requests.
 
 mod acceptance;
-pub(super) mod capture;
+pub(crate) mod capture;
 mod deliveries;
-pub(super) mod dispatch;
+pub(crate) mod dispatch;
 mod error;
 mod host;
 mod options;
 mod progress;
 mod receive;
 mod reception;
-pub(super) mod recovery;
-pub(super) mod report;
+pub(crate) mod recovery;
+pub(crate) mod report;
 mod restore;
 mod send;
 mod spare_space;
-pub(super) mod unsecured;
-pub(super) mod writer;
+mod undurable;
+pub(crate) mod writer;
 
 pub use capture::CapturedState;
 pub use error::{RestoreError, SnapshotRequestError};
-pub(super) use host::Snapshots;
+pub(crate) use host::Snapshots;
 pub use options::{SnapshotOptions, TooLittleSpace};
 pub use progress::{TransferDirection, TransferProgress};

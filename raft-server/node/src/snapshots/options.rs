@@ -1,11 +1,13 @@
 //! What an embedder chooses about snapshots.
 
-use std::fmt;
-use std::io;
 use std::num::NonZeroU64;
 use std::sync::Arc;
+use std::{fmt, io};
 
 use raft_core::ports::SnapshotStore;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::snapshots::options";
 
 /// Returns the number of free bytes.
 type FreeBytes = Arc<dyn Fn() -> io::Result<u64> + Send + Sync>;
@@ -97,7 +99,7 @@ impl DiskBudget {
         let free_bytes = match (self.free_bytes)() {
             Ok(free_bytes) => free_bytes,
             Err(error) => {
-                tracing::warn!(%error, "the free space of the disk cannot be read");
+                tracing::warn!(target: TARGET, %error, "the free space of the disk cannot be read");
                 return Ok(());
             }
         };

@@ -7,9 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use raft_core::{LogIndex, NodeId};
 
 /// The direction of a transfer.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-#[cfg_attr(feature = "server", derive(serde::Serialize))]
-#[cfg_attr(feature = "server", serde(rename_all = "snake_case"))]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum TransferDirection {
     /// This node sends the snapshot.
     Sending,
@@ -18,8 +17,7 @@ pub enum TransferDirection {
 }
 
 /// A transfer of a snapshot that is in progress. Displayed in percent and bytes.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[cfg_attr(feature = "server", derive(serde::Serialize))]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
 #[non_exhaustive]
 pub struct TransferProgress {
     /// The other node.

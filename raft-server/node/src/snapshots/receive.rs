@@ -14,6 +14,9 @@ use super::progress::{TransferDirection, TransferGuard, TransferProgress};
 use super::reception::ReceptionGuard;
 use super::report::SnapshotReport;
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::snapshots::receive";
+
 /// Writes a snapshot into the store while it is received.
 struct Incoming {
     writer: Box<dyn SnapshotWriter>,
@@ -27,13 +30,13 @@ struct Incoming {
 
 impl Snapshots {
     /// Decides about an offer of a peer.
-    pub(in crate::node) fn offered(
+    pub(crate) fn offered(
         self: &Arc<Self>,
         from: NodeId,
         offer: &SnapshotOffer,
     ) -> SnapshotResponse {
         let response = self.respond(from, offer).unwrap_or_else(SnapshotResponse::Refuse);
-        tracing::info!(%from, last = %offer.last, size_bytes = offer.size_bytes, ?response, "snapshot offered");
+        tracing::info!(target: TARGET, %from, last = %offer.last, size_bytes = offer.size_bytes, ?response, "snapshot offered");
         response
     }
 
@@ -144,7 +147,7 @@ impl IncomingSnapshot for Incoming {
         } = *self;
         let metadata = writer.finish().map_err(|error| refusal(&error))?;
         beginning.finish(&snapshots)?;
-        tracing::info!(last = %metadata.last, size_bytes = metadata.size_bytes, "snapshot received");
+        tracing::info!(target: TARGET, last = %metadata.last, size_bytes = metadata.size_bytes, "snapshot received");
         snapshots.counters.snapshots_received.add(1);
         snapshots.deliver(metadata.last, message)
     }
@@ -178,8 +181,8 @@ mod tests {
 
     use super::super::options::SnapshotOptions;
     use super::*;
-    use crate::node::mailbox::Mailbox;
-    use crate::node::mailbox::queue_limits::QueueLimits;
+    use crate::mailbox::Mailbox;
+    use crate::mailbox::queue_limits::QueueLimits;
 
     const RESERVE_BYTES: u64 = 1 << 20;
     const SIZE_BYTES: u64 = 4 << 20;

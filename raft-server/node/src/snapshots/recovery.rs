@@ -8,17 +8,20 @@ use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, TermRuns};
 
 use super::host::Snapshots;
-use crate::node::error::StartError;
+use crate::error::StartError;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::snapshots::recovery";
 
 /// Where the state machine is when the core is created.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::node) struct Position {
+pub(crate) struct Position {
     /// The last entry that it has applied.
-    pub(in crate::node) applied: LogId,
+    pub(crate) applied: LogId,
     /// The last entry whose effect is durable in the state machine or in a snapshot.
-    pub(in crate::node) durable: LogIndex,
+    pub(crate) durable: LogIndex,
     /// The latest snapshot that it covers.
-    pub(in crate::node) snapshot: Option<LogId>,
+    pub(crate) snapshot: Option<LogId>,
 }
 
 /// Restores the state machine if it is behind the base of the log, and finds its position in it.
@@ -26,7 +29,7 @@ pub(in crate::node) struct Position {
 /// # Errors
 /// When the state machine fails, or the log, the state machine and the snapshots do not fit
 /// together.
-pub(in crate::node) fn recover(
+pub(crate) fn recover(
     applied: LogIndex,
     terms: &TermRuns,
     snapshots: Option<&Snapshots>,
@@ -72,10 +75,10 @@ impl Snapshots {
             if terms.contains(last) {
                 continue;
             }
-            tracing::info!(%last, base = %terms.base(), "removing a snapshot that the log does not continue");
+            tracing::info!(target: TARGET, %last, base = %terms.base(), "removing a snapshot that the log does not continue");
             if let Err(error) = self.store().remove(last) {
                 let error: &dyn std::error::Error = &error;
-                tracing::warn!(%last, error, "a snapshot cannot be removed");
+                tracing::warn!(target: TARGET, %last, error, "a snapshot cannot be removed");
             }
         }
     }

@@ -8,7 +8,7 @@ use super::error::SnapshotRequestError;
 
 /// What the driver must know about snapshots.
 #[derive(Debug)]
-pub(in crate::node) enum SnapshotReport {
+pub(crate) enum SnapshotReport {
     /// The state machine was captured.
     Captured(Captured),
     /// A capture that was to make the applied entries durable was not needed: those up to this one are
@@ -26,7 +26,7 @@ pub(in crate::node) enum SnapshotReport {
 
 impl SnapshotReport {
     /// The last entry of the snapshot whose message this is.
-    pub(in crate::node) fn received(&self) -> Option<LogId> {
+    pub(crate) fn received(&self) -> Option<LogId> {
         let Self::Received(message) = self else { return None };
         let Body::InstallSnapshot(install) = message.body() else { return None };
         Some(install.last)
@@ -34,11 +34,11 @@ impl SnapshotReport {
 }
 
 /// The outcome of a compaction that a caller requested.
-pub(in crate::node) type CompactionSender = oneshot::Sender<Result<(), SnapshotRequestError>>;
+pub(crate) type CompactionSender = oneshot::Sender<Result<(), SnapshotRequestError>>;
 
 /// A request of a caller.
 #[derive(Debug)]
-pub(in crate::node) enum SnapshotRequest {
+pub(crate) enum SnapshotRequest {
     /// Capture the state machine.
     Capture(CaptureSender),
     /// Make the applied entries durable outside of the log, and compact it.

@@ -12,6 +12,9 @@ use super::host::Snapshots;
 use super::progress::{TransferDirection, TransferGuard, TransferProgress};
 use super::report::SnapshotReport;
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::snapshots::send";
+
 /// The data of a transfer. The snapshot is opened by the first read, on a thread that may block.
 struct Outgoing {
     snapshots: Arc<Snapshots>,
@@ -95,7 +98,7 @@ impl OutgoingSnapshot for Outgoing {
             self.snapshots.counters.snapshots_sent.add(1);
             SendOutcome::Delivered
         } else {
-            tracing::warn!(%to, %last, %outcome, "snapshot not delivered");
+            tracing::warn!(target: TARGET, %to, %last, %outcome, "snapshot not delivered");
             SendOutcome::Failed
         };
         self.snapshots.report_sent(to, last, sent);

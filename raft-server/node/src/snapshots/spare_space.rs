@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::options::DiskBudget;
-use crate::node::host::Host;
+use crate::host::Host;
 
 /// How often the free space is read. What is written in this time fits into the reserve.
 const INTERVAL: Duration = Duration::from_millis(500);

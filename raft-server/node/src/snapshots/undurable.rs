@@ -11,7 +11,7 @@ const BYTES_MIN: u64 = 1 << 20;
 /// compacted up to durable entries only. A state machine that makes its state durable in the background
 /// does so before.
 #[derive(Debug)]
-pub(in crate::node) struct Unsecured {
+pub(crate) struct Unsecured {
     /// The index that was reported last.
     durable: LogIndex,
     entries: u64,
@@ -21,7 +21,7 @@ pub(in crate::node) struct Unsecured {
 }
 
 impl Unsecured {
-    pub(in crate::node) fn new(durable: LogIndex, policy: &CompactionPolicy) -> Self {
+    pub(crate) fn new(durable: LogIndex, policy: &CompactionPolicy) -> Self {
         Self {
             durable,
             entries: 0,
@@ -32,13 +32,13 @@ impl Unsecured {
     }
 
     /// An entry of this weight is applied.
-    pub(in crate::node) const fn add(&mut self, bytes: u64) {
+    pub(crate) const fn add(&mut self, bytes: u64) {
         self.entries += 1;
         self.bytes += bytes;
     }
 
     /// The state machine reports this index as durable. Returns whether it rose.
-    pub(in crate::node) fn on_durable(&mut self, durable: LogIndex) -> bool {
+    pub(crate) fn on_durable(&mut self, durable: LogIndex) -> bool {
         let rose = durable > self.durable;
         if rose {
             self.durable = durable;
@@ -48,7 +48,7 @@ impl Unsecured {
     }
 
     /// Whether a snapshot is due. Then the count begins again.
-    pub(in crate::node) const fn take_due(&mut self) -> bool {
+    pub(crate) const fn take_due(&mut self) -> bool {
         let due = self.entries > self.entries_max || self.bytes > self.bytes_max;
         if due {
             self.restart();
@@ -57,7 +57,7 @@ impl Unsecured {
     }
 
     /// Whether the state machine has reported this entry as durable.
-    pub(in crate::node) fn is_durable(&self, index: LogIndex) -> bool {
+    pub(crate) fn is_durable(&self, index: LogIndex) -> bool {
         index <= self.durable
     }
 

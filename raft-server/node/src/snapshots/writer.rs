@@ -9,7 +9,10 @@ use super::capture::{Captured, Unwanted};
 use super::host::Snapshots;
 use super::options::TooLittleSpace;
 use super::report::SnapshotReport;
-use crate::node::threads::work_queue::WorkQueue;
+use crate::threads::work_queue::WorkQueue;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::snapshots::writer";
 
 /// Bytes that are read from a captured state at a time.
 const READ_BYTES: usize = 256 << 10;
@@ -18,7 +21,7 @@ const CHECKED_BYTES: u64 = 64 << 20;
 
 /// Work for the thread.
 #[derive(Debug)]
-pub(in crate::node) enum SnapshotTask {
+pub(crate) enum SnapshotTask {
     /// Make a snapshot of this captured state, with the configuration in force at its last entry.
     Write(Captured, (LogIndex, Membership)),
     /// Remove the snapshots with an earlier last entry: the log is compacted past them.
@@ -43,7 +46,7 @@ enum WriteError {
 }
 
 /// Runs until the queue is closed. A snapshot that is being written then is abandoned.
-pub(in crate::node) async fn run(snapshots: &Snapshots, queue: &WorkQueue<SnapshotTask>) {
+pub(crate) async fn run(snapshots: &Snapshots, queue: &WorkQueue<SnapshotTask>) {
     let mut batch = Vec::new();
     while queue.take(&mut batch).await {
         for task in batch.drain(..) {
@@ -70,7 +73,7 @@ impl Snapshots {
         let last = captured.last;
         match self.copy(captured, membership, stops) {
             Ok(size_bytes) => {
-                tracing::info!(%last, size_bytes, "snapshot taken");
+                tracing::info!(target: TARGET, %last, size_bytes, "snapshot taken");
                 self.counters.snapshots_taken.add(1);
                 // The newest one serves followers, and a restart.
                 self.remove_before(last.index);
@@ -110,17 +113,17 @@ impl Snapshots {
     }
 
     /// Logs and counts a capture that failed.
-    pub(in crate::node) fn on_capture_failed(&self, last: LogId, reason: &dyn fmt::Display) {
+    pub(crate) fn on_capture_failed(&self, last: LogId, reason: &dyn fmt::Display) {
         self.counters.snapshots_failed.add(1);
-        tracing::warn!(%last, %reason, "no snapshot taken");
+        tracing::warn!(target: TARGET, %last, %reason, "no snapshot taken");
     }
 
     /// Removes a snapshot that was received and not installed.
     fn discard(&self, last: LogId) {
-        tracing::info!(%last, "removing a snapshot that was not installed");
+        tracing::info!(target: TARGET, %last, "removing a snapshot that was not installed");
         if let Err(error) = self.store().remove(last) {
             let error: &dyn std::error::Error = &error;
-            tracing::warn!(%last, error, "a snapshot cannot be removed");
+            tracing::warn!(target: TARGET, %last, error, "a snapshot cannot be removed");
         }
         self.deliveries.on_removed(last);
     }
@@ -129,7 +132,7 @@ impl Snapshots {
     pub(super) fn remove_before(&self, index: LogIndex) {
         if let Err(error) = self.store().remove_before(index) {
             let error: &dyn std::error::Error = &error;
-            tracing::warn!(%index, error, "old snapshots cannot be removed");
+            tracing::warn!(target: TARGET, %index, error, "old snapshots cannot be removed");
         }
     }
 }

@@ -11,19 +11,18 @@ use raft_core::{
     RequestId,
 };
 
-use super::executor::Executor;
-use super::executor::panic_message;
-use crate::node::clock::nanos;
-use crate::node::consistency::AppliedCommand;
-use crate::node::error::StopReason;
-use crate::node::mailbox::Mailbox;
-use crate::node::mailbox::arrivals::ApplierReport;
-use crate::node::observation::counters::Counters;
-use crate::node::snapshots::capture::{CapturePurpose, Captured};
-use crate::node::snapshots::recovery::Position;
-use crate::node::snapshots::report::SnapshotReport;
-use crate::node::snapshots::unsecured::Unsecured;
-use crate::node::snapshots::{RestoreError, SnapshotRequestError, Snapshots};
+use super::executor::{Executor, panic_message};
+use crate::clock::nanos;
+use crate::consistency::AppliedCommand;
+use crate::error::StopReason;
+use crate::mailbox::Mailbox;
+use crate::mailbox::arrivals::ApplierReport;
+use crate::observation::counters::Counters;
+use crate::snapshots::capture::{CapturePurpose, Captured};
+use crate::snapshots::recovery::Position;
+use crate::snapshots::report::SnapshotReport;
+use crate::snapshots::undurable::Unsecured;
+use crate::snapshots::{RestoreError, SnapshotRequestError, Snapshots};
 
 /// Staged effects and outputs that cause a flush when they exceed this, in bytes. A state machine
 /// bounds what it stages for one command itself.
@@ -31,7 +30,7 @@ const UNFLUSHED_BYTES_MAX: u64 = 16 << 20;
 
 /// Work for the applier.
 #[derive(Debug)]
-pub(in crate::node) enum ApplierTask {
+pub(crate) enum ApplierTask {
     /// Apply these entries.
     Apply(CommittedEntries),
     /// Apply entries again: the core has taken the failure at this entry, and emitted the entries
@@ -46,7 +45,7 @@ pub(in crate::node) enum ApplierTask {
 }
 
 /// Owns the state machine on its thread.
-pub(in crate::node) struct Applier {
+pub(crate) struct Applier {
     state_machine: Box<dyn StateMachine>,
     mailbox: Arc<Mailbox>,
     counters: Arc<Counters>,
@@ -94,7 +93,7 @@ impl Executor<ApplierTask> for Applier {
 }
 
 impl Applier {
-    pub(in crate::node) fn new(
+    pub(crate) fn new(
         state_machine: Box<dyn StateMachine>,
         position: &Position,
         snapshots: Option<Arc<Snapshots>>,

@@ -6,12 +6,12 @@ use raft_core::ports::LogReader;
 use raft_core::{EntriesFetched, FetchEntries};
 
 use super::work_queue::WorkQueue;
-use crate::node::error::StopReason;
-use crate::node::mailbox::Mailbox;
+use crate::error::StopReason;
+use crate::mailbox::Mailbox;
 
 /// Serves [`FetchEntries`] until the queue is closed. The core fetches only durable entries. If one
 /// cannot be read, the disk has failed or the data is damaged, and the node stops.
-pub(in crate::node) async fn run(
+pub(crate) async fn run(
     mut reader: Box<dyn LogReader>,
     mailbox: &Mailbox,
     queue: &WorkQueue<FetchEntries>,

@@ -7,14 +7,14 @@ use raft_core::ports::{LogStore, StoreError};
 use raft_core::{Entry, LogId, Persist};
 
 use super::executor::Executor;
-use crate::node::error::StopReason;
-use crate::node::mailbox::Mailbox;
-use crate::node::observation::counters::{Counters, LogWrite};
+use crate::error::StopReason;
+use crate::mailbox::Mailbox;
+use crate::observation::counters::{Counters, LogWrite};
 
 /// Work for the persister.
 #[allow(clippy::large_enum_variant, reason = "nearly every task is a persist")]
 #[derive(Debug)]
-pub(in crate::node) enum LogTask {
+pub(crate) enum LogTask {
     /// Make this change durable.
     Persist(Persist),
     /// Remove the entries up to this one.
@@ -22,12 +22,12 @@ pub(in crate::node) enum LogTask {
 }
 
 /// Owns the log store on its thread.
-pub(in crate::node) struct Persister {
-    pub(in crate::node) store: Box<dyn LogStore>,
-    pub(in crate::node) mailbox: Arc<Mailbox>,
-    pub(in crate::node) counters: Arc<Counters>,
+pub(crate) struct Persister {
+    pub(crate) store: Box<dyn LogStore>,
+    pub(crate) mailbox: Arc<Mailbox>,
+    pub(crate) counters: Arc<Counters>,
     /// Empty between batches.
-    pub(in crate::node) persists: Vec<Persist>,
+    pub(crate) persists: Vec<Persist>,
 }
 
 impl Executor<LogTask> for Persister {

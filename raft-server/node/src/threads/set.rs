@@ -6,14 +6,14 @@ use raft_core::{CommittedEntries, FetchEntries, LogId, LogIndex, Persist, Reques
 use super::applier::ApplierTask;
 use super::persister::LogTask;
 use super::worker::Worker;
-use crate::node::host::NodeThread;
-use crate::node::snapshots::capture::CapturePurpose;
-use crate::node::snapshots::writer::SnapshotTask;
+use crate::host::NodeThread;
+use crate::snapshots::capture::CapturePurpose;
+use crate::snapshots::writer::SnapshotTask;
 
 /// The threads of a node. Work is collected over a cycle and passed on by [`Threads::submit`], with
 /// at most one wake-up for each thread.
 #[derive(Debug)]
-pub(in crate::node) struct Threads {
+pub(crate) struct Threads {
     persister: Worker<LogTask>,
     log_reader: Worker<FetchEntries>,
     applier: Worker<ApplierTask>,
@@ -26,7 +26,7 @@ pub(in crate::node) struct Threads {
 }
 
 impl Threads {
-    pub(in crate::node) const fn new(
+    pub(crate) const fn new(
         persister: Worker<LogTask>,
         log_reader: Worker<FetchEntries>,
         applier: Worker<ApplierTask>,
@@ -44,51 +44,51 @@ impl Threads {
         }
     }
 
-    pub(in crate::node) fn persist(&mut self, persist: Persist) {
+    pub(crate) fn persist(&mut self, persist: Persist) {
         self.log_tasks.push(LogTask::Persist(persist));
     }
 
     /// Removes the entries of the log up to this one.
-    pub(in crate::node) fn compact(&mut self, up_to: LogId) {
+    pub(crate) fn compact(&mut self, up_to: LogId) {
         self.log_tasks.push(LogTask::Compact(up_to));
     }
 
-    pub(in crate::node) fn fetch(&mut self, fetch: FetchEntries) {
+    pub(crate) fn fetch(&mut self, fetch: FetchEntries) {
         self.fetches.push(fetch);
     }
 
-    pub(in crate::node) fn apply(&mut self, entries: CommittedEntries) {
+    pub(crate) fn apply(&mut self, entries: CommittedEntries) {
         self.tasks.push(ApplierTask::Apply(entries));
     }
 
     /// Ends the state in which the applier discards entries after the failure at this one.
-    pub(in crate::node) fn resume_apply(&mut self, failed: LogIndex) {
+    pub(crate) fn resume_apply(&mut self, failed: LogIndex) {
         self.tasks.push(ApplierTask::Resume(failed));
     }
 
     /// Restores the state machine to a snapshot.
-    pub(in crate::node) fn restore(&mut self, last: LogId) {
+    pub(crate) fn restore(&mut self, last: LogId) {
         self.tasks.push(ApplierTask::Restore(last));
     }
 
     /// Captures the state machine.
-    pub(in crate::node) fn capture(&mut self, purpose: CapturePurpose) {
+    pub(crate) fn capture(&mut self, purpose: CapturePurpose) {
         self.tasks.push(ApplierTask::Capture(purpose));
     }
 
     /// Work on the snapshot store.
-    pub(in crate::node) fn snapshot(&mut self, task: SnapshotTask) {
+    pub(crate) fn snapshot(&mut self, task: SnapshotTask) {
         self.snapshot_tasks.push(task);
     }
 
-    pub(in crate::node) fn query(&mut self, id: RequestId, query: Bytes) {
+    pub(crate) fn query(&mut self, id: RequestId, query: Bytes) {
         self.tasks.push(ApplierTask::Query(id, query));
     }
 
     /// Passes the collected work to the threads. The driver never calls a port itself, however quick that
     /// was so far: a call that does not return would hold up heartbeats, and the step-down of a leader
     /// whose disk makes no progress.
-    pub(in crate::node) fn submit(&mut self) {
+    pub(crate) fn submit(&mut self) {
         self.persister.push_all(&mut self.log_tasks);
         self.log_reader.push_all(&mut self.fetches);
         self.applier.push_all(&mut self.tasks);
@@ -101,7 +101,7 @@ impl Threads {
 
     /// Waits until the threads have finished all work, and have ended. Returns one that is left behind in
     /// a call that does not return, if any is.
-    pub(in crate::node) async fn finish(&mut self) -> Option<NodeThread> {
+    pub(crate) async fn finish(&mut self) -> Option<NodeThread> {
         // All of them finish at the same time.
         self.log_reader.close();
         self.applier.close();

@@ -7,13 +7,13 @@ use std::task::{Context, Poll, Waker};
 use std::{fmt, mem};
 
 use super::executor::{Executor, panic_message};
-use crate::node::error::StopReason;
-use crate::node::host::{Host, NodeThread};
-use crate::node::mailbox::Mailbox;
+use crate::error::StopReason;
+use crate::host::{Host, NodeThread};
+use crate::mailbox::Mailbox;
 
 /// A queue whose consumer takes the whole content as one batch. It has no bound of its own: the
-/// limits of the core and of [`QueueLimits`](crate::node::mailbox::queue_limits::QueueLimits) bound its content.
-pub(in crate::node) struct WorkQueue<T> {
+/// limits of the core and of [`QueueLimits`](crate::mailbox::queue_limits::QueueLimits) bound its content.
+pub(crate) struct WorkQueue<T> {
     thread: NodeThread,
     host: Host,
     state: Mutex<State<T>>,
@@ -34,14 +34,14 @@ struct State<T> {
 }
 
 impl<T> WorkQueue<T> {
-    pub(in crate::node) fn new(thread: NodeThread, host: Host) -> Self {
+    pub(crate) fn new(thread: NodeThread, host: Host) -> Self {
         let state = State { items: Vec::new(), consumer: None, closed: false };
         Self { thread, host, state: Mutex::new(state) }
     }
 
     /// Executes what is queued, until the queue is closed or the work fails: then the queue is closed, and
     /// the node stops. The executor is dropped on the calling thread.
-    pub(in crate::node) async fn run(&self, mut executor: impl Executor<T>, mailbox: &Mailbox) {
+    pub(crate) async fn run(&self, mut executor: impl Executor<T>, mailbox: &Mailbox) {
         let mut batch = Vec::new();
         while self.take(&mut batch).await {
             let executed = panic::catch_unwind(AssertUnwindSafe(|| executor.execute(&mut batch)));
@@ -59,7 +59,7 @@ impl<T> WorkQueue<T> {
     }
 
     /// Moves all items into the queue. After [`WorkQueue::close`] they are dropped.
-    pub(in crate::node) fn push_all(&self, items: &mut Vec<T>) {
+    pub(crate) fn push_all(&self, items: &mut Vec<T>) {
         if items.is_empty() {
             return;
         }
@@ -78,7 +78,7 @@ impl<T> WorkQueue<T> {
 
     /// Waits for items and exchanges them for the empty `batch`. False once the queue is closed
     /// and empty.
-    pub(in crate::node) async fn take(&self, batch: &mut Vec<T>) -> bool {
+    pub(crate) async fn take(&self, batch: &mut Vec<T>) -> bool {
         let has_items = poll_fn(|context| self.poll_take(context, batch)).await;
         if has_items
             && let Some(time) = self.host.work_time(self.thread)
@@ -103,14 +103,14 @@ impl<T> WorkQueue<T> {
     }
 
     /// Accepts no more items; the consumer still takes those that are queued.
-    pub(in crate::node) fn close(&self) {
+    pub(crate) fn close(&self) {
         let mut state = self.state();
         state.closed = true;
         wake(state);
     }
 
     /// Whether the queue accepts no more items.
-    pub(in crate::node) fn is_closed(&self) -> bool {
+    pub(crate) fn is_closed(&self) -> bool {
         self.state().closed
     }
 
@@ -136,7 +136,7 @@ mod tests {
     use std::thread;
 
     use super::*;
-    use crate::node::threads::worker::block_on;
+    use crate::threads::worker::block_on;
 
     #[test]
     fn a_closed_queue_delivers_its_items_and_accepts_no_more() {

@@ -15,9 +15,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::executor::panic_message;
 use super::work_queue::WorkQueue;
-use crate::node::error::StopReason;
-use crate::node::host::{Host, NodeThread};
-use crate::node::mailbox::Mailbox;
+use crate::error::StopReason;
+use crate::host::{Host, NodeThread};
+use crate::mailbox::Mailbox;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::worker";
@@ -27,13 +27,13 @@ const DISTANT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// How long the end of a node waits for all its threads together. The time begins with the first wait.
 #[derive(Debug)]
-pub(in crate::node) struct EndTime {
+pub(crate) struct EndTime {
     time_max: Duration,
     deadline: OnceLock<Instant>,
 }
 
 impl EndTime {
-    pub(in crate::node) const fn new(time_max: Duration) -> Self {
+    pub(crate) const fn new(time_max: Duration) -> Self {
         Self { time_max, deadline: OnceLock::new() }
     }
 
@@ -47,7 +47,7 @@ impl EndTime {
 /// that does not return keeps neither the runtime nor the process from ending: when the [`EndTime`] is
 /// over, the thread is left behind.
 #[derive(Debug)]
-pub(in crate::node) struct Worker<T> {
+pub(crate) struct Worker<T> {
     kind: NodeThread,
     queue: Arc<WorkQueue<T>>,
     end_time: Arc<EndTime>,
@@ -66,7 +66,7 @@ struct Running {
 impl<T: Send + 'static> Worker<T> {
     /// Starts a thread that runs `work` until its queue is closed. A panic of `work` stops the node.
     /// `prefix` is the beginning of the thread's name.
-    pub(in crate::node) fn start<F: Future<Output = ()> + Send>(
+    pub(crate) fn start<F: Future<Output = ()> + Send>(
         prefix: &str,
         kind: NodeThread,
         host: &Host,
@@ -111,18 +111,18 @@ impl<T: Send + 'static> Worker<T> {
 
 impl<T> Worker<T> {
     /// Moves all items into the queue of the thread.
-    pub(in crate::node) fn push_all(&self, items: &mut Vec<T>) {
+    pub(crate) fn push_all(&self, items: &mut Vec<T>) {
         self.queue.push_all(items);
     }
 
     /// Accepts no more work: the thread ends once it has finished what was submitted.
-    pub(in crate::node) fn close(&self) {
+    pub(crate) fn close(&self) {
         self.queue.close();
     }
 
     /// Waits until the thread has finished the work that was submitted, and has ended. Returns false if
     /// it is left behind in a call that does not return.
-    pub(in crate::node) async fn finish(&mut self) -> bool {
+    pub(crate) async fn finish(&mut self) -> bool {
         self.close();
         let Some(running) = &mut self.running else { return true };
         // The thread sends nothing.
@@ -158,7 +158,7 @@ impl<T> Drop for Worker<T> {
 }
 
 /// Runs a future on this thread, which sleeps while the future waits.
-pub(in crate::node) fn block_on<T>(future: impl Future<Output = T>) -> T {
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut context = Context::from_waker(&waker);
     let mut future = pin!(future);

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::machine::TypedMachine;
 use crate::encoding::{EncodingError, decode, encode};
-use crate::node::{Consistency, NodeHandle, ProposeError, ReadError, WaitError};
+use crate::{Consistency, NodeHandle, ProposeError, ReadError, WaitError};
 
 /// How long a request may take by default.
 const TIME_MAX: Duration = Duration::from_secs(10);

@@ -8,17 +8,13 @@ use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserializer, Serializer};
 
 /// Serializes the bytes as a byte string.
-pub(in crate::kv) fn serialize<S: Serializer>(
-    bytes: &Bytes,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
+#[doc(hidden)]
+pub fn serialize<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
 }
 
 /// Deserializes a byte string.
-pub(in crate::kv) fn deserialize<'de, D: Deserializer<'de>>(
-    deserializer: D,
-) -> Result<Bytes, D::Error> {
+pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
     deserializer.deserialize_bytes(BlobVisitor)
 }
 
@@ -29,7 +25,8 @@ thread_local! {
 
 /// Calls `decode`, which decodes `source`. The byte strings of the result are slices of `source`, not
 /// copies: they keep all of it in memory.
-pub(in crate::kv) fn share<T>(source: &Bytes, decode: impl FnOnce() -> T) -> T {
+#[doc(hidden)]
+pub fn share<T>(source: &Bytes, decode: impl FnOnce() -> T) -> T {
     let outer = SOURCE.replace(source.clone());
     let decoded = decode();
     SOURCE.set(outer);

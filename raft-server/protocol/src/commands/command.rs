@@ -3,14 +3,13 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::blob;
 use super::encoding::{self, FormatError};
 use super::key::KeyRange;
-use super::list;
 use super::query::RangeRequest;
 use super::rules::Rules;
 use super::session_limits::SessionLimitChange;
 use super::types::{Revision, SessionId};
+use super::{blob, list};
 use crate::space::SpaceUse;
 
 /// One command of the log.
@@ -145,7 +144,8 @@ pub enum TxnOp {
 
 impl Op {
     /// Whether it may change the store. Without a change it may be applied twice.
-    pub(crate) fn writes(&self) -> bool {
+    #[doc(hidden)]
+    pub fn writes(&self) -> bool {
         let Self::Txn(txn) = self else { return true };
         let writes = |op: &TxnOp| match op {
             TxnOp::Put(_) | TxnOp::DeleteRange(_) => true,
@@ -155,7 +155,8 @@ impl Op {
     }
 
     /// Whether it reads a past revision.
-    pub(in crate::kv) fn reads_the_past(&self) -> bool {
+    #[doc(hidden)]
+    pub fn reads_the_past(&self) -> bool {
         let Self::Txn(txn) = self else { return false };
         let is_past = |op: &TxnOp| match op {
             TxnOp::Range(request) => request.revision.is_some(),
@@ -188,9 +189,8 @@ impl Command {
     }
 
     /// As [`Command::decode`]. Keys and values are slices of `bytes` and keep all of it in memory.
-    pub(in crate::kv) fn decode_shared(
-        bytes: &Bytes,
-    ) -> Result<(&'static Rules, Self), FormatError> {
+    #[doc(hidden)]
+    pub fn decode_shared(bytes: &Bytes) -> Result<(&'static Rules, Self), FormatError> {
         encoding::decode_shared(bytes)
     }
 

@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer};
 use super::rules::Rules;
 
 /// Deserializes a list of at most [`Rules::list_length_max`] elements.
-pub(in crate::kv) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
+pub(crate) fn deserialize<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Vec<T>, D::Error> {
     deserializer.deserialize_seq(ListVisitor(PhantomData))

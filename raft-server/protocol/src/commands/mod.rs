@@ -1,13 +1,15 @@
 //! What clients and the store exchange: commands, queries, their results, and the binary form of each.
 //!
-//! Nothing here needs a database. The public path of these types is [`state_machine`](super::state_machine).
+//! Nothing here needs a database. The public path of these types is [`state_machine`](raft_server_store).
 
-pub(super) mod blob;
+#[doc(hidden)]
+pub mod blob;
 mod command;
 mod encoding;
 mod key;
 mod limits;
-pub(super) mod list;
+#[doc(hidden)]
+pub mod list;
 mod output;
 mod query;
 mod refusal;

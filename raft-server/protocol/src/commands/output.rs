@@ -89,7 +89,8 @@ impl Output {
 
     /// The binary form by the rules of a command: sessions keep it, so it is part of the replicated
     /// state.
-    pub(in crate::kv) fn encode_by(&self, rules: &Rules) -> Bytes {
+    #[doc(hidden)]
+    pub fn encode_by(&self, rules: &Rules) -> Bytes {
         encoding::encode(self, rules)
     }
 

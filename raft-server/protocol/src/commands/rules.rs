@@ -62,7 +62,7 @@ impl Rules {
 
     /// Of the operations of etcd's API. Their binary form is another one, so they are not in
     /// [`Self::SUPPORTED`]. The bounds of one range do not apply.
-    pub(in crate::kv) const V3: Self = Self {
+    pub const V3: Self = Self {
         version: 3,
         output_bytes_max: 256 << 20,
         visited_keys_max: 1_000_000,
@@ -77,13 +77,14 @@ impl Rules {
     const SUPPORTED: [&'static Self; 1] = [&Self::V2];
 
     /// The rules of a version; `None` if this release does not support it.
-    pub(in crate::kv) fn of_version(version: u8) -> Option<&'static Self> {
+    pub(crate) fn of_version(version: u8) -> Option<&'static Self> {
         Self::SUPPORTED.into_iter().find(|rules| rules.version == version)
     }
 
     /// The rules by which the output of these bytes is encoded, although they are no command: those that
     /// they name, or else the first ones. So the output is the same on nodes of every release.
-    pub(in crate::kv) fn of_malformed(bytes: &[u8]) -> &'static Self {
+    #[doc(hidden)]
+    pub fn of_malformed(bytes: &[u8]) -> &'static Self {
         bytes.first().and_then(|version| Self::of_version(*version)).unwrap_or(&Self::V2)
     }
 

@@ -62,7 +62,8 @@ impl SessionLimit {
 
 impl SessionLimits {
     /// Makes the changes. A limit of 0 would permit no session: it counts as none.
-    pub(in crate::kv) fn change(&mut self, changes: &[SessionLimitChange]) {
+    #[doc(hidden)]
+    pub fn change(&mut self, changes: &[SessionLimitChange]) {
         for SessionLimitChange { limit, value } in changes {
             let limit = match limit {
                 SessionLimit::Sessions => &mut self.sessions_max,
@@ -73,13 +74,15 @@ impl SessionLimits {
     }
 
     /// How many sessions are kept.
-    pub(in crate::kv) fn sessions_max(&self, rules: &Rules) -> usize {
+    #[doc(hidden)]
+    pub fn sessions_max(&self, rules: &Rules) -> usize {
         let changed = self.sessions_max.map(|max| usize::try_from(max).unwrap_or(usize::MAX));
         changed.unwrap_or(rules.sessions_max)
     }
 
     /// The index from which on a session must have been used to be kept at entry `at`.
-    pub(in crate::kv) fn used_from(&self, at: LogIndex) -> LogIndex {
+    #[doc(hidden)]
+    pub fn used_from(&self, at: LogIndex) -> LogIndex {
         self.idle_entries_max.map_or(LogIndex::ZERO, |max| LogIndex(at.get().saturating_sub(max)))
     }
 }

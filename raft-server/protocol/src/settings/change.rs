@@ -83,7 +83,8 @@ pub fn nearest(mistyped: &str, valid: &[&'static str]) -> Option<&'static str> {
 }
 
 /// Makes the changes, all or none. `in_force` are the settings in force at the node that makes them.
-pub(in crate::kv) fn change(
+#[doc(hidden)]
+pub fn change(
     changes: &[SettingChange],
     in_force: &Settings,
     cluster: &mut ClusterSettings,
@@ -217,7 +218,7 @@ fn change_lease(
 mod tests {
     use super::super::table::settings;
     use super::*;
-    use crate::kv::data::SessionLimit;
+    use crate::commands::SessionLimit;
 
     fn set(name: &str, value: SettingValue) -> SettingChange {
         SettingChange { name: name.to_owned(), value: Some(value) }

@@ -4,7 +4,7 @@
 //! protocol use names and values, so that a setting that a release adds changes no message.
 //!
 //! The limits of sessions are settings for operators, too. They are part of the replicated state of
-//! the key-value store ([`SessionLimits`](super::state_machine::SessionLimits)): they decide the
+//! the key-value store ([`SessionLimits`](crate::commands::SessionLimits)): they decide the
 //! outcomes of commands, and a state machine learns of commands only.
 
 mod change;
@@ -12,8 +12,7 @@ mod rule;
 mod table;
 mod value;
 
-pub(in crate::kv) use change::change;
-pub use change::{SettingChange, SettingError, nearest};
+pub use change::{SettingChange, SettingError, change, nearest};
 pub use rule::BrokenRule;
 pub use table::{
     ReplicatedSetting, names, names_and_kinds, session_limit, settings, store_settings,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_core::{ClusterSettings, CommitNotification, LeasePolicy, Settings};
 
 use super::value::SettingValue::{self, Boolean, Bytes, Duration as Time, Number};
-use crate::kv::data::{Rules, SessionLimit, SessionLimits};
+use crate::commands::{Rules, SessionLimit, SessionLimits};
 
 /// A setting that the cluster can replicate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -13,9 +13,9 @@
 //! The free space is sampled at intervals, never per request: the data written between two samples
 //! must fit into the reserve.
 
+mod delete_allowance;
 mod level;
 mod monitor;
-mod relief;
 
 pub use level::{NoSpace, SpaceLevel, SpaceReport, SpaceUse};
 pub use monitor::{RESERVE_BYTES_DEFAULT, SpaceMonitor, free_bytes};

@@ -1,17 +1,20 @@
 //! Samples of the free space, and the admission of commands.
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
+use std::{fmt, io};
 
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
+use super::delete_allowance;
+use super::delete_allowance::ReliefBudget;
 use super::level::{NoSpace, SpaceLevel, SpaceReport, SpaceUse};
-use super::relief::{self, ReliefBudget};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::space::monitor";
 
 /// The default reserve in bytes. It holds what a node may write after the last sample: the commands
 /// in progress, in the log and in the store, and one flush of every write buffer to table files.
@@ -83,7 +86,7 @@ impl SpaceMonitor {
             std::cmp::Ordering::Equal => {}
             std::cmp::Ordering::Less => {
                 tracing::warn!(
-                    free_bytes,
+                    target: TARGET, free_bytes,
                     reserve_bytes,
                     level = level.name(),
                     "the disk has too little free space, and a leader refuses commands that need more: add \
@@ -92,7 +95,7 @@ impl SpaceMonitor {
             }
             std::cmp::Ordering::Greater => {
                 let level = level.name();
-                tracing::info!(free_bytes, reserve_bytes, level, "the disk has more free space");
+                tracing::info!(target: TARGET, free_bytes, reserve_bytes, level, "the disk has more free space");
             }
         }
         Ok(())
@@ -117,7 +120,7 @@ impl SpaceMonitor {
                 Ok(()) => failing = false,
                 Err(error) => {
                     if !std::mem::replace(&mut failing, true) {
-                        tracing::warn!(%error, "the free space of the disk cannot be read");
+                        tracing::warn!(target: TARGET, %error, "the free space of the disk cannot be read");
                     }
                 }
             }
@@ -158,7 +161,7 @@ impl SpaceMonitor {
     /// of keys that it has deleted. Both count only while less than a quarter of the reserve is free.
     pub fn charge(&self, command_bytes: u64, deleted_keys: u64) {
         if self.level() == SpaceLevel::Exhausted {
-            let keys_bytes = deleted_keys.saturating_mul(relief::DELETED_KEY_BYTES);
+            let keys_bytes = deleted_keys.saturating_mul(delete_allowance::DELETED_KEY_BYTES);
             self.relief.charge(command_bytes.saturating_add(keys_bytes));
         }
     }

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::frame::read_extensible;
-use crate::kv::data::{KeyRange, KeyValue, Put, Revision};
+use crate::commands::{KeyRange, KeyValue, Put, Revision};
 
 /// The first bytes on the stream of a call: an empty frame, which is not a ping.
 pub const CALL_MARK: [u8; 4] = [0; 4];

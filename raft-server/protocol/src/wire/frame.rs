@@ -7,7 +7,7 @@ use raft_transport_quic::FrameTooLarge;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::kv::data::blob;
+use crate::commands::blob;
 
 /// The largest frame in bytes: a response.
 pub const FRAME_BYTES_MAX: usize = 8 << 20;
@@ -17,7 +17,8 @@ pub const FRAME_BYTES_MAX: usize = 8 << 20;
 pub const REQUEST_BYTES_MAX: usize = 4 << 20;
 
 /// The largest frame in bytes that a node accepts before the hello of the client.
-pub(in crate::kv) const HELLO_BYTES_MAX: usize = 1 << 10;
+#[doc(hidden)]
+pub const HELLO_BYTES_MAX: usize = 1 << 10;
 
 /// Why bytes are not a frame, or a frame does not contain a message.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -85,7 +86,8 @@ pub fn write_frame<M: Serialize>(out: &mut Vec<u8>, message: &M) -> Result<(), F
 }
 
 /// As [`write_frame`], with another limit.
-pub(in crate::kv) fn write_frame_within<M: Serialize>(
+#[doc(hidden)]
+pub fn write_frame_within<M: Serialize>(
     out: &mut Vec<u8>,
     message: &M,
     bytes_max: usize,
@@ -108,9 +110,8 @@ pub fn read_message<M: DeserializeOwned>(content: &[u8]) -> Result<M, FrameError
 }
 
 /// As [`read_message`]. Keys and values are slices of the frame and keep all of it in memory.
-pub(in crate::kv) fn read_shared_message<M: DeserializeOwned>(
-    content: &Bytes,
-) -> Result<M, FrameError> {
+#[doc(hidden)]
+pub fn read_shared_message<M: DeserializeOwned>(content: &Bytes) -> Result<M, FrameError> {
     blob::share(content, || read_message(content))
 }
 

@@ -10,9 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::membership::{MemberChange, MembershipReport};
 use super::settings::SettingsReport;
-use crate::kv::data::{Command, Output, QueryResult, RangeRequest, Revision};
-use crate::kv::data::{blob, list};
-use crate::kv::settings::SettingChange;
+use crate::commands::{Command, Output, QueryResult, RangeRequest, Revision, blob, list};
+use crate::settings::SettingChange;
 use crate::space::{NoSpace, SpaceReport};
 
 /// A request. Several may be in flight on a connection; responses arrive in any order.

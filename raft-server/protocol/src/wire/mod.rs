@@ -8,7 +8,7 @@
 //! of its own.
 //!
 //! `docs/client-protocol.md` describes it for clients in other languages.
-//! `client_api` is the node's side, [`client`](super::client) the client's.
+//! `client_api` is the node's side, [`client`](raft_server_client) the client's.
 
 mod calls;
 mod frame;
@@ -16,7 +16,7 @@ mod hello;
 mod membership;
 mod message;
 #[cfg(any(test, fuzzing))]
-pub(super) mod samples;
+pub(crate) mod samples;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -26,10 +26,9 @@ pub use calls::{
     WatchRequest,
 };
 pub use frame::{
-    FRAME_BYTES_MAX, FrameError, FrameReader, REQUEST_BYTES_MAX, read_extensible, read_message,
-    write_frame,
+    FRAME_BYTES_MAX, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, read_extensible,
+    read_message, read_shared_message, write_frame, write_frame_within,
 };
-pub(super) use frame::{HELLO_BYTES_MAX, read_shared_message, write_frame_within};
 pub use hello::{
     ClientHello, HelloMismatch, PROTOCOL_VERSION, SUPPORTED_VERSIONS, ServerHello, negotiate,
 };

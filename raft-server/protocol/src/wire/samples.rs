@@ -7,14 +7,14 @@ use super::{
     Consistency, FollowerReport, LeaderHint, MemberReport, Refusal, Request, RequestBody, Response,
     ResponseBody, Role, StatusReport,
 };
-use crate::kv::data::{
+use crate::commands::{
     Command, Compare, DeleteRange, Expected, KeyRange, KeyValue, Op, Outcome, Output, Put,
     QueryResult, QueryResultBody, RangeRequest, RangeResult, Relation, Revision, SessionId,
     SessionSerial, Txn, TxnOp,
 };
 use crate::space::{NoSpace, SpaceLevel, SpaceReport};
 
-pub(in crate::kv) fn requests() -> Vec<Request> {
+pub(crate) fn requests() -> Vec<Request> {
     let key = || Bytes::from_static(b"key");
     let put = || Put { key: key(), value: Bytes::from_static(b"\x00\xff"), prev_kv: true };
     let delete = || DeleteRange { range: KeyRange::Prefix(key()), prev_kv: false };
@@ -42,7 +42,7 @@ pub(in crate::kv) fn requests() -> Vec<Request> {
     bodies.zip(u64::MAX - 20..).map(|(body, id)| Request { id, body }).collect()
 }
 
-pub(in crate::kv) fn responses() -> Vec<Response> {
+pub(crate) fn responses() -> Vec<Response> {
     let kv = KeyValue {
         key: Bytes::from_static(b"k"),
         value: Bytes::new(),

@@ -3,7 +3,7 @@
 use raft_core::{LogIndex, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::kv::settings::{ReplicatedSetting, SettingValue};
+use crate::settings::{ReplicatedSetting, SettingValue};
 
 /// The settings that the cluster can replicate, as they are in force at one node.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

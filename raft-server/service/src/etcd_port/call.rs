@@ -6,13 +6,13 @@ use std::task::Poll;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, FuturesUnordered};
 use futures_util::{FutureExt, Stream, StreamExt};
+use raft_server_store::etcd_types::Error;
 
 use super::encoding::{Encoding, Message, StreamItem};
 use super::input::Input;
 use super::output::{self, Response};
 use super::peer::Peer;
-use crate::kv::messages::Error;
-use crate::kv::services::{Caller, Services, Share};
+use crate::service::{Caller, Services, Share};
 
 /// Responses of a stream that are ready together are written together, up to this length.
 const CHUNK_BYTES_MAX: usize = 64 << 10;

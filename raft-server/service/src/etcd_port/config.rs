@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use raft_transport_quic::tls::{ClientCertificates, TlsIdentity};
 
-use crate::kv::client_api::ClientApiConfig;
+use crate::native_port::ClientApiConfig;
 
 /// How connections are secured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

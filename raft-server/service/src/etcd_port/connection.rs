@@ -18,12 +18,15 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use super::beginning::Begun;
+use super::cork::Gathering;
 use super::executor::Executor;
-use super::gathering::Gathering;
 use super::peer::{Peer, Port};
+use super::preface::Begun;
 use super::request;
-use crate::kv::services::Caller;
+use crate::service::Caller;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::etcd_api::connection";
 
 /// The time limit of the handshake, and of the first bytes of HTTP.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
@@ -96,7 +99,7 @@ pub(super) async fn serve(
 pub(super) fn log_refusal(port: &Port, from: SocketAddr, reason: &dyn Display) {
     if let Some(suppressed) = port.refusal_log.allow() {
         let reason = reason.to_string();
-        tracing::warn!(%from, suppressed, "refused a connection of a client of etcd: {}", reason.escape_debug());
+        tracing::warn!(target: TARGET, %from, suppressed, "refused a connection of a client of etcd: {}", reason.escape_debug());
     }
 }
 

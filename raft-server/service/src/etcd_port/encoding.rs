@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use hyper::StatusCode;
+use raft_server_store::etcd_types::{Code, Error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::kv::messages::{Code, Error};
-use crate::kv::services::{Share, SharedResponse};
+use crate::service::{Share, SharedResponse};
 
 /// The longest message of a client, and the longest one of the server.
 pub(super) const RECEIVED_BYTES_MAX: usize = 2 << 20;

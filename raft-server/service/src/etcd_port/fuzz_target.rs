@@ -7,23 +7,33 @@ use bytes::Bytes;
 use futures_util::{FutureExt, stream};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
-use serde_json::{Value, json};
-use tokio::io::{AsyncRead, AsyncReadExt};
-
-use super::authority::{FRAME_BYTES_MAX, FRAME_HEAD_BYTES};
-use super::beginning::{Begun, PREFACE};
-use super::encoding::{Encoding, Message};
-use super::input::Input;
-use crate::kv::messages::etcd::{
+use raft_server_store::etcd_types::etcd::{
     AlarmRequest, MemberAddRequest, ProclaimRequest, RoleGrantPermissionRequest, TxnRequest,
     UserAddRequest, WatchRequest,
 };
-use crate::kv::messages::{Error, check_nesting, check_txn};
-use crate::kv::services::Budget;
+use raft_server_store::etcd_types::{Error, check_nesting, check_txn};
+use serde_json::{Value, json};
+use tokio::io::{AsyncRead, AsyncReadExt};
+
+use super::encoding::{Encoding, Message};
+use super::h2_authority_fix::{FRAME_BYTES_MAX, FRAME_HEAD_BYTES};
+use super::input::Input;
+use super::preface::{Begun, PREFACE};
+use crate::service::Budget;
+
+/// The name of a function, the function, and valid inputs.
+pub type Target = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
+
+/// The decoders of this port.
+pub const ALL: &[Target] = &[
+    ("etcd_beginning", beginning, beginnings),
+    ("etcd_grpc_body", grpc_body, grpc_bodies),
+    ("etcd_json_body", json_body, json_bodies),
+];
 
 /// hyper gets the same bytes wherever the reads end. They differ from those of the client in one frame at most, and
 /// only if that is the first one with headers.
-pub(in crate::kv) fn beginning(frames: &[u8]) {
+fn beginning(frames: &[u8]) {
     let sent = [PREFACE, frames].concat();
     let (early, late) = sent.split_at(frames.last().map_or(0, |it| usize::from(*it) % sent.len()));
     let received = pass(&sent[..]);
@@ -53,7 +63,7 @@ fn take_frame<'a>(bytes: &mut &'a [u8]) -> &'a [u8] {
     bytes.split_off(..FRAME_HEAD_BYTES + length).expect("only a complete frame is changed")
 }
 
-pub(in crate::kv) fn beginnings() -> Vec<Vec<u8>> {
+fn beginnings() -> Vec<Vec<u8>> {
     let settings = b"\0\0\0\x04\0\0\0\0\0";
     let data = b"\0\0\x05\0\x01\0\0\0\x01\0\0\0\0\0";
     let long = [&b"\x7f\x01https://"[..], &[b'a'; 120]].concat();
@@ -66,11 +76,11 @@ pub(in crate::kv) fn beginnings() -> Vec<Vec<u8>> {
     [&b"\x0ahttp://a:1"[..], b"\x03a:1", &long, coded].map(beginning).to_vec()
 }
 
-pub(in crate::kv) fn grpc_body(bytes: &[u8]) {
+fn grpc_body(bytes: &[u8]) {
     body(Encoding::Grpc, bytes);
 }
 
-pub(in crate::kv) fn json_body(bytes: &[u8]) {
+fn json_body(bytes: &[u8]) {
     body(Encoding::Json, bytes);
 }
 
@@ -130,12 +140,12 @@ fn user() -> Value {
     json!({ "name": "}\"\\ä", "options": { "no_password": true }, "unknown": [1.5e3, {}] })
 }
 
-pub(in crate::kv) fn json_bodies() -> Vec<Vec<u8>> {
+fn json_bodies() -> Vec<Vec<u8>> {
     let stream = format!("{} \n{{\"progress_request\":{{}}}}", watch());
     [txn().to_string(), stream, format!("{:#}", user())].map(String::into_bytes).to_vec()
 }
 
-pub(in crate::kv) fn grpc_bodies() -> Vec<Vec<u8>> {
+fn grpc_bodies() -> Vec<Vec<u8>> {
     let stream = [framed::<WatchRequest>(&watch()), framed::<WatchRequest>(&json!({}))].concat();
     vec![framed::<TxnRequest>(&txn()), stream, framed::<UserAddRequest>(&user())]
 }
@@ -145,4 +155,16 @@ fn framed<M: Message>(json: &Value) -> Vec<u8> {
     let mut bytes = Vec::new();
     Encoding::Grpc.encode(&message, &mut bytes).expect("shorter than the limit");
     bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_testkit::altered;
+
+    use super::*;
+
+    #[test]
+    fn altered_requests_are_refused_or_survive_another_round() {
+        altered::check(ALL, 10_000, |run| allocation_counter::measure(run).bytes_max);
+    }
 }

@@ -6,12 +6,12 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
+use raft_server_store::etcd_types::{Code, Error};
 use tokio::time::{Instant, timeout_at};
 
 use super::encoding::{Encoding, PREFIX_BYTES, RECEIVED_BYTES_MAX};
 use super::peer::SMALL_BYTES;
-use crate::kv::messages::{Code, Error};
-use crate::kv::services::{Budget, Share};
+use crate::service::{Budget, Share};
 
 /// The longest message in JSON: base64 makes bytes a third longer.
 const JSON_BYTES_MAX: usize = 3 << 20;

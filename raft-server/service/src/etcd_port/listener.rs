@@ -16,7 +16,10 @@ use tokio_rustls::TlsAcceptor;
 use super::config::{EtcdApiConfig, Security};
 use super::connection;
 use super::peer::Port;
-use crate::kv::services::{ByIdentity, ServiceTasks, Services};
+use crate::service::{ByIdentity, ServiceTasks, Services};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::etcd_api::listener";
 
 /// Calls of one identity that are in progress, streams included.
 const CALLS_MAX: usize = 100_000;
@@ -81,7 +84,7 @@ impl EtcdApi {
             services,
         });
         let accepting = handle.spawn(accept(socket, tls, Arc::clone(&port)));
-        tracing::info!(%address, security = ?port.config.security, "listening for clients of etcd");
+        tracing::info!(target: TARGET, %address, security = ?port.config.security, "listening for clients of etcd");
         Ok(Self { address, port, accepting, runtime, _tasks: tasks })
     }
 
@@ -95,7 +98,7 @@ impl EtcdApi {
     pub async fn shutdown(self, grace: Duration) {
         self.port.stopping.send_replace(true);
         if timeout(grace, self.port.stopping.closed()).await.is_err() {
-            tracing::debug!("closing connections of etcd's clients with calls in progress");
+            tracing::debug!(target: TARGET, "closing connections of etcd's clients with calls in progress");
         }
     }
 }
@@ -112,7 +115,9 @@ impl Drop for EtcdApi {
 async fn accept(socket: TcpListener, tls: Option<TlsAcceptor>, port: Arc<Port>) {
     let socket = match tokio::net::TcpListener::from_std(socket) {
         Ok(socket) => socket,
-        Err(error) => return tracing::error!(%error, "cannot serve clients of etcd"),
+        Err(error) => {
+            return tracing::error!(target: TARGET, %error, "cannot serve clients of etcd");
+        }
     };
     let (mut stopping, mut connections) = (port.stopping.subscribe(), JoinSet::new());
     loop {
@@ -130,7 +135,7 @@ async fn accept(socket: TcpListener, tls: Option<TlsAcceptor>, port: Arc<Port>) 
                 connections.spawn(connection::serve(stream, from, tls.clone(), Arc::clone(&port)));
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection of a client of etcd");
+                tracing::warn!(target: TARGET, %error, "cannot accept a connection of a client of etcd");
                 sleep(ACCEPT_PAUSE).await;
             }
         }

@@ -1,23 +1,23 @@
 //! The port for clients of etcd: gRPC, its JSON form, and the pages `/version`, `/health` and `/metrics`.
 //!
 //! [`EtcdApi`] accepts TCP connections. A request becomes a `call`, whose `input` and `output` are in one of the two
-//! encodings, and `routes` passes it to a method of the [services](super::services).
+//! encodings, and `routes` passes it to a method of the [services](crate::service).
 
-mod authority;
-mod beginning;
 mod call;
 mod config;
 mod connection;
+mod cork;
 mod encoding;
 mod executor;
 #[cfg(any(test, fuzzing))]
-pub(in crate::kv) mod fuzz_target;
-mod gathering;
+pub mod fuzz_target;
+mod h2_authority_fix;
 mod input;
 mod listener;
 mod output;
 mod pages;
 mod peer;
+mod preface;
 mod ranges;
 mod request;
 mod routes;

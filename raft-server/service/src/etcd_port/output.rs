@@ -10,12 +10,12 @@ use futures_util::stream::BoxStream;
 use hyper::body::{Frame, SizeHint};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
+use raft_server_store::etcd_types::Error;
 use tonic::Status;
 
 use super::encoding::{Encoding, http_status, json_error, json_stream_error};
 use super::peer::{Peer, SMALL_BYTES};
-use crate::kv::messages::Error;
-use crate::kv::services::Share;
+use crate::service::Share;
 
 pub(super) type Response = hyper::Response<Body>;
 pub(super) type Chunks = BoxStream<'static, Result<Bytes, Error>>;

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::output::{JSON, Response, TEXT, page};
 use super::peer::Port;
-use crate::kv::services::ETCD_VERSION;
+use crate::service::ETCD_VERSION;
 
 /// The version of the cluster that belongs to [`ETCD_VERSION`].
 const CLUSTER_VERSION: &str = "3.5.0";

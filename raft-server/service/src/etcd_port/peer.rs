@@ -6,7 +6,7 @@ use raft_transport_quic::LogLimit;
 use tokio::sync::watch;
 
 use super::config::EtcdApiConfig;
-use crate::kv::services::{Budget, ByIdentity, Caller, Services, Share};
+use crate::service::{Budget, ByIdentity, Caller, Services, Share};
 
 /// Requests and responses up to this length count for no budget: the number of streams bounds them.
 pub(super) const SMALL_BYTES: usize = 16 << 10;

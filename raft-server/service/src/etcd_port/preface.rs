@@ -7,7 +7,8 @@ use std::task::{Context, Poll, ready};
 use hyper::Version;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
-use super::authority::{self, Frame};
+use super::h2_authority_fix;
+use super::h2_authority_fix::Frame;
 
 /// The first bytes of HTTP/2.
 pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -44,7 +45,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Begun<S> {
     ) -> Poll<io::Result<()>> {
         let Self { stream, buffered, checked, .. } = self.get_mut();
         while *checked == Some(0) {
-            match authority::repair(buffered) {
+            match h2_authority_fix::repair(buffered) {
                 Frame::Other(length) => *checked = Some(length),
                 Frame::Last => *checked = None,
                 Frame::Incomplete => {

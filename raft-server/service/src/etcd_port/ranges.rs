@@ -5,6 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use prost::Message;
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::{KeyValue, RangeRequest, RangeResponse};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -12,9 +14,7 @@ use super::call::Call;
 use super::encoding::{Encoding, prefix};
 use super::output::{self, Response};
 use super::peer::SMALL_BYTES;
-use crate::kv::messages::Error;
-use crate::kv::messages::etcd::{KeyValue, RangeRequest, RangeResponse};
-use crate::kv::services::RangeParts;
+use crate::service::RangeParts;
 
 /// How often a read looks whether the client has received earlier responses.
 const ROOM_INTERVAL: Duration = Duration::from_millis(5);

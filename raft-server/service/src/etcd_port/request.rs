@@ -8,6 +8,7 @@ use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, 
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use hyper::{Request, StatusCode};
+use raft_server_store::etcd_types::{Code, Error};
 
 use super::call::Call;
 use super::encoding::Encoding;
@@ -15,8 +16,7 @@ use super::input::Input;
 use super::output::{self, Response, TEXT};
 use super::peer::Peer;
 use super::{pages, routes, timing};
-use crate::kv::messages::{Code, Error};
-use crate::kv::timing::{TimedRequest, timed};
+use crate::timing::{TimedRequest, timed};
 
 /// The headers that have each meaning, in gRPC and in JSON.
 static REQUIRES_LEADER: [HeaderName; 2] =

@@ -3,18 +3,18 @@
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use prost::Message;
+use raft_server_store::etcd_types::etcd::health_check_response::ServingStatus;
+use raft_server_store::etcd_types::etcd::request_op::Request;
+use raft_server_store::etcd_types::etcd::{
+    Empty, HealthCheckRequest, HealthCheckResponse, TxnRequest, TxnResponse,
+};
+use raft_server_store::etcd_types::store::auth_change::Change;
+use raft_server_store::etcd_types::{Code, Error, check_nesting};
 
 use super::call::Call;
 use super::encoding::Encoding;
 use super::input::Input;
 use super::output::Response;
-use crate::kv::messages::etcd::health_check_response::ServingStatus;
-use crate::kv::messages::etcd::request_op::Request;
-use crate::kv::messages::etcd::{
-    Empty, HealthCheckRequest, HealthCheckResponse, TxnRequest, TxnResponse,
-};
-use crate::kv::messages::store::auth_change::Change;
-use crate::kv::messages::{Code, Error, check_nesting};
 
 /// Serves a call of one method.
 pub(super) type Method = fn(Call, Input) -> BoxFuture<'static, Result<Response, Error>>;

@@ -3,7 +3,7 @@
 use hyper::header::HeaderName;
 use hyper::http::request::Parts;
 
-use crate::kv::timing::TraceParent;
+use crate::timing::TraceParent;
 
 static TRACE_PARENT: HeaderName = HeaderName::from_static("traceparent");
 

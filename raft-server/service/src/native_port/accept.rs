@@ -13,6 +13,9 @@ use super::connection;
 use super::context::{ConnectionSlot, Context};
 use super::error::ConnectionError;
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::client_api::accept";
+
 /// The most time that a handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const TOO_MANY: &str = "too many clients are connected";
@@ -84,7 +87,7 @@ fn begin(
             Ok(Err(Unserved::Refused(reason))) => context.log_refusal(from, &reason),
             // A client connects to several nodes, and ends once one of them has responded.
             Ok(Err(Unserved::Withdrawn)) | Err(_) => {
-                debug!(%from, "a client did not complete its handshake");
+                debug!(target: TARGET, %from, "a client did not complete its handshake");
             }
         }
     });
@@ -132,7 +135,7 @@ async fn serve(
 ) {
     let context = slot.context();
     let from = connection.remote_address();
-    debug!(%from, client = %identity, "a client connected");
+    debug!(target: TARGET, %from, client = %identity, "a client connected");
     let buffers = context.buffers.of(&connection);
     let served = tokio::select! {
         biased;
@@ -144,7 +147,7 @@ async fn serve(
     };
     if let Err(error) = served {
         if let Some(suppressed) = context.close_log.allow() {
-            warn!(%from, client = %identity, %error, suppressed, "closing a client's connection");
+            warn!(target: TARGET, %from, client = %identity, %error, suppressed, "closing a client's connection");
         }
         connection.close(error.code().into(), error.to_string().as_bytes());
     }

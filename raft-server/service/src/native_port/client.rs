@@ -1,15 +1,16 @@
 //! The client of a connection, as its requests need it.
 
+use raft_server_protocol::commands::Limits;
+use raft_server_protocol::wire::ResponseBody;
+use raft_server_store::access::Grants;
+
 use super::budget::{Charge, ConnectionBudget};
 use super::disk_reads::DiskReads;
 use super::members::Members;
 use super::response_size::response_bytes;
 use super::timing;
-use crate::kv::access::Grants;
-use crate::kv::protocol::ResponseBody;
-use crate::kv::services::Services;
-use crate::kv::state_machine::Limits;
-use crate::kv::timing::{TimedRequest, timed};
+use crate::service::Services;
+use crate::timing::{TimedRequest, timed};
 
 /// A response and its charge to the budgets of its connection.
 pub(super) type ChargedResponse<'b> = (ResponseBody, Option<Charge<'b>>);

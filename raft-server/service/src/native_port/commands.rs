@@ -6,7 +6,7 @@
 //! the node. The leader proposes such a command as it is: it learns the outcome unless it loses its
 //! leadership, and a session for each write would cost throughput.
 //!
-//! Of the [retries of a command](crate::kv#retries-of-a-command) this module owns those after an unknown
+//! Of the retries of a command (see the crate of the client) this module owns those after an unknown
 //! outcome, at this node. A refusal of the first attempt goes to the client, which can choose another node. Only a
 //! command in a session that was lost with its leader is proposed to the next one first.
 
@@ -15,17 +15,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{Budget, Refusal, RoleKind, Term};
+use raft_server_node::{NodeHandle, ProposeError};
+use raft_server_protocol::commands::{
+    Command, FormatError, Op, Outcome, Output, SessionId, SessionSerial,
+};
+use raft_server_store::etcd_types;
+use raft_server_store::etcd_types::store::Account;
+use raft_server_store::etcd_types::{Error, store};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::kv::messages::store::{self, Account};
-use crate::kv::messages::{self, Error};
-use crate::kv::services::{LARGE_BYTES, Services};
-use crate::kv::state_machine::{
-    Command, FormatError, Op, Outcome, Output, SessionId, SessionSerial,
-};
-use crate::kv::timing::{self, Stage};
-use crate::{NodeHandle, ProposeError};
+use crate::service::{LARGE_BYTES, Services};
+use crate::timing;
+use crate::timing::Stage;
 
 /// How long a command whose outcome is unknown is proposed again. A client that has or opens a session can
 /// do that itself, also at another node: this one may be a learner that is cut off, and still names the leader.
@@ -36,7 +38,7 @@ const PAUSE_MS: std::ops::Range<u64> = 5..20;
 /// When a client retries for whose command no session can be kept.
 const SESSION_PAUSE: Duration = Duration::from_millis(100);
 /// Sessions of this node, and so commands in progress of clients without a session; further ones wait.
-/// The store keeps [`Rules::sessions_max`](crate::kv::state_machine::Rules::sessions_max) of all nodes
+/// The store keeps [`Rules::sessions_max`](raft_server_protocol::commands::Rules::sessions_max) of all nodes
 /// and clients.
 const OWN_SESSIONS_MAX: usize = 64;
 /// Those with a large command, which may wait long for its admission. The others remain for small ones.
@@ -269,7 +271,7 @@ fn checked(encoded: Bytes, account: Option<&Account>) -> Bytes {
 }
 
 fn decode(output: &Bytes) -> Result<Output, CommandError> {
-    if output.first() == Some(&messages::VERSION) {
+    if output.first() == Some(&etcd_types::VERSION) {
         store::Output::from_bytes(output).map_err(CommandError::Denied)?;
     }
     Ok(Output::decode(output)?)

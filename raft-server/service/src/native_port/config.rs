@@ -5,15 +5,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use raft_core::{ClusterId, NodeId};
+use raft_server_protocol::commands::Limits;
+use raft_server_protocol::space::SpaceMonitor;
+use raft_server_store::access::Access;
 use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::TlsIdentity;
 
 use super::console::Console;
 use super::disk_reads;
-use crate::kv::access::Access;
-use crate::kv::services::ServiceOptions;
-use crate::kv::state_machine::Limits;
-use crate::space::SpaceMonitor;
+use crate::service::ServiceOptions;
 
 /// The default of [`ClientApiConfig::connections_max`].
 pub const CONNECTIONS_MAX_DEFAULT: usize = 16_384;

@@ -12,6 +12,10 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use quinn::{Connection, RecvStream, SendStream};
+use raft_server_protocol::wire::{
+    ClientHello, Extensions, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, Refusal,
+    Response, ResponseBody, negotiate, read_extensible, read_shared_message, write_frame,
+};
 use raft_transport_quic::CloseCode;
 use raft_transport_quic::tls::PeerIdentity;
 use tokio::sync::watch;
@@ -27,11 +31,7 @@ use super::in_flight::{self, InFlight, Served};
 use super::incoming::Incoming;
 use super::service::Service;
 use super::streams;
-use crate::kv::protocol::{
-    ClientHello, Extensions, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, Refusal,
-    Response, ResponseBody, negotiate, read_extensible, read_shared_message, write_frame,
-};
-use crate::kv::services::Caller;
+use crate::service::Caller;
 
 /// The most time that a write of responses may take.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -3,8 +3,7 @@
 use std::fmt;
 
 use futures_util::future::BoxFuture;
-
-use crate::kv::protocol::{LogLevelChange, LogLevelReport};
+use raft_server_protocol::wire::{LogLevelChange, LogLevelReport};
 
 /// The part of a program that serves the calls about its process. Its methods run on the threads that serve
 /// clients, and must not block.

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use raft_server_protocol::wire::{SUPPORTED_VERSIONS, ServerHello};
 use raft_transport_quic::LogLimit;
 use tokio::runtime::Handle;
 use tracing::warn;
@@ -12,8 +13,10 @@ use super::budget::Budgets;
 use super::buffers::Buffers;
 use super::config::ClientApiConfig;
 use super::service::Service;
-use crate::kv::protocol::{SUPPORTED_VERSIONS, ServerHello};
-use crate::kv::services::{ByIdentity, Services};
+use crate::service::{ByIdentity, Services};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::client_api::context";
 
 /// The sum of what the limits of streams of all connections of an identity have grown by.
 const IDENTITY_STREAMS_MAX: usize = 256 << 10;
@@ -83,7 +86,7 @@ impl Context {
     /// Logs that a connection is refused.
     pub(super) fn log_refusal(&self, from: SocketAddr, reason: &dyn std::fmt::Display) {
         if let Some(suppressed) = self.refusal_log.allow() {
-            warn!(%from, suppressed, "refused a connection of a client: {reason}");
+            warn!(target: TARGET, %from, suppressed, "refused a connection of a client: {reason}");
         }
     }
 }

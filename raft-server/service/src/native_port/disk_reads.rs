@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use raft_server_protocol::commands::{
+    KeyRange, Op, QueryResult, RangeRequest, SessionLimits, StoreRefusal,
+};
+use raft_server_protocol::wire::Refusal;
+use raft_server_store::{KvReader, LongRange, RangeTurn, ReadError, Waiting, Work};
 use tokio::time::Instant;
 
 use super::interrupted::InterruptedRanges;
-use crate::kv::protocol::Refusal;
-use crate::kv::services::{ReadKind, ReadThreads};
-use crate::kv::state_machine::{
-    KeyRange, KvReader, LongRange, Op, QueryResult, RangeRequest, RangeTurn, ReadError,
-    SessionLimits, StoreRefusal, Waiting, Work,
-};
+use crate::service::{ReadKind, ReadThreads};
 
 /// The bounds of the default number of concurrent disk reads.
 const READS_MIN: usize = 4;

@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use raft_core::RoleKind;
-
-use crate::NodeHandle;
-use crate::kv::protocol::{Refusal, ResponseBody};
-use crate::kv::state_machine::{Command, Outcome, TxnOpResult};
-use crate::space::{SpaceMonitor, SpaceReport, SpaceUse};
+use raft_server_node::NodeHandle;
+use raft_server_protocol::commands::{Command, Outcome, TxnOpResult};
+use raft_server_protocol::space::{SpaceMonitor, SpaceReport, SpaceUse};
+use raft_server_protocol::wire::{Refusal, ResponseBody};
 
 /// The range from which it is drawn when a client retries a command that frees space and has to wait for
 /// others, in milliseconds.

@@ -4,10 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use quinn::{ReadError, WriteError};
+use raft_server_protocol::wire::{FrameError, HelloMismatch};
 use raft_transport_quic::CloseCode;
 use raft_transport_quic::tls::TlsError;
-
-use crate::kv::protocol::{FrameError, HelloMismatch};
 
 /// The most time from the end of the handshake to the hello of the client.
 pub(super) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,7 +1,7 @@
 //! What the node waits for, as clients see it.
 
-use crate::NodeHandle;
-use crate::kv::protocol::{ExplanationReport, FindingReport};
+use raft_server_node::NodeHandle;
+use raft_server_protocol::wire::{ExplanationReport, FindingReport};
 
 /// The present explanation.
 pub(super) async fn explain(node: &NodeHandle) -> ExplanationReport {

@@ -6,12 +6,12 @@ use std::future::pending;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
+use raft_server_protocol::wire::{Consistency, Request, RequestBody};
 
 use super::budget::ReservedSpace;
 use super::client::{ChargedResponse, Client};
 use super::reads::{PassedBarrier, ReadGroup, WaitingRead};
 use super::service::Service;
-use crate::kv::protocol::{Consistency, Request, RequestBody};
 
 /// The requests that a client waits for. `Serve` calls [`serve`].
 pub(super) struct InFlight<'a, Serve, Serving> {

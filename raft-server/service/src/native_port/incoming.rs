@@ -12,11 +12,11 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use quinn::RecvStream;
+use raft_server_protocol::wire::{FrameError, FrameReader};
 use tokio::time::{Instant, timeout_at};
 
 use super::budget::{RequestBudget, ReservedSpace};
 use super::error::{ConnectionError, REQUEST_TIMEOUT};
-use crate::kv::protocol::{FrameError, FrameReader};
 
 /// The largest request that is not reserved, in bytes.
 const UNRESERVED_BYTES_MAX: usize = 16 << 10;

@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
-use crate::kv::state_machine::{LongRange, RangeRequest};
+use raft_server_protocol::commands::RangeRequest;
+use raft_server_store::LongRange;
 
 /// Interrupted ranges that are kept, each with at most a page of keys. The oldest is dropped beyond, and begins again.
 const RANGES_MAX: usize = 64;
@@ -31,8 +32,9 @@ impl InterruptedRanges {
 
 #[cfg(test)]
 mod tests {
+    use raft_server_protocol::commands::{KeyRange, Revision};
+
     use super::*;
-    use crate::kv::state_machine::{KeyRange, Revision};
 
     #[test]
     fn only_an_equal_request_continues_a_range() {

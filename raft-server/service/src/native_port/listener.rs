@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use quinn::{Endpoint, IdleTimeout, TransportConfig, VarInt};
 use raft_core::NodeId;
+use raft_server_node::{MembershipInForce, NodeHandle};
+use raft_server_protocol::space::{SpaceLevel, SpaceMonitor};
+use raft_server_store::KvReader;
 use raft_transport_quic::tls::{self, Protocol};
 use raft_transport_quic::{CloseCode, endpoint_config, mtu_discovery};
 use tokio::sync::watch;
@@ -19,10 +22,10 @@ use super::config::{ClientApiConfig, MemberAddresses};
 use super::context::Context;
 use super::error::ClientApiError;
 use super::monitor::ClientApiMonitor;
-use crate::kv::services::{ServiceTasks, Services, ServicesConfig};
-use crate::kv::state_machine::KvReader;
-use crate::space::{SpaceLevel, SpaceMonitor};
-use crate::{MembershipInForce, NodeHandle};
+use crate::service::{ServiceTasks, Services, ServicesConfig};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::client_api::listener";
 
 /// How long a connection may receive nothing before QUIC closes it. Clients send keep-alive
 /// packets more often.
@@ -89,7 +92,7 @@ impl ClientApi {
         let context = Arc::new(Context::new(config, buffers, services));
         tokio::spawn(follow_rank(membership, Arc::downgrade(&context)));
         handshakes.spawn_handshake(accept(endpoint.clone(), Arc::clone(&context), stop));
-        info!(%address, "listening for clients");
+        info!(target: TARGET, %address, "listening for clients");
         Ok(Self { endpoint, address, context, stopping, space_watch, service_tasks })
     }
 
@@ -130,7 +133,7 @@ impl ClientApi {
             self.endpoint.wait_idle().await;
         });
         if drained.await.is_err() {
-            debug!("closing client connections with requests in flight");
+            debug!(target: TARGET, "closing client connections with requests in flight");
         }
         self.service_tasks.stop().await;
     }

@@ -8,14 +8,14 @@ use raft_core::{
     MemberInfo, Membership, MembershipChange, MembershipError, MembershipRefusal, NodeId, Priority,
     PromoteWhen,
 };
+use raft_server_node::{MembershipInForce, NodeHandle, NodeStatus};
+use raft_server_protocol::settings::BrokenRule;
+use raft_server_protocol::wire::{
+    LeaderHint, MemberChange, MemberReport, MemberRole, MembershipMember, MembershipReport, Refusal,
+};
 use tokio::sync::watch;
 
 use super::config::MemberAddresses;
-use crate::kv::protocol::{
-    LeaderHint, MemberChange, MemberReport, MemberRole, MembershipMember, MembershipReport, Refusal,
-};
-use crate::kv::settings::BrokenRule;
-use crate::{MembershipInForce, NodeHandle, NodeStatus};
 
 /// The addresses of the members: those of the membership in force and, where it has none, those of
 /// the configuration.

@@ -1,4 +1,4 @@
-//! The client port of a node: serves the [client protocol](super::protocol).
+//! The client port of a node: serves the [client protocol](raft_server_protocol::wire).
 //!
 //! [`ClientApi`] opens the port. One task per connection reads requests, has them served
 //! concurrently and writes the responses.

@@ -4,11 +4,11 @@
 //! would wait for the disk, and the client would treat a slow node as unreachable.
 
 use quinn::{RecvStream, SendStream};
-
-use super::error::ConnectionError;
-use crate::kv::protocol::{
+use raft_server_protocol::wire::{
     FrameReader, Request, RequestBody, Response, ResponseBody, read_message, write_frame,
 };
+
+use super::error::ConnectionError;
 
 /// The largest frame on this stream.
 const PING_BYTES_MAX: usize = 16;

@@ -8,6 +8,9 @@ use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
 use raft_core::{Contradiction, ReadConsistency};
+use raft_server_node::ReadError;
+use raft_server_protocol::commands::{QueryResult, RangeRequest};
+use raft_server_protocol::wire::{Consistency, Refusal, ResponseBody};
 use tokio::task::coop::consume_budget;
 
 use super::client::{ChargedResponse, Client, corrected};
@@ -15,10 +18,7 @@ use super::disk_reads::unreadable;
 use super::refusals::{for_client, invalid, whole_millis};
 use super::response_size::{range_bytes_max, response_bytes};
 use super::timing;
-use crate::ReadError;
-use crate::kv::protocol::{Consistency, Refusal, ResponseBody};
-use crate::kv::state_machine::{QueryResult, RangeRequest};
-use crate::kv::timing::{Stage, enter, waited_since};
+use crate::timing::{Stage, enter, waited_since};
 
 /// Linearizable reads that have all arrived before their barrier is requested.
 pub(super) struct ReadGroup<'a> {

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use raft_core::NodeId;
+use raft_server_protocol::wire::{LeaderHint, Refusal, ResponseBody};
 
 use super::members::refusal_of;
-use crate::kv::protocol::{LeaderHint, Refusal, ResponseBody};
 
 /// `hint` tells where clients reach a leader.
 pub(super) fn for_client(

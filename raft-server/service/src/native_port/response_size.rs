@@ -1,10 +1,10 @@
 //! How many bytes of keys and values a response contains, and how many it can contain.
 
-use crate::kv::protocol::{ResponseBody, SnapshotResponse};
-use crate::kv::state_machine::{
+use raft_server_protocol::commands::{
     Command, KeyRange, KeyValue, Limits, Op, Outcome, Projection, QueryResultBody, RangeRequest,
     Rules, TxnOp, TxnOpResult,
 };
+use raft_server_protocol::wire::{ResponseBody, SnapshotResponse};
 
 /// The largest possible output of a command, in bytes of keys and values.
 pub(super) fn output_bytes_max(command: &Command, limits: &Limits) -> u64 {
@@ -116,11 +116,11 @@ fn all_bytes<'a>(kvs: impl IntoIterator<Item = &'a KeyValue>) -> u64 {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-
-    use super::*;
-    use crate::kv::state_machine::{
+    use raft_server_protocol::commands::{
         DeleteRange, Deleted, Output, Put, QueryResult, RangeResult, Revision, Txn, TxnResult,
     };
+
+    use super::*;
 
     #[test]
     fn largest_possible_response_follows_from_the_request() {

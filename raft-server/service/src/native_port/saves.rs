@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{SnapshotSource, StorageFailure};
+use raft_server_node::{CapturedState, NodeHandle};
+use raft_server_protocol::wire::SnapshotResponse;
 use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::PeerIdentity;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
-
-use crate::kv::protocol::SnapshotResponse;
-use crate::{CapturedState, NodeHandle};
 
 /// Bytes of one part.
 pub(super) const PART_BYTES: usize = 1 << 20;

@@ -4,6 +4,18 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use raft_core::{ClusterId, LogIndex, NodeId, RoleKind};
+use raft_server_node::{ChangeMembershipError, NodeHandle, ProposeError, TransferError};
+use raft_server_protocol::commands::{
+    Command, Limits, Op, Outcome, Output, Revision, StoreRefusal,
+};
+use raft_server_protocol::settings::SettingChange;
+use raft_server_protocol::wire::{
+    Consistency, LeaderHint, MemberChange, Refusal, RequestBody, ResponseBody, SnapshotRequest,
+    SnapshotResponse,
+};
+use raft_server_store::KvReader;
+use raft_server_store::access::Grants;
+use raft_server_store::etcd_types::store::Account;
 
 use super::budget::ConnectionBudget;
 use super::client::{ChargedResponse, Client, corrected};
@@ -17,22 +29,10 @@ use super::reads::PassedBarrier;
 use super::refusals::{for_client, invalid};
 use super::response_size::output_bytes_max;
 use super::saves::{PART_BYTES, Saves};
-use super::settings;
 use super::status::status;
-use super::timing;
-use crate::kv::access::Grants;
-use crate::kv::messages::store::Account;
-use crate::kv::protocol::{
-    Consistency, LeaderHint, MemberChange, Refusal, RequestBody, ResponseBody, SnapshotRequest,
-    SnapshotResponse,
-};
-use crate::kv::services::Services;
-use crate::kv::settings::SettingChange;
-use crate::kv::state_machine::{
-    Command, KvReader, Limits, Op, Outcome, Output, Revision, StoreRefusal,
-};
-use crate::kv::timing::{Stage, enter};
-use crate::{ChangeMembershipError, NodeHandle, ProposeError, TransferError};
+use super::{settings, timing};
+use crate::service::Services;
+use crate::timing::{Stage, enter};
 
 /// Serves the requests of all connections.
 #[derive(Debug)]

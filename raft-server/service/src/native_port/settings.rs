@@ -1,11 +1,12 @@
 //! The settings of the cluster: reports about them, and changes.
 
 use raft_core::LogIndex;
+use raft_server_node::{ChangeMembershipError, NodeHandle};
+use raft_server_protocol::settings;
+use raft_server_protocol::settings::{SettingChange, SettingError, store_settings};
+use raft_server_protocol::wire::{Refusal, SettingReport, SettingsReport};
 
 use super::disk_reads::DiskReads;
-use crate::kv::protocol::{Refusal, SettingReport, SettingsReport};
-use crate::kv::settings::{self, SettingChange, SettingError, store_settings};
-use crate::{ChangeMembershipError, NodeHandle};
 
 /// The settings in force at this node.
 pub(super) async fn report(

@@ -1,12 +1,12 @@
 //! The status of a node, as clients request it.
 
 use raft_core::ClusterId;
+use raft_server_node::{NodeHandle, TransferDirection, TransferProgress};
+use raft_server_protocol::space::SpaceReport;
+use raft_server_protocol::wire::{FollowerReport, StatusReport, TransferReport};
+use raft_server_store::KvReader;
 
 use super::disk_space::DiskSpace;
-use crate::kv::protocol::{FollowerReport, StatusReport, TransferReport};
-use crate::kv::state_machine::KvReader;
-use crate::space::SpaceReport;
-use crate::{NodeHandle, TransferDirection, TransferProgress};
 
 /// The state of a node, and what is wrong with it.
 pub(super) async fn status(

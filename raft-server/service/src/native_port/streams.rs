@@ -5,12 +5,12 @@ use std::sync::Arc;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use quinn::{Connection, ReadError, RecvStream, SendStream, VarInt, WriteError};
+use raft_server_protocol::wire::CALL_MARK;
 
 use super::calls::{Calls, read_exact};
 use super::error::ConnectionError;
 use super::pings;
-use crate::kv::protocol::CALL_MARK;
-use crate::kv::services::Budget;
+use crate::service::Budget;
 
 /// The limit of streams of a connection with calls, at first and at most. QUIC has memory for each stream that it
 /// permits, so the limit doubles when half of it is in use.

@@ -3,21 +3,21 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
+use raft_server_store::access::{ROOT, Users};
+use raft_server_store::etcd_types::etcd::permission::Type;
+use raft_server_store::etcd_types::etcd::{
+    AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty, HeaderResponse,
+    NameRequest, Permission, RoleGetResponse, RoleRequest, RolesResponse, UserListResponse,
+};
+use raft_server_store::etcd_types::store::auth_change::Change;
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::store::{AuthChange, Login, User};
+use raft_server_store::etcd_types::{Code, Error};
 use ring::rand::{SystemRandom, generate};
 
 use super::caller::{Caller, digest_of, unix_seconds};
 use super::passwords::provided_hash;
 use super::state::Services;
-use crate::kv::access::{ROOT, Users};
-use crate::kv::messages::etcd::permission::Type;
-use crate::kv::messages::etcd::{
-    AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty, HeaderResponse,
-    NameRequest, Permission, RoleGetResponse, RoleRequest, RolesResponse, UserListResponse,
-};
-use crate::kv::messages::store::auth_change::Change;
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::{AuthChange, Login, User};
-use crate::kv::messages::{Code, Error};
 
 const PURPOSE: &str = "read or change users and roles";
 /// Clients compare this text.

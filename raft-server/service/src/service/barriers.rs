@@ -5,10 +5,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use raft_server_store::etcd_types::Error;
 use tokio::sync::{Notify, watch};
 
 use super::turns::let_others_run;
-use crate::kv::messages::Error;
 
 /// The barriers of a node, numbered from 1.
 #[derive(Debug)]

@@ -13,41 +13,41 @@ const LARGE_REVISIONS_MAX: usize = 3;
 
 /// A bound on the sum of its shares.
 #[derive(Debug)]
-pub(in crate::kv) struct Budget {
+pub(crate) struct Budget {
     used: AtomicUsize,
     max: usize,
 }
 
 /// A part of a budget, which is returned when this is dropped.
 #[derive(Debug)]
-pub(in crate::kv) struct Share {
+pub(crate) struct Share {
     budget: Arc<Budget>,
     amount: usize,
 }
 
 impl Budget {
-    pub(in crate::kv) fn new(max: usize) -> Arc<Self> {
+    pub(crate) fn new(max: usize) -> Arc<Self> {
         Arc::new(Self { used: AtomicUsize::new(0), max })
     }
 
     /// `None` if the budget is used up. The last share may exceed it, so that no amount is too large.
-    pub(in crate::kv) fn take(self: &Arc<Self>, amount: usize) -> Option<Share> {
+    pub(crate) fn take(self: &Arc<Self>, amount: usize) -> Option<Share> {
         let before = self.used.fetch_add(amount, Ordering::Relaxed);
         Some(Share { budget: Arc::clone(self), amount }).filter(|_| before < self.max)
     }
 
     /// Takes an amount that is in use already.
-    pub(in crate::kv) fn overdraw(self: &Arc<Self>, amount: usize) -> Share {
+    pub(crate) fn overdraw(self: &Arc<Self>, amount: usize) -> Share {
         self.used.fetch_add(amount, Ordering::Relaxed);
         Share { budget: Arc::clone(self), amount }
     }
 
     /// The sum of its shares.
-    pub(in crate::kv) fn used(&self) -> usize {
+    pub(crate) fn used(&self) -> usize {
         self.used.load(Ordering::Relaxed)
     }
 
-    pub(in crate::kv) fn is_used_up(&self) -> bool {
+    pub(crate) fn is_used_up(&self) -> bool {
         self.used.load(Ordering::Relaxed) >= self.max
     }
 }
@@ -60,17 +60,17 @@ impl Drop for Share {
 
 /// A budget for each identity. It exists while it is in use.
 #[derive(Debug)]
-pub(in crate::kv) struct ByIdentity {
+pub(crate) struct ByIdentity {
     max: usize,
     budgets: Mutex<HashMap<String, Weak<Budget>>>,
 }
 
 impl ByIdentity {
-    pub(in crate::kv) fn new(max: usize) -> Self {
+    pub(crate) fn new(max: usize) -> Self {
         Self { max, budgets: Mutex::default() }
     }
 
-    pub(in crate::kv) fn of(&self, identity: &str) -> Arc<Budget> {
+    pub(crate) fn of(&self, identity: &str) -> Arc<Budget> {
         let mut budgets = self.budgets.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(budget) = budgets.get(identity).and_then(Weak::upgrade) {
             return budget;

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use bytes::Bytes;
+use raft_server_store::access::{Denied, Grants};
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::store::{Account, Output};
+use raft_server_store::etcd_types::{Code, Error};
 use ring::digest::{SHA256, digest};
 
 use super::read_threads::ReadKind;
 use super::state::Services;
-use crate::kv::access::{Denied, Grants};
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::{Account, Output};
-use crate::kv::messages::{Code, Error};
 
 /// The client of a call, as its port knows it.
 #[derive(Clone, Debug)]
@@ -48,12 +48,12 @@ impl Caller {
     }
 
     /// The rights of its certificate.
-    pub(in crate::kv) const fn grants(&self) -> &Grants {
+    pub(crate) const fn grants(&self) -> &Grants {
         &self.grants
     }
 
     /// The name by which budgets are kept.
-    pub(in crate::kv) fn identity(&self, account: Option<&Account>) -> String {
+    pub(crate) fn identity(&self, account: Option<&Account>) -> String {
         match (account, self.grants.certificate()) {
             (Some(account), _) => format!("user {}", account.user),
             (None, Some(name)) => format!("certificate {name}"),
@@ -164,7 +164,7 @@ impl Services {
 
     /// The rights and the account of a client that has only a certificate; `None` while authentication is disabled.
     /// Without a user of that name it has no rights.
-    pub(in crate::kv) fn user_of_certificate(&self, grants: &Grants) -> Option<(Grants, Account)> {
+    pub(crate) fn user_of_certificate(&self, grants: &Grants) -> Option<(Grants, Account)> {
         self.0.reader.tables(|tables| {
             if !tables.users.is_enabled {
                 return None;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use raft_core::{Membership, NodeId};
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::{Member, MemberListRequest, MembersResponse};
 use tokio::time::timeout;
 
 use super::caller::Caller;
 use super::state::Services;
-use crate::kv::messages::Error;
-use crate::kv::messages::etcd::{Member, MemberListRequest, MembersResponse};
 
 /// How long the first list after a start waits for this member to be announced.
 const PUBLISH_TIME_MAX: Duration = Duration::from_secs(2);

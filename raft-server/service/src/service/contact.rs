@@ -9,12 +9,12 @@ use super::state::Services;
 
 impl Services {
     /// Whether this node leads, or has heard from its leader recently.
-    pub(in crate::kv) fn has_leader(&self) -> bool {
+    pub(crate) fn has_leader(&self) -> bool {
         self.0.node.leadership().leader.is_some() && !*self.0.is_leader_silent.borrow()
     }
 
     /// Returns once this node has had no leader for this long.
-    pub(in crate::kv) async fn without_leader(&self, time: Duration) {
+    pub(crate) async fn without_leader(&self, time: Duration) {
         loop {
             self.until_leader_is(false).await;
             if time.is_zero() || timeout(time, self.until_leader_is(true)).await.is_err() {

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use raft_server_store::etcd_types::Code;
+
 use super::budgets::Budget;
-use crate::kv::messages::Code;
 
 const CODES: usize = Code::Unauthenticated as usize + 1;
 
@@ -22,7 +23,7 @@ pub(super) struct Counters {
 
 /// A request in progress. It counts as cancelled if its client leaves before the code is set.
 #[derive(Debug)]
-pub(in crate::kv) struct CountedRequest<'a> {
+pub(crate) struct CountedRequest<'a> {
     counters: &'a Counters,
     code: Code,
 }
@@ -49,7 +50,7 @@ impl<'a> CountedRequest<'a> {
     }
 
     /// Counts the request with the code of its response.
-    pub(in crate::kv) fn end(mut self, code: Code) {
+    pub(crate) fn end(mut self, code: Code) {
         self.code = code;
     }
 }

@@ -8,23 +8,23 @@ use std::pin::pin;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt, TryStreamExt, future};
-
-use super::caller::Caller;
-use super::state::Services;
-use crate::kv::data::KeyRange;
-use crate::kv::messages::etcd::compare::{CompareTarget, Operand};
-use crate::kv::messages::etcd::event::EventType;
-use crate::kv::messages::etcd::range_request::{SortOrder, SortTarget};
-use crate::kv::messages::etcd::request_op::Request;
-use crate::kv::messages::etcd::response_op::Response;
-use crate::kv::messages::etcd::{
+use raft_server_protocol::commands::KeyRange;
+use raft_server_store::etcd_types::etcd::compare::{CompareTarget, Operand};
+use raft_server_store::etcd_types::etcd::event::EventType;
+use raft_server_store::etcd_types::etcd::range_request::{SortOrder, SortTarget};
+use raft_server_store::etcd_types::etcd::request_op::Request;
+use raft_server_store::etcd_types::etcd::response_op::Response;
+use raft_server_store::etcd_types::etcd::{
     CampaignRequest, CampaignResponse, Compare, DeleteRangeRequest, Event, HeaderResponse,
     KeyValue, LeaderKey, LeaderRequest, LeaderResponse, LeaseGrantRequest, LockRequest,
     LockResponse, ProclaimRequest, PutRequest, RangeRequest, RequestOp, ResignRequest,
     ResponseHeader, TxnRequest, TxnResponse, UnlockRequest, WatchCreateRequest, WatchRequest,
     watch_request,
 };
-use crate::kv::messages::{Code, Error};
+use raft_server_store::etcd_types::{Code, Error};
+
+use super::caller::Caller;
+use super::state::Services;
 
 /// The time of the lease of a contender that names none, in seconds. Nobody renews it.
 const DEFAULT_TTL: i64 = 60;

@@ -4,22 +4,23 @@ use std::fmt;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use raft_server_store::etcd_types::etcd::request_op::Request;
+use raft_server_store::etcd_types::etcd::{
+    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, KeyValue,
+    PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
+};
+use raft_server_store::etcd_types::store::Output;
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::store::output::Outcome;
+use raft_server_store::etcd_types::{Code, Error, check_key, check_put, check_range, check_txn};
+use raft_server_store::{CallError, RangeRest, Work};
 use tokio::time::{sleep, timeout, timeout_at};
 
 use super::caller::Caller;
 use super::read_threads::ReadKind;
 use super::state::Services;
-use crate::kv::messages::etcd::request_op::Request;
-use crate::kv::messages::etcd::{
-    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, KeyValue,
-    PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
-};
-use crate::kv::messages::store::Output;
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::output::Outcome;
-use crate::kv::messages::{Code, Error, check_key, check_put, check_range, check_txn};
-use crate::kv::state_machine::{CallError, RangeRest, Work};
-use crate::kv::timing::{self, Stage};
+use crate::timing;
+use crate::timing::Stage;
 
 /// How long a physical compaction waits for the sweep of this node, and how often it looks.
 const SWEEP_TIME_MAX: Duration = Duration::from_secs(600);
@@ -117,7 +118,7 @@ impl Services {
     }
 
     /// Waits until the store of this node is as fresh as a read requires.
-    pub(in crate::kv) async fn prepare_read(&self, is_serializable: bool) -> Result<(), Error> {
+    pub(crate) async fn prepare_read(&self, is_serializable: bool) -> Result<(), Error> {
         self.prepare_store().await?;
         if !is_serializable {
             timing::enter(Stage::ReadIndex);

@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 /// A command of so many bytes is large.
-pub(in crate::kv) const LARGE_BYTES: usize = 64 << 10;
+pub(crate) const LARGE_BYTES: usize = 64 << 10;
 /// The bytes of large commands in progress. A larger one passes alone.
 const WINDOW_BYTES: u32 = 24 << 20;
 /// After a small command, so many large ones count so many times: the window has 1.5 MiB.
@@ -34,7 +34,7 @@ pub(super) struct LargeCommands {
 
 /// A command that may be proposed. Keep this until it has its outcome.
 #[derive(Debug)]
-pub(in crate::kv) struct Admitted<'a> {
+pub(crate) struct Admitted<'a> {
     _place: Option<SemaphorePermit<'a>>,
 }
 

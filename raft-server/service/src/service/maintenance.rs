@@ -1,26 +1,26 @@
 //! The service Maintenance, and the health of a member.
 
 use raft_core::{NodeId, Refusal};
+use raft_server_node::TransferError;
+use raft_server_protocol::commands::{QueryResultBody, Revision};
+use raft_server_store::CallError;
+use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
+use raft_server_store::etcd_types::etcd::{
+    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, Empty, HashKvRequest, HashResponse,
+    HeaderResponse, MoveLeaderRequest, StatusResponse,
+};
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::store::output::Outcome;
+use raft_server_store::etcd_types::{Error, revision_of};
 use tokio::time::{Instant, timeout};
 
 use super::caller::Caller;
 use super::keys::other_outcome;
 use super::read_threads::ReadKind;
 use super::state::Services;
-use crate::TransferError;
-use crate::kv::data::{QueryResultBody, Revision};
-use crate::kv::messages::etcd::alarm_request::AlarmAction;
-use crate::kv::messages::etcd::{
-    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, Empty, HashKvRequest, HashResponse,
-    HeaderResponse, MoveLeaderRequest, StatusResponse,
-};
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::output::Outcome;
-use crate::kv::messages::{Error, revision_of};
-use crate::kv::state_machine::CallError;
 
 /// The release of etcd whose behaviour the services have. Clients choose features by it.
-pub(in crate::kv) const ETCD_VERSION: &str = "3.5.33";
+pub(crate) const ETCD_VERSION: &str = "3.5.33";
 
 impl Services {
     /// The state of this member.
@@ -127,7 +127,7 @@ impl Services {
     }
 
     /// Why this member is not healthy, in the words of etcd. `excluded` names alarms that do not count.
-    pub(in crate::kv) async fn health(
+    pub(crate) async fn health(
         &self,
         is_serializable: bool,
         excluded: &[&str],

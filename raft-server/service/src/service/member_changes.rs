@@ -6,18 +6,18 @@ use raft_core::{
     LogIndex, MemberInfo, Membership, MembershipChange, MembershipRefusal, NodeId, PromoteWhen,
     Refusal,
 };
+use raft_server_node::ChangeMembershipError;
+use raft_server_store::KvReader;
+use raft_server_store::etcd_types::etcd::{
+    MemberAddRequest, MemberAddResponse, MemberRequest, MemberUpdateRequest, MembersResponse,
+};
+use raft_server_store::etcd_types::store::Member;
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::{Code, Error};
 use tokio::time::{Instant, sleep};
 
 use super::caller::Caller;
 use super::state::Services;
-use crate::ChangeMembershipError;
-use crate::kv::messages::etcd::{
-    MemberAddRequest, MemberAddResponse, MemberRequest, MemberUpdateRequest, MembersResponse,
-};
-use crate::kv::messages::store::Member;
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::{Code, Error};
-use crate::kv::state_machine::KvReader;
 
 /// How often the leader tries to promote a member that was added as a voter.
 const PROMOTION_INTERVAL: Duration = Duration::from_millis(500);

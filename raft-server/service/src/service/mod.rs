@@ -34,16 +34,15 @@ mod turns;
 mod upgrade;
 mod watch;
 
+pub(crate) use budgets::{Budget, ByIdentity, Share};
 pub use caller::Caller;
 pub use keys::RangeParts;
+pub(crate) use large_commands::LARGE_BYTES;
+pub(crate) use maintenance::ETCD_VERSION;
 pub use monitor::{ServicesMonitor, ServicesStatus};
+pub(crate) use options::ServicesConfig;
 pub use options::{ServiceLimits, ServiceOptions};
+pub(crate) use read_threads::{ReadKind, ReadThreads};
 pub use state::Services;
-
-pub(in crate::kv) use budgets::{Budget, ByIdentity, Share};
-pub(in crate::kv) use large_commands::LARGE_BYTES;
-pub(in crate::kv) use maintenance::ETCD_VERSION;
-pub(in crate::kv) use options::ServicesConfig;
-pub(in crate::kv) use read_threads::{ReadKind, ReadThreads};
-pub(in crate::kv) use tasks::ServiceTasks;
-pub(in crate::kv) use watch::SharedResponse;
+pub(crate) use tasks::ServiceTasks;
+pub(crate) use watch::SharedResponse;

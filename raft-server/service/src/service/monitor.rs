@@ -3,9 +3,10 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
+use raft_server_store::etcd_types::Code;
+
 use super::counters::CountedRequest;
 use super::state::{Services, State};
-use crate::kv::messages::Code;
 
 /// Reads the counters of the services. Does not keep the store open.
 #[derive(Clone, Debug)]
@@ -43,12 +44,12 @@ impl Services {
     }
 
     /// Counts a read that has a result. The node counts barriers, which reads share or do not need.
-    pub(in crate::kv) fn count_read(&self) {
+    pub(crate) fn count_read(&self) {
         self.0.counters.reads.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts a request to the port when the result is dropped.
-    pub(in crate::kv) fn count_request(&self) -> CountedRequest<'_> {
+    pub(crate) fn count_request(&self) -> CountedRequest<'_> {
         CountedRequest::new(&self.0.counters)
     }
 }

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{ClusterId, NodeId, Settings};
+use raft_server_protocol::space::SpaceMonitor;
 use raft_transport_quic::UdpNetwork;
 
-use crate::kv::timing::RequestReporter;
-use crate::space::SpaceMonitor;
+use crate::timing::RequestReporter;
 
 /// How a node serves watches, leases and users.
 #[derive(Clone, Debug)]
@@ -72,11 +72,11 @@ impl Default for ServiceLimits {
 
 /// The options, and what the services share with the client port.
 #[derive(Debug)]
-pub(in crate::kv) struct ServicesConfig {
-    pub(in crate::kv) cluster: ClusterId,
-    pub(in crate::kv) node: NodeId,
-    pub(in crate::kv) network: UdpNetwork,
-    pub(in crate::kv) space: Option<Arc<SpaceMonitor>>,
-    pub(in crate::kv) disk_reads_max: usize,
-    pub(in crate::kv) options: ServiceOptions,
+pub(crate) struct ServicesConfig {
+    pub(crate) cluster: ClusterId,
+    pub(crate) node: NodeId,
+    pub(crate) network: UdpNetwork,
+    pub(crate) space: Option<Arc<SpaceMonitor>>,
+    pub(crate) disk_reads_max: usize,
+    pub(crate) options: ServiceOptions,
 }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bcrypt::{HashParts, Version};
+use raft_server_store::etcd_types::{Code, Error};
 use tokio::sync::Semaphore;
 
 use super::budgets::ByIdentity;
 use super::read_threads::ReadThreads;
-use crate::kv::messages::{Code, Error};
 
 /// The cost of new hashes: about 70 ms.
 const COST: u32 = 10;

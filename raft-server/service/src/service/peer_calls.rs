@@ -8,14 +8,13 @@ use bytes::Bytes;
 use prost::Message;
 use raft_core::NodeId;
 use raft_core::ports::NotSent;
+use raft_server_node::NodeHandle;
+use raft_server_store::etcd_types::store::PeerMessage;
+use raft_server_store::etcd_types::store::call::Call;
+use raft_server_store::etcd_types::store::peer_message::Body;
+use raft_server_store::etcd_types::store::reply::Reply;
+use raft_server_store::etcd_types::{Error, store};
 use tokio::sync::oneshot;
-
-use crate::NodeHandle;
-use crate::kv::messages::Error;
-use crate::kv::messages::store::call::Call;
-use crate::kv::messages::store::peer_message::Body;
-use crate::kv::messages::store::reply::Reply;
-use crate::kv::messages::store::{self, PeerMessage};
 
 type Pending = HashMap<(NodeId, u64), oneshot::Sender<Reply>>;
 

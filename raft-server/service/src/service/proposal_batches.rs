@@ -6,10 +6,10 @@
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use raft_server_node::{AppliedCommand, ProposeError};
 use tokio::sync::{mpsc, oneshot};
 
 use super::turns::let_others_run;
-use crate::{AppliedCommand, ProposeError};
 
 /// A batch ends with the command that reaches one of these. The node refuses it as a whole if its queue lacks the room.
 const BATCH_COMMANDS_MAX: usize = 256;

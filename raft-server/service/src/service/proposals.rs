@@ -5,18 +5,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_core::ports::NotSent;
 use raft_core::{NodeId, ReadConsistency, Refusal};
+use raft_server_node::{AppliedCommand, Leadership, ProposeError, ReadError};
+use raft_server_protocol::space::{SpaceLevel, SpaceUse};
+use raft_server_store::etcd_types::store::call::Call;
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::store::reply::Reply;
+use raft_server_store::etcd_types::store::{Account, Command, Output};
+use raft_server_store::etcd_types::{Error, REQUEST_BYTES_MAX};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::large_commands::Admitted;
 use super::state::Services;
-use crate::kv::messages::store::call::Call;
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::reply::Reply;
-use crate::kv::messages::store::{Account, Command, Output};
-use crate::kv::messages::{Error, REQUEST_BYTES_MAX};
-use crate::kv::timing::{self, Stage};
-use crate::space::{SpaceLevel, SpaceUse};
-use crate::{AppliedCommand, Leadership, ProposeError, ReadError};
+use crate::timing;
+use crate::timing::Stage;
 
 /// The pause before the next attempt.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -43,13 +44,13 @@ impl Services {
     }
 
     /// Waits until a command may be proposed.
-    pub(in crate::kv) async fn admit(&self, command: &Bytes) -> Result<Admitted<'_>, Refusal> {
+    pub(crate) async fn admit(&self, command: &Bytes) -> Result<Admitted<'_>, Refusal> {
         let admitted = self.0.large_commands.admit(command.len()).await;
         admitted.inspect_err(|_| self.0.node.count_busy_proposal())
     }
 
     /// Waits until this node has applied every write that was acknowledged before.
-    pub(in crate::kv) async fn read_barrier(&self) -> Result<(), Error> {
+    pub(crate) async fn read_barrier(&self) -> Result<(), Error> {
         self.attempts(|| async {
             match self.0.node.read_barrier(ReadConsistency::Linearizable).await {
                 Ok(_) => Ok(()),

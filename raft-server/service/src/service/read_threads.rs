@@ -2,18 +2,17 @@
 
 use std::sync::Arc;
 
+use raft_server_store::{KvReader, Waiting};
 use raft_transport_quic::UdpNetwork;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
-
-use crate::kv::state_machine::{KvReader, Waiting};
 
 /// Of so many threads that read ranges, one may read those that take long.
 const READS_PER_LONG_RANGE: usize = 4;
 
 /// Each kind has its own bound, so that longer reads do not delay shorter ones.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::kv) enum ReadKind {
+pub(crate) enum ReadKind {
     Key,
     Range,
     /// The rest of a range that did not end with its first turn.
@@ -26,7 +25,7 @@ pub(in crate::kv) enum ReadKind {
 
 /// Runs a bounded number of reads at a time on the blocking threads of the runtime. Clones share the bounds.
 #[derive(Clone, Debug)]
-pub(in crate::kv) struct ReadThreads {
+pub(crate) struct ReadThreads {
     reader: KvReader,
     /// Simulated networks have no separate threads.
     network: UdpNetwork,
@@ -51,7 +50,7 @@ impl ReadThreads {
     }
 
     /// Runs a read once there is a permit for it. `None` if the runtime shuts down.
-    pub(in crate::kv) async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         kind: ReadKind,
         read: impl FnOnce(&KvReader, &Waiting) -> T + Send + 'static,
@@ -83,8 +82,9 @@ impl ReadThreads {
 
 #[cfg(test)]
 mod tests {
+    use raft_server_store::test_store::TestStore;
+
     use super::*;
-    use crate::kv::state_machine::test_store::TestStore;
 
     /// A count whose client has left would keep its permit, and delay the ranges of others.
     #[tokio::test]

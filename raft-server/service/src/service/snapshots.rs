@@ -4,16 +4,19 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::{Stream, stream};
+use raft_server_store::access::{Denied, Grants};
+use raft_server_store::etcd_types::etcd::{Empty, SnapshotResponse};
+use raft_server_store::etcd_types::{Code, Error};
+use raft_server_store::{EtcdSnapshotError, ExportedFile, Waiting};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::budgets::SNAPSHOTS_MAX;
 use super::caller::{Authorized, Caller};
 use super::state::Services;
-use crate::kv::access::{Denied, Grants};
-use crate::kv::messages::etcd::{Empty, SnapshotResponse};
-use crate::kv::messages::{Code, Error};
-use crate::kv::state_machine::{EtcdSnapshotError, ExportedFile, Waiting};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::services::snapshots";
 
 /// How long a file is kept for a client that receives nothing.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
@@ -44,7 +47,7 @@ impl Services {
         let task = tokio::spawn(async move {
             let _place = place;
             let client = caller.identity(authorized.account.as_ref());
-            tracing::info!(client, "writing a snapshot for a client of etcd to a temporary file");
+            tracing::info!(target: TARGET, client, "writing a snapshot for a client of etcd to a temporary file");
             let sent = async {
                 let mut file = Some(services.write_snapshot(&parts).await?);
                 let sent = services.send_snapshot(&mut file, (&caller, &authorized), &parts).await;
@@ -53,8 +56,12 @@ impl Services {
             };
             let sent = sent.await;
             match &sent {
-                Ok(()) => tracing::info!(client, "sent a snapshot to a client of etcd"),
-                Err(error) => tracing::warn!(client, "a client of etcd got no snapshot: {error}"),
+                Ok(()) => {
+                    tracing::info!(target: TARGET, client, "sent a snapshot to a client of etcd")
+                }
+                Err(error) => {
+                    tracing::warn!(target: TARGET, client, "a client of etcd got no snapshot: {error}")
+                }
             }
             sent
         });

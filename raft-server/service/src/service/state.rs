@@ -5,6 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::RoleKind;
+use raft_server_node::{MembershipInForce, NodeHandle};
+use raft_server_protocol::commands::Revision;
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::ResponseHeader;
+use raft_server_store::{CallError, KvReader, Waiting};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -19,12 +24,7 @@ use super::peer_calls::PeerCalls;
 use super::proposal_batches::ProposalBatches;
 use super::read_threads::{ReadKind, ReadThreads};
 use super::watch::Hub;
-use crate::kv::data::Revision;
-use crate::kv::messages::Error;
-use crate::kv::messages::etcd::ResponseHeader;
-use crate::kv::state_machine::{CallError, KvReader, Waiting};
-use crate::kv::timing::RequestReporter;
-use crate::{MembershipInForce, NodeHandle};
+use crate::timing::RequestReporter;
 
 /// How long a call may take, in addition to two election timeouts.
 const CALL_TIME_MAX: Duration = Duration::from_secs(5);
@@ -93,29 +93,29 @@ impl Services {
         Self(state, Arc::new(Batches { barriers: Barriers::new(), proposals }))
     }
 
-    pub(in crate::kv) fn node(&self) -> &NodeHandle {
+    pub(crate) fn node(&self) -> &NodeHandle {
         &self.0.node
     }
 
-    pub(in crate::kv) fn reader(&self) -> &KvReader {
+    pub(crate) fn reader(&self) -> &KvReader {
         &self.0.reader
     }
 
-    pub(in crate::kv) fn reporter(&self) -> Option<&RequestReporter> {
+    pub(crate) fn reporter(&self) -> Option<&RequestReporter> {
         self.0.config.options.reporter.as_deref()
     }
 
-    pub(in crate::kv) fn read_threads(&self) -> &ReadThreads {
+    pub(crate) fn read_threads(&self) -> &ReadThreads {
         &self.0.threads
     }
 
-    pub(in crate::kv) fn election_timeout(&self) -> Duration {
+    pub(crate) fn election_timeout(&self) -> Duration {
         let of_cluster = self.0.membership.borrow().membership.settings.election_timeout_min;
         of_cluster.unwrap_or(self.0.config.options.election_timeout)
     }
 
     /// When a call that begins now gives up.
-    pub(in crate::kv) fn deadline(&self) -> Instant {
+    pub(crate) fn deadline(&self) -> Instant {
         Instant::now() + CALL_TIME_MAX + 2 * self.election_timeout()
     }
 

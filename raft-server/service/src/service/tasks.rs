@@ -4,6 +4,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::NodeId;
+use raft_server_node::NodeHandle;
+use raft_server_store::KvReader;
+use raft_server_store::etcd_types::store::call::Call;
+use raft_server_store::etcd_types::store::reply::Reply;
+use raft_server_store::etcd_types::{Error, VERSION};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -13,22 +18,17 @@ use super::lease::Renewals;
 use super::options::ServicesConfig;
 use super::proposal_batches::{ProposalBatches, QueuedProposals};
 use super::state::Services;
-use crate::NodeHandle;
-use crate::kv::messages::store::call::Call;
-use crate::kv::messages::store::reply::Reply;
-use crate::kv::messages::{Error, VERSION};
-use crate::kv::state_machine::KvReader;
 
 /// Calls of peers that are served at a time. Further ones are refused.
 const PEER_CALLS_MAX: usize = 512;
 
 /// The running tasks. They keep the node and its store open, and end when this is dropped or the node stops.
 #[derive(Debug)]
-pub(in crate::kv) struct ServiceTasks(JoinSet<()>);
+pub(crate) struct ServiceTasks(JoinSet<()>);
 
 impl ServiceTasks {
     /// Ends the tasks and waits for that.
-    pub(in crate::kv) async fn stop(&mut self) {
+    pub(crate) async fn stop(&mut self) {
         self.0.shutdown().await;
     }
 
@@ -45,7 +45,7 @@ impl ServiceTasks {
 }
 
 impl Services {
-    pub(in crate::kv) fn start(
+    pub(crate) fn start(
         config: ServicesConfig,
         node: NodeHandle,
         reader: KvReader,
@@ -66,7 +66,7 @@ impl Services {
 
     /// The same services for calls in another runtime. They wait for the node together there, so that its threads
     /// wake those of the node once for many calls, and are woken once.
-    pub(in crate::kv) fn for_runtime(&self, runtime: &Handle) -> (Self, ServiceTasks) {
+    pub(crate) fn for_runtime(&self, runtime: &Handle) -> (Self, ServiceTasks) {
         let ((proposals, queued), _entered) = (ProposalBatches::new(), runtime.enter());
         let services = Self::with_batches(Arc::clone(&self.0), proposals);
         let tasks = services.serve_batches(queued);

@@ -4,16 +4,19 @@ use std::time::Duration;
 
 use raft_core::NodeId;
 use raft_core::ports::NotSent;
+use raft_server_protocol::commands::Revision;
+use raft_server_store::etcd_types::etcd::Empty;
+use raft_server_store::etcd_types::store::Member;
+use raft_server_store::etcd_types::store::call::Call;
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::store::reply::Reply;
+use raft_server_store::etcd_types::{Error, VERSION};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::state::Services;
-use crate::kv::data::Revision;
-use crate::kv::messages::etcd::Empty;
-use crate::kv::messages::store::Member;
-use crate::kv::messages::store::call::Call;
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::reply::Reply;
-use crate::kv::messages::{Error, VERSION};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::services::upgrade";
 
 /// The pauses between the attempts of a member to announce itself double from the first to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
@@ -21,7 +24,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 impl Services {
     /// Waits until the store of this node is upgraded, and at revision 1 or later.
-    pub(in crate::kv) async fn prepare_store(&self) -> Result<(), Error> {
+    pub(crate) async fn prepare_store(&self) -> Result<(), Error> {
         let is_prepared =
             || self.0.reader.is_upgraded() && self.0.reader.revision() > Revision::ZERO;
         if is_prepared() {
@@ -52,7 +55,7 @@ impl Services {
         while let Err(error) = self.try_publish().await {
             if pause == PAUSE_MAX && reported.replace(error.clone()).as_ref() != Some(&error) {
                 tracing::info!(
-                    "this member is not announced to clients of etcd's API yet: {error}"
+                    target: TARGET, "this member is not announced to clients of etcd's API yet: {error}"
                 );
             }
             sleep(pause).await;

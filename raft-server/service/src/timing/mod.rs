@@ -2,7 +2,7 @@
 //!
 //! A port times a request as a whole. The code that serves it names each [`Stage`] that it enters, without a
 //! parameter for that: while a timed request is polled, its thread knows it. The time in the log is divided
-//! afterwards, by the [times of its entry](crate::NodeHandle::entry_times).
+//! afterwards, by the [times of its entry](raft_server_node::NodeHandle::entry_times).
 
 mod report;
 mod reporter;
@@ -10,9 +10,7 @@ mod stages;
 mod trace_parent;
 
 pub use report::{MemberTimes, RequestReport, StageTime};
-pub use reporter::RequestReporter;
+pub use reporter::{RequestReporter, TimedRequest, timed};
 pub use stages::Stage;
+pub(crate) use stages::{enter, note_entry, note_key, waited_since};
 pub use trace_parent::TraceParent;
-
-pub(in crate::kv) use reporter::{TimedRequest, timed};
-pub(in crate::kv) use stages::{enter, note_entry, note_key, waited_since};

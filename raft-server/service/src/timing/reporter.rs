@@ -6,12 +6,12 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use raft_server_node::NodeHandle;
 use tokio::sync::mpsc;
 
 use super::report::{RequestReport, StageTime, time_of_day};
 use super::stages::{Stages, as_current};
 use super::trace_parent::TraceParent;
-use crate::NodeHandle;
 
 /// The reports that may wait for their reader. Further ones are lost.
 const REPORTS_MAX: usize = 1024;
@@ -30,11 +30,11 @@ pub struct RequestReporter {
 }
 
 /// What a port knows of a request when it arrives.
-pub(in crate::kv) struct TimedRequest<'a> {
-    pub(in crate::kv) method: &'static str,
+pub(crate) struct TimedRequest<'a> {
+    pub(crate) method: &'static str,
     /// Called only for a report.
-    pub(in crate::kv) client: &'a (dyn Fn() -> String + Sync),
-    pub(in crate::kv) parent: Option<TraceParent>,
+    pub(crate) client: &'a (dyn Fn() -> String + Sync),
+    pub(crate) parent: Option<TraceParent>,
 }
 
 /// A request in progress. It ends when this is dropped: the slowest requests are those that their clients give up.
@@ -80,7 +80,7 @@ impl RequestReporter {
     }
 
     /// Whether a request that ends now has to be timed.
-    pub(in crate::kv) fn may_report(&self, began: Instant) -> bool {
+    pub(crate) fn may_report(&self, began: Instant) -> bool {
         self.traces() || self.slow_time.is_some_and(|slow_time| began.elapsed() >= slow_time)
     }
 
@@ -94,7 +94,7 @@ impl RequestReporter {
 /// Serves a request, and times it if there is a reporter. `failure` tells why a response is no result.
 ///
 /// The future is made here: as an argument it would take its space twice.
-pub(in crate::kv) async fn timed<F: Future>(
+pub(crate) async fn timed<F: Future>(
     reporter: Option<(&RequestReporter, TimedRequest<'_>)>,
     node: &NodeHandle,
     serve: impl FnOnce() -> F,

@@ -5,8 +5,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use raft_core::LogIndex;
-
-use crate::EntryTimes;
+use raft_server_node::EntryTimes;
 
 /// The stages that are recorded of one request. The last one includes any further ones.
 const STAGES_MAX: usize = 6;
@@ -67,12 +66,12 @@ impl Stage {
 }
 
 /// The request that is being polled begins a stage. Has no effect if it is not timed.
-pub(in crate::kv) fn enter(stage: Stage) {
+pub(crate) fn enter(stage: Stage) {
     with_current(|stages| stages.enter(stage, Instant::now()));
 }
 
 /// The request that is being polled has been in a stage since before its first poll.
-pub(in crate::kv) fn waited_since(stage: Stage, arrived: Instant) {
+pub(crate) fn waited_since(stage: Stage, arrived: Instant) {
     with_current(|stages| {
         stages.entered[0].1 = arrived;
         stages.enter(stage, arrived);
@@ -80,12 +79,12 @@ pub(in crate::kv) fn waited_since(stage: Stage, arrived: Instant) {
 }
 
 /// The command of the request that is being polled was applied as this entry.
-pub(in crate::kv) fn note_entry(index: LogIndex) {
+pub(crate) fn note_entry(index: LogIndex) {
     with_current(|stages| stages.entry = Some(index));
 }
 
 /// The request that is being polled is about this key, or about a range that begins with it.
-pub(in crate::kv) fn note_key(key: &Bytes) {
+pub(crate) fn note_key(key: &Bytes) {
     with_current(|stages| stages.key = Some(key.clone()));
 }
 

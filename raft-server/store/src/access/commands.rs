@@ -4,14 +4,18 @@ use bytes::Bytes;
 
 use super::denied::{Denied, Right};
 use super::grants::Grants;
-use crate::kv::messages::etcd::request_op::Request;
-use crate::kv::messages::etcd::{DeleteRangeRequest, PutRequest, TxnRequest};
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::{Error, key_range};
+use crate::etcd_types::etcd::request_op::Request;
+use crate::etcd_types::etcd::{DeleteRangeRequest, PutRequest, TxnRequest};
+use crate::etcd_types::store::command::Op;
+use crate::etcd_types::{Error, key_range};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::access::commands";
 
 impl Grants {
     /// Checks an operation, without the keys of the leases that it names.
-    pub(in crate::kv) fn permit_command(&self, op: &Op) -> Result<(), Denied> {
+    #[doc(hidden)]
+    pub fn permit_command(&self, op: &Op) -> Result<(), Denied> {
         if self.is_unrestricted() {
             return Ok(());
         }
@@ -28,7 +32,8 @@ impl Grants {
     }
 
     /// Both branches count, and a comparison reads its keys.
-    pub(in crate::kv) fn permit_txn(&self, txn: &TxnRequest) -> Result<(), Denied> {
+    #[doc(hidden)]
+    pub fn permit_txn(&self, txn: &TxnRequest) -> Result<(), Denied> {
         txn.compare.iter().try_for_each(|it| self.permit_read(&it.key, &it.range_end))?;
         txn.ops().try_for_each(|op| match op {
             Request::RequestRange(range) => self.permit_read(&range.key, &range.range_end),
@@ -38,7 +43,8 @@ impl Grants {
         })
     }
 
-    pub(in crate::kv) fn permit_read(&self, key: &Bytes, range_end: &Bytes) -> Result<(), Denied> {
+    #[doc(hidden)]
+    pub fn permit_read(&self, key: &Bytes, range_end: &Bytes) -> Result<(), Denied> {
         self.require(Right::Read(key_range(key, range_end)))
     }
 
@@ -54,7 +60,7 @@ impl Grants {
 /// Clients compare the whole text, so the missing right is in the log only.
 impl From<Denied> for Error {
     fn from(denied: Denied) -> Self {
-        tracing::debug!("{denied}");
+        tracing::debug!(target: TARGET, "{denied}");
         Self::PERMISSION_DENIED
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::kv::data::KeyRange;
+use raft_server_protocol::commands::KeyRange;
 
 /// A right that a request needs.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use raft_server_protocol::commands::{
+    KeyRange, KeyValue, Op, Outcome, Output, Projection, RangeRequest, TxnOp, TxnOpResult,
+};
+use raft_server_protocol::wire::{RequestBody, SnapshotRequest};
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::denied::{CONFIGURATION, Denied, Right, USERS};
 use super::role::{Role, name_of, permits};
 use super::user_rights::UserRights;
-use crate::kv::data::{
-    KeyRange, KeyValue, Op, Outcome, Output, Projection, RangeRequest, TxnOp, TxnOpResult,
-};
-use crate::kv::protocol::{RequestBody, SnapshotRequest};
 
 /// Clients read whether this key exists to learn the newest revision, which is no secret.
 const REVISION_PROBE: &[u8] = b"\0";
@@ -58,22 +58,26 @@ pub struct Grants {
 
 impl Grants {
     /// The rights of a user alone, for the store: the configuration of a node decides no command.
-    pub(in crate::kv) const fn of_user(user: Option<Arc<UserRights>>) -> Self {
+    #[doc(hidden)]
+    pub const fn of_user(user: Option<Arc<UserRights>>) -> Self {
         Self { client: String::new(), roles: None, user }
     }
 
     /// These rights, as far as a user has them too.
-    pub(in crate::kv) fn with_user(&self, user: Option<Arc<UserRights>>) -> Self {
+    #[doc(hidden)]
+    pub fn with_user(&self, user: Option<Arc<UserRights>>) -> Self {
         Self { user, ..self.clone() }
     }
 
     /// The name in the certificate of the client.
-    pub(in crate::kv) fn certificate(&self) -> Option<&str> {
+    #[doc(hidden)]
+    pub fn certificate(&self) -> Option<&str> {
         Some(self.client.as_str()).filter(|name| !name.is_empty())
     }
 
     /// Whether no check can fail.
-    pub(in crate::kv) fn is_unrestricted(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_unrestricted(&self) -> bool {
         self.roles.is_none() && self.user.as_ref().is_none_or(|user| user.is_root())
     }
 
@@ -192,7 +196,7 @@ impl Grants {
     }
 
     /// An output with the previous version of a key reads it.
-    pub(in crate::kv) fn permit_write(
+    pub(crate) fn permit_write(
         &self,
         keys: &KeyRange,
         returns_previous: bool,
@@ -201,7 +205,8 @@ impl Grants {
         if returns_previous { self.require(Right::Read(keys.clone())) } else { Ok(()) }
     }
 
-    pub(in crate::kv) fn require(&self, right: Right) -> Result<(), Denied> {
+    #[doc(hidden)]
+    pub fn require(&self, right: Right) -> Result<(), Denied> {
         if self.user.as_ref().is_some_and(|user| !user.has(&right)) {
             return Err(Denied { client: self.client.clone(), right, source_of_rights: USERS });
         }
@@ -222,11 +227,11 @@ impl Grants {
 #[cfg(test)]
 mod tests {
     use raft_core::ClusterId;
-
-    use super::*;
-    use crate::kv::data::{
+    use raft_server_protocol::commands::{
         Compare, DeleteRange, Expected, Put, RangeResult, Relation, Revision, Txn, TxnResult,
     };
+
+    use super::*;
 
     fn holder(name: &str) -> PeerIdentity {
         PeerIdentity::Client { cluster: ClusterId(1), name: name.to_owned() }

@@ -16,5 +16,4 @@ mod users;
 pub use denied::{Denied, Right};
 pub use grants::{Access, Grants};
 pub use role::Role;
-
-pub(in crate::kv) use users::{ROOT, Users};
+pub use users::{ROOT, Users};

@@ -1,8 +1,7 @@
 //! Roles: rights, and the clients that have them.
 
+use raft_server_protocol::commands::KeyRange;
 use raft_transport_quic::tls::PeerIdentity;
-
-use crate::kv::data::KeyRange;
 
 /// Rights, and the clients that have them.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]

@@ -1,13 +1,13 @@
 //! The rights of a user of the store.
 
 use super::denied::Right;
-use crate::kv::messages::etcd::Permission;
-use crate::kv::messages::etcd::permission::Type;
-use crate::kv::messages::{Interval, key_range};
+use crate::etcd_types::etcd::Permission;
+use crate::etcd_types::etcd::permission::Type;
+use crate::etcd_types::{Interval, key_range};
 
 /// What the roles of a user permit together. The default permits nothing.
 #[derive(Default, Debug)]
-pub(in crate::kv) struct UserRights {
+pub(crate) struct UserRights {
     is_root: bool,
     /// Ascending, with keys between any two.
     read: Vec<Interval>,

@@ -6,45 +6,45 @@ use std::sync::Arc;
 use raft_core::LogIndex;
 
 use super::user_rights::UserRights;
-use crate::kv::messages::etcd::Permission;
-use crate::kv::messages::store::auth_change::Change;
-use crate::kv::messages::store::{Account, Role, User};
-use crate::kv::messages::{Error, Interval, key_range};
+use crate::etcd_types::etcd::Permission;
+use crate::etcd_types::store::auth_change::Change;
+use crate::etcd_types::store::{Account, Role, User};
+use crate::etcd_types::{Error, Interval, key_range};
 
 /// The user that must exist while authentication is enabled, and the role that has every right.
-pub(in crate::kv) const ROOT: &str = "root";
+#[doc(hidden)]
+pub const ROOT: &str = "root";
 
 /// The users and roles of the store.
 #[derive(Default, Debug)]
-pub(in crate::kv) struct Users {
-    pub(in crate::kv) is_enabled: bool,
+#[doc(hidden)]
+pub struct Users {
+    pub is_enabled: bool,
     /// Rises with every change.
-    pub(in crate::kv) revision: u64,
-    pub(in crate::kv) users: BTreeMap<String, User>,
-    pub(in crate::kv) roles: BTreeMap<String, Role>,
+    pub revision: u64,
+    pub users: BTreeMap<String, User>,
+    pub roles: BTreeMap<String, Role>,
     /// Follows from the two above.
     rights: BTreeMap<String, Arc<UserRights>>,
 }
 
 /// The records that a change has written or removed.
 #[derive(Default, Debug)]
-pub(in crate::kv) struct Changed {
-    pub(in crate::kv) users: Vec<String>,
-    pub(in crate::kv) role: Option<String>,
+#[doc(hidden)]
+pub struct Changed {
+    pub users: Vec<String>,
+    pub role: Option<String>,
 }
 
 impl Users {
     /// The account of a user with its present password.
-    pub(in crate::kv) fn account(&self, name: &str) -> Option<Account> {
+    pub fn account(&self, name: &str) -> Option<Account> {
         let user = self.users.get(name)?;
         Some(Account { user: user.name.clone(), generation: user.generation })
     }
 
     /// The rights of an account; `None` while authentication is disabled.
-    pub(in crate::kv) fn rights(
-        &self,
-        account: Option<&Account>,
-    ) -> Result<Option<Arc<UserRights>>, Error> {
+    pub fn rights(&self, account: Option<&Account>) -> Result<Option<Arc<UserRights>>, Error> {
         if !self.is_enabled {
             return Ok(None);
         }
@@ -56,13 +56,13 @@ impl Users {
     }
 
     /// Computes the rights of all users, after they were loaded.
-    pub(in crate::kv) fn compute_rights(&mut self) {
+    pub(crate) fn compute_rights(&mut self) {
         self.rights =
             self.users.values().map(|user| (user.name.clone(), self.rights_of(user))).collect();
     }
 
     /// Makes a change by the command at index `at`. After an error nothing has changed.
-    pub(in crate::kv) fn change(&mut self, change: Change, at: LogIndex) -> Result<Changed, Error> {
+    pub fn change(&mut self, change: Change, at: LogIndex) -> Result<Changed, Error> {
         let user = |name| Changed { users: vec![name], role: None };
         let changed = match change {
             Change::SetEnabled(is_enabled) => self.set_enabled(is_enabled)?,

@@ -6,22 +6,22 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use prost::Message;
+use raft_server_protocol::commands::Revision;
 use rocksdb::{ReadOptions, WriteBatch};
 
-use super::database::Database;
-use super::error::ReadError;
-use super::record_keys;
-use super::staged::Operation;
-use super::tables;
-use crate::kv::data::Revision;
-use crate::kv::messages::store::change::Kind;
-use crate::kv::messages::store::{Change, Changes};
+use crate::error::ReadError;
+use crate::etcd_types::store::change::Kind;
+use crate::etcd_types::store::{Change, Changes};
+use crate::format::record_keys;
+use crate::storage::database::Database;
+use crate::storage::staged::Operation;
+use crate::tables::table_set;
 
 /// Bytes after which the changes of a revision continue in another record.
 const PART_BYTES: usize = 64 << 10;
 
 /// Adds the records of these operations to a batch.
-pub(super) fn write(operations: &[Operation], batch: &mut WriteBatch) {
+pub(crate) fn write(operations: &[Operation], batch: &mut WriteBatch) {
     for of_revision in operations.chunk_by(|a, b| a.change.at == b.change.at) {
         write_revision(of_revision, batch);
     }
@@ -75,7 +75,7 @@ fn replaced(operations: &[Operation]) -> HashSet<usize> {
 impl Database {
     /// Passes the changes after a revision, up to another one, to `visit`. The caller holds `after`. If `visit`
     /// returns `Break`, the rest of that revision follows. Returns the last revision that is complete.
-    pub(super) fn visit_changes(
+    pub(crate) fn visit_changes(
         &self,
         after: Revision,
         up_to: Revision,
@@ -94,7 +94,7 @@ impl Database {
             if at > last {
                 break;
             }
-            for change in tables::decode::<Changes>(value)?.changes {
+            for change in table_set::decode::<Changes>(value)?.changes {
                 if visit(at, change)?.is_break() {
                     last = at;
                 }
@@ -107,7 +107,7 @@ impl Database {
 
     /// The first keys from `from` on that are attached to a lease, ascending. Only the last one begins beyond
     /// `bytes_max`.
-    pub(super) fn attached_keys(
+    pub(crate) fn attached_keys(
         &self,
         lease: i64,
         from: &[u8],

@@ -1,16 +1,16 @@
 //! Applies one operation to the staged state.
 
 use raft_core::LogIndex;
+use raft_server_protocol::commands::{DeleteRange, Op, Outcome, Put, Rules};
 
-use super::budget::Budget;
-use super::error::{OperationError, ReadError};
 use super::store::Store;
 use super::txn;
-use crate::kv::data::{DeleteRange, Op, Outcome, Put, Rules};
+use crate::error::{OperationError, ReadError};
+use crate::read::budget::Budget;
 
 /// Applies an operation by the rules of its command, which is at log index `index`. On an error
 /// nothing has changed.
-pub(super) fn apply(
+pub(crate) fn apply(
     store: &mut Store,
     index: LogIndex,
     op: &Op,

@@ -9,17 +9,20 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use raft_core::LogIndex;
+use raft_server_protocol::commands::{
+    Outcome, Output, Revision, Rules, SessionId, SessionSerial, StoreRefusal,
+};
 use rocksdb::WriteBatch;
 
-use super::database::{Database, Family};
-use super::error::ReadError;
-use super::layout::{self, SessionRecord};
-use super::session_index;
-use super::staged::KEPT_BYTES;
-use crate::kv::data::{Outcome, Output, Revision, Rules, SessionId, SessionSerial, StoreRefusal};
+use crate::error::ReadError;
+use crate::format::layout;
+use crate::format::layout::SessionRecord;
+use crate::storage::database::{Database, Family};
+use crate::storage::session_index;
+use crate::storage::staged::KEPT_BYTES;
 
 /// What the session table contains for a command before it is applied.
-pub(super) enum Lookup {
+pub(crate) enum Lookup {
     /// The command was not applied yet.
     New,
     /// The command was applied; this is its output.
@@ -30,7 +33,7 @@ pub(super) enum Lookup {
 
 /// The session table, including the staged changes.
 #[derive(Debug)]
-pub(super) struct Sessions {
+pub(crate) struct Sessions {
     by_id: HashMap<u64, LastCommand>,
     /// From the least to the most recently used. A command of one session that opens another uses
     /// both at one index: the older session comes first then.
@@ -50,7 +53,7 @@ struct LastCommand {
 
 impl Sessions {
     /// Reads the table from disk.
-    pub(super) fn load(database: &Database) -> Result<Self, ReadError> {
+    pub(crate) fn load(database: &Database) -> Result<Self, ReadError> {
         let mut sessions = Self {
             by_id: HashMap::new(),
             by_last_use: BTreeSet::new(),
@@ -65,7 +68,7 @@ impl Sessions {
     }
 
     /// Whether a command is new to its session.
-    pub(super) fn look_up(
+    pub(crate) fn look_up(
         &self,
         database: &Database,
         command: SessionSerial,
@@ -83,21 +86,21 @@ impl Sessions {
     }
 
     /// Opens a session. Its id is the log index of the command that opens it.
-    pub(super) fn open(&mut self, at: LogIndex, revision: Revision, rules: &Rules) {
+    pub(crate) fn open(&mut self, at: LogIndex, revision: Revision, rules: &Rules) {
         let session = SessionId(at.get());
         let output = Output { revision, outcome: Outcome::SessionOpened { session } };
         self.record(SessionSerial { session, serial: 0 }, at, &output.encode_by(rules));
     }
 
     /// Evicts the least recently used sessions until no more than `sessions_max` are left.
-    pub(super) fn evict_beyond(&mut self, sessions_max: usize) {
+    pub(crate) fn evict_beyond(&mut self, sessions_max: usize) {
         for _ in sessions_max..self.by_id.len() {
             self.evict_oldest();
         }
     }
 
     /// Evicts the sessions whose last command is before this index.
-    pub(super) fn evict_before(&mut self, used_from: LogIndex) {
+    pub(crate) fn evict_before(&mut self, used_from: LogIndex) {
         while self.by_last_use.first().is_some_and(|(used_at, _)| *used_at < used_from) {
             self.evict_oldest();
         }
@@ -111,7 +114,7 @@ impl Sessions {
     }
 
     /// Keeps the output of a command, unless the command evicted its own session.
-    pub(super) fn keep_output(
+    pub(crate) fn keep_output(
         &mut self,
         command: SessionSerial,
         at: LogIndex,
@@ -131,12 +134,12 @@ impl Sessions {
     }
 
     /// Memory that the staged changes take up, in bytes, approximately.
-    pub(super) fn staged_bytes(&self) -> u64 {
+    pub(crate) fn staged_bytes(&self) -> u64 {
         self.records.len() as u64 + self.staged.len() as u64 * Rules::weight(&[], &[])
     }
 
     /// Adds the staged changes to the batch.
-    pub(super) fn write_to(&self, database: &Database, batch: &mut WriteBatch) {
+    pub(crate) fn write_to(&self, database: &Database, batch: &mut WriteBatch) {
         let family = database.family(Family::Sessions);
         for (id, record) in &self.staged {
             match record {
@@ -154,7 +157,7 @@ impl Sessions {
     }
 
     /// The batch is written.
-    pub(super) fn written(&mut self) {
+    pub(crate) fn written(&mut self) {
         self.staged.clear();
         self.records.clear();
         self.records.shrink_to(KEPT_BYTES);

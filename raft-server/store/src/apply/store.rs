@@ -5,46 +5,48 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::LogIndex;
-use rocksdb::WriteBatch;
-
-use super::budget::Budget;
-use super::changes;
-use super::database::{Database, Family};
-use super::error::{OperationError, ReadError};
-use super::layout::{self, STATE_KEY, State, Version};
-use super::lookup::Record;
-use super::session::Sessions;
-use super::session_index;
-use super::staged::{Before, Change, KEPT_BYTES, NewVersion, Staged};
-use super::view::{self, RangeVisitor, View};
-use crate::kv::data::{
+use raft_server_protocol::commands::{
     DeleteRange, Deleted, KeyValue, Put, Revision, Rules, SessionId, SessionLimitChange,
     SessionLimits, StoreRefusal,
 };
+use rocksdb::WriteBatch;
+
+use super::changes;
+use super::session::Sessions;
+use crate::error::{OperationError, ReadError};
+use crate::format::layout;
+use crate::format::layout::{STATE_KEY, State, Version};
+use crate::read::budget::Budget;
+use crate::read::view;
+use crate::read::view::{RangeVisitor, View};
+use crate::storage::database::{Database, Family};
+use crate::storage::lookup::Record;
+use crate::storage::session_index;
+use crate::storage::staged::{Before, Change, KEPT_BYTES, NewVersion, Staged};
 
 /// The database, and above it what is applied but not yet written.
-pub(super) struct Store {
-    pub(super) database: Arc<Database>,
-    pub(super) staged: Staged,
-    pub(super) sessions: Sessions,
+pub(crate) struct Store {
+    pub(crate) database: Arc<Database>,
+    pub(crate) staged: Staged,
+    pub(crate) sessions: Sessions,
     /// Includes the staged changes.
-    pub(super) state: State,
+    pub(crate) state: State,
     /// Memory for one record.
     record: Vec<u8>,
     /// What was written since the state machine has last taken it.
-    pub(super) unreported: Unreported,
+    pub(crate) unreported: Unreported,
 }
 
 /// Amounts by which background work is due.
 #[derive(Default, Debug)]
-pub(super) struct Unreported {
-    pub(super) bytes: usize,
-    pub(super) changes: usize,
+pub(crate) struct Unreported {
+    pub(crate) bytes: usize,
+    pub(crate) changes: usize,
 }
 
 impl Store {
     /// The store of a database whose state record is `state`.
-    pub(super) fn of(database: Database, state: State) -> Result<Self, ReadError> {
+    pub(crate) fn of(database: Database, state: State) -> Result<Self, ReadError> {
         let sessions = Sessions::load(&database)?;
         database.load_tables()?;
         let mut staged = Staged::default();
@@ -62,7 +64,7 @@ impl Store {
     }
 
     /// The state that commands read.
-    pub(super) fn view(&self) -> View<'_> {
+    pub(crate) fn view(&self) -> View<'_> {
         View {
             database: &self.database,
             snapshot: None,
@@ -72,7 +74,7 @@ impl Store {
     }
 
     /// Sets a key. `at` is the revision that the current command creates.
-    pub(super) fn put(
+    pub(crate) fn put(
         &mut self,
         put: &Put,
         at: Revision,
@@ -97,7 +99,7 @@ impl Store {
     }
 
     /// Stages a version of a key.
-    pub(super) fn set(
+    pub(crate) fn set(
         &mut self,
         key: &Bytes,
         set: NewVersion,
@@ -109,14 +111,14 @@ impl Store {
     }
 
     /// Stages the deletion of a key that exists.
-    pub(super) fn remove(&mut self, key: &Bytes, before: Before, at: Revision) {
+    pub(crate) fn remove(&mut self, key: &Bytes, before: Before, at: Revision) {
         self.staged.change(key, Change { at, set: None }, Some(before));
         self.state.keys = self.state.keys.saturating_sub(1);
     }
 
     /// Deletes every key of a range, or none if that exceeds the budget. `at` is the revision that
     /// the current command creates.
-    pub(super) fn delete_range(
+    pub(crate) fn delete_range(
         &mut self,
         delete: &DeleteRange,
         at: Revision,
@@ -137,26 +139,26 @@ impl Store {
     }
 
     /// Refuses reads below `revision` from now on. The space is freed later.
-    pub(super) fn compact(&mut self, revision: Revision) -> Result<(), StoreRefusal> {
+    pub(crate) fn compact(&mut self, revision: Revision) -> Result<(), StoreRefusal> {
         self.state.check_revision(revision)?;
         self.state.compact_revision = revision;
         Ok(())
     }
 
     /// Opens a session for the command at log index `at`.
-    pub(super) fn open_session(&mut self, at: LogIndex, rules: &Rules) -> SessionId {
+    pub(crate) fn open_session(&mut self, at: LogIndex, rules: &Rules) -> SessionId {
         self.sessions.open(at, self.state.revision, rules);
         self.sessions.evict_beyond(self.state.session_limits.sessions_max(rules));
         SessionId(at.get())
     }
 
     /// Evicts the sessions that have expired at log index `at`, before the command there is applied.
-    pub(super) fn expire_sessions(&mut self, at: LogIndex) {
+    pub(crate) fn expire_sessions(&mut self, at: LogIndex) {
         self.sessions.evict_before(self.state.session_limits.used_from(at));
     }
 
     /// Changes the limits of sessions.
-    pub(super) fn change_session_limits(
+    pub(crate) fn change_session_limits(
         &mut self,
         changes: &[SessionLimitChange],
         rules: &Rules,
@@ -168,12 +170,12 @@ impl Store {
     }
 
     /// Memory that the staged changes take up, in bytes, approximately.
-    pub(super) fn staged_bytes(&self) -> u64 {
+    pub(crate) fn staged_bytes(&self) -> u64 {
         self.staged.bytes() + self.sessions.staged_bytes()
     }
 
     /// Writes the staged changes in one atomic batch, without a sync.
-    pub(super) fn write(&mut self) -> Result<(), rocksdb::Error> {
+    pub(crate) fn write(&mut self) -> Result<(), rocksdb::Error> {
         let batch = self.batch();
         self.unreported.bytes += batch.size_in_bytes();
         self.unreported.changes += self.staged.operations().len();
@@ -188,7 +190,7 @@ impl Store {
 
     /// Writes the changes of earlier commands, for one that reads what only the database has: past revisions,
     /// and the keys of leases.
-    pub(super) fn write_for_reads(&mut self) -> Result<(), ReadError> {
+    pub(crate) fn write_for_reads(&mut self) -> Result<(), ReadError> {
         self.write().map_err(|source| ReadError::io("writing a batch", source))
     }
 

@@ -2,17 +2,18 @@
 
 use std::cmp::Ordering;
 
-use super::budget::Budget;
-use super::error::OperationError;
-use super::layout::Version;
-use super::lookup::Record;
-use super::store::Store;
-use crate::kv::data::{
+use raft_server_protocol::commands::{
     Compare, Expected, Outcome, Relation, Revision, Txn, TxnOp, TxnOpResult, TxnResult,
 };
 
+use super::store::Store;
+use crate::error::OperationError;
+use crate::format::layout::Version;
+use crate::read::budget::Budget;
+use crate::storage::lookup::Record;
+
 /// Applies a transaction as a whole or not at all.
-pub(super) fn apply_txn(
+pub(crate) fn apply_txn(
     store: &mut Store,
     txn: &Txn,
     budget: &mut Budget,

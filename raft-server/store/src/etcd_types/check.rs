@@ -9,7 +9,8 @@ use super::generated::etcd::{PutRequest, RangeRequest, RequestOp, TxnRequest};
 use super::keys::{Interval, key_range};
 
 /// The longest request that enters the log.
-pub(in crate::kv) const REQUEST_BYTES_MAX: usize = 3 << 19;
+#[doc(hidden)]
+pub const REQUEST_BYTES_MAX: usize = 3 << 19;
 /// The longest list of a transaction. A nested one has what the longest list around it leaves.
 pub(super) const OPS_MAX: usize = 128;
 /// The most operations at all depths together. Each put is compared with each deletion.
@@ -17,18 +18,21 @@ const ALL_OPS_MAX: usize = 8192 + OPS_MAX;
 /// The most transactions within each other. Decoders of protocol buffers stop at about 50.
 pub(super) const DEPTH_MAX: usize = 32;
 
-pub(in crate::kv) const fn check_key(key: &[u8]) -> Result<(), Error> {
+#[doc(hidden)]
+pub const fn check_key(key: &[u8]) -> Result<(), Error> {
     if key.is_empty() { Err(Error::EMPTY_KEY) } else { Ok(()) }
 }
 
-pub(in crate::kv) fn check_range(range: &RangeRequest) -> Result<(), Error> {
+#[doc(hidden)]
+pub fn check_range(range: &RangeRequest) -> Result<(), Error> {
     check_key(&range.key)?;
     let is_known = SortOrder::try_from(range.sort_order).is_ok()
         && SortTarget::try_from(range.sort_target).is_ok();
     if is_known { Ok(()) } else { Err(Error::INVALID_SORT) }
 }
 
-pub(in crate::kv) fn check_put(put: &PutRequest) -> Result<(), Error> {
+#[doc(hidden)]
+pub fn check_put(put: &PutRequest) -> Result<(), Error> {
     check_key(&put.key)?;
     if put.ignore_value && !put.value.is_empty() {
         return Err(Error::VALUE_PROVIDED);
@@ -39,7 +43,8 @@ pub(in crate::kv) fn check_put(put: &PutRequest) -> Result<(), Error> {
     Ok(())
 }
 
-pub(in crate::kv) fn check_txn(txn: &TxnRequest) -> Result<(), Error> {
+#[doc(hidden)]
+pub fn check_txn(txn: &TxnRequest) -> Result<(), Error> {
     check_lists(txn, OPS_MAX, DEPTH_MAX)?;
     if count_ops(txn) > ALL_OPS_MAX {
         return Err(Error::TOO_MANY_OPS);

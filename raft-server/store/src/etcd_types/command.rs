@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
+use raft_server_protocol::space::SpaceUse;
 
 use super::error::Error;
 use super::generated::etcd::request_op::Request;
@@ -10,10 +11,10 @@ use super::generated::etcd::{RequestOp, TxnRequest, TxnResponse};
 use super::generated::store::command::Op;
 use super::generated::store::output::Outcome;
 use super::generated::store::{Command, Output};
-use crate::space::SpaceUse;
 
 /// The version of the command rules: the first byte of a command and of its output.
-pub(in crate::kv) const VERSION: u8 = 3;
+#[doc(hidden)]
+pub const VERSION: u8 = 3;
 
 impl Command {
     /// The entry of the log.
@@ -49,7 +50,8 @@ impl Output {
     }
 
     /// The keys that a deletion or a transaction has deleted.
-    pub(in crate::kv) fn deleted_keys(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn deleted_keys(&self) -> u64 {
         match &self.outcome {
             Some(Outcome::DeleteRange(delete)) => delete.deleted.unsigned_abs(),
             Some(Outcome::Txn(txn)) => deleted_keys(txn),
@@ -60,7 +62,8 @@ impl Output {
 
 impl Op {
     /// What the operation does to the disk, for a node that is short of space.
-    pub(in crate::kv) fn space_use(&self) -> SpaceUse {
+    #[doc(hidden)]
+    pub fn space_use(&self) -> SpaceUse {
         match self {
             Self::Put(_) | Self::Grant(_) | Self::Checked(_) => SpaceUse::Writes,
             Self::Txn(txn) if txn.any(&|op| matches!(op, Request::RequestPut(_))) => {
@@ -82,12 +85,14 @@ impl Op {
 
 impl TxnRequest {
     /// The operations of both branches.
-    pub(in crate::kv) fn ops(&self) -> impl Iterator<Item = &Request> {
+    #[doc(hidden)]
+    pub fn ops(&self) -> impl Iterator<Item = &Request> {
         self.success.iter().chain(&self.failure).filter_map(|op: &RequestOp| op.request.as_ref())
     }
 
     /// Whether an operation of any branch, nested ones included, has a property.
-    pub(in crate::kv) fn any(&self, has: &dyn Fn(&Request) -> bool) -> bool {
+    #[doc(hidden)]
+    pub fn any(&self, has: &dyn Fn(&Request) -> bool) -> bool {
         self.ops().any(|op| has(op) || matches!(op, Request::RequestTxn(nested) if nested.any(has)))
     }
 }

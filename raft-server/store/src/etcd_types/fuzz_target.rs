@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
+use raft_server_protocol::commands;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -20,10 +21,9 @@ use super::generated::store::{
     Time, Times,
 };
 use super::nesting::check_nesting;
-use crate::kv::data;
 
 /// The check permits no transaction that decodes to a deeper one than the limit, and refuses none that is far below.
-pub(in crate::kv) fn nesting(bytes: &[u8]) {
+pub(crate) fn nesting(bytes: &[u8]) {
     let checked = check_nesting(bytes);
     let Ok(txn) = TxnRequest::decode(bytes) else { return };
     assert!(checked.is_err() || depth(&txn) <= DEPTH_MAX, "{} levels pass", depth(&txn));
@@ -38,7 +38,7 @@ fn depth(txn: &TxnRequest) -> usize {
     usize::from(*txn != TxnRequest::default()) + txn.ops().map(of_op).max().unwrap_or(0)
 }
 
-pub(in crate::kv) fn nestings() -> Vec<Vec<u8>> {
+pub(crate) fn nestings() -> Vec<Vec<u8>> {
     let around = |inner| {
         let op = RequestOp { request: Some(Request::RequestTxn(inner)) };
         TxnRequest { failure: vec![op], ..TxnRequest::default() }
@@ -48,7 +48,7 @@ pub(in crate::kv) fn nestings() -> Vec<Vec<u8>> {
 }
 
 /// A leader looks into a forwarded command, and a follower into its output.
-pub(in crate::kv) fn peer_message(bytes: &[u8]) {
+pub(crate) fn peer_message(bytes: &[u8]) {
     let Ok(message) = PeerMessage::decode(Bytes::copy_from_slice(bytes)) else { return };
     assert_eq!(PeerMessage::decode(&message.encode_to_vec()[..]).as_ref(), Ok(&message));
     match message.body {
@@ -65,7 +65,7 @@ pub(in crate::kv) fn peer_message(bytes: &[u8]) {
     }
 }
 
-pub(in crate::kv) fn peer_messages() -> Vec<Vec<u8>> {
+pub(crate) fn peer_messages() -> Vec<Vec<u8>> {
     let leases = Leases { ids: vec![7, -1] };
     let calls = [Call::Version(Empty {}), Call::Renew(leases.clone()), Call::TimeLeft(leases)];
     let calls = calls.into_iter().chain(commands().into_iter().map(Call::Propose));
@@ -86,12 +86,13 @@ pub(in crate::kv) fn peer_messages() -> Vec<Vec<u8>> {
 }
 
 /// The log of a store, from index 1 on, with every kind of command of version 3. Each one succeeds.
-pub(in crate::kv) fn commands() -> Vec<Bytes> {
+pub(crate) fn commands() -> Vec<Bytes> {
     let auth = |change| Op::Auth(AuthChange { change: Some(change) });
     let lease = |id| Op::Grant(Lease { id, ttl: 5, owner: "a".into(), ..Lease::default() });
     let put = |key, lease| Op::Put(message(json!({ "key": key, "value": key, "lease": lease })));
     let alarm = |action| Op::Alarm(message(json!({ "action": action, "alarm": "NOSPACE" })));
-    let old = data::Op::Put(data::Put { key: "c".into(), value: "old".into(), prev_kv: true });
+    let old =
+        commands::Op::Put(commands::Put { key: "c".into(), value: "old".into(), prev_kv: true });
     let perm = json!({ "permType": "READWRITE", "key": "YQ==", "range_end": "eg==" });
     let account = Account { user: "web".into(), generation: 1 };
     let ops = [
@@ -115,7 +116,7 @@ pub(in crate::kv) fn commands() -> Vec<Bytes> {
         alarm("DEACTIVATE"),
         auth(Change::SetEnabled(true)),
         Op::Login(Login { account: Some(account.clone()), digest: "d".into(), issued_at: 9 }),
-        Op::Checked(data::Command::without_session(old).encode()),
+        Op::Checked(commands::Command::without_session(old).encode()),
         put("ZA==", 9),
         Op::DeleteRange(message(json!({ "key": "Yw==", "range_end": "ZA==", "prev_kv": true }))),
         Op::Revoke(LeaseRequest { id: 8 }),

@@ -13,7 +13,8 @@ const BRANCHES: [u32; 2] = [2, 3];
 const NESTED: u32 = 4;
 
 /// Checks the binary form of a transaction. What is damaged is left to the decoder.
-pub(in crate::kv) fn check_nesting(txn: &[u8]) -> Result<(), Error> {
+#[doc(hidden)]
+pub fn check_nesting(txn: &[u8]) -> Result<(), Error> {
     count_parts(txn, DEPTH_MAX, &mut 0)
 }
 
@@ -52,8 +53,8 @@ mod tests {
     use prost::Message;
 
     use super::*;
-    use crate::kv::messages::etcd::request_op::Request;
-    use crate::kv::messages::etcd::{RequestOp, TxnRequest};
+    use crate::etcd_types::etcd::request_op::Request;
+    use crate::etcd_types::etcd::{RequestOp, TxnRequest};
 
     fn around(inner: TxnRequest) -> TxnRequest {
         let op = RequestOp { request: Some(Request::RequestTxn(inner)) };

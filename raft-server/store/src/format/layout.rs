@@ -18,60 +18,60 @@
 //! that one is written.
 
 use raft_core::{LogId, LogIndex, Term};
+use raft_server_protocol::commands::{Revision, SessionLimits, StoreRefusal};
 
-use crate::kv::data::{Revision, SessionLimits, StoreRefusal};
-use crate::kv::messages::LeaseId;
+use crate::etcd_types::LeaseId;
 
 /// Column family of the versions of keys.
-pub(super) const VERSIONS: &str = "versions";
+pub(crate) const VERSIONS: &str = "versions";
 /// Column family of the sessions.
-pub(super) const SESSIONS: &str = "sessions";
+pub(crate) const SESSIONS: &str = "sessions";
 /// Key of the state record in the default column family.
-pub(super) const STATE_KEY: &[u8] = b"state";
+pub(crate) const STATE_KEY: &[u8] = b"state";
 /// Key of the record of the last sweep in the default column family. Releases that do not know it ignore it.
-pub(super) const SWEPT_KEY: &[u8] = b"swept";
+pub(crate) const SWEPT_KEY: &[u8] = b"swept";
 
 /// Key of the state of the session index in the default column family.
-pub(super) const SESSION_INDEX_KEY: &[u8] = b"sessions";
+pub(crate) const SESSION_INDEX_KEY: &[u8] = b"sessions";
 /// The lowest key of the session index, and the lowest one above it.
-pub(super) const INDEXED_SESSIONS: [&[u8]; 2] = [b"session:", b"session;"];
+pub(crate) const INDEXED_SESSIONS: [&[u8]; 2] = [b"session:", b"session;"];
 
 const NUMBER_BYTES: usize = 8;
 const HEAD_BYTES: usize = 3 * NUMBER_BYTES;
 /// The bit of the number of a version which states that a lease follows.
 const HAS_LEASE: u64 = 1 << 63;
 /// The timestamp that every version is at or before.
-pub(super) const NEWEST: [u8; NUMBER_BYTES] = [0xff; NUMBER_BYTES];
+pub(crate) const NEWEST: [u8; NUMBER_BYTES] = [0xff; NUMBER_BYTES];
 
 /// A record does not have the form that it was written in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("a record of column family `{family}` has {bytes} bytes that do not decode")]
-pub(super) struct DamagedRecord {
-    pub(super) family: &'static str,
-    pub(super) bytes: usize,
+pub(crate) struct DamagedRecord {
+    pub(crate) family: &'static str,
+    pub(crate) bytes: usize,
 }
 
 /// The state record: what is applied, and the newest and oldest revision that can be read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) struct State {
+pub(crate) struct State {
     /// The last log entry whose effect is in the store.
-    pub(super) applied: LogId,
+    pub(crate) applied: LogId,
     /// The newest revision.
-    pub(super) revision: Revision,
+    pub(crate) revision: Revision,
     /// The oldest revision that can be read; never above `revision`.
-    pub(super) compact_revision: Revision,
+    pub(crate) compact_revision: Revision,
     /// The number of keys.
-    pub(super) keys: u64,
+    pub(crate) keys: u64,
     /// The limits of sessions.
-    pub(super) session_limits: SessionLimits,
+    pub(crate) session_limits: SessionLimits,
 }
 
 impl State {
     /// The length of a state record.
-    pub(super) const BYTES: usize = 7 * NUMBER_BYTES;
+    pub(crate) const BYTES: usize = 7 * NUMBER_BYTES;
 
     /// Whether a revision can be read.
-    pub(super) const fn check_revision(&self, revision: Revision) -> Result<(), StoreRefusal> {
+    pub(crate) const fn check_revision(&self, revision: Revision) -> Result<(), StoreRefusal> {
         if revision.get() > self.revision.get() {
             return Err(StoreRefusal::FutureRevision { revision: self.revision });
         }
@@ -82,7 +82,7 @@ impl State {
     }
 
     /// The record.
-    pub(super) fn encode(&self) -> [u8; Self::BYTES] {
+    pub(crate) fn encode(&self) -> [u8; Self::BYTES] {
         let SessionLimits { sessions_max, idle_entries_max } = self.session_limits;
         let numbers = [
             self.applied.term.get(),
@@ -100,7 +100,7 @@ impl State {
         record
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, DamagedRecord> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DamagedRecord> {
         let damaged = DamagedRecord { family: "default", bytes: bytes.len() };
         let (numbers, rest) = bytes.as_chunks();
         let ([term, index, revision, compact_revision, keys, sessions, idle_entries], []) =
@@ -133,17 +133,17 @@ impl State {
 
 /// One version of one key.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(super) struct Version<'a> {
-    pub(super) created: Revision,
-    pub(super) modified: Revision,
-    pub(super) version: u64,
-    pub(super) lease: Option<LeaseId>,
-    pub(super) value: &'a [u8],
+pub(crate) struct Version<'a> {
+    pub(crate) created: Revision,
+    pub(crate) modified: Revision,
+    pub(crate) version: u64,
+    pub(crate) lease: Option<LeaseId>,
+    pub(crate) value: &'a [u8],
 }
 
 impl<'a> Version<'a> {
     /// Appends the value of its record.
-    pub(super) fn encode(&self, record: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, record: &mut Vec<u8>) {
         record.reserve(HEAD_BYTES + NUMBER_BYTES + self.value.len());
         let version = self.version | self.lease.map_or(0, |_| HAS_LEASE);
         for number in [self.created.get(), self.modified.get(), version] {
@@ -155,7 +155,7 @@ impl<'a> Version<'a> {
         record.extend_from_slice(self.value);
     }
 
-    pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, DamagedRecord> {
+    pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, DamagedRecord> {
         let damaged = DamagedRecord { family: VERSIONS, bytes: bytes.len() };
         let (created, rest) = number(bytes).ok_or(damaged)?;
         let (modified, rest) = number(rest).ok_or(damaged)?;
@@ -173,12 +173,12 @@ impl<'a> Version<'a> {
 }
 
 /// The timestamp of what a revision writes. RocksDB compares these as little-endian numbers.
-pub(super) const fn timestamp(revision: Revision) -> [u8; NUMBER_BYTES] {
+pub(crate) const fn timestamp(revision: Revision) -> [u8; NUMBER_BYTES] {
     revision.get().to_le_bytes()
 }
 
 /// The revision of a timestamp.
-pub(super) fn revision_of(timestamp: &[u8]) -> Result<Revision, DamagedRecord> {
+pub(crate) fn revision_of(timestamp: &[u8]) -> Result<Revision, DamagedRecord> {
     let damaged = DamagedRecord { family: VERSIONS, bytes: timestamp.len() };
     let bytes = timestamp.try_into().map_err(|_| damaged)?;
     Ok(Revision(u64::from_le_bytes(bytes)))
@@ -186,27 +186,27 @@ pub(super) fn revision_of(timestamp: &[u8]) -> Result<Revision, DamagedRecord> {
 
 /// The record of a session.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct SessionRecord<'a> {
+pub(crate) struct SessionRecord<'a> {
     /// The serial of its last command.
-    pub(super) serial: u64,
+    pub(crate) serial: u64,
     /// The log index of that command: the sessions with the lowest are evicted first.
-    pub(super) used_at: LogIndex,
+    pub(crate) used_at: LogIndex,
     /// The encoded output of that command.
-    pub(super) output: &'a [u8],
+    pub(crate) output: &'a [u8],
 }
 
 impl<'a> SessionRecord<'a> {
     /// The length of a record without an output.
-    pub(super) const HEAD_BYTES: usize = 2 * NUMBER_BYTES;
+    pub(crate) const HEAD_BYTES: usize = 2 * NUMBER_BYTES;
 
     /// Appends the record.
-    pub(super) fn encode(&self, record: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, record: &mut Vec<u8>) {
         record.extend_from_slice(&self.serial.to_be_bytes());
         record.extend_from_slice(&self.used_at.get().to_be_bytes());
         record.extend_from_slice(self.output);
     }
 
-    pub(super) fn decode(bytes: &'a [u8]) -> Result<Self, DamagedRecord> {
+    pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, DamagedRecord> {
         let damaged = DamagedRecord { family: SESSIONS, bytes: bytes.len() };
         let (serial, rest) = number(bytes).ok_or(damaged)?;
         let (used_at, output) = number(rest).ok_or(damaged)?;
@@ -215,12 +215,12 @@ impl<'a> SessionRecord<'a> {
 }
 
 /// The key of a session.
-pub(super) const fn session_key(session: u64) -> [u8; NUMBER_BYTES] {
+pub(crate) const fn session_key(session: u64) -> [u8; NUMBER_BYTES] {
     session.to_be_bytes()
 }
 
 /// The key of a session in the session index.
-pub(super) fn indexed_session_key(session: u64) -> [u8; 2 * NUMBER_BYTES] {
+pub(crate) fn indexed_session_key(session: u64) -> [u8; 2 * NUMBER_BYTES] {
     let mut key = [0; 2 * NUMBER_BYTES];
     let (prefix, id) = key.split_at_mut(NUMBER_BYTES);
     prefix.copy_from_slice(INDEXED_SESSIONS[0]);
@@ -229,13 +229,13 @@ pub(super) fn indexed_session_key(session: u64) -> [u8; 2 * NUMBER_BYTES] {
 }
 
 /// Decodes a key of the session index.
-pub(super) fn decode_indexed_session_key(bytes: &[u8]) -> Result<u64, DamagedRecord> {
+pub(crate) fn decode_indexed_session_key(bytes: &[u8]) -> Result<u64, DamagedRecord> {
     let damaged = DamagedRecord { family: "default", bytes: bytes.len() };
     decode_session_key(bytes.strip_prefix(INDEXED_SESSIONS[0]).ok_or(damaged)?)
 }
 
 /// Decodes the key of a session.
-pub(super) fn decode_session_key(bytes: &[u8]) -> Result<u64, DamagedRecord> {
+pub(crate) fn decode_session_key(bytes: &[u8]) -> Result<u64, DamagedRecord> {
     match number(bytes) {
         Some((session, [])) => Ok(session),
         Some(_) | None => Err(DamagedRecord { family: SESSIONS, bytes: bytes.len() }),

@@ -14,43 +14,44 @@
 //! Changes are the lowest keys of the family. So a new table file overlaps only the file with the newest ones,
 //! and RocksDB does not write the others again.
 
+use raft_server_protocol::commands::Revision;
+
 use super::layout::DamagedRecord;
-use crate::kv::data::Revision;
-use crate::kv::messages::etcd::AlarmMember;
+use crate::etcd_types::etcd::AlarmMember;
 
 /// The lowest key of the changes, and the lowest one above them.
-pub(super) const CHANGES: [&[u8]; 2] = [b"change:", b"change;"];
+pub(crate) const CHANGES: [&[u8]; 2] = [b"change:", b"change;"];
 /// The same for the tables.
-pub(super) const TABLES: [&[u8]; 2] = [b"table:", b"table;"];
+pub(crate) const TABLES: [&[u8]; 2] = [b"table:", b"table;"];
 
 /// The byte after `table:`.
-pub(super) const ALARM: u8 = b'a';
-pub(super) const ATTACHED: u8 = b'k';
-pub(super) const LEASE: u8 = b'l';
-pub(super) const MEMBER: u8 = b'm';
-pub(super) const ROLE: u8 = b'r';
-pub(super) const STATUS: u8 = b's';
-pub(super) const USER: u8 = b'u';
+pub(crate) const ALARM: u8 = b'a';
+pub(crate) const ATTACHED: u8 = b'k';
+pub(crate) const LEASE: u8 = b'l';
+pub(crate) const MEMBER: u8 = b'm';
+pub(crate) const ROLE: u8 = b'r';
+pub(crate) const STATUS: u8 = b's';
+pub(crate) const USER: u8 = b'u';
 
-pub(super) fn change(revision: Revision, part: u32) -> Vec<u8> {
+pub(crate) fn change(revision: Revision, part: u32) -> Vec<u8> {
     [CHANGES[0], &revision.get().to_be_bytes(), &part.to_be_bytes()].concat()
 }
 
-pub(super) fn revision_of_change(key: &[u8]) -> Result<Revision, DamagedRecord> {
+pub(crate) fn revision_of_change(key: &[u8]) -> Result<Revision, DamagedRecord> {
     match key.strip_prefix(CHANGES[0]).and_then(<[u8]>::split_first_chunk) {
         Some((revision, [_, _, _, _])) => Ok(Revision(u64::from_be_bytes(*revision))),
         Some(_) | None => Err(DamagedRecord { family: "default", bytes: key.len() }),
     }
 }
 
-pub(super) fn table(kind: u8, name: &[u8]) -> Vec<u8> {
+pub(crate) fn table(kind: u8, name: &[u8]) -> Vec<u8> {
     [TABLES[0], &[kind], name].concat()
 }
 
-pub(super) fn attached(lease: i64, key: &[u8]) -> Vec<u8> {
+pub(crate) fn attached(lease: i64, key: &[u8]) -> Vec<u8> {
     [TABLES[0], &[ATTACHED], &lease.to_be_bytes(), key].concat()
 }
 
-pub(super) fn alarm(alarm: &AlarmMember) -> Vec<u8> {
+pub(crate) fn alarm(alarm: &AlarmMember) -> Vec<u8> {
     table(ALARM, &[&alarm.member_id.to_be_bytes()[..], &alarm.alarm.to_be_bytes()].concat())
 }

@@ -4,9 +4,12 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender, TrySendError
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::state_machine::background";
+
 /// A thread that executes one task each time it is requested, and again when the task requests that.
 #[derive(Debug)]
-pub(super) struct Background {
+pub(crate) struct Background {
     name: &'static str,
     wake: Option<SyncSender<()>>,
     thread: Option<JoinHandle<()>>,
@@ -14,7 +17,7 @@ pub(super) struct Background {
 
 impl Background {
     /// The task returns the time after which it is due again without a request, if it is.
-    pub(super) fn start(
+    pub(crate) fn start(
         name: &'static str,
         mut task: impl FnMut() -> Option<Duration> + Send + 'static,
     ) -> std::io::Result<Self> {
@@ -32,27 +35,27 @@ impl Background {
     }
 
     /// Requests the task; a task that begins later considers everything written until now.
-    pub(super) fn request(&self) {
+    pub(crate) fn request(&self) {
         let Some(wake) = &self.wake else { return };
         match wake.try_send(()) {
             Ok(()) | Err(TrySendError::Full(())) => {}
             Err(TrySendError::Disconnected(())) => {
-                tracing::error!(thread = self.name, "a background thread has stopped");
+                tracing::error!(target: TARGET, thread = self.name, "a background thread has stopped");
             }
         }
     }
 
     /// Accepts no further requests. Returns whether the thread still runs.
-    pub(super) fn close(&mut self) -> bool {
+    pub(crate) fn close(&mut self) -> bool {
         self.wake = None;
         self.thread.as_ref().is_some_and(|thread| !thread.is_finished())
     }
 
     /// Waits until the thread has ended. Call [`Background::close`] first.
-    pub(super) fn join(&mut self) {
+    pub(crate) fn join(&mut self) {
         let Some(thread) = self.thread.take() else { return };
         if thread.join().is_err() {
-            tracing::error!(thread = self.name, "a background thread panicked");
+            tracing::error!(target: TARGET, thread = self.name, "a background thread panicked");
         }
     }
 }

@@ -5,17 +5,20 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use bytes::Bytes;
+use raft_server_protocol::commands::Revision;
 
-use super::super::database::Database;
-use super::super::error::ReadError;
-use super::super::holds::Hold;
-use super::super::reader;
-use super::tally::{Span, Tally};
-use crate::kv::data::Revision;
-use crate::kv::messages::store::change::Kind;
+use crate::error::ReadError;
+use crate::etcd_types::store::change::Kind;
+use crate::read::reader;
+use crate::storage::database::Database;
+use crate::storage::holds::Hold;
+use crate::storage::tally::{Span, Tally};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::state_machine::counts::counter";
 
 /// Changes between two tallies.
-pub(in super::super) const CHANGES_PER_TALLY: usize = if cfg!(test) { 16 } else { 1024 };
+pub(crate) const CHANGES_PER_TALLY: usize = if cfg!(test) { 16 } else { 1024 };
 /// The weight of a new span. One with twice as much is divided.
 const SPAN_WEIGHT: u32 = if cfg!(test) { 2 } else { 128 };
 /// Bytes of a value that weigh as much as a key.
@@ -27,7 +30,7 @@ const PAUSE: Duration = Duration::from_secs(60);
 
 /// The thread's progress. It holds the revision that it continues from.
 #[derive(Default, Debug)]
-pub(in super::super) enum Counter {
+pub(crate) enum Counter {
     #[default]
     Idle,
     /// The last span is not read yet.
@@ -45,14 +48,14 @@ pub(in super::super) enum Counter {
 
 impl Counter {
     /// Does a part of the work. Returns when the next step is due; `None` if nothing is left.
-    pub(in super::super) fn step(&mut self, database: &Database) -> Option<Duration> {
+    pub(crate) fn step(&mut self, database: &Database) -> Option<Duration> {
         match std::mem::take(self).next(database) {
             Ok((next, has_more)) => {
                 *self = next;
                 has_more.then_some(Duration::ZERO)
             }
             Err(error) => {
-                tracing::warn!(%error, "counts read all their keys until the index is built again");
+                tracing::warn!(target: TARGET, %error, "counts read all their keys until the index is built again");
                 Some(PAUSE)
             }
         }

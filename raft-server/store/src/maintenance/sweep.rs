@@ -7,12 +7,16 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::database::Database;
-use super::error::ReadError;
-use super::rank::Rank;
-use super::reader;
-use super::versions::Written;
-use crate::kv::data::{Revision, Rules};
+use raft_server_protocol::commands::{Revision, Rules};
+
+use crate::error::ReadError;
+use crate::read::reader;
+use crate::storage::database::Database;
+use crate::storage::sweep_order::Rank;
+use crate::storage::versions::Written;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::state_machine::sweep";
 
 /// Bytes of table files that one step rewrites, approximately.
 const STEP_BYTES: usize = 128 << 20;
@@ -40,7 +44,7 @@ struct Part {
 
 /// The sweep in progress.
 #[derive(Debug)]
-pub(super) struct Sweep {
+pub(crate) struct Sweep {
     rank: Rank,
     /// The compact revision that it began with.
     revision: Revision,
@@ -55,7 +59,7 @@ pub(super) struct Sweep {
 }
 
 impl Sweep {
-    pub(super) const fn new(rank: Rank) -> Self {
+    pub(crate) const fn new(rank: Rank) -> Self {
         Self {
             rank,
             revision: Revision::ZERO,
@@ -69,7 +73,7 @@ impl Sweep {
 
     /// Frees a part of the database. Returns when the next step is due; `None` if nothing is left. `time` is the
     /// time since a moment that is the same on all nodes.
-    pub(super) fn step(&mut self, database: &Database, time: Duration) -> Option<Duration> {
+    pub(crate) fn step(&mut self, database: &Database, time: Duration) -> Option<Duration> {
         let reason = match self.try_step(database, time) {
             Ok(Step::Done(next)) => return next,
             Ok(Step::NothingFreed) => "RocksDB kept them; is there free disk space?".to_owned(),
@@ -78,7 +82,7 @@ impl Sweep {
         let pause = PAUSE_MIN.saturating_mul(1 << self.failures.min(16)).min(PAUSE_MAX);
         self.failures += 1;
         tracing::warn!(
-            ?pause,
+            target: TARGET, ?pause,
             "superseded versions could not be removed, trying again later: {reason}"
         );
         Some(pause)
@@ -116,7 +120,7 @@ impl Sweep {
         }
         if self.parts.is_empty() {
             database.end_sweep(self.revision)?;
-            tracing::debug!(compact_revision = %self.revision, "removed superseded versions");
+            tracing::debug!(target: TARGET, compact_revision = %self.revision, "removed superseded versions");
         }
         Ok(Step::Done(Some(Duration::ZERO)))
     }
@@ -240,8 +244,8 @@ fn may_be_dropped(written: &Written<'_>, revision: Revision) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::test_store::TestDatabase;
     use super::*;
+    use crate::test_store::TestDatabase;
 
     const TIME: Duration = Duration::from_secs(10);
 

@@ -1,19 +1,19 @@
-//! Background work on a database: freeing the space of compacted versions, flushing, and counting keys.
+//! The threads that maintain one database.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::background::Background;
-use super::counts::Counter;
-use super::database::Database;
-use super::rank::Rank;
+use super::counter::Counter;
 use super::sweep::Sweep;
+use crate::storage::database::Database;
+use crate::storage::sweep_order::Rank;
 
 /// The threads that work on one database. Reads below a compact revision are refused before a
 /// sweep begins, and the durable applied index rises after a flush, so nothing else depends on their
 /// progress.
 #[derive(Debug)]
-pub(super) struct Maintenance {
+pub(crate) struct Maintenance {
     sweeper: Background,
     flusher: Background,
     counter: Background,
@@ -21,7 +21,7 @@ pub(super) struct Maintenance {
 }
 
 impl Maintenance {
-    pub(super) fn start(database: &Arc<Database>, rank: &Rank) -> std::io::Result<Self> {
+    pub(crate) fn start(database: &Arc<Database>, rank: &Rank) -> std::io::Result<Self> {
         let (swept, mut sweep) = (Arc::clone(database), Sweep::new(rank.clone()));
         let sweeper = Background::start("kv-sweeper", move || {
             // The clocks of the nodes decide whose turn it is; nothing depends on whether they agree.
@@ -49,29 +49,29 @@ impl Maintenance {
     }
 
     /// Requests that the counted index follows the written changes.
-    pub(super) fn count(&self) {
+    pub(crate) fn count(&self) {
         self.counter.request();
     }
 
     /// Requests a sweep for the last written compaction.
-    pub(super) fn sweep(&self) {
+    pub(crate) fn sweep(&self) {
         // It holds the revision that it has reached.
         self.counter.request();
         self.sweeper.request();
     }
 
     /// Requests a flush of everything written so far.
-    pub(super) fn flush(&self) {
+    pub(crate) fn flush(&self) {
         self.flusher.request();
     }
 
     /// The error of a flush, if one has failed.
-    pub(super) fn flush_failure(&self) -> Option<&str> {
+    pub(crate) fn flush_failure(&self) -> Option<&str> {
         self.flush_failure.get().map(String::as_str)
     }
 
     /// Stops the threads. A sweep in progress is aborted.
-    pub(super) fn stop(&mut self, database: &Database) {
+    pub(crate) fn stop(&mut self, database: &Database) {
         self.flusher.close();
         self.counter.close();
         if self.sweeper.close() {

@@ -1,14 +1,16 @@
 //! Reads that do not wait for the disk.
 
+use raft_server_protocol::commands::{
+    KeyRange, QueryResult, QueryResultBody, RangeRequest, Revision,
+};
 use rocksdb::{DBPinnableSlice, ErrorKind, ReadOptions, ReadTier};
 
-use super::database::{Database, Family};
-use super::error::{OperationError, ReadError};
-use super::layout::{NEWEST, STATE_KEY, State};
-use super::lookup::Record;
 use super::reader::KvReader;
 use super::view;
-use crate::kv::data::{KeyRange, QueryResult, QueryResultBody, RangeRequest, Revision};
+use crate::error::{OperationError, ReadError};
+use crate::format::layout::{NEWEST, STATE_KEY, State};
+use crate::storage::database::{Database, Family};
+use crate::storage::lookup::Record;
 
 /// The result of a read in memory: the record, if the key has one; or `None` if the memory does not
 /// contain it.
@@ -33,7 +35,7 @@ impl KvReader {
     }
 
     /// Passes the newest record of a key to `read`, if the memory contains it. Returns the revision of the store too.
-    pub(super) fn newest_in_memory<T>(
+    pub(crate) fn newest_in_memory<T>(
         &self,
         key: &[u8],
         read: impl Fn(Option<Record<'_>>) -> Result<T, ReadError>,

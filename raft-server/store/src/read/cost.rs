@@ -8,15 +8,15 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
+use raft_server_protocol::commands::{
+    KeyRange, Op, Projection, RangeBounds, RangeRequest, Revision, Rules, StoreRefusal, TxnOp,
+};
 
-use super::error::ReadError;
-use super::layout::State;
 use super::reader::{self, KvReader};
 use super::view::View;
 use super::work::{Waiting, Work};
-use crate::kv::data::{
-    KeyRange, Op, Projection, RangeBounds, RangeRequest, Revision, Rules, StoreRefusal, TxnOp,
-};
+use crate::error::ReadError;
+use crate::format::layout::State;
 
 /// What the ranges of a command have cost so far.
 struct Cost<'a> {
@@ -33,7 +33,8 @@ struct Cost<'a> {
 
 impl Op {
     /// Whether its cost depends on the content of the store.
-    pub(in crate::kv) fn has_ranges(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_ranges(&self) -> bool {
         let is_range = |op: &TxnOp| Scan::of(op).is_some();
         match self {
             Self::DeleteRange(delete) => !matches!(delete.range, KeyRange::Key(_)),
@@ -50,7 +51,8 @@ impl KvReader {
     ///
     /// # Errors
     /// When the database fails.
-    pub(in crate::kv) fn refusal_for_cost(
+    #[doc(hidden)]
+    pub fn refusal_for_cost(
         &self,
         op: &Op,
         waiting: &Waiting,
@@ -58,7 +60,7 @@ impl KvReader {
         self.refusal_beyond(op, &Work::of_one_turn(waiting))
     }
 
-    pub(super) fn refusal_beyond(
+    pub(crate) fn refusal_beyond(
         &self,
         op: &Op,
         work: &Work,
@@ -215,9 +217,10 @@ impl<'a> Scan<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::test_store::TestStore;
+    use raft_server_protocol::commands::{Compare, DeleteRange, Expected, Relation, Txn};
+
     use super::*;
-    use crate::kv::data::{Compare, DeleteRange, Expected, Relation, Txn};
+    use crate::test_store::TestStore;
 
     fn delete(range: KeyRange) -> Op {
         Op::DeleteRange(DeleteRange { range, prev_kv: false })

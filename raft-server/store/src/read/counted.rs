@@ -3,27 +3,27 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
+use raft_server_protocol::commands::Revision;
 
-use super::super::database::Database;
-use super::super::error::ReadError;
-use crate::kv::data::Revision;
-use crate::kv::messages::Interval;
-use crate::kv::messages::store::change::Kind;
+use crate::error::ReadError;
+use crate::etcd_types::Interval;
+use crate::etcd_types::store::change::Kind;
+use crate::storage::database::Database;
 
 /// So many changes are read for a count in any case.
 const CHANGES_MIN: u64 = 20_000;
 
 /// The number of keys from `from`, included, to `to`, excluded.
 #[derive(Debug)]
-pub(in super::super) struct Counted {
-    pub(in super::super) from: Bytes,
-    pub(in super::super) to: Option<Bytes>,
-    pub(in super::super) keys: u64,
+pub(crate) struct Counted {
+    pub(crate) from: Bytes,
+    pub(crate) to: Option<Bytes>,
+    pub(crate) keys: u64,
 }
 
 impl Database {
     /// Counts most of a range at a revision that the caller holds. `None` if the index does not help.
-    pub(in super::super) fn count_within(
+    pub(crate) fn count_within(
         &self,
         range: &Interval,
         revision: Revision,

@@ -1,14 +1,15 @@
 //! A hash of everything that can be read, to compare nodes.
 
-use super::error::ReadError;
-use super::layout::Version;
-use super::versions::Versions;
-use crate::kv::data::Revision;
+use raft_server_protocol::commands::Revision;
+
+use crate::error::ReadError;
+use crate::format::layout::Version;
+use crate::storage::versions::Versions;
 
 /// CRC-32C over every version that existed at some revision from `oldest` to `newest`, in the order
 /// of keys, the newest version of a key first. It does not depend on when commands were flushed or
 /// which versions were swept.
-pub(super) fn hash(
+pub(crate) fn hash(
     mut versions: Versions<'_>,
     oldest: Revision,
     newest: Revision,

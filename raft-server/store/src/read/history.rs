@@ -6,43 +6,45 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message;
+use raft_server_protocol::commands::Revision;
 
-use super::database::Database;
-use super::error::ReadError;
-use super::holds::Hold;
-use super::layout::Version;
 use super::reader::{self, KvReader};
 use super::work::Waiting;
-use crate::kv::data::Revision;
-use crate::kv::messages::Interval;
-use crate::kv::messages::etcd::event::EventType;
-use crate::kv::messages::etcd::{Event, KeyValue};
-use crate::kv::messages::store::Change;
-use crate::kv::messages::store::change::Kind;
+use crate::error::ReadError;
+use crate::etcd_types::Interval;
+use crate::etcd_types::etcd::event::EventType;
+use crate::etcd_types::etcd::{Event, KeyValue};
+use crate::etcd_types::store::Change;
+use crate::etcd_types::store::change::Kind;
+use crate::format::layout::Version;
+use crate::storage::database::Database;
+use crate::storage::holds::Hold;
 
 /// What one read of the history looks at, unless a single revision has more.
 const CHANGES_MAX: usize = 20_000;
 
 /// The memory of the events in one read of the history.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::kv) struct HistoryBytes {
+#[doc(hidden)]
+pub struct HistoryBytes {
     /// It ends with the revision in which they reach this.
-    pub(in crate::kv) part: usize,
+    pub part: usize,
     /// A revision with more is too large.
-    pub(in crate::kv) revision_max: usize,
+    pub revision_max: usize,
 }
 
 /// The events that a watch receives.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(in crate::kv) struct EventFilter {
-    pub(in crate::kv) keys: Interval,
-    pub(in crate::kv) has_puts: bool,
-    pub(in crate::kv) has_deletions: bool,
-    pub(in crate::kv) has_previous: bool,
+#[doc(hidden)]
+pub struct EventFilter {
+    pub keys: Interval,
+    pub has_puts: bool,
+    pub has_deletions: bool,
+    pub has_previous: bool,
 }
 
 impl EventFilter {
-    pub(in crate::kv) fn selects(&self, change: &Change) -> bool {
+    pub fn selects(&self, change: &Change) -> bool {
         let has_kind =
             if change.kind() == Kind::Deleted { self.has_deletions } else { self.has_puts };
         has_kind && self.keys.contains(&change.key)
@@ -51,7 +53,8 @@ impl EventFilter {
 
 /// A part of the history.
 #[derive(Debug)]
-pub(in crate::kv) enum History {
+#[doc(hidden)]
+pub enum History {
     /// All events up to this revision, in order.
     Events { events: Vec<Event>, up_to: Revision },
     /// The history begins later, with this revision.
@@ -61,7 +64,8 @@ pub(in crate::kv) enum History {
 }
 
 /// A store of which one revision and all later ones stay readable.
-pub(in crate::kv) struct HeldStore {
+#[doc(hidden)]
+pub struct HeldStore {
     database: Arc<Database>,
     /// The oldest revision that can be read.
     oldest: Revision,
@@ -70,12 +74,14 @@ pub(in crate::kv) struct HeldStore {
 
 impl KvReader {
     /// Holds a revision, which may be compacted. `None` if it is removed.
-    pub(in crate::kv) fn hold(&self, oldest: Revision) -> Option<HeldStore> {
+    #[doc(hidden)]
+    pub fn hold(&self, oldest: Revision) -> Option<HeldStore> {
         HeldStore::new(self.database(), oldest)
     }
 
     /// Reads events from the revision `from` on, at most up to `up_to`, which is written. May wait for the disk.
-    pub(in crate::kv) fn history(
+    #[doc(hidden)]
+    pub fn history(
         &self,
         filter: &EventFilter,
         (from, up_to): (Revision, Revision),
@@ -126,18 +132,18 @@ type Selected = (Vec<(Revision, Change)>, Revision);
 
 impl HeldStore {
     /// `None` if the revision is removed.
-    pub(super) fn new(database: Arc<Database>, oldest: Revision) -> Option<Self> {
+    pub(crate) fn new(database: Arc<Database>, oldest: Revision) -> Option<Self> {
         let hold = database.holds().hold(oldest)?;
         Some(Self { database, oldest, _hold: hold })
     }
 
     /// The newest revision that is written.
-    pub(in crate::kv) fn revision(&self) -> Revision {
+    pub fn revision(&self) -> Revision {
         self.database.revision()
     }
 
     /// Selects among the changes after a revision. Ends with the revision in which `examined_max` is reached.
-    pub(in crate::kv) fn changes(
+    pub fn changes(
         &self,
         after: Revision,
         up_to: Revision,
@@ -158,7 +164,7 @@ impl HeldStore {
     }
 
     /// The event of a change. It has no previous version if that is compacted.
-    pub(in crate::kv) fn event(
+    pub fn event(
         &self,
         at: Revision,
         change: &Change,

@@ -6,20 +6,21 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-
-use super::error::{OperationError, ReadError};
-use super::layout::State;
-use super::reader::{self, KvReader};
-use super::view::{Collector, RangeVisitor, View};
-use super::work::Work;
-use crate::kv::data::{
+use raft_server_protocol::commands::{
     KeyRange, Projection, QueryResult, QueryResultBody, RangeRequest, RangeResult, Revision,
     StoreRefusal,
 };
 
+use super::reader::{self, KvReader};
+use super::view::{Collector, RangeVisitor, View};
+use super::work::Work;
+use crate::error::{OperationError, ReadError};
+use crate::format::layout::State;
+
 /// A range that is read in part.
 #[derive(Debug)]
-pub(in crate::kv) struct LongRange {
+#[doc(hidden)]
+pub struct LongRange {
     /// Its revision is `None` for the newest one at the first turn.
     request: RangeRequest,
     revision: Option<Revision>,
@@ -33,13 +34,14 @@ pub(in crate::kv) struct LongRange {
 
 /// How far a range is read.
 #[derive(Debug)]
-pub(in crate::kv) enum RangeTurn {
+#[doc(hidden)]
+pub enum RangeTurn {
     Ended(QueryResult),
     Interrupted(LongRange),
 }
 
 impl LongRange {
-    pub(in crate::kv) fn new(request: RangeRequest) -> Self {
+    pub fn new(request: RangeRequest) -> Self {
         let position = request.range.start().clone();
         let revision = request.revision;
         let collector = Box::new(Collector::new(&request, None));
@@ -47,7 +49,7 @@ impl LongRange {
     }
 
     /// How far the range is read.
-    pub(in crate::kv) fn progress(&self) -> String {
+    pub fn progress(&self) -> String {
         let count = self.collector.count();
         let deleted = self.passed.saturating_sub(count);
         match self.request.projection {
@@ -66,11 +68,8 @@ impl KvReader {
     ///
     /// # Errors
     /// When the database fails.
-    pub(in crate::kv) fn range_turn(
-        &self,
-        mut range: LongRange,
-        work: &Work,
-    ) -> Result<RangeTurn, ReadError> {
+    #[doc(hidden)]
+    pub fn range_turn(&self, mut range: LongRange, work: &Work) -> Result<RangeTurn, ReadError> {
         let database = self.database();
         let snapshot = database.db().snapshot();
         let state = database.state(Some(&snapshot))?;
@@ -162,8 +161,8 @@ fn is_count_of_all(request: &RangeRequest) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::state_machine::test_store::TestStore;
-    use crate::kv::state_machine::work::Waiting;
+    use crate::read::work::Waiting;
+    use crate::test_store::TestStore;
 
     fn work(keys: u64) -> Work {
         Work { keys, bytes: u64::MAX, waiting: Waiting::default() }

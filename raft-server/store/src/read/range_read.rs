@@ -5,19 +5,19 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use raft_server_protocol::commands::{KeyRange, Revision, Rules, StoreRefusal};
 
-use super::counts::Counted;
-use super::database::Database;
-use super::error::{CallError, ReadError};
-use super::holds::Hold;
-use super::layout::Version;
-use super::lookup::Record;
+use super::counted::Counted;
 use super::reader::{self, KvReader};
 use super::selection::{Selected, Selection, Selections, Tail};
 use super::work::Work;
-use crate::kv::data::{KeyRange, Revision, Rules, StoreRefusal};
-use crate::kv::messages::etcd::{KeyValue, RangeRequest, RangeResponse, ResponseHeader};
-use crate::kv::messages::{Interval, key_range, revision_of};
+use crate::error::{CallError, ReadError};
+use crate::etcd_types::etcd::{KeyValue, RangeRequest, RangeResponse, ResponseHeader};
+use crate::etcd_types::{Interval, key_range, revision_of};
+use crate::format::layout::Version;
+use crate::storage::database::Database;
+use crate::storage::holds::Hold;
+use crate::storage::lookup::Record;
 
 /// The memory of one part of a response, approximately.
 const PART_BYTES: usize = if cfg!(test) { 8 << 10 } else { 2 << 20 };
@@ -34,7 +34,7 @@ struct Scan {
 }
 
 /// A range whose keys are being selected and counted.
-pub(in crate::kv) struct RangeRead {
+pub(crate) struct RangeRead {
     request: RangeRequest,
     scan: Scan,
     selection: Selection,
@@ -44,7 +44,8 @@ pub(in crate::kv) struct RangeRead {
 }
 
 /// The keys of a response after its first part.
-pub(in crate::kv) struct RangeRest {
+#[doc(hidden)]
+pub struct RangeRest {
     request: RangeRequest,
     scan: Scan,
     selected: VecDeque<Selected>,
@@ -57,7 +58,8 @@ type Ended = (RangeResponse, Option<RangeRest>);
 impl KvReader {
     /// Reads the newest version of one key from memory. `None` if the request is of another kind, or needs the
     /// disk.
-    pub(in crate::kv) fn etcd_range_in_memory(
+    #[doc(hidden)]
+    pub fn etcd_range_in_memory(
         &self,
         request: &RangeRequest,
     ) -> Result<Option<RangeResponse>, ReadError> {
@@ -79,7 +81,8 @@ impl KvReader {
     }
 
     /// Fixes the revision of a range. May wait for the disk.
-    pub(in crate::kv) fn begin_range(&self, request: RangeRequest) -> Result<RangeRead, CallError> {
+    #[doc(hidden)]
+    pub fn begin_range(&self, request: RangeRequest) -> Result<RangeRead, CallError> {
         let scan = loop {
             let database = self.database();
             let state = database.state(None)?;
@@ -99,10 +102,7 @@ impl KvReader {
 impl RangeRead {
     /// Reads on until the work is done. At the end of the range it returns the response with its first keys, and
     /// the others if there are any. May wait for the disk.
-    pub(in crate::kv) fn turn(
-        mut self,
-        work: &Work,
-    ) -> Result<ControlFlow<Ended, Self>, CallError> {
+    pub fn turn(mut self, work: &Work) -> Result<ControlFlow<Ended, Self>, CallError> {
         let has_ended = self.read_on(work)?;
         let bytes_max = Rules::V3.output_bytes_max;
         if self.selection.kept_bytes() as u64 > bytes_max {
@@ -170,16 +170,16 @@ impl RangeRead {
 
 impl RangeRest {
     /// The length of all its keys as fields of a response.
-    pub(in crate::kv) const fn bytes(&self) -> usize {
+    pub const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    pub(in crate::kv) fn has_ended(&self) -> bool {
+    pub fn has_ended(&self) -> bool {
         self.selected.is_empty() && self.tail_keys == 0
     }
 
     /// The next keys; none if the work is done before one is found. May wait for the disk.
-    pub(in crate::kv) fn next_part(&mut self, work: &Work) -> Result<Vec<KeyValue>, ReadError> {
+    pub fn next_part(&mut self, work: &Work) -> Result<Vec<KeyValue>, ReadError> {
         if !self.selected.is_empty() {
             return self.next_selected();
         }

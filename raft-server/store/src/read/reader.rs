@@ -3,20 +3,20 @@
 use std::fmt;
 use std::sync::Arc;
 
-use tokio::sync::watch;
-
-use super::database::{Database, Family};
-use super::error::{OperationError, ReadError};
-use super::hash;
-use super::rank::Rank;
-use super::shared::SharedDatabase;
-use super::staged::EMPTY;
-use super::tables::Tables;
-use super::view::View;
-use crate::kv::data::{
+use raft_server_protocol::commands::{
     HashResult, KeyRange, Query, QueryResult, QueryResultBody, RangeRequest, Revision,
     SessionLimits, StoreRefusal,
 };
+use tokio::sync::watch;
+
+use super::hash;
+use super::view::View;
+use crate::error::{OperationError, ReadError};
+use crate::storage::database::{Database, Family};
+use crate::storage::shared::SharedDatabase;
+use crate::storage::staged::EMPTY;
+use crate::storage::sweep_order::Rank;
+use crate::tables::table_set::Tables;
 
 /// Reads what was flushed, on any thread, while commands are applied.
 ///
@@ -37,17 +37,18 @@ impl fmt::Debug for KvReader {
 }
 
 impl KvReader {
-    pub(super) const fn new(shared: SharedDatabase, rank: Rank) -> Self {
+    pub(crate) const fn new(shared: SharedDatabase, rank: Rank) -> Self {
         Self { shared, rank }
     }
 
     /// Sets the place of this node among the members. They free space in turns, in that order.
-    pub(in crate::kv) fn set_rank(&self, rank: u64) {
+    #[doc(hidden)]
+    pub fn set_rank(&self, rank: u64) {
         self.rank.set(rank);
     }
 
     /// The database of one read.
-    pub(super) fn database(&self) -> Arc<Database> {
+    pub(crate) fn database(&self) -> Arc<Database> {
         self.shared.get()
     }
 
@@ -58,12 +59,14 @@ impl KvReader {
     }
 
     /// Reads the tables. No command is applied meanwhile, so `read` must be quick.
-    pub(in crate::kv) fn tables<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
+    #[doc(hidden)]
+    pub fn tables<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
         read(&self.database().tables())
     }
 
     /// A receiver that is notified after each flush of an upgraded store, and after a restore.
-    pub(in crate::kv) fn subscribe(&self) -> watch::Receiver<()> {
+    #[doc(hidden)]
+    pub fn subscribe(&self) -> watch::Receiver<()> {
         self.shared.subscribe()
     }
 
@@ -204,7 +207,7 @@ fn newest_of_one_key(
     Ok(Some(QueryResult { revision, body }))
 }
 
-pub(super) fn view<'a>(
+pub(crate) fn view<'a>(
     database: &'a Database,
     snapshot: Option<&'a rocksdb::Snapshot<'a>>,
     compact_revision: Revision,

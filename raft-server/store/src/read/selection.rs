@@ -4,43 +4,43 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-use super::layout::Version;
-use crate::kv::messages::etcd::range_request::{SortOrder, SortTarget};
-use crate::kv::messages::etcd::{KeyValue, RangeRequest};
+use crate::etcd_types::etcd::range_request::{SortOrder, SortTarget};
+use crate::etcd_types::etcd::{KeyValue, RangeRequest};
+use crate::format::layout::Version;
 
 /// What a selected key takes in memory besides its bytes.
 const KEY_OVERHEAD_BYTES: usize = 128;
 
 /// A selected key. Its value may be left on disk.
 #[derive(Debug)]
-pub(super) struct Selected {
-    pub(super) kv: KeyValue,
-    pub(super) lacks_value: bool,
+pub(crate) struct Selected {
+    pub(crate) kv: KeyValue,
+    pub(crate) lacks_value: bool,
     /// What it takes in the response, with its value.
-    pub(super) bytes: usize,
+    pub(crate) bytes: usize,
 }
 
 /// The keys of a result.
 #[derive(Default, Debug)]
-pub(super) struct Selections {
-    pub(super) keys: Vec<Selected>,
+pub(crate) struct Selections {
+    pub(crate) keys: Vec<Selected>,
     /// Further keys, which are not kept: they are read again.
-    pub(super) tail: Option<Tail>,
-    pub(super) more: bool,
-    pub(super) count: u64,
+    pub(crate) tail: Option<Tail>,
+    pub(crate) more: bool,
+    pub(crate) count: u64,
 }
 
 /// The last keys of a result in the order of keys.
 #[derive(Debug)]
-pub(super) struct Tail {
-    pub(super) first: Bytes,
-    pub(super) keys: usize,
-    pub(super) bytes: usize,
+pub(crate) struct Tail {
+    pub(crate) first: Bytes,
+    pub(crate) keys: usize,
+    pub(crate) bytes: usize,
 }
 
 /// Receives all keys of a range in ascending order.
 #[derive(Debug)]
-pub(super) struct Selection {
+pub(crate) struct Selection {
     request: RangeRequest,
     limit: usize,
     is_sorted: bool,
@@ -51,7 +51,7 @@ pub(super) struct Selection {
 }
 
 impl Selection {
-    pub(super) fn new(request: &RangeRequest, kept_bytes_max: usize) -> Self {
+    pub(crate) fn new(request: &RangeRequest, kept_bytes_max: usize) -> Self {
         Self {
             request: request.clone(),
             limit: usize::try_from(request.limit).ok().filter(|it| *it > 0).unwrap_or(usize::MAX),
@@ -64,21 +64,21 @@ impl Selection {
     }
 
     /// Whether further keys are only counted.
-    pub(super) const fn only_counts(&self) -> bool {
+    pub(crate) const fn only_counts(&self) -> bool {
         self.request.count_only || (self.result.more && !self.is_sorted)
     }
 
     /// Counts keys that were not offered.
-    pub(super) const fn count_skipped(&mut self, keys: u64) {
+    pub(crate) const fn count_skipped(&mut self, keys: u64) {
         self.result.count += keys;
     }
 
     /// The memory of the kept keys.
-    pub(super) const fn kept_bytes(&self) -> usize {
+    pub(crate) const fn kept_bytes(&self) -> usize {
         self.kept_bytes
     }
 
-    pub(super) fn offer(&mut self, key: &[u8], version: &Version<'_>) {
+    pub(crate) fn offer(&mut self, key: &[u8], version: &Version<'_>) {
         self.result.count += 1;
         if self.only_counts() || !self.request.passes(version) {
             return;
@@ -116,7 +116,7 @@ impl Selection {
         }
     }
 
-    pub(super) fn finish(mut self) -> Selections {
+    pub(crate) fn finish(mut self) -> Selections {
         if self.is_sorted {
             self.sort();
             for selected in self.result.keys.iter_mut().filter(|_| self.request.keys_only) {
@@ -153,21 +153,21 @@ impl Selected {
 
 impl RangeRequest {
     /// Whether a version passes the filters.
-    pub(super) fn passes(&self, version: &Version<'_>) -> bool {
+    pub(crate) fn passes(&self, version: &Version<'_>) -> bool {
         let within = |found: i64, min, max| found >= min && (max == 0 || found <= max);
         within(version.modified.field(), self.min_mod_revision, self.max_mod_revision)
             && within(version.created.field(), self.min_create_revision, self.max_create_revision)
     }
 
     /// What is returned of a version.
-    pub(super) const fn returned<'a>(&self, version: &Version<'a>) -> Version<'a> {
+    pub(crate) const fn returned<'a>(&self, version: &Version<'a>) -> Version<'a> {
         if self.keys_only { Version { value: &[], ..*version } } else { *version }
     }
 }
 
 impl Version<'_> {
     /// As a message of etcd's API.
-    pub(super) fn message(&self, key: Bytes) -> KeyValue {
+    pub(crate) fn message(&self, key: Bytes) -> KeyValue {
         KeyValue {
             key,
             create_revision: self.created.field(),

@@ -3,33 +3,33 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
+use raft_server_protocol::commands::{
+    KeyRange, KeyValue, Projection, RangeBounds, RangeRequest, RangeResult, Revision, Rules,
+};
 use rocksdb::{ReadOptions, Snapshot};
 
 use super::budget::Budget;
-use super::cursor::Cursor;
-use super::database::{Database, Family};
-use super::error::{OperationError, ReadError};
-use super::layout::{NEWEST, Version};
-use super::lookup::{Record, version_at};
-use super::staged::Newest;
-use super::versions::{Versions, Written};
-use crate::kv::data::{
-    KeyRange, KeyValue, Projection, RangeBounds, RangeRequest, RangeResult, Revision, Rules,
-};
+use crate::error::{OperationError, ReadError};
+use crate::format::layout::{NEWEST, Version};
+use crate::storage::cursor::Cursor;
+use crate::storage::database::{Database, Family};
+use crate::storage::lookup::{Record, version_at};
+use crate::storage::staged::Newest;
+use crate::storage::versions::{Versions, Written};
 
 /// A state of the store: what is on disk (as of a snapshot), and what is staged above it. Reads of a
 /// past revision do not consider what is staged: the caller writes it before.
 #[derive(Clone, Copy)]
-pub(super) struct View<'a> {
-    pub(super) database: &'a Database,
-    pub(super) snapshot: Option<&'a Snapshot<'a>>,
-    pub(super) staged: &'a Newest,
+pub(crate) struct View<'a> {
+    pub(crate) database: &'a Database,
+    pub(crate) snapshot: Option<&'a Snapshot<'a>>,
+    pub(crate) staged: &'a Newest,
     /// Versions that were superseded at this revision or before may be missing on disk.
-    pub(super) compact_revision: Revision,
+    pub(crate) compact_revision: Revision,
 }
 
 /// Receives the keys of a range in ascending order.
-pub(super) trait RangeVisitor {
+pub(crate) trait RangeVisitor {
     /// Called for every key that the scan examines, whether or not [`Self::visit`] follows; twice if a
     /// past version of it is looked up. The number of calls depends on the replicated state alone. An
     /// error ends the scan.
@@ -45,7 +45,7 @@ pub(super) trait RangeVisitor {
 
 impl<'a> View<'a> {
     /// The newest version of one key.
-    pub(super) fn get(&self, key: &[u8]) -> Result<Option<Record<'a>>, ReadError> {
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Record<'a>>, ReadError> {
         match self.staged.get(key) {
             Some(change) => Ok(change.version().map(Record::Decoded)),
             None => self.get_on_disk(key, None),
@@ -53,7 +53,7 @@ impl<'a> View<'a> {
     }
 
     /// The version of one key on disk as of `revision`, or the newest.
-    pub(super) fn get_on_disk(
+    pub(crate) fn get_on_disk(
         &self,
         key: &[u8],
         revision: Option<Revision>,
@@ -77,7 +77,7 @@ impl<'a> View<'a> {
 
     /// The version as of `revision` of the key whose newest one is given. If that takes a lookup, its bytes
     /// are added to `read_bytes`.
-    pub(super) fn as_of(
+    pub(crate) fn as_of(
         &self,
         newest: &Written<'a>,
         revision: Revision,
@@ -96,7 +96,7 @@ impl<'a> View<'a> {
     /// Reads a range as of the request's revision, or the newest state. The caller checks
     /// that the revision exists and is not compacted. `budget` is the budget of the command that
     /// contains the range; reads outside the log have none.
-    pub(super) fn range(
+    pub(crate) fn range(
         &self,
         request: &RangeRequest,
         budget: Option<&mut Budget>,
@@ -108,7 +108,7 @@ impl<'a> View<'a> {
 
     /// Passes the keys of a range as of `revision`, or of the newest state, to the visitor until it
     /// returns `Break`.
-    pub(super) fn scan(
+    pub(crate) fn scan(
         &self,
         range: &KeyRange,
         revision: Option<Revision>,
@@ -136,7 +136,7 @@ impl<'a> View<'a> {
     }
 
     /// As [`View::scan`], with a function that receives the budget after the key is charged to it.
-    pub(super) fn for_each(
+    pub(crate) fn for_each(
         &self,
         range: &KeyRange,
         revision: Option<Revision>,
@@ -201,13 +201,13 @@ impl<'a> View<'a> {
     }
 
     /// All versions on disk of the keys before `end`.
-    pub(super) fn versions(&self, end: Option<&[u8]>) -> Versions<'a> {
+    pub(crate) fn versions(&self, end: Option<&[u8]>) -> Versions<'a> {
         let family = self.database.family(Family::Versions);
         Versions::new(self.database.db(), family, self.bounded(end))
     }
 
     /// As [`View::versions`], for a long read that must not replace what the cache contains.
-    pub(super) fn versions_once(&self, end: Option<&[u8]>) -> Versions<'a> {
+    pub(crate) fn versions_once(&self, end: Option<&[u8]>) -> Versions<'a> {
         let mut options = self.bounded(end);
         options.fill_cache(false);
         Versions::new(self.database.db(), self.database.family(Family::Versions), options)
@@ -242,7 +242,7 @@ where
 }
 
 /// The result of a range of one key whose record the caller has read.
-pub(super) fn one_key(
+pub(crate) fn one_key(
     request: &RangeRequest,
     key: &[u8],
     record: Option<Record<'_>>,
@@ -264,7 +264,7 @@ fn read_options(snapshot: Option<&Snapshot<'_>>) -> ReadOptions {
 
 /// Collects the result of a range within its bounds.
 #[derive(Debug)]
-pub(super) struct Collector<'a> {
+pub(crate) struct Collector<'a> {
     result: RangeResult,
     projection: Projection,
     limit: u64,
@@ -275,7 +275,7 @@ pub(super) struct Collector<'a> {
 }
 
 impl<'a> Collector<'a> {
-    pub(super) fn new(request: &RangeRequest, budget: Option<&'a mut Budget>) -> Self {
+    pub(crate) fn new(request: &RangeRequest, budget: Option<&'a mut Budget>) -> Self {
         let rules = budget.as_ref().map_or(&Rules::CURRENT, |budget| budget.rules());
         let bounds = rules.range;
         Self {
@@ -290,11 +290,11 @@ impl<'a> Collector<'a> {
     }
 
     /// The keys so far.
-    pub(super) const fn count(&self) -> u64 {
+    pub(crate) const fn count(&self) -> u64 {
         self.count
     }
 
-    pub(super) fn finish(self) -> RangeResult {
+    pub(crate) fn finish(self) -> RangeResult {
         let count = (!self.result.more).then_some(self.count);
         RangeResult { count, ..self.result }
     }
@@ -337,7 +337,7 @@ impl RangeVisitor for Collector<'_> {
 }
 
 /// A version as it is returned to callers.
-pub(super) fn key_value(key: &[u8], version: &Version<'_>) -> KeyValue {
+pub(crate) fn key_value(key: &[u8], version: &Version<'_>) -> KeyValue {
     KeyValue {
         key: Bytes::copy_from_slice(key),
         value: Bytes::copy_from_slice(version.value),

@@ -5,15 +5,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Whether the caller of a read still waits. Clones share the state.
 #[derive(Clone, Debug, Default)]
-pub(in crate::kv) struct Waiting(Arc<AtomicBool>);
+#[doc(hidden)]
+pub struct Waiting(Arc<AtomicBool>);
 
 impl Waiting {
     /// The caller is gone: the read ends soon.
-    pub(in crate::kv) fn end(&self) {
+    pub fn end(&self) {
         self.0.store(true, Ordering::Relaxed);
     }
 
-    pub(in crate::kv) fn has_ended(&self) -> bool {
+    pub fn has_ended(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -21,25 +22,26 @@ impl Waiting {
 /// What a read may still do: count work, not results, because deleted and superseded versions are read as
 /// well. None of it decides the outcome of a command in the log.
 #[derive(Debug)]
-pub(in crate::kv) struct Work {
-    pub(in crate::kv) keys: u64,
-    pub(in crate::kv) bytes: u64,
-    pub(in crate::kv) waiting: Waiting,
+#[doc(hidden)]
+pub struct Work {
+    pub keys: u64,
+    pub bytes: u64,
+    pub waiting: Waiting,
 }
 
 impl Work {
     /// About a quarter of a second on a disk that reads 1 GB/s.
-    pub(in crate::kv) fn of_one_turn(waiting: &Waiting) -> Self {
+    pub fn of_one_turn(waiting: &Waiting) -> Self {
         Self { keys: 200_000, bytes: 256 << 20, waiting: waiting.clone() }
     }
 
     /// What a range may do before it counts as long.
-    pub(in crate::kv) fn of_short_range(waiting: &Waiting) -> Self {
+    pub fn of_short_range(waiting: &Waiting) -> Self {
         Self { keys: 20_000, bytes: 64 << 20, waiting: waiting.clone() }
     }
 
     /// Whether another key, deleted or not, may be read after so many, which had this many bytes.
-    pub(super) fn permits(&self, keys: u64, bytes: u64) -> bool {
+    pub(crate) fn permits(&self, keys: u64, bytes: u64) -> bool {
         keys < self.keys && bytes < self.bytes && !self.waiting.has_ended()
     }
 }

@@ -3,11 +3,11 @@
 use raft_core::ports::StorageFailure;
 use raft_core::{ClusterId, GroupId, LogId};
 
-use super::super::error::{OpenError, ReadError};
+use crate::error::{OpenError, ReadError};
 
 /// Why a captured state does not replace the database. The database was not changed.
 #[derive(Debug, thiserror::Error)]
-pub(in super::super) enum RestoreError {
+pub(crate) enum RestoreError {
     #[error("syncing a table file of the restored state failed: {0}")]
     Sync(std::io::Error),
     #[error("reading the captured state failed: {0}")]

@@ -9,9 +9,9 @@
 //! ```
 //!
 //! Numbers are big-endian. The state record, the keys and the values are those of
-//! [`layout`](super::super::layout), but the key of a version contains its revision
+//! [`layout`](crate::format::layout), but the key of a version contains its revision
 //! ([`version_key`](super::version_key)), and the value of a deletion is empty. A frame holds records of
-//! one section: kind 1 is `versions`, 2 is `sessions`. Format 4 adds 3, the [changes](super::super::record_keys)
+//! one section: kind 1 is `versions`, 2 is `sessions`. Format 4 adds 3, the [changes](crate::format::record_keys)
 //! from the compact revision on, and 4, the tables. The sections follow in this order,
 //! each in the order of its keys. `crc` is the CRC-32C of every byte before it from the title on, without the
 //! earlier checksums: a frame that is missing, repeated or at another place is detected as well.
@@ -22,7 +22,7 @@
 
 use raft_core::{ClusterId, GroupId, Identity};
 
-use super::super::layout::State;
+use crate::format::layout::State;
 
 /// The first bytes of every format.
 pub(super) const TITLE: &[u8] = b"raft-kv snapshot\n";
@@ -44,7 +44,7 @@ pub(super) const SECTIONS: [Section; 4] =
 
 /// What identifies a captured state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in super::super) struct Header {
+pub(crate) struct Header {
     pub(super) cluster: ClusterId,
     pub(super) group: GroupId,
     pub(super) state: State,
@@ -53,11 +53,7 @@ pub(in super::super) struct Header {
 
 impl Header {
     /// The header of a state of this node. The node itself is not part of it.
-    pub(in super::super) const fn new(
-        identity: &Identity,
-        state: State,
-        is_upgraded: bool,
-    ) -> Self {
+    pub(crate) const fn new(identity: &Identity, state: State, is_upgraded: bool) -> Self {
         Self { cluster: identity.cluster, group: identity.group, state, is_upgraded }
     }
 

@@ -2,20 +2,19 @@
 
 use bytes::Bytes;
 use raft_core::{ClusterId, GroupId, LogId, LogIndex, Term};
+use raft_server_protocol::commands::Revision;
 
-use super::super::layout::{SessionRecord, State, Version, session_key};
-use super::CapturedSummary;
 use super::format::{Header, Section, TITLE, kind_of};
-use super::version_key;
 use super::writer::Writer;
-use crate::kv::data::Revision;
+use super::{CapturedSummary, version_key};
+use crate::format::layout::{SessionRecord, State, Version, session_key};
 
 /// Bytes of the header without its checksum, and of a checksum.
 const HEADER_BYTES: usize = TITLE.len() + 4 + 16 + 8 + State::BYTES;
 const CRC_BYTES: usize = 4;
 
 /// Reads the bytes as they are, and with the checksums that belong to them.
-pub(in crate::kv) fn captured_state(bytes: &[u8]) {
+pub(crate) fn captured_state(bytes: &[u8]) {
     for bytes in [bytes.to_vec(), sealed(bytes)] {
         let length = bytes.len() as u64;
         if let Ok(summary) = CapturedSummary::read(&mut Bytes::from(bytes)) {
@@ -25,7 +24,7 @@ pub(in crate::kv) fn captured_state(bytes: &[u8]) {
 }
 
 /// The bytes with the checksums that belong to them.
-pub(in super::super) fn sealed(bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn sealed(bytes: &[u8]) -> Vec<u8> {
     let mut sealed = bytes.to_vec();
     let (mut crc, mut at, mut length) = (0, 0, HEADER_BYTES);
     while let Some(piece) = sealed.get(at..).and_then(|rest| rest.get(..length)) {
@@ -41,7 +40,7 @@ pub(in super::super) fn sealed(bytes: &[u8]) -> Vec<u8> {
     sealed
 }
 
-pub(in crate::kv) fn samples() -> Vec<Vec<u8>> {
+pub(crate) fn samples() -> Vec<Vec<u8>> {
     let applied = LogId::new(Term(2), LogIndex(9));
     let state = State { applied, revision: Revision(5), keys: 1, ..State::default() };
     let header = Header { cluster: ClusterId(5), group: GroupId(0), state, is_upgraded: false };

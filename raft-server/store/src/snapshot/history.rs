@@ -6,16 +6,16 @@
 
 use std::ops::Range;
 
+use raft_server_protocol::commands::Revision;
 use rocksdb::{ColumnFamily, DB, DBRawIteratorWithThreadMode, ReadOptions};
 
-use super::super::error::ReadError;
-use super::super::layout;
-use super::super::lookup::version_at;
-use super::super::versions::{Versions, Written};
 use super::format::FRAME_BYTES;
 use super::records::Records;
 use super::version_key;
-use crate::kv::data::Revision;
+use crate::error::ReadError;
+use crate::format::layout;
+use crate::storage::lookup::version_at;
+use crate::storage::versions::{Versions, Written};
 
 /// Where the next version is.
 #[derive(Clone, PartialEq, Eq, Debug)]

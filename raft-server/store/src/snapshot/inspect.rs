@@ -2,12 +2,12 @@
 
 use raft_core::ports::{SnapshotSource, StorageFailure};
 use raft_core::{ClusterId, GroupId, LogId};
+use raft_server_protocol::commands::Revision;
 
 use super::error::RestoreError;
 use super::format::Section;
 use super::reader::Reader;
 use super::restore::check_record;
-use crate::kv::data::Revision;
 
 /// What a captured state of the key-value store contains.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -4,7 +4,7 @@ mod error;
 mod etcd;
 mod format;
 #[cfg(any(test, fuzzing))]
-pub(in crate::kv) mod fuzz_target;
+pub(crate) mod fuzz_target;
 mod history;
 mod inspect;
 mod reader;
@@ -14,10 +14,9 @@ mod source;
 mod version_key;
 mod writer;
 
-pub(super) use error::RestoreError;
-pub(in crate::kv) use etcd::ExportedFile;
-pub use etcd::{EtcdSnapshot, EtcdSnapshotError, ImportedState, ImportedSummary};
-pub(super) use format::Header;
+pub(crate) use error::RestoreError;
+pub use etcd::{EtcdSnapshot, EtcdSnapshotError, ExportedFile, ImportedState, ImportedSummary};
+pub(crate) use format::Header;
 pub use inspect::CapturedSummary;
-pub(super) use restore::{Origin, check_beginning, restore};
-pub(super) use source::CapturedState;
+pub(crate) use restore::{Origin, check_beginning, restore};
+pub(crate) use source::CapturedState;

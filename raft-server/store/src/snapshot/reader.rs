@@ -3,12 +3,12 @@
 use raft_core::ports::SnapshotSource;
 use raft_core::{ClusterId, GroupId};
 
-use super::super::layout::State;
 use super::error::RestoreError;
 use super::format::{
     Counts, END, FIRST_FORMAT, FORMAT, FRAME_BYTES_MAX, Header, RECORD_HEAD_BYTES, SECTIONS,
     Section, TITLE, section_of,
 };
+use crate::format::layout::State;
 
 /// Bytes by which the buffer of a frame grows: a damaged length does not reserve memory for bytes
 /// that do not follow.
@@ -200,11 +200,11 @@ fn split_record(bytes: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
 mod tests {
     use bytes::Bytes;
 
-    use super::super::super::layout::{SessionRecord, session_key};
     use super::super::format::kind_of;
     use super::super::inspect::CapturedSummary;
     use super::super::writer::Writer;
     use super::*;
+    use crate::format::layout::{SessionRecord, session_key};
 
     /// A captured state with a frame for each session.
     fn captured(sessions: [u64; 2]) -> Bytes {

@@ -1,8 +1,8 @@
 //! The records of one frame.
 
-use super::super::error::ReadError;
 use super::format::{FRAME_BYTES, FRAME_BYTES_MAX, Section};
 use super::writer::Writer;
+use crate::error::ReadError;
 
 /// The records of one frame while they are collected.
 pub(super) struct Records {

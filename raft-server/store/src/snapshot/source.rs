@@ -5,15 +5,17 @@ use std::fmt;
 use raft_core::ports::{SnapshotSource, StorageFailure};
 use rocksdb::{BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, Options};
 
-use super::super::database::{self, Database, Family};
-use super::super::directory::OwnedDirectory;
-use super::super::error::ReadError;
-use super::super::layout::{STATE_KEY, State};
-use super::super::record_keys::{self, CHANGES, TABLES};
 use super::format::{Counts, Header, Section, kind_of};
 use super::history::{self, History, Place};
 use super::records::Records;
 use super::writer::Writer;
+use crate::error::ReadError;
+use crate::format::layout::{STATE_KEY, State};
+use crate::format::record_keys;
+use crate::format::record_keys::{CHANGES, TABLES};
+use crate::storage::database;
+use crate::storage::database::{Database, Family};
+use crate::storage::directory::OwnedDirectory;
 
 /// Memory for blocks of the checkpoint. Each block is read once.
 const BLOCK_CACHE_BYTES: usize = 4 << 20;
@@ -24,7 +26,7 @@ const OPEN_FILES_MAX: i32 = 64;
 /// dropped.
 ///
 /// Between two reads it keeps a key, not an iterator: an iterator would borrow the database.
-pub(in super::super) struct CapturedState {
+pub(crate) struct CapturedState {
     header: Header,
     position: Position,
     writer: Writer,
@@ -62,7 +64,7 @@ impl fmt::Debug for CapturedState {
 impl CapturedState {
     /// Creates a checkpoint of the database in `directory`, which does not exist. No write may be
     /// in progress. The write buffers are flushed, so on return all writes are durable.
-    pub(in super::super) fn new(
+    pub(crate) fn new(
         database: &Database,
         directory: OwnedDirectory,
         header: Header,

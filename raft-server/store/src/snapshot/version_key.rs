@@ -4,8 +4,9 @@
 //! written in their order. Each byte `00` of the user's key becomes `00 ff`, and `00 01` ends it; then
 //! follows the revision of the version.
 
-use super::super::layout::{DamagedRecord, VERSIONS};
-use crate::kv::data::Revision;
+use raft_server_protocol::commands::Revision;
+
+use crate::format::layout::{DamagedRecord, VERSIONS};
 
 const ESCAPE: u8 = 0;
 const ESCAPED_ZERO: u8 = 0xff;

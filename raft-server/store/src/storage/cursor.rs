@@ -7,12 +7,12 @@ use std::ops::Bound;
 use bytes::Bytes;
 use rocksdb::{DB, DBRawIteratorWithThreadMode};
 
-use super::error::ReadError;
-use super::layout::Version;
 use super::staged::{Change, Newest};
+use crate::error::ReadError;
+use crate::format::layout::Version;
 
 /// A position among the newest versions.
-pub(super) struct Cursor<'a> {
+pub(crate) struct Cursor<'a> {
     disk: DBRawIteratorWithThreadMode<'a, DB>,
     newest: &'a Newest,
     staged: Peekable<btree_map::Range<'a, Bytes, Change>>,
@@ -33,7 +33,7 @@ enum Position {
 
 impl<'a> Cursor<'a> {
     /// A cursor over an iterator that ends before `end`. It has no position before a seek.
-    pub(super) fn new(
+    pub(crate) fn new(
         disk: DBRawIteratorWithThreadMode<'a, DB>,
         newest: &'a Newest,
         end: Option<&'a [u8]>,
@@ -43,7 +43,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Moves to the first record at or above `key`.
-    pub(super) fn seek(&mut self, key: &[u8]) -> Result<(), ReadError> {
+    pub(crate) fn seek(&mut self, key: &[u8]) -> Result<(), ReadError> {
         self.disk.seek(key);
         if !self.newest.is_empty() {
             self.staged =
@@ -53,13 +53,13 @@ impl<'a> Cursor<'a> {
     }
 
     /// Moves to the next record.
-    pub(super) fn next(&mut self) -> Result<(), ReadError> {
+    pub(crate) fn next(&mut self) -> Result<(), ReadError> {
         self.step();
         self.settle()
     }
 
     /// The key and its version under the cursor; `None` past the last.
-    pub(super) fn get(&mut self) -> Result<Option<(&[u8], Version<'_>)>, ReadError> {
+    pub(crate) fn get(&mut self) -> Result<Option<(&[u8], Version<'_>)>, ReadError> {
         Ok(match self.position {
             Position::Disk => match self.disk.item() {
                 Some((key, record)) => Some((key, Version::decode(record)?)),

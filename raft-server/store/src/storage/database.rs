@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use raft_core::LogIndex;
+use raft_server_protocol::commands::Revision;
 use raft_storage::{DeletedFiles, remove_incomplete_writes};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
@@ -14,17 +15,17 @@ use rocksdb::{
     FlushOptions, LiveFile, Options, ReadOptions, ReadTier, WriteBatch, WriteOptions,
 };
 
-use super::counts::Tallies;
 use super::directory::OwnedDirectory;
-use super::error::{OpenError, ReadError};
 use super::holds::Holds;
-use super::layout::{self, NEWEST, SESSIONS, STATE_KEY, SWEPT_KEY, State, VERSIONS};
-use super::options::KvOptions;
 use super::recent::RecentVersions;
-use super::record_keys::{self, CHANGES};
 use super::staged::Newest;
-use super::tables::Tables;
-use crate::kv::data::Revision;
+use super::tally::Tallies;
+use crate::error::{OpenError, ReadError};
+use crate::format::layout::{NEWEST, SESSIONS, STATE_KEY, SWEPT_KEY, State, VERSIONS};
+use crate::format::record_keys::CHANGES;
+use crate::format::{layout, record_keys};
+use crate::options::KvOptions;
+use crate::tables::table_set::Tables;
 
 const MIB: usize = 1 << 20;
 /// Limits table files that are written in the background. Without it they take whole cores for a
@@ -49,14 +50,14 @@ const NEW_FILES: i32 = 8;
 
 /// A column family other than the default one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Family {
+pub(crate) enum Family {
     Versions,
     Sessions,
 }
 
 impl Family {
     /// Its name in the database.
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Versions => VERSIONS,
             Self::Sessions => SESSIONS,
@@ -69,7 +70,7 @@ impl Family {
 /// It has no write-ahead log of its own: the log of the node contains the commands whose effects are
 /// not in table files yet. All column families are flushed together, so that the table files are
 /// always the state after one batch.
-pub(super) struct Database {
+pub(crate) struct Database {
     db: DB,
     _deleted_files: DeletedFiles,
     /// Writes to memory only.
@@ -104,7 +105,7 @@ pub(super) struct Database {
 
 impl Database {
     /// Opens the database or creates an empty one, and reads the state record.
-    pub(super) fn open(
+    pub(crate) fn open(
         directory: OwnedDirectory,
         options: &KvOptions,
     ) -> Result<(Self, State), OpenError> {
@@ -161,7 +162,7 @@ impl Database {
     }
 
     /// Writes records of a restored state, which may be lost until [`Database::finish_restore`].
-    pub(super) fn write_restored(&self, batch: WriteBatch) -> Result<(), ReadError> {
+    pub(crate) fn write_restored(&self, batch: WriteBatch) -> Result<(), ReadError> {
         self.db
             .write_opt(batch, &self.unlogged)
             .map_err(|source| ReadError::io("writing a restored state", source))
@@ -169,7 +170,7 @@ impl Database {
 
     /// Makes the restored records and their state record durable, and publishes that state. It
     /// contains no version that a sweep up to `swept` would remove.
-    pub(super) fn finish_restore(&self, state: State, swept: Revision) -> Result<(), ReadError> {
+    pub(crate) fn finish_restore(&self, state: State, swept: Revision) -> Result<(), ReadError> {
         let mut batch = WriteBatch::default();
         batch.put(STATE_KEY, state.encode());
         self.write_restored(batch)?;
@@ -189,7 +190,7 @@ impl Database {
     /// Creates a checkpoint in a directory that does not exist: a database of its own that shares
     /// the table files of this one. No write may be in progress. The write buffers are written to
     /// table files first, so on return all writes are durable.
-    pub(super) fn checkpoint(&self, path: &Path) -> Result<(), ReadError> {
+    pub(crate) fn checkpoint(&self, path: &Path) -> Result<(), ReadError> {
         let created = |source| ReadError::io("creating a checkpoint", source);
         let checkpoint = Checkpoint::new(&self.db).map_err(created)?;
         checkpoint.create_checkpoint(path).map_err(created)?;
@@ -197,45 +198,45 @@ impl Database {
     }
 
     /// Reads the tables into memory.
-    pub(super) fn load_tables(&self) -> Result<(), ReadError> {
+    pub(crate) fn load_tables(&self) -> Result<(), ReadError> {
         let tables = Tables::load(&self.db)?;
         self.is_upgraded.store(tables.indexed_after.is_some(), Ordering::Release);
         *self.tables_mut() = tables;
         Ok(())
     }
 
-    pub(super) fn tables(&self) -> RwLockReadGuard<'_, Tables> {
+    pub(crate) fn tables(&self) -> RwLockReadGuard<'_, Tables> {
         self.tables.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// For the thread that applies commands.
-    pub(super) fn tables_mut(&self) -> RwLockWriteGuard<'_, Tables> {
+    pub(crate) fn tables_mut(&self) -> RwLockWriteGuard<'_, Tables> {
         self.tables.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether a command of version 3 is written.
-    pub(super) fn is_upgraded(&self) -> bool {
+    pub(crate) fn is_upgraded(&self) -> bool {
         self.is_upgraded.load(Ordering::Acquire)
     }
 
-    pub(super) fn set_upgraded(&self) {
+    pub(crate) fn set_upgraded(&self) {
         self.is_upgraded.store(true, Ordering::Release);
     }
 
-    pub(super) const fn recent(&self) -> &RecentVersions {
+    pub(crate) const fn recent(&self) -> &RecentVersions {
         &self.recent
     }
 
-    pub(super) const fn holds(&self) -> &Holds {
+    pub(crate) const fn holds(&self) -> &Holds {
         &self.holds
     }
 
-    pub(super) const fn tallies(&self) -> &Tallies {
+    pub(crate) const fn tallies(&self) -> &Tallies {
         &self.tallies
     }
 
     /// The directory of the database.
-    pub(super) const fn directory(&self) -> &OwnedDirectory {
+    pub(crate) const fn directory(&self) -> &OwnedDirectory {
         &self.directory
     }
 
@@ -244,27 +245,27 @@ impl Database {
     }
 
     /// The database itself.
-    pub(super) const fn db(&self) -> &DB {
+    pub(crate) const fn db(&self) -> &DB {
         &self.db
     }
 
     /// Options of reads of the newest versions that fail instead of waiting for the disk.
-    pub(super) const fn in_memory(&self) -> &ReadOptions {
+    pub(crate) const fn in_memory(&self) -> &ReadOptions {
         &self.in_memory
     }
 
     /// Options of reads of the newest versions.
-    pub(super) const fn newest(&self) -> &ReadOptions {
+    pub(crate) const fn newest(&self) -> &ReadOptions {
         &self.newest
     }
 
     /// A column family's handle.
-    pub(super) fn family(&self, family: Family) -> &ColumnFamily {
+    pub(crate) fn family(&self, family: Family) -> &ColumnFamily {
         self.db.cf_handle(family.name()).expect("every column family was opened with the database")
     }
 
     /// The state record, as of a snapshot.
-    pub(super) fn state(
+    pub(crate) fn state(
         &self,
         snapshot: Option<&rocksdb::Snapshot<'_>>,
     ) -> Result<State, ReadError> {
@@ -280,7 +281,7 @@ impl Database {
 
     /// Writes a batch that brings the store to `state`: atomic and in order, but in memory until the
     /// next flush. `changes` has the last change of each key in the batch.
-    pub(super) fn write(
+    pub(crate) fn write(
         &self,
         batch: WriteBatch,
         changes: &Newest,
@@ -295,30 +296,30 @@ impl Database {
     }
 
     /// The applied index that survives a crash: that of the last write before the last flush.
-    pub(super) fn durable_applied(&self) -> LogIndex {
+    pub(crate) fn durable_applied(&self) -> LogIndex {
         LogIndex(self.durable_applied.load(Ordering::Acquire))
     }
 
     /// The revision of the last write.
-    pub(super) fn revision(&self) -> Revision {
+    pub(crate) fn revision(&self) -> Revision {
         Revision(self.written.load(Ordering::Acquire))
     }
 
     /// Whether no write has begun since [`Database::revision`] returned `revision`: data that was
     /// read in between is of that revision. A reader that read data of a later write also reads the
     /// revision that was stored before that write.
-    pub(super) fn is_still_at(&self, revision: Revision) -> bool {
+    pub(crate) fn is_still_at(&self, revision: Revision) -> bool {
         self.writing.load(Ordering::Acquire) == revision.get()
     }
 
     /// Versions that were superseded at this revision or before may be missing on disk.
-    pub(super) fn swept(&self) -> Revision {
+    pub(crate) fn swept(&self) -> Revision {
         Revision(self.swept.load(Ordering::Acquire))
     }
 
     /// Writes everything to table files, and permits RocksDB to drop what was superseded or changed before a
     /// revision, which nobody holds.
-    pub(super) fn release_versions(&self, compact_revision: Revision) -> Result<(), ReadError> {
+    pub(crate) fn release_versions(&self, compact_revision: Revision) -> Result<(), ReadError> {
         if self.is_upgraded() {
             let mut batch = WriteBatch::default();
             batch.delete_range(CHANGES[0], &record_keys::change(compact_revision, 0)[..]);
@@ -334,7 +335,7 @@ impl Database {
     }
 
     /// The level, the lowest key and the size of each table file with versions.
-    pub(super) fn version_files(&self) -> Result<Vec<(i32, Vec<u8>, usize)>, ReadError> {
+    pub(crate) fn version_files(&self) -> Result<Vec<(i32, Vec<u8>, usize)>, ReadError> {
         let files = self.db.live_files();
         let files = files.map_err(|source| ReadError::io("listing the table files", source))?;
         let of_versions = files.into_iter().filter(|file| file.column_family_name == VERSIONS);
@@ -348,7 +349,7 @@ impl Database {
 
     /// Writes the versions from `start` to `end` again, without those that RocksDB may drop. RocksDB does not
     /// report whether it did.
-    pub(super) fn compact_versions(&self, start: &[u8], end: Option<&[u8]>) {
+    pub(crate) fn compact_versions(&self, start: &[u8], end: Option<&[u8]>) {
         let mut options = CompactOptions::default();
         options.set_exclusive_manual_compaction(false);
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
@@ -357,7 +358,7 @@ impl Database {
     }
 
     /// Records that everything is freed that was superseded before a revision.
-    pub(super) fn end_sweep(&self, compact_revision: Revision) -> Result<(), ReadError> {
+    pub(crate) fn end_sweep(&self, compact_revision: Revision) -> Result<(), ReadError> {
         self.db
             .put_opt(SWEPT_KEY, compact_revision.get().to_be_bytes(), &self.unlogged)
             .map_err(|source| ReadError::io("recording what is removed", source))?;
@@ -366,22 +367,22 @@ impl Database {
     }
 
     /// The compact revision of the last sweep that was completed.
-    pub(super) fn sweep_ended(&self) -> Revision {
+    pub(crate) fn sweep_ended(&self) -> Revision {
         Revision(self.sweep_ended.load(Ordering::Acquire))
     }
 
     /// Stops background work of RocksDB, so that a sweep in progress ends.
-    pub(super) fn cancel_background_work(&self) {
+    pub(crate) fn cancel_background_work(&self) {
         self.db.cancel_all_background_work(false);
     }
 
     /// A numeric property of one column family; 0 if RocksDB does not return it.
-    pub(super) fn property(&self, family: Family, name: &str) -> u64 {
+    pub(crate) fn property(&self, family: Family, name: &str) -> u64 {
         self.db.property_int_value_cf(self.family(family), name).ok().flatten().unwrap_or(0)
     }
 
     /// Writes everything before this call to table files, and makes it durable.
-    pub(super) fn flush(&self) -> Result<(), ReadError> {
+    pub(crate) fn flush(&self) -> Result<(), ReadError> {
         let applied = self.written_applied.load(Ordering::Acquire);
         let names = [DEFAULT_COLUMN_FAMILY_NAME, VERSIONS, SESSIONS];
         let families = names.map(|name| self.db.cf_handle(name).expect("opened with the database"));
@@ -400,7 +401,7 @@ impl Database {
 
     /// Permits RocksDB to drop the versions that were superseded before `horizon`, which is at most the
     /// revision after [`Database::swept`]. RocksDB persists it.
-    pub(super) fn raise_horizon(&self, horizon: Revision) -> Result<(), ReadError> {
+    pub(crate) fn raise_horizon(&self, horizon: Revision) -> Result<(), ReadError> {
         let failure = |source| ReadError::io("releasing superseded versions", source);
         let versions = self.family(Family::Versions);
         let current = self.db.get_full_history_ts_low(versions).map_err(failure)?;
@@ -472,7 +473,7 @@ fn column_families(options: &KvOptions) -> Vec<ColumnFamilyDescriptor> {
 ///
 /// Blob files must stay off. A compaction clears old timestamps, and RocksDB then finds that the key of such a version
 /// differs from the one in its blob file.
-pub(super) fn versions_options() -> Options {
+pub(crate) fn versions_options() -> Options {
     Options::default()
         .get_options_from_string("comparator=leveldb.BytewiseComparator.u64ts")
         .expect("RocksDB has this comparator")

@@ -11,8 +11,11 @@ use raft_core::Identity;
 use raft_storage::Removals;
 use raft_storage::data_directory::DirectoryLock;
 
-use super::error::OpenError;
 use super::identity::{self, FIRST_DATABASE, POINTER_FILE};
+use crate::error::OpenError;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::state_machine::directory";
 
 const CAPTURE_PREFIX: &str = "capture-";
 
@@ -23,7 +26,7 @@ const CAPTURE_PREFIX: &str = "capture-";
 /// store removes every other database and every captured state, which a crash may have left. While it is
 /// in use, the space of large ones is freed in the background.
 #[derive(Debug)]
-pub(super) struct StoreDirectory {
+pub(crate) struct StoreDirectory {
     path: PathBuf,
     lock: Arc<DirectoryLock>,
     removals: Removals,
@@ -38,7 +41,7 @@ impl StoreDirectory {
     /// # Errors
     /// When the directory belongs to another node, has another format, is in use, is damaged, or
     /// cannot be read or created.
-    pub(super) fn open(
+    pub(crate) fn open(
         path: &Path,
         identity: &Identity,
     ) -> Result<(Self, OwnedDirectory), OpenError> {
@@ -54,12 +57,12 @@ impl StoreDirectory {
     }
 
     /// States the format of an upgraded store.
-    pub(super) fn upgrade(&self, identity: &Identity) -> Result<(), OpenError> {
+    pub(crate) fn upgrade(&self, identity: &Identity) -> Result<(), OpenError> {
         identity::upgrade(&self.path, identity)
     }
 
     /// A directory for a captured state, which does not exist yet. It is removed when dropped.
-    pub(super) fn new_capture(&mut self) -> OwnedDirectory {
+    pub(crate) fn new_capture(&mut self) -> OwnedDirectory {
         self.captures += 1;
         self.owned(&format!("{CAPTURE_PREFIX}{}", self.captures))
     }
@@ -69,7 +72,7 @@ impl StoreDirectory {
     ///
     /// # Errors
     /// When a remainder of an earlier attempt cannot be removed.
-    pub(super) fn new_database(&self) -> Result<OwnedDirectory, OpenError> {
+    pub(crate) fn new_database(&self) -> Result<OwnedDirectory, OpenError> {
         let directory = self.owned(&database_name(self.current + 1));
         remove(directory.path(), &self.removals)?;
         Ok(directory)
@@ -80,7 +83,7 @@ impl StoreDirectory {
     ///
     /// # Errors
     /// When a file cannot be written. The store must not be used further.
-    pub(super) fn switch_to(&mut self, database: &OwnedDirectory) -> Result<(), OpenError> {
+    pub(crate) fn switch_to(&mut self, database: &OwnedDirectory) -> Result<(), OpenError> {
         let number = self.current + 1;
         database.keep();
         sync(&self.path)?;
@@ -110,7 +113,7 @@ impl StoreDirectory {
 
 /// A directory in a [`StoreDirectory`], which stays locked meanwhile.
 #[derive(Debug)]
-pub(super) struct OwnedDirectory {
+pub(crate) struct OwnedDirectory {
     path: PathBuf,
     /// Whether the directory is removed when this is dropped.
     is_removed: AtomicBool,
@@ -119,13 +122,13 @@ pub(super) struct OwnedDirectory {
 }
 
 impl OwnedDirectory {
-    pub(super) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
     /// A directory for temporary files beside this one, which does not exist yet. It is removed like that of a
     /// captured state.
-    pub(super) fn new_scratch(&self) -> Self {
+    pub(crate) fn new_scratch(&self) -> Self {
         static CREATED: AtomicU64 = AtomicU64::new(0);
         let number = CREATED.fetch_add(1, Ordering::Relaxed) + 1;
         Self {
@@ -137,12 +140,12 @@ impl OwnedDirectory {
     }
 
     /// Does not remove the directory when this is dropped.
-    pub(super) fn keep(&self) {
+    pub(crate) fn keep(&self) {
         self.is_removed.store(false, Ordering::Release);
     }
 
     /// Removes the directory when this is dropped.
-    pub(super) fn remove_when_dropped(&self) {
+    pub(crate) fn remove_when_dropped(&self) {
         self.is_removed.store(true, Ordering::Release);
     }
 }
@@ -153,7 +156,7 @@ impl Drop for OwnedDirectory {
             return;
         }
         if let Err(error) = remove(&self.path, &self.removals) {
-            tracing::warn!(%error, "a directory remains until the next start");
+            tracing::warn!(target: TARGET, %error, "a directory remains until the next start");
         }
     }
 }
@@ -189,7 +192,7 @@ fn remove_leftovers(path: &Path, current: &str) -> Result<(), OpenError> {
         let is_other_database = number_of(&name).is_some() && name != current;
         if is_other_database || name.starts_with(CAPTURE_PREFIX) {
             let path = path.join(name);
-            tracing::info!(path = %path.display(), "removing what an earlier run left");
+            tracing::info!(target: TARGET, path = %path.display(), "removing what an earlier run left");
             fs::remove_dir_all(&path).map_err(file_error("remove", &path))?;
         }
     }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::kv::data::Revision;
+use raft_server_protocol::commands::Revision;
 
 /// The holds of one database.
 #[derive(Default, Debug)]
-pub(super) struct Holds(Arc<Mutex<State>>);
+pub(crate) struct Holds(Arc<Mutex<State>>);
 
 #[derive(Default, Debug)]
 struct State {
@@ -18,14 +18,14 @@ struct State {
 
 /// Keeps a revision and all later ones readable until it is dropped, even if they are compacted meanwhile.
 #[derive(Debug)]
-pub(super) struct Hold {
+pub(crate) struct Hold {
     state: Arc<Mutex<State>>,
     revision: Revision,
 }
 
 impl Holds {
     /// `None` if a sweep may have removed the revision.
-    pub(super) fn hold(&self, revision: Revision) -> Option<Hold> {
+    pub(crate) fn hold(&self, revision: Revision) -> Option<Hold> {
         let mut state = lock(&self.0);
         if revision < state.released {
             return None;
@@ -35,7 +35,7 @@ impl Holds {
     }
 
     /// Releases the revisions before this one for a sweep, unless one of them is held.
-    pub(super) fn release_before(&self, revision: Revision) -> bool {
+    pub(crate) fn release_before(&self, revision: Revision) -> bool {
         let mut state = lock(&self.0);
         let is_free = state.held.range(..revision).next().is_none();
         if is_free {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use raft_core::Identity;
 use raft_storage::data_directory::{self, DirectoryError, DirectoryLock, IdentityFile, Stage};
 
-use super::error::OpenError;
+use crate::error::OpenError;
 
 /// The first word of the identity file.
 const KIND: &str = "raft-kv";
@@ -14,9 +14,9 @@ const FORMAT: u32 = 4;
 /// The layout until then, which release 0.1.0 reads.
 const FIRST_FORMAT: u32 = 3;
 /// The directory of the first database.
-pub(super) const FIRST_DATABASE: &str = "db";
+pub(crate) const FIRST_DATABASE: &str = "db";
 /// The file that names the directory of the database after the first restore.
-pub(super) const POINTER_FILE: &str = "DATABASE";
+pub(crate) const POINTER_FILE: &str = "DATABASE";
 
 /// Locks a directory, and checks that it belongs to this node and has the supported format. An empty
 /// or missing directory becomes this node's.
@@ -26,7 +26,7 @@ pub(super) const POINTER_FILE: &str = "DATABASE";
 /// # Errors
 /// When the directory belongs to another node, has another format, is in use, is damaged, or cannot
 /// be read or created.
-pub(super) fn claim(directory: &Path, expected: &Identity) -> Result<DirectoryLock, OpenError> {
+pub(crate) fn claim(directory: &Path, expected: &Identity) -> Result<DirectoryLock, OpenError> {
     // Before the lock is acquired, because that writes to the directory.
     check(directory, expected)?;
     data_directory::create(directory)?;
@@ -43,7 +43,7 @@ pub(super) fn claim(directory: &Path, expected: &Identity) -> Result<DirectoryLo
 }
 
 /// Whether there is an identity file, which must contain the expected identity.
-pub(super) fn check(directory: &Path, expected: &Identity) -> Result<bool, OpenError> {
+pub(crate) fn check(directory: &Path, expected: &Identity) -> Result<bool, OpenError> {
     let file = file(directory);
     let found = match file.read() {
         Err(DirectoryError::OlderFormat { found: FIRST_FORMAT, .. }) => {
@@ -61,7 +61,7 @@ pub(super) fn check(directory: &Path, expected: &Identity) -> Result<bool, OpenE
 }
 
 /// States the format of an upgraded store, before its first record is written: earlier releases would misread it.
-pub(super) fn upgrade(directory: &Path, identity: &Identity) -> Result<(), OpenError> {
+pub(crate) fn upgrade(directory: &Path, identity: &Identity) -> Result<(), OpenError> {
     Ok(file(directory).write(identity, Stage::Ready)?)
 }
 

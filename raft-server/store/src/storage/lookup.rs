@@ -1,21 +1,22 @@
 //! Looks up the version that a key had at a revision.
 
+use raft_server_protocol::commands::Revision;
 use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ErrorKind, ReadOptions};
 
-use super::error::ReadError;
-use super::layout::{self, Version};
 use super::versions::Written;
-use crate::kv::data::Revision;
+use crate::error::ReadError;
+use crate::format::layout;
+use crate::format::layout::Version;
 
 /// A version, as its record on disk or in memory.
-pub(super) enum Record<'a> {
+pub(crate) enum Record<'a> {
     Disk(DBPinnableSlice<'a>),
     Copied(Box<[u8]>),
     Decoded(Version<'a>),
 }
 
 impl Record<'_> {
-    pub(super) fn version(&self) -> Result<Version<'_>, ReadError> {
+    pub(crate) fn version(&self) -> Result<Version<'_>, ReadError> {
         match self {
             Self::Disk(record) => Ok(Version::decode(record)?),
             Self::Copied(record) => Ok(Version::decode(record)?),
@@ -25,7 +26,7 @@ impl Record<'_> {
 }
 
 /// The version of a key as of a revision that is not compacted.
-pub(super) fn version_at<'a>(
+pub(crate) fn version_at<'a>(
     db: &'a DB,
     family: &ColumnFamily,
     mut options: ReadOptions,

@@ -27,7 +27,7 @@ const PLACE_BYTES: usize = 20;
 ///
 /// It belongs to one database, so a restore begins with an empty one. A compaction changes no newest version.
 #[derive(Debug)]
-pub(super) struct RecentVersions<S = RandomState> {
+pub(crate) struct RecentVersions<S = RandomState> {
     /// Clients choose the keys, and do not know its seed.
     hasher: S,
     generations: RwLock<Generations>,
@@ -59,7 +59,7 @@ struct Place {
 }
 
 impl RecentVersions {
-    pub(super) fn new(bytes_max: usize) -> Self {
+    pub(crate) fn new(bytes_max: usize) -> Self {
         Self::with_hasher(bytes_max, RandomState::default())
     }
 }
@@ -78,7 +78,7 @@ impl<S: BuildHasher> RecentVersions<S> {
     }
 
     /// The newest record of a key. Never waits: it finds nothing while a batch is written.
-    pub(super) fn get(&self, key: &[u8]) -> Option<Box<[u8]>> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Box<[u8]>> {
         let hash = self.hasher.hash_one(key);
         let generations = self.generations.try_read().ok()?;
         let entry = generations.young.get(hash).or_else(|| generations.old.get(hash));
@@ -86,7 +86,7 @@ impl<S: BuildHasher> RecentVersions<S> {
     }
 
     /// Calls `write`, which writes these changes to the database. No lookup comes between its write and ours.
-    pub(super) fn write<E>(
+    pub(crate) fn write<E>(
         &self,
         changes: &Newest,
         write: impl FnOnce() -> Result<(), E>,
@@ -179,11 +179,11 @@ mod tests {
     use std::hash::{BuildHasherDefault, Hasher};
 
     use bytes::Bytes;
+    use raft_server_protocol::commands::Revision;
 
-    use super::super::layout::Version;
     use super::super::staged::{Change, NewVersion};
     use super::*;
-    use crate::kv::data::Revision;
+    use crate::format::layout::Version;
 
     /// Two keys of one byte have each hash.
     #[derive(Default)]

@@ -7,34 +7,35 @@ use raft_core::LogIndex;
 use rocksdb::{ReadOptions, WriteBatch};
 
 use super::database::{Database, Family};
-use super::error::ReadError;
-use super::layout::{self, DamagedRecord, SESSION_INDEX_KEY, SessionRecord, State};
+use crate::error::ReadError;
+use crate::format::layout;
+use crate::format::layout::{DamagedRecord, SESSION_INDEX_KEY, SessionRecord, State};
 
 /// Records that one batch writes while the index is built.
 const BATCH: usize = 10_000;
 
 /// Receives the id, the serial and the index of the last command of each session.
-pub(super) type Visit<'a> = dyn FnMut(u64, u64, LogIndex) + 'a;
+pub(crate) type Visit<'a> = dyn FnMut(u64, u64, LogIndex) + 'a;
 
 /// Adds a session, whose record is `record`, to the batch that writes it.
-pub(super) fn put(batch: &mut WriteBatch, session: u64, record: &[u8]) {
+pub(crate) fn put(batch: &mut WriteBatch, session: u64, record: &[u8]) {
     let last_command = &record[..record.len().min(SessionRecord::HEAD_BYTES)];
     batch.put(layout::indexed_session_key(session), last_command);
 }
 
 /// Removes a session with the batch that removes its record.
-pub(super) fn delete(batch: &mut WriteBatch, session: u64) {
+pub(crate) fn delete(batch: &mut WriteBatch, session: u64) {
     batch.delete(layout::indexed_session_key(session));
 }
 
 /// States that the index is that of `state`, which the same batch writes.
-pub(super) fn put_state(batch: &mut WriteBatch, state: &State) {
+pub(crate) fn put_state(batch: &mut WriteBatch, state: &State) {
     batch.put(SESSION_INDEX_KEY, state.applied.index.get().to_be_bytes());
 }
 
 /// Passes every session to `visit`. If an earlier release has written the database, the index is built
 /// first.
-pub(super) fn read(database: &Database, visit: &mut Visit<'_>) -> Result<(), ReadError> {
+pub(crate) fn read(database: &Database, visit: &mut Visit<'_>) -> Result<(), ReadError> {
     if !is_complete(database)? {
         build(database)?;
     }
@@ -94,9 +95,9 @@ mod tests {
     use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, NodeId, Term};
 
     use super::super::directory::StoreDirectory;
-    use super::super::layout::STATE_KEY;
-    use super::super::options::KvOptions;
     use super::*;
+    use crate::format::layout::STATE_KEY;
+    use crate::options::KvOptions;
 
     fn sessions(database: &Database) -> Vec<(u64, u64)> {
         let mut sessions = Vec::new();

@@ -9,23 +9,23 @@ use super::database::Database;
 /// The current database, for the threads that read it. A read uses one database from its beginning
 /// to its end; a replaced one is closed when its last read ends.
 #[derive(Clone)]
-pub(super) struct SharedDatabase {
+pub(crate) struct SharedDatabase {
     current: Arc<RwLock<Arc<Database>>>,
     changes: watch::Sender<()>,
 }
 
 impl SharedDatabase {
-    pub(super) fn new(database: Arc<Database>) -> Self {
+    pub(crate) fn new(database: Arc<Database>) -> Self {
         Self { current: Arc::new(RwLock::new(database)), changes: watch::Sender::new(()) }
     }
 
     /// The current database. Does not wait for the disk or for reads.
-    pub(super) fn get(&self) -> Arc<Database> {
+    pub(crate) fn get(&self) -> Arc<Database> {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Replaces the current database.
-    pub(super) fn replace(&self, database: Arc<Database>) {
+    pub(crate) fn replace(&self, database: Arc<Database>) {
         let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
         let replaced = std::mem::replace(&mut *current, database);
         drop(current);
@@ -35,11 +35,11 @@ impl SharedDatabase {
     }
 
     /// A receiver that is notified after each write of an upgraded store, and after a restore.
-    pub(super) fn subscribe(&self) -> watch::Receiver<()> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
-    pub(super) fn notify(&self) {
+    pub(crate) fn notify(&self) {
         self.changes.send_replace(());
     }
 }

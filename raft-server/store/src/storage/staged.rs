@@ -4,34 +4,34 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
+use raft_server_protocol::commands::Revision;
 
-use super::layout::Version;
-use crate::kv::data::Revision;
-use crate::kv::messages::LeaseId;
+use crate::etcd_types::LeaseId;
+use crate::format::layout::Version;
 
 /// Memory for records that is kept from one batch to the next.
-pub(super) const KEPT_BYTES: usize = 64 << 10;
+pub(crate) const KEPT_BYTES: usize = 64 << 10;
 
 /// What a revision writes of a key.
 #[derive(Clone, Debug)]
-pub(super) struct Change {
-    pub(super) at: Revision,
+pub(crate) struct Change {
+    pub(crate) at: Revision,
     /// `None` if the key was deleted.
-    pub(super) set: Option<NewVersion>,
+    pub(crate) set: Option<NewVersion>,
 }
 
 /// A version that is not written yet. Its value is part of the command.
 #[derive(Clone, Debug)]
-pub(super) struct NewVersion {
-    pub(super) created: Revision,
-    pub(super) version: u64,
-    pub(super) lease: Option<LeaseId>,
-    pub(super) value: Bytes,
+pub(crate) struct NewVersion {
+    pub(crate) created: Revision,
+    pub(crate) version: u64,
+    pub(crate) lease: Option<LeaseId>,
+    pub(crate) value: Bytes,
 }
 
 impl NewVersion {
     /// The version that revision `at` writes after `old`.
-    pub(super) fn after(
+    pub(crate) fn after(
         old: Option<Version<'_>>,
         at: Revision,
         value: Bytes,
@@ -48,30 +48,30 @@ impl NewVersion {
 
 /// What the indexes need of the version that a change supersedes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Before {
-    pub(super) lease: Option<LeaseId>,
+pub(crate) struct Before {
+    pub(crate) lease: Option<LeaseId>,
 }
 
 impl Before {
-    pub(super) const fn of(version: &Version<'_>) -> Self {
+    pub(crate) const fn of(version: &Version<'_>) -> Self {
         Self { lease: version.lease }
     }
 }
 
 /// A change for the index of changes.
 #[derive(Debug)]
-pub(super) struct Operation {
-    pub(super) key: Bytes,
-    pub(super) change: Change,
+pub(crate) struct Operation {
+    pub(crate) key: Bytes,
+    pub(crate) change: Change,
     /// `None` if the key did not exist.
-    pub(super) before: Option<Before>,
+    pub(crate) before: Option<Before>,
     /// Whether the same revision has changed the key before.
-    pub(super) is_repeated: bool,
+    pub(crate) is_repeated: bool,
 }
 
 impl Change {
     /// The new version; `None` if the key was deleted.
-    pub(super) fn version(&self) -> Option<Version<'_>> {
+    pub(crate) fn version(&self) -> Option<Version<'_>> {
         let NewVersion { created, version, lease, value } = self.set.as_ref()?;
         Some(Version {
             created: *created,
@@ -84,15 +84,15 @@ impl Change {
 }
 
 /// The last change of each key. It hides the versions on disk.
-pub(super) type Newest = BTreeMap<Bytes, Change>;
+pub(crate) type Newest = BTreeMap<Bytes, Change>;
 
 /// No staged changes: what readers on other threads use.
-pub(super) static EMPTY: Newest = BTreeMap::new();
+pub(crate) static EMPTY: Newest = BTreeMap::new();
 
 /// The changes that the next batch writes.
 #[derive(Debug, Default)]
-pub(super) struct Staged {
-    pub(super) newest: Newest,
+pub(crate) struct Staged {
+    pub(crate) newest: Newest,
     /// Changes that a later revision of the same batch has superseded.
     superseded: Vec<(Bytes, Change)>,
     /// Bytes that were added since the last [`Staged::clear`], including those that were rolled
@@ -120,18 +120,18 @@ enum Undo {
 
 impl Staged {
     /// Begins a transaction.
-    pub(super) fn begin(&mut self) {
+    pub(crate) fn begin(&mut self) {
         self.undo = Some(Vec::new());
         self.committed_operations = self.operations().len();
     }
 
     /// Keeps the changes since [`Staged::begin`].
-    pub(super) fn commit(&mut self) {
+    pub(crate) fn commit(&mut self) {
         self.undo = None;
     }
 
     /// Removes the changes since [`Staged::begin`].
-    pub(super) fn roll_back(&mut self) {
+    pub(crate) fn roll_back(&mut self) {
         if let Some(operations) = &mut self.operations {
             operations.truncate(self.committed_operations);
         }
@@ -149,7 +149,7 @@ impl Staged {
     }
 
     /// Changes a key. Revisions do not fall from one call to the next.
-    pub(super) fn change(&mut self, key: &Bytes, change: Change, before: Option<Before>) {
+    pub(crate) fn change(&mut self, key: &Bytes, change: Change, before: Option<Before>) {
         let value_bytes = change.set.as_ref().map_or(0, |set| set.value.len());
         self.bytes += (size_of::<(Bytes, Change)>() + key.len() + value_bytes) as u64;
         if let Some(operations) = &mut self.operations {
@@ -185,37 +185,37 @@ impl Staged {
     }
 
     /// Every change, at most one for each key and revision.
-    pub(super) fn changes(&self) -> impl Iterator<Item = (&Bytes, &Change)> {
+    pub(crate) fn changes(&self) -> impl Iterator<Item = (&Bytes, &Change)> {
         let superseded = self.superseded.iter().map(|(key, change)| (key, change));
         superseded.chain(&self.newest)
     }
 
     /// Keeps the order of changes from now on.
-    pub(super) fn index_changes(&mut self) {
+    pub(crate) fn index_changes(&mut self) {
         self.operations.get_or_insert_default();
     }
 
-    pub(super) const fn indexes_changes(&self) -> bool {
+    pub(crate) const fn indexes_changes(&self) -> bool {
         self.operations.is_some()
     }
 
-    pub(super) fn operations(&self) -> &[Operation] {
+    pub(crate) fn operations(&self) -> &[Operation] {
         self.operations.as_deref().unwrap_or_default()
     }
 
     /// Writes or removes a record of the tables. A transaction does not roll that back.
-    pub(super) fn set_record<M: prost::Message>(&mut self, key: Vec<u8>, record: Option<&M>) {
+    pub(crate) fn set_record<M: prost::Message>(&mut self, key: Vec<u8>, record: Option<&M>) {
         let record = record.map(M::encode_to_vec);
         self.bytes += (key.len() + record.as_ref().map_or(0, Vec::len)) as u64;
         self.records.push((key, record));
     }
 
-    pub(super) fn records(&self) -> &[(Vec<u8>, Option<Vec<u8>>)] {
+    pub(crate) fn records(&self) -> &[(Vec<u8>, Option<Vec<u8>>)] {
         &self.records
     }
 
     /// Removes all changes.
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.newest.clear();
         self.superseded.clear();
         self.records.clear();
@@ -228,7 +228,7 @@ impl Staged {
     }
 
     /// Memory that the changes take up, in bytes, approximately.
-    pub(super) const fn bytes(&self) -> u64 {
+    pub(crate) const fn bytes(&self) -> u64 {
         self.bytes
     }
 }

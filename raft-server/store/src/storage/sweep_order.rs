@@ -5,18 +5,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The place of this node among the members, which decides when it has its turn. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Rank(Arc<AtomicU64>);
+pub(crate) struct Rank(Arc<AtomicU64>);
 
 impl Rank {
-    pub(super) fn new(rank: u64) -> Self {
+    pub(crate) fn new(rank: u64) -> Self {
         Self(Arc::new(AtomicU64::new(rank)))
     }
 
-    pub(super) fn set(&self, rank: u64) {
+    pub(crate) fn set(&self, rank: u64) {
         self.0.store(rank, Ordering::Relaxed);
     }
 
-    pub(super) fn get(&self) -> u64 {
+    pub(crate) fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }

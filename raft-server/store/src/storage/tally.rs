@@ -1,10 +1,18 @@
-//! The number of keys in each span at one revision.
+//! The counted index of keys: how many keys a range has at a revision, without reading them.
+//!
+//! All keys are divided into *spans* of about a hundred. A *tally* has the number of keys in each span at one
+//! revision. A count takes the spans within its range from the nearest tally, corrects them by the index of
+//! changes, and leaves the keys at both ends to the caller. So it costs two binary searches, about a thousand
+//! changes and two spans, whatever the size of the range.
+//!
+//! The index is in memory, and follows from the store: a background thread builds it after a start, and counts
+//! read their keys until then. Tallies share what has not changed. When they exceed their memory, old ones are
+//! thinned out, and counts at old revisions read more changes.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::Bytes;
-
-use crate::kv::data::Revision;
+use raft_server_protocol::commands::Revision;
 
 /// Spans of a group. A group with twice as many is divided.
 const GROUP_SPANS: usize = 128;
@@ -15,10 +23,10 @@ const TALLIES_MAX: usize = 4096;
 
 /// What is known of one span.
 #[derive(Clone, Copy, Default, Debug)]
-pub(in super::super) struct Span {
-    pub(super) keys: u32,
+pub(crate) struct Span {
+    pub(crate) keys: u32,
     /// How much work it is to read, at most: deleted keys and large values count too.
-    pub(super) weight: u32,
+    pub(crate) weight: u32,
 }
 
 /// Consecutive spans. Clones share them until one changes.
@@ -33,51 +41,51 @@ struct Group {
 
 /// A span by its group and its place in it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct Place(usize, usize);
+pub(crate) struct Place(usize, usize);
 
 /// The spans of all keys. The first one begins with the empty key.
 #[derive(Clone, Debug)]
-pub(in super::super) struct Tally {
-    pub(super) revision: Revision,
+pub(crate) struct Tally {
+    pub(crate) revision: Revision,
     groups: Vec<Group>,
 }
 
 impl Tally {
     /// `spans` ascend, and begin with the empty key.
-    pub(super) fn new(revision: Revision, spans: &[(Bytes, Span)]) -> Self {
+    pub(crate) fn new(revision: Revision, spans: &[(Bytes, Span)]) -> Self {
         Self { revision, groups: groups_of(spans) }
     }
 
     /// The span that contains a key.
-    pub(super) fn place_of(&self, key: &[u8]) -> Place {
+    pub(crate) fn place_of(&self, key: &[u8]) -> Place {
         let group = self.groups.partition_point(|group| &group.starts[0][..] <= key) - 1;
         Place(group, self.groups[group].starts.partition_point(|start| &start[..] <= key) - 1)
     }
 
-    pub(super) fn next(&self, Place(group, span): Place) -> Option<Place> {
+    pub(crate) fn next(&self, Place(group, span): Place) -> Option<Place> {
         if span + 1 < self.groups[group].spans.len() {
             return Some(Place(group, span + 1));
         }
         (group + 1 < self.groups.len()).then_some(Place(group + 1, 0))
     }
 
-    pub(super) fn start(&self, Place(group, span): Place) -> &Bytes {
+    pub(crate) fn start(&self, Place(group, span): Place) -> &Bytes {
         &self.groups[group].starts[span]
     }
 
-    pub(super) fn span_mut(&mut self, Place(group, span): Place) -> &mut Span {
+    pub(crate) fn span_mut(&mut self, Place(group, span): Place) -> &mut Span {
         &mut Arc::make_mut(&mut self.groups[group].spans)[span]
     }
 
     /// The keys before a span, or all keys. The tally is sealed.
-    pub(super) fn keys_before(&self, place: Option<Place>) -> u64 {
+    pub(crate) fn keys_before(&self, place: Option<Place>) -> u64 {
         let Place(group, span) = place.unwrap_or(Place(self.groups.len() - 1, usize::MAX));
         let group = &self.groups[group];
         group.keys_before + group.spans.iter().take(span).map(|it| u64::from(it.keys)).sum::<u64>()
     }
 
     /// Replaces a span by several with the same keys.
-    pub(super) fn divide(&mut self, Place(place, span): Place, parts: Vec<(Bytes, Span)>) {
+    pub(crate) fn divide(&mut self, Place(place, span): Place, parts: Vec<(Bytes, Span)>) {
         let group = &self.groups[place];
         let mut spans: Vec<_> =
             group.starts.iter().cloned().zip(group.spans.iter().copied()).collect();
@@ -85,12 +93,12 @@ impl Tally {
         self.groups.splice(place..=place, groups_of(&spans));
     }
 
-    pub(super) fn spans(&self) -> usize {
+    pub(crate) fn spans(&self) -> usize {
         self.groups.iter().map(|group| group.spans.len()).sum()
     }
 
     /// A copy for readers.
-    pub(super) fn sealed(&self) -> Self {
+    pub(crate) fn sealed(&self) -> Self {
         let (mut sealed, mut keys) = (self.clone(), 0);
         for group in &mut sealed.groups {
             group.keys_before = keys;
@@ -111,18 +119,18 @@ fn groups_of(spans: &[(Bytes, Span)]) -> Vec<Group> {
 
 /// The sealed tallies of a database, ascending by revision.
 #[derive(Default, Debug)]
-pub(in super::super) struct Tallies(RwLock<Vec<Arc<Tally>>>);
+pub(crate) struct Tallies(RwLock<Vec<Arc<Tally>>>);
 
 impl Tallies {
     /// The first tally at or after a revision, or else the last one.
-    pub(super) fn nearest(&self, revision: Revision) -> Option<Arc<Tally>> {
+    pub(crate) fn nearest(&self, revision: Revision) -> Option<Arc<Tally>> {
         let tallies = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let place = tallies.partition_point(|tally| tally.revision < revision);
         tallies.get(place).or_else(|| tallies.last()).cloned()
     }
 
     /// Adds the newest tally, and removes those before `oldest`.
-    pub(super) fn push(&self, tally: Tally, oldest: Revision) {
+    pub(crate) fn push(&self, tally: Tally, oldest: Revision) {
         let bytes = tally.spans() * (size_of::<Span>() + size_of::<Bytes>());
         let tallies_max = (BYTES_MAX / bytes).clamp(TALLIES_MIN, TALLIES_MAX);
         let mut tallies = self.0.write().unwrap_or_else(PoisonError::into_inner);

@@ -1,10 +1,11 @@
 //! Iterates over all versions of keys, deletions included.
 
+use raft_server_protocol::commands::Revision;
 use rocksdb::{ColumnFamily, DB, DBRawIteratorWithThreadMode, ReadOptions};
 
-use super::error::ReadError;
-use super::layout::{self, NEWEST, Version};
-use crate::kv::data::Revision;
+use crate::error::ReadError;
+use crate::format::layout;
+use crate::format::layout::{NEWEST, Version};
 
 const TIMESTAMP_BYTES: usize = NEWEST.len();
 /// What RocksDB appends to a key when it lists all of its versions: the timestamp, and eight bytes of
@@ -14,7 +15,7 @@ const SUFFIX_BYTES: usize = TIMESTAMP_BYTES + 8;
 const STEPS_BEFORE_SEEK: usize = 4;
 
 /// A position among all versions on disk, in the order of their keys, the newest of a key first.
-pub(super) struct Versions<'a> {
+pub(crate) struct Versions<'a> {
     disk: DBRawIteratorWithThreadMode<'a, DB>,
     /// The revision that wrote the next newer version of the same key.
     superseded: Option<Revision>,
@@ -25,18 +26,18 @@ pub(super) struct Versions<'a> {
 }
 
 /// What one revision wrote of a key.
-pub(super) struct Written<'a> {
-    pub(super) key: &'a [u8],
-    pub(super) at: Revision,
+pub(crate) struct Written<'a> {
+    pub(crate) key: &'a [u8],
+    pub(crate) at: Revision,
     /// The revision that wrote the key next.
-    pub(super) superseded: Option<Revision>,
+    pub(crate) superseded: Option<Revision>,
     /// `None` if the key was deleted.
-    pub(super) version: Option<Version<'a>>,
+    pub(crate) version: Option<Version<'a>>,
 }
 
 impl<'a> Written<'a> {
     /// Decodes an item of an iterator that lists all versions.
-    pub(super) fn decode(
+    pub(crate) fn decode(
         key: &'a [u8],
         record: &'a [u8],
         superseded: Option<Revision>,
@@ -57,7 +58,7 @@ impl<'a> Written<'a> {
 
 impl<'a> Versions<'a> {
     /// The versions within the bounds of `options`. There is no position before a seek.
-    pub(super) fn new(db: &'a DB, family: &ColumnFamily, mut options: ReadOptions) -> Self {
+    pub(crate) fn new(db: &'a DB, family: &ColumnFamily, mut options: ReadOptions) -> Self {
         options.set_timestamp(NEWEST);
         options.set_iter_start_ts([0; TIMESTAMP_BYTES]);
         let disk = db.raw_iterator_cf_opt(family, options);
@@ -65,13 +66,13 @@ impl<'a> Versions<'a> {
     }
 
     /// Moves to the newest version of the first key at or above `key`.
-    pub(super) fn seek(&mut self, key: &[u8]) {
+    pub(crate) fn seek(&mut self, key: &[u8]) {
         self.disk.seek(key);
         self.superseded = None;
     }
 
     /// Moves to the next older version of the same key, or else to the newest one of the next key.
-    pub(super) fn next(&mut self) -> Result<(), ReadError> {
+    pub(crate) fn next(&mut self) -> Result<(), ReadError> {
         let mut key = std::mem::take(&mut self.key);
         if let Some(written) = self.get()? {
             let at = written.at;
@@ -85,7 +86,7 @@ impl<'a> Versions<'a> {
     }
 
     /// Moves to the newest version of the next key.
-    pub(super) fn next_key(&mut self) {
+    pub(crate) fn next_key(&mut self) {
         let mut key = std::mem::take(&mut self.key);
         key.clear();
         key.extend_from_slice(self.key().unwrap_or_default());
@@ -103,12 +104,12 @@ impl<'a> Versions<'a> {
     }
 
     /// Bytes of the values that [`Versions::next_key`] has read, those of deleted keys included.
-    pub(super) const fn bytes(&self) -> u64 {
+    pub(crate) const fn bytes(&self) -> u64 {
         self.bytes
     }
 
     /// What is at the position; `None` past the last version.
-    pub(super) fn get(&self) -> Result<Option<Written<'_>>, ReadError> {
+    pub(crate) fn get(&self) -> Result<Option<Written<'_>>, ReadError> {
         let Some((key, record)) = self.disk.item() else {
             let status = self.disk.status();
             return match status {

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use crate::kv::messages::store::Lease;
+use crate::etcd_types::store::Lease;
 
 #[derive(Default, Debug)]
-pub(in crate::kv) struct LeaseTable {
+#[doc(hidden)]
+pub struct LeaseTable {
     by_grant: BTreeMap<u64, Lease>,
     grants: HashMap<i64, u64>,
     /// The grants of those that end in steps.
@@ -15,40 +16,40 @@ pub(in crate::kv) struct LeaseTable {
 
 impl LeaseTable {
     /// A lease, also while it ends.
-    pub(in crate::kv) fn get(&self, id: i64) -> Option<&Lease> {
+    pub fn get(&self, id: i64) -> Option<&Lease> {
         self.granted_at(*self.grants.get(&id)?)
     }
 
     /// A lease that can be renewed, and that keys can be attached to.
-    pub(in crate::kv) fn live(&self, id: i64) -> Option<&Lease> {
+    pub fn live(&self, id: i64) -> Option<&Lease> {
         self.get(id).filter(|lease| lease.ending_from.is_none())
     }
 
     /// The lease that the command at this index has granted.
-    pub(in crate::kv) fn granted_at(&self, index: u64) -> Option<&Lease> {
+    pub fn granted_at(&self, index: u64) -> Option<&Lease> {
         self.by_grant.get(&index)
     }
 
     /// The leases from this index on, in the order of their grants.
-    pub(in crate::kv) fn granted_from(&self, index: u64) -> impl Iterator<Item = &Lease> {
+    pub fn granted_from(&self, index: u64) -> impl Iterator<Item = &Lease> {
         self.by_grant.range(index..).map(|(_, lease)| lease)
     }
 
     /// The grants of the leases that end in steps.
-    pub(in crate::kv) const fn ending(&self) -> &BTreeSet<u64> {
+    pub const fn ending(&self) -> &BTreeSet<u64> {
         &self.ending
     }
 
-    pub(in crate::kv) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.by_grant.len()
     }
 
-    pub(in crate::kv) fn count_of(&self, owner: &str) -> usize {
+    pub fn count_of(&self, owner: &str) -> usize {
         self.by_owner.get(owner).copied().unwrap_or(0)
     }
 
     /// Adds a lease, or replaces the one with its id.
-    pub(in crate::kv) fn insert(&mut self, lease: Lease) {
+    pub fn insert(&mut self, lease: Lease) {
         self.remove(lease.id);
         *self.by_owner.entry(lease.owner.clone()).or_default() += 1;
         self.ending.extend(lease.ending_from.is_some().then_some(lease.granted_at));
@@ -56,7 +57,7 @@ impl LeaseTable {
         self.by_grant.insert(lease.granted_at, lease);
     }
 
-    pub(in crate::kv) fn remove(&mut self, id: i64) {
+    pub fn remove(&mut self, id: i64) {
         let Some(lease) = self.grants.remove(&id).and_then(|at| self.by_grant.remove(&at)) else {
             return;
         };

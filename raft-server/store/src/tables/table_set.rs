@@ -3,35 +3,36 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
+use raft_server_protocol::commands::Revision;
 use rocksdb::{DB, ReadOptions};
 
-use super::error::ReadError;
-use super::layout::DamagedRecord;
 use super::lease_table::LeaseTable;
-use super::record_keys::{self, ALARM, ATTACHED, LEASE, MEMBER, ROLE, STATUS, TABLES, USER};
 use super::tokens::Tokens;
-use crate::kv::access::Users;
-use crate::kv::data::Revision;
-use crate::kv::messages::etcd::{AlarmMember, AlarmType};
-use crate::kv::messages::store::{Lease, Member, Role, Status, User};
+use crate::access::Users;
+use crate::error::ReadError;
+use crate::etcd_types::etcd::{AlarmMember, AlarmType};
+use crate::etcd_types::store::{Lease, Member, Role, Status, User};
+use crate::format::layout::DamagedRecord;
+use crate::format::record_keys;
+use crate::format::record_keys::{ALARM, ATTACHED, LEASE, MEMBER, ROLE, STATUS, TABLES, USER};
 
 /// The tables in memory. They change when a command is applied, a moment before its keys can be read.
 #[derive(Default, Debug)]
-pub(in crate::kv) struct Tables {
+pub(crate) struct Tables {
     /// Changes after this revision are in the index of changes. `None` until the store is upgraded.
-    pub(super) indexed_after: Option<Revision>,
-    pub(in crate::kv) leases: LeaseTable,
+    pub(crate) indexed_after: Option<Revision>,
+    pub leases: LeaseTable,
     /// Those of removed nodes stay.
-    pub(in crate::kv) members: BTreeMap<u64, Member>,
+    pub members: BTreeMap<u64, Member>,
     /// The kind and the member of each.
-    pub(super) alarms: BTreeSet<(i32, u64)>,
-    pub(in crate::kv) users: Users,
-    pub(in crate::kv) tokens: Tokens,
+    pub(crate) alarms: BTreeSet<(i32, u64)>,
+    pub users: Users,
+    pub tokens: Tokens,
 }
 
 impl Tables {
     /// Reads the records, except those of attached keys.
-    pub(super) fn load(db: &DB) -> Result<Self, ReadError> {
+    pub(crate) fn load(db: &DB) -> Result<Self, ReadError> {
         let mut tables = Self::default();
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(TABLES[1]);
@@ -52,7 +53,7 @@ impl Tables {
     }
 
     /// Decodes a record and adds it.
-    pub(super) fn add_record(&mut self, key: &[u8], value: &[u8]) -> Result<(), DamagedRecord> {
+    pub(crate) fn add_record(&mut self, key: &[u8], value: &[u8]) -> Result<(), DamagedRecord> {
         let damaged = DamagedRecord { family: "default", bytes: value.len() };
         match key.strip_prefix(TABLES[0]).and_then(<[u8]>::first).copied() {
             Some(ATTACHED) => {}
@@ -84,7 +85,7 @@ impl Tables {
         Ok(())
     }
 
-    pub(super) fn status(&self) -> Status {
+    pub(crate) fn status(&self) -> Status {
         Status {
             indexed_after: self.indexed_after.unwrap_or_default().get(),
             is_auth_enabled: self.users.is_enabled,
@@ -93,16 +94,16 @@ impl Tables {
     }
 
     /// The active alarms.
-    pub(in crate::kv) fn alarms(&self) -> impl Iterator<Item = AlarmMember> {
+    pub fn alarms(&self) -> impl Iterator<Item = AlarmMember> {
         self.alarms.iter().map(|&(alarm, member_id)| AlarmMember { member_id, alarm })
     }
 
-    pub(in crate::kv) fn has_alarm(&self, kind: AlarmType) -> bool {
+    pub(crate) fn has_alarm(&self, kind: AlarmType) -> bool {
         self.alarms().any(|alarm| alarm.alarm() == kind)
     }
 }
 
 /// Decodes the value of a record of the default column family.
-pub(super) fn decode<M: Message + Default>(value: &[u8]) -> Result<M, DamagedRecord> {
+pub(crate) fn decode<M: Message + Default>(value: &[u8]) -> Result<M, DamagedRecord> {
     M::decode(value).map_err(|_| DamagedRecord { family: "default", bytes: value.len() })
 }

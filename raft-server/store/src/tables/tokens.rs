@@ -7,20 +7,20 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 
-use crate::kv::messages::store::{Account, Login};
+use crate::etcd_types::store::{Account, Login};
 
 /// The oldest tokens are forgotten beyond this.
 const TOKENS_MAX: usize = 100_000;
 
 #[derive(Default, Debug)]
-pub(in crate::kv) struct Tokens {
+pub(crate) struct Tokens {
     /// With the time of the last use at this node, in seconds since 1970.
     by_digest: HashMap<Bytes, (Account, AtomicU64)>,
     by_age: VecDeque<Bytes>,
 }
 
 impl Tokens {
-    pub(super) fn insert(&mut self, login: &Login) {
+    pub(crate) fn insert(&mut self, login: &Login) {
         let Some(account) = login.account.clone() else { return };
         let digest = Bytes::copy_from_slice(&login.digest);
         self.by_digest.insert(digest.clone(), (account, AtomicU64::new(login.issued_at)));
@@ -33,7 +33,7 @@ impl Tokens {
     }
 
     /// Uses a token at the time `now`. `None` if it is unknown, or was idle for more than `idle_max` seconds.
-    pub(in crate::kv) fn use_at(&self, digest: &[u8], now: u64, idle_max: u64) -> Option<Account> {
+    pub fn use_at(&self, digest: &[u8], now: u64, idle_max: u64) -> Option<Account> {
         let (account, used_at) = self.by_digest.get(digest)?;
         if now.saturating_sub(used_at.load(Ordering::Relaxed)) > idle_max {
             return None;

@@ -1,12 +1,12 @@
 //! Why a load is not begun, or not completed.
 
 use raft_core::NodeId;
-use raft_server::kv::client::Error;
+use raft_server_client::Error;
+use raft_server_daemon::process::exit::{Cause, Failure};
+use raft_server_daemon::terminal::printable::one_line;
 
-use crate::cli::output::size;
-use crate::cli::verbs::outcome::VerbError;
-use crate::exit::{Cause, Failure};
-use crate::printable::one_line;
+use crate::output::size;
+use crate::verbs::outcome::VerbError;
 
 /// The failure of `bench`.
 #[derive(Debug, thiserror::Error)]

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use raft_server::kv::client::{Client, Error};
+use raft_server_client::{Client, Error};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 

@@ -2,10 +2,10 @@
 
 use std::io;
 
+use raft_server_daemon::process::signals::Signals;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::cli::verbs::guarded::ignores_hangups;
-use crate::signals::Signals;
+use crate::verbs::locked_child::ignores_hangups;
 
 /// SIGINT, SIGTERM, and the loss of the terminal unless the command runs under `nohup`.
 #[derive(Debug)]

@@ -3,15 +3,15 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use raft_server::kv::client::{Client, Error};
-use raft_server::kv::protocol::Consistency;
-use raft_server::kv::state_machine::{
+use raft_server_client::{Client, Error};
+use raft_server_protocol::commands::{
     DeleteRange, KeyRange, Projection, Put, RangeRequest, Revision,
 };
+use raft_server_protocol::wire::Consistency;
 
 use super::error::BenchError;
-use crate::cli::verbs::outcome::VerbError;
-use crate::cli::verbs::repeat::repeat;
+use crate::verbs::outcome::VerbError;
+use crate::verbs::repeat::repeat;
 
 /// Values are slices of random bytes, so that a disk cannot compress them. This is the range of their starts.
 const VALUE_STARTS: usize = 4 << 20;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
-use raft_server::kv::client::Error;
+use raft_server_client::Error;
 
 use super::plan::Plan;
 

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use raft_core::{NodeId, Term};
-use raft_server::kv::client::Client;
-use raft_server::kv::protocol::StatusReport;
-use raft_server::space::SpaceReport;
+use raft_server_client::Client;
+use raft_server_protocol::space::SpaceReport;
+use raft_server_protocol::wire::StatusReport;
 use tokio::time::{Instant, sleep};
 
 use super::error::BenchError;
-use crate::cli::verbs::each_node::Responses;
-use crate::cli::verbs::outcome::VerbError;
-use crate::cli::verbs::statuses::{Scope, Statuses};
+use crate::verbs::each_node::Responses;
+use crate::verbs::outcome::VerbError;
+use crate::verbs::statuses::{Scope, Statuses};
 
 /// The time between two requests for the status of a node.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -134,7 +134,7 @@ impl Observed {
 
 #[cfg(test)]
 mod tests {
-    use raft_server::space::SpaceLevel;
+    use raft_server_protocol::space::SpaceLevel;
 
     use super::*;
 

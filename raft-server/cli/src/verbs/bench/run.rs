@@ -8,9 +8,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
-use raft_server::kv::client::Client;
-use raft_server::kv::settings::SettingValue;
-use raft_server::kv::state_machine::SessionLimit;
+use raft_server_client::Client;
+use raft_server_daemon::process::exit::Failure;
+use raft_server_daemon::server::start_conditions::raise_open_files;
+use raft_server_daemon::terminal::printable::printable;
+use raft_server_daemon::terminal::progress::{Progress, Reached};
+use raft_server_daemon::terminal::stderr;
+use raft_server_daemon::terminal::stderr::note;
+use raft_server_protocol::commands::SessionLimit;
+use raft_server_protocol::settings::SettingValue;
 
 use super::args::BenchArgs;
 use super::error::BenchError;
@@ -22,14 +28,9 @@ use super::plan::Plan;
 use super::report::Report;
 use super::ticker::Ticker;
 use super::{json, text};
-use crate::cli::output::{Format, print_json, print_text};
-use crate::cli::verbs::clients;
-use crate::cli::verbs::outcome::VerbError;
-use crate::exit::Failure;
-use crate::printable::printable;
-use crate::progress::{Progress, Reached};
-use crate::start_conditions::raise_open_files;
-use crate::stderr::{self, note};
+use crate::output::{Format, print_json, print_text};
+use crate::verbs::clients;
+use crate::verbs::outcome::VerbError;
 
 /// Runs the load, prints its report and returns the exit code.
 pub(crate) fn bench(args: &BenchArgs) -> Result<ExitCode, Failure> {

@@ -1,13 +1,14 @@
 //! The plan and the report of a run as text.
 
+use raft_server_daemon::config::Span;
+use raft_server_daemon::terminal::printable::printable;
+
 use super::key_space::{History, deletion};
 use super::measurements::{Latencies, milliseconds};
 use super::plan::Plan;
 use super::report::{PERCENTILES, Report};
 use super::verdict::{Criterion, Figure, word};
-use crate::cli::output::{size, table};
-use crate::config::Span;
-use crate::printable::printable;
+use crate::output::{size, table};
 
 /// Two lines about a load.
 pub(super) fn plan(plan: &Plan) -> String {

@@ -4,9 +4,10 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use raft_server_daemon::terminal::progress::{Progress, Reached};
+use raft_server_daemon::terminal::stderr::note;
+
 use super::generator::Generator;
-use crate::progress::{Progress, Reached};
-use crate::stderr::note;
 
 const TICK: Duration = Duration::from_millis(100);
 /// The times over which the rate is taken, for a bar and for a line.

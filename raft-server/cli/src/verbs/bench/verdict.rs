@@ -71,7 +71,7 @@ pub(super) const fn word(passes: bool) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use raft_server::kv::client::Error;
+    use raft_server_client::Error;
 
     use super::*;
 

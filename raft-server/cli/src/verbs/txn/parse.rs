@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use bytes::Bytes;
-use raft_server::kv::state_machine::{
+use raft_server_protocol::commands::{
     Compare, DeleteRange, Expected, KeyRange, Put, RangeRequest, Relation, Revision, Txn, TxnOp,
 };
 

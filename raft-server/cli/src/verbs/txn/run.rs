@@ -4,15 +4,16 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 
 use clap::Args;
-use raft_server::kv::client::Revisioned;
-use raft_server::kv::state_machine::{Txn, TxnOpResult};
+use raft_server_client::Revisioned;
+use raft_server_daemon::config::saved_text;
+use raft_server_daemon::terminal::stderr::note;
+use raft_server_protocol::commands::{Txn, TxnOpResult};
 
 use super::parse;
-use crate::cli::verbs::cluster_args::ClusterArgs;
-use crate::cli::verbs::outcome::{Ended, VerbError};
-use crate::cli::verbs::stdin::{self, Wanted};
-use crate::saved_text;
-use crate::stderr::note;
+use crate::verbs::cluster_args::ClusterArgs;
+use crate::verbs::outcome::{Ended, VerbError};
+use crate::verbs::stdin;
+use crate::verbs::stdin::Wanted;
 
 /// A transaction on standard input. A byte of a command has four characters at most.
 const INPUT: Wanted =

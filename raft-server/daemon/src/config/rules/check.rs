@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use raft_core::ClusterId;
-use raft_server::QueueLimits;
-use raft_server::space::RESERVE_BYTES_DEFAULT;
+use raft_server_node::QueueLimits;
+use raft_server_protocol::space::RESERVE_BYTES_DEFAULT;
 use raft_transport_quic::tls::TlsFiles;
 
 use super::etcd;

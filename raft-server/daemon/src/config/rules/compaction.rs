@@ -2,7 +2,7 @@
 //! contradict each other.
 
 use raft_core::CompactionPolicy;
-use raft_server::kv::settings::BrokenRule;
+use raft_server_protocol::settings::BrokenRule;
 
 use super::findings::{Findings, Problem};
 use crate::config::settings::Settings;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use hyper::Uri;
-use raft_server::kv::services::ServiceOptions;
+use raft_server_service::service::ServiceOptions;
 
 use super::findings::{Findings, Problem, Warning};
 use super::listen::listen_address;

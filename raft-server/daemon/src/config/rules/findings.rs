@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use raft_core::MEMBERS_MAX;
-use raft_server::kv::settings::BrokenRule;
+use raft_server_protocol::settings::BrokenRule;
 use raft_transport_quic::FRAME_BYTES_MAX_DEFAULT;
 
 use crate::config::defaults::{BATCH_DELAY_MAX, RUNTIME_THREADS_MAX};
@@ -108,7 +108,7 @@ pub(crate) enum Problem {
 
 /// A valid setting that is likely a mistake.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum Warning {
+pub enum Warning {
     #[error(
         "{0} members: an even number tolerates no more failures than {less} and needs a larger \
          quorum; use an odd number", less = .0 - 1

@@ -11,4 +11,4 @@ mod requests;
 mod roles;
 
 pub(super) use check::check;
-pub(crate) use findings::{Problem, Warning};
+pub use findings::{Problem, Warning};

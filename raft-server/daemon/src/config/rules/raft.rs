@@ -89,7 +89,7 @@ fn above_frame(limits: &Limits) -> Vec<Problem> {
 
 #[cfg(test)]
 mod tests {
-    use raft_server::kv::settings::BrokenRule;
+    use raft_server_protocol::settings::BrokenRule;
 
     use super::*;
     use crate::config::quantity::Size;

@@ -1,6 +1,6 @@
 //! The rules about the roles of clients.
 
-use raft_server::kv::access::{Access, Role};
+use raft_server_store::access::{Access, Role};
 
 use super::findings::{Findings, Problem, Warning};
 use crate::config::role::{RoleSetting, Roles};

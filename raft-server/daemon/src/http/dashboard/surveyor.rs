@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_server::kv::client::{Client, ClientConfig};
+use raft_server_client::{Client, ClientConfig};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
@@ -11,7 +11,7 @@ use crate::http::node_overview;
 use crate::http::pages::{STARTING, StartedNode};
 use crate::http::watched::Watched;
 use crate::overview::Survey;
-use crate::printable::{one_line, printable_json};
+use crate::terminal::printable::{one_line, printable_json};
 
 /// How long the result of a survey is served. A page asks once a second.
 const AGE_MAX: Duration = Duration::from_millis(800);

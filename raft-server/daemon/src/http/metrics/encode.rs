@@ -7,7 +7,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
-use raft_server::{DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations};
+use raft_server_node::{DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations};
 
 /// Writes metrics, one after another.
 pub(super) struct Page<'page, 'encoder> {

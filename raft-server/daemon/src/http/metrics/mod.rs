@@ -13,4 +13,4 @@ mod services;
 mod snapshots;
 mod voters;
 
-pub(crate) use scrape::{CONTENT_TYPE, page};
+pub use scrape::{CONTENT_TYPE, page};

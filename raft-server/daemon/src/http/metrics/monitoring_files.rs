@@ -67,7 +67,7 @@ fn mistyped_names_are_found() {
 }
 
 fn read(file: &str) -> String {
-    std::fs::read_to_string(crate::document::path(file)).unwrap()
+    std::fs::read_to_string(raft_server_fixtures::document::path(file)).unwrap()
 }
 
 /// The name and the text of each rule.

@@ -8,10 +8,10 @@ use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 use raft_core::RoleKind;
-use raft_server::NodeStatus;
-use raft_server::kv::client_api::ClientApiStatus;
-use raft_server::kv::services::ServicesStatus;
-use raft_server::space::SpaceReport;
+use raft_server_node::NodeStatus;
+use raft_server_protocol::space::SpaceReport;
+use raft_server_service::native_port::ClientApiStatus;
+use raft_server_service::service::ServicesStatus;
 use raft_transport_quic::{AcceptCounts, PeerCounts, PeerStatus};
 
 use super::certificates::Expiries;
@@ -24,7 +24,7 @@ use crate::http::watched::Watched;
 pub(crate) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The page with the present values.
-pub(crate) async fn page(watched: &Watched) -> Result<String, fmt::Error> {
+pub async fn page(watched: &Watched) -> Result<String, fmt::Error> {
     let scrape = Scrape {
         status: watched.node.status().await,
         peers: watched.transport.status(),
@@ -372,8 +372,8 @@ pub(super) use tests::page as sample_page;
 #[cfg(test)]
 mod tests {
     use raft_core::NodeId;
-    use raft_server::kv::messages::Code;
-    use raft_server::space::SpaceLevel;
+    use raft_server_protocol::space::SpaceLevel;
+    use raft_server_store::etcd_types::Code;
 
     use super::*;
     use crate::http::sample;
@@ -496,6 +496,9 @@ an index of the log. A test compares this document with the code.
     fn document_lists_every_metric() {
         let rows = rows(&page());
         assert!(rows.lines().count() > 40, "{rows}");
-        crate::document::compare("docs/metrics.md", &format!("{INTRODUCTION}{rows}"));
+        raft_server_fixtures::document::compare(
+            "docs/metrics.md",
+            &format!("{INTRODUCTION}{rows}"),
+        );
     }
 }

@@ -3,8 +3,8 @@
 use std::fmt;
 
 use prometheus_client::metrics::MetricType;
-use raft_server::kv::messages::Code;
-use raft_server::kv::services::ServicesStatus;
+use raft_server_service::service::ServicesStatus;
+use raft_server_store::etcd_types::Code;
 
 use super::encode::Page;
 

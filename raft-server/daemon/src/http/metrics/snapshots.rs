@@ -4,7 +4,7 @@ use std::fmt;
 
 use prometheus_client::metrics::MetricType;
 use raft_core::ProgressKind;
-use raft_server::NodeStatus;
+use raft_server_node::NodeStatus;
 use raft_transport_quic::PeerStatus;
 
 use super::encode::Page;

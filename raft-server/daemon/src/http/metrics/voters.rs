@@ -4,7 +4,7 @@ use std::fmt;
 
 use raft_core::ports::PeerRefusal;
 use raft_core::{NodeId, Participation, Status};
-use raft_server::NodeStatus;
+use raft_server_node::NodeStatus;
 use raft_transport_quic::PeerStatus;
 
 use super::encode::Page;
@@ -48,7 +48,7 @@ fn is_not_admitted(status: &NodeStatus) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use raft_server::RefusedBy;
+    use raft_server_node::RefusedBy;
 
     use super::*;
     use crate::http::sample;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use raft_server::kv::messages::etcd::event::EventType;
-use raft_server::kv::messages::etcd::{Event, KeyValue};
+use raft_server_store::etcd_types::etcd::event::EventType;
+use raft_server_store::etcd_types::etcd::{Event, KeyValue};
 
 /// The keys of a write with their values, which are empty for deleted keys.
 pub(super) type Written = Vec<(Bytes, Bytes)>;

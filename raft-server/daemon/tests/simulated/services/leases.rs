@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use raft_server::kv::messages::etcd::{LeaseGrantRequest, LeaseRequest, PutRequest};
-use raft_server::kv::state_machine::{KeyRange, QueryResultBody, RangeRequest};
+use raft_server_protocol::commands::{KeyRange, QueryResultBody, RangeRequest};
+use raft_server_store::etcd_types::etcd::{LeaseGrantRequest, LeaseRequest, PutRequest};
 use tokio::time::timeout;
 
 use super::Run;
-use crate::client::simulated::virtual_time::pass;
+use crate::simulated::virtual_time::pass;
 
 const TTL: Duration = Duration::from_secs(2);
 /// Without faults a lease ends at most so much later: an election timeout, 50 ms, and a write.

@@ -19,8 +19,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use raft_core::{NodeId, Prng};
-use raft_server::kv::access::Access;
-use raft_server::kv::services::{Caller, Services};
+use raft_server_service::service::{Caller, Services};
+use raft_server_store::access::Access;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use tempfile::TempDir;
 use tokio::task::JoinSet;

@@ -6,18 +6,18 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
-use raft_server::kv::messages::etcd::watch_create_request::FilterType;
-use raft_server::kv::messages::etcd::watch_request::Request;
-use raft_server::kv::messages::etcd::{
+use raft_server_protocol::commands::KeyRange;
+use raft_server_service::service::Services;
+use raft_server_store::etcd_types::etcd::watch_create_request::FilterType;
+use raft_server_store::etcd_types::etcd::watch_request::Request;
+use raft_server_store::etcd_types::etcd::{
     Empty, Event, KeyValue, WatchCreateRequest, WatchRequest, WatchResponse,
 };
-use raft_server::kv::services::Services;
-use raft_server::kv::state_machine::KeyRange;
 use tokio::time::timeout;
 
 use super::Run;
 use super::history::{Claim, Filter, kv};
-use crate::client::simulated::virtual_time::pass;
+use crate::simulated::virtual_time::pass;
 
 /// The watches of each client.
 const FILTERS: [Filter; 4] = [

@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::Prng;
-use raft_server::kv::messages::etcd::request_op::Request;
-use raft_server::kv::messages::etcd::{
+use raft_server_service::service::Services;
+use raft_server_store::etcd_types::etcd::request_op::Request;
+use raft_server_store::etcd_types::etcd::{
     CompactionRequest, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest,
 };
-use raft_server::kv::services::Services;
 use tokio::time::timeout;
 
 use super::Run;
 use super::history::Written;
-use crate::client::simulated::virtual_time::pass;
+use crate::simulated::virtual_time::pass;
 
 const KEYS: u64 = 8;
 

@@ -1,9 +1,10 @@
 //! Serves the calls about the process of this node. They need no leader.
 
-use super::super::context::Context;
+use raft_server_protocol::wire::{LogLevelChange, Reply};
+
 use super::replies::invalid;
-use crate::kv::protocol::{LogLevelChange, Reply};
-use crate::kv::services::Caller;
+use crate::native_port::context::Context;
+use crate::service::Caller;
 
 const NO_CONSOLE: &str = "the program of this node has no console";
 

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::kv::messages::Error;
-use crate::kv::services::Services;
+use raft_server_store::etcd_types::Error;
+
+use crate::service::Services;
 
 /// Does some work, unless the node has no leader now or before its end.
 pub(super) async fn while_led<T>(

@@ -3,16 +3,16 @@
 use std::pin::pin;
 
 use futures_util::{StreamExt, stream};
+use raft_server_protocol::commands::{Command, Limits, Op, Put};
+use raft_server_protocol::wire::{Call, LeaseId, Reply};
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::{
+    Empty, LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest, PutRequest,
+};
 
 use super::leader::while_led;
 use super::replies::{failure, invalid, key_value, revision_in};
-use crate::kv::data::{Command, Limits, Op, Put};
-use crate::kv::messages::Error;
-use crate::kv::messages::etcd::{
-    Empty, LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest, PutRequest,
-};
-use crate::kv::protocol::{Call, LeaseId, Reply};
-use crate::kv::services::{Caller, Services};
+use crate::service::{Caller, Services};
 
 pub(super) async fn serve(
     services: &Services,

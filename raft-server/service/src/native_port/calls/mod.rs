@@ -1,4 +1,4 @@
-//! Watches and leases on the client port: the [calls](crate::kv::protocol::Call) on streams of their own. The
+//! Watches and leases on the client port: the [calls](raft_server_protocol::wire::Call) on streams of their own. The
 //! services of etcd's API carry them out, so both ports have the same rights and budgets.
 
 mod console;

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::{SendStream, VarInt};
+use raft_server_protocol::commands::{KeyValue, Revision};
+use raft_server_protocol::wire::{Reply, write_frame};
+use raft_server_store::etcd_types::etcd::ResponseHeader;
+use raft_server_store::etcd_types::{Code, Error, etcd, revision_of};
 use tokio::time::timeout;
 
-use super::super::error::ConnectionError;
-use crate::kv::data::{KeyValue, Revision};
-use crate::kv::messages::etcd::{self, ResponseHeader};
-use crate::kv::messages::{Code, Error, revision_of};
-use crate::kv::protocol::{Reply, write_frame};
-use crate::kv::services::Budget;
+use crate::native_port::error::ConnectionError;
+use crate::service::Budget;
 
 /// The most time that the write of a reply may take. Its stream is reset then, and a watch continues on a new one.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);

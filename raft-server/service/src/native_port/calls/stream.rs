@@ -4,18 +4,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use quinn::{ReadExactError, RecvStream, SendStream};
+use raft_server_protocol::wire::{
+    Call, FrameError, REQUEST_BYTES_MAX, Reply, WatchRequest, read_message,
+};
 use raft_transport_quic::FrameTooLarge;
 use tokio::time::timeout;
 
-use super::super::budget::{ConnectionBudget, ReservedSpace};
-use super::super::context::Context;
-use super::super::error::{ConnectionError, REQUEST_TIMEOUT};
-use super::super::timing;
 use super::replies::Replies;
 use super::{console, leases, watch};
-use crate::kv::protocol::{Call, FrameError, REQUEST_BYTES_MAX, Reply, WatchRequest, read_message};
-use crate::kv::services::{Budget, Caller};
-use crate::kv::timing::{TimedRequest, timed};
+use crate::native_port::budget::{ConnectionBudget, ReservedSpace};
+use crate::native_port::context::Context;
+use crate::native_port::error::{ConnectionError, REQUEST_TIMEOUT};
+use crate::native_port::timing;
+use crate::service::{Budget, Caller};
+use crate::timing::{TimedRequest, timed};
 
 /// The space that a call takes at least while it is served.
 const CALL_BYTES_MIN: usize = 8 << 10;

@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
+use raft_server_protocol::commands::{KeyRange, Limits, RangeRequest, Revision};
+use raft_server_protocol::wire::{Event, EventKind, Reply, WatchRequest};
+use raft_server_store::etcd_types::etcd::event::EventType;
+use raft_server_store::etcd_types::etcd::watch_request::Request;
+use raft_server_store::etcd_types::etcd::{Empty, WatchCreateRequest, WatchResponse};
+use raft_server_store::etcd_types::{Error, etcd};
 use tokio::time::sleep;
 
-use super::super::error::ConnectionError;
 use super::leader::while_led;
 use super::replies::{Replies, explained, failure, invalid, key_value, revision, revision_in};
-use crate::kv::data::{KeyRange, Limits, RangeRequest, Revision};
-use crate::kv::messages::Error;
-use crate::kv::messages::etcd::event::EventType;
-use crate::kv::messages::etcd::watch_request::Request;
-use crate::kv::messages::etcd::{self, Empty, WatchCreateRequest, WatchResponse};
-use crate::kv::protocol::{Event, EventKind, Reply, WatchRequest};
-use crate::kv::services::{Caller, Services};
+use crate::native_port::error::ConnectionError;
+use crate::service::{Caller, Services};
 
 /// How often a watch reports its progress. A client that continues at another node begins after it, so that a
 /// compaction does not end a watch of keys that never change.

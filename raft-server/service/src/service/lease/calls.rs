@@ -3,28 +3,28 @@
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt};
-use ring::rand::{SystemRandom, generate};
-use tokio::sync::mpsc;
-use tokio::time::timeout;
-
-use super::super::caller::Caller;
-use super::super::keys::other_outcome;
-use super::super::read_threads::ReadKind;
-use super::super::state::Services;
-use super::clock::TTL_MAX;
-use super::renewals::Renewal;
-use crate::kv::access::Right;
-use crate::kv::messages::etcd::{
+use raft_server_store::access::Right;
+use raft_server_store::etcd_types::etcd::{
     Empty, HeaderResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse,
     LeaseLeasesResponse, LeaseRequest, LeaseStatus, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 };
-use crate::kv::messages::store::call::Call;
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::output::Outcome;
-use crate::kv::messages::store::reply::Reply;
-use crate::kv::messages::store::{Lease, Leases, Time};
-use crate::kv::messages::{Code, Error};
+use raft_server_store::etcd_types::store::call::Call;
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::store::output::Outcome;
+use raft_server_store::etcd_types::store::reply::Reply;
+use raft_server_store::etcd_types::store::{Lease, Leases, Time};
+use raft_server_store::etcd_types::{Code, Error};
+use ring::rand::{SystemRandom, generate};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+
+use super::clock::TTL_MAX;
+use super::renewals::Renewal;
+use crate::service::caller::Caller;
+use crate::service::keys::other_outcome;
+use crate::service::read_threads::ReadKind;
+use crate::service::state::Services;
 
 /// The shortest time of a lease, in seconds.
 const TTL_MIN: u64 = 2;

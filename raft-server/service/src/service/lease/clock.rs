@@ -5,10 +5,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use raft_core::Term;
+use raft_server_store::LeaseTable;
+use raft_server_store::etcd_types::store::{Lease, Time};
 use tokio::time::Instant;
-
-use crate::kv::messages::store::{Lease, Time};
-use crate::kv::state_machine::LeaseTable;
 
 /// The longest time of a lease, in seconds.
 pub(super) const TTL_MAX: i64 = 9_000_000_000;

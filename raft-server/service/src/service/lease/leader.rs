@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use raft_core::{RoleKind, Term};
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::store::{Expire, Lease, Time, Times};
+use raft_server_store::{KvReader, LeaseTable};
 use tokio::time::{Instant, sleep};
 
-use super::super::state::Services;
 use super::clock::Deadlines;
-use crate::kv::messages::Error;
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::{Expire, Lease, Time, Times};
-use crate::kv::state_machine::{KvReader, LeaseTable};
+use crate::service::state::Services;
 
 /// The time between two looks for expired leases.
 const INTERVAL: Duration = Duration::from_millis(50);

@@ -1,9 +1,8 @@
 //! The keep-alives that wait for the leader.
 
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::store::Time;
 use tokio::sync::{mpsc, oneshot};
-
-use crate::kv::messages::Error;
-use crate::kv::messages::store::Time;
 
 /// A lease, and who waits for its renewal.
 pub(in super::super) type Renewal = (i64, oneshot::Sender<Result<Time, Error>>);

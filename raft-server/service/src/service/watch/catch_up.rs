@@ -1,12 +1,13 @@
 //! Reads the history for watches that are behind.
 
-use super::super::budgets::Share;
-use super::super::read_threads::ReadKind;
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::WatchResponse;
+use raft_server_store::{History, HistoryBytes, KvReader};
+
 use super::queue::Serial;
 use super::watches::Watches;
-use crate::kv::messages::Error;
-use crate::kv::messages::etcd::WatchResponse;
-use crate::kv::state_machine::{History, HistoryBytes, KvReader};
+use crate::service::budgets::Share;
+use crate::service::read_threads::ReadKind;
 
 /// Bytes of events that one turn reads; fewer while the budget of the identity is used up.
 const PART_BYTES_MAX: usize = 1 << 20;

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use prost::Message;
+use raft_server_protocol::commands::Revision;
+use raft_server_store::etcd_types::etcd::Event;
+use raft_server_store::etcd_types::store::Change;
+use raft_server_store::{HeldStore, KvReader, ReadError};
 
-use super::super::read_threads::ReadKind;
-use super::super::state::Services;
 use super::hub::{Hub, Watcher};
 use super::response::SharedEvents;
-use crate::kv::data::Revision;
-use crate::kv::messages::etcd::Event;
-use crate::kv::messages::store::Change;
-use crate::kv::state_machine::{HeldStore, KvReader, ReadError};
+use crate::service::read_threads::ReadKind;
+use crate::service::state::Services;
 
 /// The changes that one round reads, unless a single revision has more.
 const CHANGES_MAX: usize = 1024;

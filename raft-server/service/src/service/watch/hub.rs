@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use raft_server_protocol::commands::Revision;
+use raft_server_store::EventFilter;
+use raft_server_store::etcd_types::Interval;
+use raft_server_store::etcd_types::store::Change;
 use tokio::sync::watch;
 
 use super::queue::{Queue, Serial};
-use crate::kv::data::Revision;
-use crate::kv::messages::Interval;
-use crate::kv::messages::store::Change;
-use crate::kv::state_machine::EventFilter;
 
 /// A watch while it is current.
 #[derive(Debug)]

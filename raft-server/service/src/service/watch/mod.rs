@@ -18,4 +18,4 @@ mod stream;
 mod watches;
 
 pub(super) use hub::Hub;
-pub(in crate::kv) use response::SharedResponse;
+pub(crate) use response::SharedResponse;

@@ -4,12 +4,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use prost::Message;
+use raft_server_protocol::commands::Revision;
+use raft_server_store::etcd_types::etcd::Event;
 use tokio::sync::Notify;
 
-use super::super::budgets::{Budget, Share};
 use super::response::SharedEvents;
-use crate::kv::data::Revision;
-use crate::kv::messages::etcd::Event;
+use crate::service::budgets::{Budget, Share};
 
 /// Bytes of events that may wait for one stream.
 const STREAM_BYTES_MAX: usize = 16 << 20;

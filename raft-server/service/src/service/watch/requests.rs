@@ -1,14 +1,14 @@
 //! Creates and cancels the watches of a stream.
 
 use bytes::Bytes;
+use raft_server_protocol::commands::KeyRange;
+use raft_server_store::EventFilter;
+use raft_server_store::access::Right;
+use raft_server_store::etcd_types::etcd::watch_create_request::FilterType;
+use raft_server_store::etcd_types::etcd::{WatchCreateRequest, WatchResponse};
+use raft_server_store::etcd_types::{Code, Error, Interval, key_range, revision_of};
 
 use super::watches::{NO_WATCH, Watch, Watches};
-use crate::kv::access::Right;
-use crate::kv::data::KeyRange;
-use crate::kv::messages::etcd::watch_create_request::FilterType;
-use crate::kv::messages::etcd::{WatchCreateRequest, WatchResponse};
-use crate::kv::messages::{Code, Error, Interval, key_range, revision_of};
-use crate::kv::state_machine::EventFilter;
 
 /// Clients compare these texts.
 const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";

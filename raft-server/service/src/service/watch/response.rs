@@ -4,9 +4,9 @@ use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
 use prost::encoding::message;
+use raft_server_store::etcd_types::etcd::{Event, WatchResponse};
 
-use super::super::budgets::Share;
-use crate::kv::messages::etcd::{Event, WatchResponse};
+use crate::service::budgets::Share;
 
 /// The number of the field `events`, which is the last one of a response.
 const EVENTS_FIELD: u32 = 11;
@@ -24,12 +24,12 @@ pub(super) struct SharedEvents {
 
 /// A response of a stream of watches.
 #[derive(Debug)]
-pub(in crate::kv) struct SharedResponse {
+pub(crate) struct SharedResponse {
     /// All but the shared events.
-    pub(in crate::kv) own: WatchResponse,
+    pub(crate) own: WatchResponse,
     shared: Option<Arc<SharedEvents>>,
     /// Set in the last response of a large revision. It is kept until the response is sent.
-    pub(in crate::kv) place: Option<Share>,
+    pub(crate) place: Option<Share>,
 }
 
 impl SharedEvents {
@@ -64,11 +64,11 @@ impl SharedResponse {
     }
 
     /// What follows the encoding of [`Self::own`] in that of the whole message.
-    pub(in crate::kv) fn encoded_events(&self) -> Cow<'_, [u8]> {
+    pub(crate) fn encoded_events(&self) -> Cow<'_, [u8]> {
         self.shared.as_ref().map(|shared| shared.encoded()).unwrap_or_default()
     }
 
-    pub(in crate::kv) fn into_message(mut self) -> WatchResponse {
+    pub(crate) fn into_message(mut self) -> WatchResponse {
         let shared = self.shared.iter().flat_map(|shared| &shared.list);
         self.own.events.extend(shared.map(|event| Event::clone(event)));
         self.own
@@ -84,9 +84,9 @@ impl From<WatchResponse> for SharedResponse {
 #[cfg(test)]
 mod tests {
     use prost::Message;
+    use raft_server_store::etcd_types::etcd::KeyValue;
 
     use super::*;
-    use crate::kv::messages::etcd::KeyValue;
 
     #[test]
     fn parts_are_the_encoding_of_the_whole_message() {

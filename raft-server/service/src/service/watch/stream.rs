@@ -7,21 +7,21 @@ use std::time::Duration;
 
 use futures_util::stream::{self, SelectAll};
 use futures_util::{FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt};
+use raft_server_protocol::commands::Revision;
+use raft_server_store::access::Grants;
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::watch_request::Request;
+use raft_server_store::etcd_types::etcd::{WatchRequest, WatchResponse};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::super::budgets::Share;
-use super::super::caller::{Authorized, Caller};
-use super::super::state::Services;
 use super::queue::{Item, Queue};
 use super::requests::too_many_watches;
 use super::response::SharedResponse;
 use super::watches::{NO_WATCH, Watch, Watches};
-use crate::kv::access::Grants;
-use crate::kv::data::Revision;
-use crate::kv::messages::Error;
-use crate::kv::messages::etcd::watch_request::Request;
-use crate::kv::messages::etcd::{WatchRequest, WatchResponse};
+use crate::service::budgets::Share;
+use crate::service::caller::{Authorized, Caller};
+use crate::service::state::Services;
 
 /// Items of the queue that one turn takes, so that they count for the budgets until shortly before they are sent.
 const ITEMS_MAX: usize = 64;
@@ -61,7 +61,7 @@ impl Services {
     }
 
     /// The same for a port that sends the responses as they are.
-    pub(in crate::kv) fn watch_shared<R>(
+    pub(crate) fn watch_shared<R>(
         &self,
         caller: Caller,
         requests: R,

@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use prost::Message;
+use raft_server_protocol::commands::Revision;
+use raft_server_store::EventFilter;
+use raft_server_store::etcd_types::etcd::{Event, WatchResponse};
 
-use super::super::budgets::{Budget, Share};
-use super::super::caller::{Authorized, Caller};
-use super::super::state::Services;
 use super::hub::Watcher;
 use super::queue::{Queue, Serial};
 use super::response::{SharedEvents, SharedResponse};
-use crate::kv::data::Revision;
-use crate::kv::messages::etcd::{Event, WatchResponse};
-use crate::kv::state_machine::EventFilter;
+use crate::service::budgets::{Budget, Share};
+use crate::service::caller::{Authorized, Caller};
+use crate::service::state::Services;
 
 /// The id in a response that concerns no watch.
 pub(super) const NO_WATCH: i64 = -1;

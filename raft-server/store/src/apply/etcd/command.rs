@@ -1,23 +1,23 @@
 //! Checks a command and passes it to its operation.
 
 use raft_core::LogId;
+use raft_server_protocol::commands::{Revision, Rules};
+use raft_server_protocol::space::SpaceUse;
 
-use super::super::budget::Budget;
-use super::super::error::{CallError, ReadError};
-use super::super::store::Store;
 use super::keys::KeyWriter;
 use super::leases;
-use crate::kv::access::Grants;
-use crate::kv::data::{Revision, Rules};
-use crate::kv::messages::etcd::AlarmType;
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::output::Outcome;
-use crate::kv::messages::store::{Account, Command};
-use crate::kv::messages::{Code, Error};
-use crate::space::SpaceUse;
+use crate::access::Grants;
+use crate::apply::store::Store;
+use crate::error::{CallError, ReadError};
+use crate::etcd_types::etcd::AlarmType;
+use crate::etcd_types::store::command::Op;
+use crate::etcd_types::store::output::Outcome;
+use crate::etcd_types::store::{Account, Command};
+use crate::etcd_types::{Code, Error};
+use crate::read::budget::Budget;
 
 /// Applies a command to an upgraded store. If it is refused, no key and no table has changed.
-pub(in super::super) fn apply(
+pub(crate) fn apply(
     store: &mut Store,
     id: LogId,
     Command { account, op }: Command,

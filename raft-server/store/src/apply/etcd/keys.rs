@@ -3,21 +3,21 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
+use raft_server_protocol::commands::Revision;
 
-use super::super::budget::Budget;
-use super::super::error::CallError;
-use super::super::lookup::Record;
-use super::super::staged::{Before, NewVersion};
-use super::super::store::Store;
 use super::reads::{self, Path, Step};
-use crate::kv::data::Revision;
-use crate::kv::messages::etcd::request_op::Request;
-use crate::kv::messages::etcd::response_op::Response;
-use crate::kv::messages::etcd::{
+use crate::apply::store::Store;
+use crate::error::CallError;
+use crate::etcd_types::etcd::request_op::Request;
+use crate::etcd_types::etcd::response_op::Response;
+use crate::etcd_types::etcd::{
     DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, ResponseHeader, ResponseOp,
     TxnRequest, TxnResponse,
 };
-use crate::kv::messages::{Error, LeaseId, key_range};
+use crate::etcd_types::{Error, LeaseId, key_range};
+use crate::read::budget::Budget;
+use crate::storage::lookup::Record;
+use crate::storage::staged::{Before, NewVersion};
 
 /// The operations of one command. Their changes have one revision.
 pub(super) struct KeyWriter<'a> {

@@ -3,16 +3,17 @@
 use bytes::Bytes;
 use raft_core::LogIndex;
 
-use super::super::error::{CallError, ReadError};
-use super::super::record_keys::{self, LEASE};
-use super::super::staged::Before;
-use super::super::store::Store;
-use crate::kv::access::Grants;
-use crate::kv::messages::etcd::TxnRequest;
-use crate::kv::messages::etcd::request_op::Request;
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::{Expire, Lease};
-use crate::kv::messages::{Error, LeaseId};
+use crate::access::Grants;
+use crate::apply::store::Store;
+use crate::error::{CallError, ReadError};
+use crate::etcd_types::etcd::TxnRequest;
+use crate::etcd_types::etcd::request_op::Request;
+use crate::etcd_types::store::command::Op;
+use crate::etcd_types::store::{Expire, Lease};
+use crate::etcd_types::{Error, LeaseId};
+use crate::format::record_keys;
+use crate::format::record_keys::LEASE;
+use crate::storage::staged::Before;
 
 /// The most keys that one command deletes for leases. A lease with more ends in several revisions, so that other
 /// commands are applied in between. A part of the rules of version 3.
@@ -74,7 +75,8 @@ pub(super) fn permit_keys(store: &mut Store, op: &Op, grants: &Grants) -> Result
 
 impl Op {
     /// The leases that it attaches keys to or revokes.
-    pub(in crate::kv) fn leases(&self) -> Vec<i64> {
+    #[doc(hidden)]
+    pub fn leases(&self) -> Vec<i64> {
         let mut leases = Vec::new();
         if let Self::Put(put) = self {
             leases.push(put.lease);

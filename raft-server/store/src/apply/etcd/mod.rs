@@ -11,4 +11,4 @@ mod random;
 mod reads;
 mod records;
 
-pub(super) use command::apply;
+pub(crate) use command::apply;

@@ -9,20 +9,21 @@ use fastrand::Rng;
 use prost::Message;
 use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, Term};
+use raft_server_protocol::commands;
+use raft_server_protocol::commands::Revision;
 
-use super::super::counts::Counter;
-use super::super::test_store::TestStore;
-use super::super::{EventFilter, History, HistoryBytes, KvReader, Waiting, Work};
-use crate::kv::data::{self, Revision};
-use crate::kv::messages::etcd::event::EventType;
-use crate::kv::messages::etcd::request_op::Request;
-use crate::kv::messages::etcd::{
+use crate::etcd_types::etcd::event::EventType;
+use crate::etcd_types::etcd::request_op::Request;
+use crate::etcd_types::etcd::{
     CompactionRequest, DeleteRangeRequest, Empty, Event, KeyValue, LeaseRequest, PutRequest,
     RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::{Command, Lease};
-use crate::kv::messages::{Interval, key_range};
+use crate::etcd_types::store::command::Op;
+use crate::etcd_types::store::{Command, Lease};
+use crate::etcd_types::{Interval, key_range};
+use crate::maintenance::counter::Counter;
+use crate::test_store::TestStore;
+use crate::{EventFilter, History, HistoryBytes, KvReader, Waiting, Work};
 
 const KEYS: u32 = 400;
 
@@ -77,15 +78,15 @@ impl Model {
         let (key, value) = (key(rng), value(rng));
         let op = if rng.u8(..5) == 0 {
             self.write(vec![(key.clone(), None)]);
-            data::Op::DeleteRange(data::DeleteRange {
-                range: data::KeyRange::Key(key),
+            commands::Op::DeleteRange(commands::DeleteRange {
+                range: commands::KeyRange::Key(key),
                 prev_kv: false,
             })
         } else {
             self.write(vec![(key.clone(), Some((value.clone(), 0)))]);
-            data::Op::Put(data::Put { key, value, prev_kv: false })
+            commands::Op::Put(commands::Put { key, value, prev_kv: false })
         };
-        data::Command::without_session(op).encode()
+        commands::Command::without_session(op).encode()
     }
 
     /// Applies a transaction that puts a high key before or after a deletion of all keys from a lower one on.

@@ -4,23 +4,24 @@ use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
+use raft_server_protocol::commands::{KeyRange, Revision, Rules, StoreRefusal};
 
-use super::super::budget::Budget;
-use super::super::database::Database;
-use super::super::error::{CallError, ReadError};
-use super::super::layout::{State, Version};
-use super::super::reader::{self, KvReader};
-use super::super::selection::Selection;
-use super::super::view::View;
-use crate::kv::access::Grants;
-use crate::kv::data::{KeyRange, Revision, Rules, StoreRefusal};
-use crate::kv::messages::etcd::compare::{CompareResult, CompareTarget, Operand};
-use crate::kv::messages::etcd::request_op::Request;
-use crate::kv::messages::etcd::response_op::Response;
-use crate::kv::messages::etcd::{
+use crate::access::Grants;
+use crate::error::{CallError, ReadError};
+use crate::etcd_types::etcd::compare::{CompareResult, CompareTarget, Operand};
+use crate::etcd_types::etcd::request_op::Request;
+use crate::etcd_types::etcd::response_op::Response;
+use crate::etcd_types::etcd::{
     Compare, RangeRequest, RangeResponse, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
-use crate::kv::messages::{Error, key_range, revision_of, successor};
+use crate::etcd_types::{Error, key_range, revision_of, successor};
+use crate::format::layout::{State, Version};
+use crate::read::budget::Budget;
+use crate::read::reader;
+use crate::read::reader::KvReader;
+use crate::read::selection::Selection;
+use crate::read::view::View;
+use crate::storage::database::Database;
 
 /// The keys of a lease that are read at a time.
 const KEYS_MAX: usize = 4096;
@@ -147,7 +148,8 @@ fn holds_for(compare: &Compare, version: &Version<'_>) -> bool {
 
 impl KvReader {
     /// Executes a transaction that has only ranges. May wait for the disk.
-    pub(in crate::kv) fn read_only_txn(&self, txn: &TxnRequest) -> Result<TxnResponse, CallError> {
+    #[doc(hidden)]
+    pub fn read_only_txn(&self, txn: &TxnRequest) -> Result<TxnResponse, CallError> {
         let database = self.database();
         let (snapshot, state, _hold) = loop {
             let snapshot = database.db().snapshot();
@@ -171,12 +173,14 @@ impl KvReader {
     }
 
     /// The keys of a lease, ascending. May wait for the disk.
-    pub(in crate::kv) fn attached_keys(&self, lease: i64) -> Result<Vec<Bytes>, ReadError> {
+    #[doc(hidden)]
+    pub fn attached_keys(&self, lease: i64) -> Result<Vec<Bytes>, ReadError> {
         self.database().attached_keys(lease, &[], usize::MAX, u64::MAX)
     }
 
     /// Checks that a client may write all keys of a lease. May wait for the disk.
-    pub(in crate::kv) fn permit_lease(&self, lease: i64, grants: &Grants) -> Result<(), CallError> {
+    #[doc(hidden)]
+    pub fn permit_lease(&self, lease: i64, grants: &Grants) -> Result<(), CallError> {
         self.database().permit_lease(lease, grants)
     }
 }

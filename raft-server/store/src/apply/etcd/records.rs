@@ -3,19 +3,20 @@
 use bytes::Bytes;
 use raft_core::LogIndex;
 
-use super::super::counts::CHANGES_PER_TALLY;
-use super::super::record_keys::{self, MEMBER, ROLE, STATUS, USER};
-use super::super::store::Store;
-use super::super::tokens::Tokens;
-use crate::kv::messages::Error;
-use crate::kv::messages::etcd::alarm_request::AlarmAction;
-use crate::kv::messages::etcd::{AlarmMember, AlarmRequest, AlarmResponse, AlarmType};
-use crate::kv::messages::store::auth_change::Change;
-use crate::kv::messages::store::{Login, Member};
+use crate::apply::store::Store;
+use crate::etcd_types::Error;
+use crate::etcd_types::etcd::alarm_request::AlarmAction;
+use crate::etcd_types::etcd::{AlarmMember, AlarmRequest, AlarmResponse, AlarmType};
+use crate::etcd_types::store::auth_change::Change;
+use crate::etcd_types::store::{Login, Member};
+use crate::format::record_keys;
+use crate::format::record_keys::{MEMBER, ROLE, STATUS, USER};
+use crate::maintenance::counter::CHANGES_PER_TALLY;
+use crate::tables::tokens::Tokens;
 
 impl Store {
     /// Begins the index of changes.
-    pub(in super::super) fn upgrade(&mut self) {
+    pub(crate) fn upgrade(&mut self) {
         // The counted index is due.
         self.unreported.changes = CHANGES_PER_TALLY;
         let mut tables = self.database.tables_mut();

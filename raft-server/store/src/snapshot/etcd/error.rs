@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::kv::state_machine::ReadError;
+use crate::ReadError;
 
 /// Why a snapshot of etcd cannot be read or written.
 #[derive(Debug, thiserror::Error)]

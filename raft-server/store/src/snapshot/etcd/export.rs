@@ -5,24 +5,27 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message;
+use raft_server_protocol::commands::Revision;
 use ring::digest::{Context, SHA256};
 use rocksdb::Snapshot;
 
-use super::super::history::{check, is_part, uncached};
 use super::bolt::BoltWriter;
 use super::error::EtcdSnapshotError as Error;
 use super::schema::{self, Position};
 use super::scratch::ScratchFile;
 use super::sorter::Sorter;
-use crate::kv::data::Revision;
-use crate::kv::messages::etcd::{KeyValue, UserAddOptions};
-use crate::kv::messages::store::change::Kind;
-use crate::kv::messages::store::{Lease, Role, Status, User};
-use crate::kv::state_machine::database::Database;
-use crate::kv::state_machine::directory::OwnedDirectory;
-use crate::kv::state_machine::layout::State;
-use crate::kv::state_machine::record_keys::{self, LEASE, ROLE, STATUS, USER};
-use crate::kv::state_machine::{HeldStore, KvReader, ReadError, Waiting, reader, tables};
+use crate::etcd_types::etcd::{KeyValue, UserAddOptions};
+use crate::etcd_types::store::change::Kind;
+use crate::etcd_types::store::{Lease, Role, Status, User};
+use crate::format::layout::State;
+use crate::format::record_keys;
+use crate::format::record_keys::{LEASE, ROLE, STATUS, USER};
+use crate::read::reader;
+use crate::snapshot::history::{check, is_part, uncached};
+use crate::storage::database::Database;
+use crate::storage::directory::OwnedDirectory;
+use crate::tables::table_set;
+use crate::{HeldStore, KvReader, ReadError, Waiting};
 
 /// The changes that are read at a time, unless a single revision has more.
 const CHANGES_MAX: usize = 1024;
@@ -30,7 +33,8 @@ const CHANGES_MAX: usize = 1024;
 const PART_BYTES: usize = 256 << 10;
 
 /// A complete snapshot in a temporary file, which is removed when this is dropped. That may wait for the disk.
-pub(in crate::kv) struct ExportedFile {
+#[doc(hidden)]
+pub struct ExportedFile {
     file: ScratchFile,
     offset: u64,
     /// Of the bytes before `offset`. `None` once it is returned.
@@ -41,7 +45,7 @@ pub(in crate::kv) struct ExportedFile {
 
 impl ExportedFile {
     /// The next part, and the bytes of the database after it. The last part is the hash. May wait for the disk.
-    pub(in crate::kv) fn next_part(&mut self) -> Result<Option<(Bytes, u64)>, Error> {
+    pub fn next_part(&mut self) -> Result<Option<(Bytes, u64)>, Error> {
         let left = usize::try_from(self.file.length() - self.offset).unwrap_or(usize::MAX);
         let Some(hash) = self.hash.as_mut().filter(|_| left > 0) else {
             let hash = self.hash.take().map(Context::finish);
@@ -58,11 +62,8 @@ impl ExportedFile {
 impl KvReader {
     /// Writes the newest state to a file beside the database, and leaves `reserve_bytes` of the disk free. It reads
     /// the whole store. No compaction frees space meanwhile.
-    pub(in crate::kv) fn export(
-        &self,
-        reserve_bytes: u64,
-        waiting: &Waiting,
-    ) -> Result<ExportedFile, Error> {
+    #[doc(hidden)]
+    pub fn export(&self, reserve_bytes: u64, waiting: &Waiting) -> Result<ExportedFile, Error> {
         let database = self.database();
         let directory = database.directory().new_scratch();
         let path = directory.path();
@@ -115,7 +116,7 @@ impl Export<'_> {
         })?;
         let record = self.snapshot.get(record_keys::table(STATUS, &[]));
         let status = match record.map_err(|source| ReadError::io("reading the tables", source))? {
-            Some(record) => tables::decode(&record).map_err(ReadError::from)?,
+            Some(record) => table_set::decode(&record).map_err(ReadError::from)?,
             None => Status { indexed_after: self.state.revision.get(), ..Status::default() },
         };
         self.file.put(schema::AUTH_ENABLED.into(), vec![status.is_auth_enabled.into()])?;
@@ -146,7 +147,7 @@ impl Export<'_> {
         while let Some((key, value)) = records.item()
             && let Some(name) = key.strip_prefix(&prefix[..])
         {
-            let record = tables::decode(value).map_err(ReadError::from)?;
+            let record = table_set::decode(value).map_err(ReadError::from)?;
             self.file.put(name.into(), convert(record))?;
             records.next();
         }

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use prost::Message;
 use raft_core::{LogId, LogIndex, Term};
+use raft_server_protocol::commands::Revision;
 use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 
 use super::bolt::BoltFile;
@@ -15,15 +16,15 @@ use super::imported_state::{ImportedState, ImportedSummary, ImportedVersion};
 use super::schema::{self, Position};
 use super::scratch::ScratchFile;
 use super::sorter::{Sorted, Sorter};
-use crate::kv::data::Revision;
-use crate::kv::messages::LeaseId;
-use crate::kv::messages::etcd::KeyValue;
-use crate::kv::messages::etcd::permission::Type;
-use crate::kv::messages::store::change::Kind;
-use crate::kv::messages::store::{Change, Changes, Lease, Role, Status, User};
-use crate::kv::state_machine::ReadError;
-use crate::kv::state_machine::layout::Version;
-use crate::kv::state_machine::record_keys::{self, LEASE, ROLE, STATUS, USER};
+use crate::ReadError;
+use crate::etcd_types::LeaseId;
+use crate::etcd_types::etcd::KeyValue;
+use crate::etcd_types::etcd::permission::Type;
+use crate::etcd_types::store::change::Kind;
+use crate::etcd_types::store::{Change, Changes, Lease, Role, Status, User};
+use crate::format::layout::Version;
+use crate::format::record_keys;
+use crate::format::record_keys::{LEASE, ROLE, STATUS, USER};
 
 /// The length of a database is a multiple of this, which tells whether a hash follows.
 const SECTOR_BYTES: u64 = 512;

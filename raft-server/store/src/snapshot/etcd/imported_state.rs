@@ -4,18 +4,18 @@ use std::fmt;
 
 use raft_core::ports::{SnapshotSource, StorageFailure};
 use raft_core::{ClusterId, GroupId, LogId};
+use raft_server_protocol::commands::Revision;
 
-use super::super::format::{Counts, Header, Section, kind_of};
-use super::super::records::Records;
-use super::super::version_key;
-use super::super::writer::Writer;
 use super::error::EtcdSnapshotError as Error;
 use super::schema::Position;
 use super::sorter::Sorted;
-use crate::kv::data::Revision;
-use crate::kv::state_machine::ReadError;
-use crate::kv::state_machine::layout::State;
-use crate::kv::state_machine::record_keys::{CHANGES, TABLES};
+use crate::ReadError;
+use crate::format::layout::State;
+use crate::format::record_keys::{CHANGES, TABLES};
+use crate::snapshot::format::{Counts, Header, Section, kind_of};
+use crate::snapshot::records::Records;
+use crate::snapshot::version_key;
+use crate::snapshot::writer::Writer;
 
 /// What a snapshot of etcd contains.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -39,7 +39,7 @@ pub struct ImportedSummary {
     pub is_auth_enabled: bool,
 }
 
-/// A state for [`KvStateMachine::import`](crate::kv::state_machine::KvStateMachine::import), in temporary files.
+/// A state for [`KvStateMachine::import`](crate::KvStateMachine::import), in temporary files.
 pub struct ImportedState {
     summary: ImportedSummary,
     versions: Sorted,

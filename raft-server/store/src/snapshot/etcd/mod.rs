@@ -15,7 +15,6 @@ mod sorter;
 mod tests;
 
 pub use error::EtcdSnapshotError;
+pub use export::ExportedFile;
 pub use import::EtcdSnapshot;
 pub use imported_state::{ImportedState, ImportedSummary};
-
-pub(in crate::kv) use export::ExportedFile;

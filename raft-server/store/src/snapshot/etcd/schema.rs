@@ -11,9 +11,9 @@
 //! Numbers are eight bytes, big-endian. The revision of the store is the highest one in `key` and `meta`.
 
 use prost::Message;
+use raft_server_protocol::commands::Revision;
 
-use crate::kv::data::Revision;
-use crate::kv::messages::etcd::UserAddOptions;
+use crate::etcd_types::etcd::UserAddOptions;
 
 pub(super) const KEYS: &str = "key";
 pub(super) const META: &str = "meta";

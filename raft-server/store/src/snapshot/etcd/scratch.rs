@@ -5,8 +5,9 @@ use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::PathBuf;
 
+use raft_server_protocol::space;
+
 use super::error::EtcdSnapshotError;
-use crate::space;
 
 /// Bytes that are written and synced together. A log on the same disk waits behind all unsynced data.
 const BUFFER_BYTES: usize = 2 << 20;

@@ -7,26 +7,25 @@ use fastrand::Rng;
 use prost::Message;
 use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, Term};
+use raft_server_protocol::commands;
+use raft_server_protocol::commands::{KeyRange, Revision};
 
 use super::bolt::BoltWriter;
 use super::schema::{self, Position};
 use super::scratch::ScratchFile;
 use super::{EtcdSnapshot, EtcdSnapshotError, ImportedState};
-use crate::kv::data::{self, KeyRange, Revision};
-use crate::kv::messages::Interval;
-use crate::kv::messages::etcd::request_op::Request;
-use crate::kv::messages::etcd::{
+use crate::etcd_types::Interval;
+use crate::etcd_types::etcd::request_op::Request;
+use crate::etcd_types::etcd::{
     CompactionRequest, DeleteRangeRequest, Event, KeyValue, LeaseRequest, NameRequest, Permission,
     PutRequest, RequestOp, RoleGrantPermissionRequest, TxnRequest, UserAddOptions, UserAddRequest,
     UserGrantRoleRequest,
 };
-use crate::kv::messages::store::auth_change::Change;
-use crate::kv::messages::store::command::Op;
-use crate::kv::messages::store::{AuthChange, Command, Lease, Role};
-use crate::kv::state_machine::test_store::TestStore;
-use crate::kv::state_machine::{
-    CapturedSummary, EventFilter, History, HistoryBytes, KvReader, Waiting,
-};
+use crate::etcd_types::store::auth_change::Change;
+use crate::etcd_types::store::command::Op;
+use crate::etcd_types::store::{AuthChange, Command, Lease, Role};
+use crate::test_store::TestStore;
+use crate::{CapturedSummary, EventFilter, History, HistoryBytes, KvReader, Waiting};
 
 const PAGE_BYTES: usize = 4096;
 const LEASES: [i64; 4] = [-7, 1, 2, i64::MAX];
@@ -43,11 +42,11 @@ fn value(rng: &mut Rng) -> Bytes {
 fn old_command(rng: &mut Rng) -> Bytes {
     let op = if rng.u8(..5) == 0 {
         let range = KeyRange::Span { start: key(rng), end: key(rng) };
-        data::Op::DeleteRange(data::DeleteRange { range, prev_kv: false })
+        commands::Op::DeleteRange(commands::DeleteRange { range, prev_kv: false })
     } else {
-        data::Op::Put(data::Put { key: key(rng), value: value(rng), prev_kv: false })
+        commands::Op::Put(commands::Put { key: key(rng), value: value(rng), prev_kv: false })
     };
-    data::Command::without_session(op).encode()
+    commands::Command::without_session(op).encode()
 }
 
 fn command(rng: &mut Rng, newest: Revision) -> Bytes {

@@ -5,25 +5,27 @@ mod table_files;
 use bytes::Bytes;
 use raft_core::ports::SnapshotSource;
 use raft_core::{Identity, LogId};
+use raft_server_protocol::commands::Revision;
 use rocksdb::WriteBatch;
 
 use self::table_files::TableFiles;
-use super::super::database::{Database, Family};
-use super::super::directory::OwnedDirectory;
-use super::super::layout::{self, DamagedRecord, SessionRecord, State, VERSIONS, Version};
-use super::super::options::KvOptions;
-use super::super::tables::{self, Tables};
-use super::super::{record_keys, session_index};
 use super::error::RestoreError;
 use super::format::{Header, Section};
 use super::reader::Reader;
 use super::version_key;
-use crate::kv::data::Revision;
-use crate::kv::messages::store::Changes;
+use crate::etcd_types::store::Changes;
+use crate::format::layout::{DamagedRecord, SessionRecord, State, VERSIONS, Version};
+use crate::format::{layout, record_keys};
+use crate::options::KvOptions;
+use crate::storage::database::{Database, Family};
+use crate::storage::directory::OwnedDirectory;
+use crate::storage::session_index;
+use crate::tables::table_set;
+use crate::tables::table_set::Tables;
 
 /// Where a captured state may come from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(in super::super) enum Origin {
+pub(crate) enum Origin {
     /// The cluster and group of this node.
     SameCluster,
     /// Any cluster: the state is the beginning of a new one.
@@ -55,7 +57,7 @@ const REVISION_MAX: u64 = u64::MAX / 2;
 /// permitted origin, and of the entry `applied`. On return the database is durable.
 ///
 /// After an error the directory is removed.
-pub(in super::super) fn restore(
+pub(crate) fn restore(
     source: &mut dyn SnapshotSource,
     (identity, origin): (&Identity, Origin),
     applied: LogId,
@@ -77,7 +79,7 @@ pub(in super::super) fn restore(
 
 /// Checks the header at the beginning of a state that another node of the cluster has captured at the entry
 /// `applied`.
-pub(in super::super) fn check_beginning(
+pub(crate) fn check_beginning(
     beginning: &[u8],
     identity: &Identity,
     applied: LogId,
@@ -169,7 +171,7 @@ pub(super) fn check_record(
         }
         Section::Changes => {
             record_keys::revision_of_change(key)?;
-            tables::decode::<Changes>(value).map(|_| None)
+            table_set::decode::<Changes>(value).map(|_| None)
         }
         Section::Tables => Tables::default().add_record(key, value).map(|()| None),
         Section::Sessions => {

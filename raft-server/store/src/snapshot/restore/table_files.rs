@@ -4,15 +4,16 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::{io, mem};
 
+use raft_server_protocol::commands::Revision;
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, DBCompressionType, IngestExternalFileOptions, Options,
     SstFileWriter, WriteBatch,
 };
 
-use super::super::super::database::{self, Database, Family};
-use super::super::super::error::ReadError;
-use super::super::super::layout;
-use crate::kv::data::Revision;
+use crate::error::ReadError;
+use crate::format::layout;
+use crate::storage::database;
+use crate::storage::database::{Database, Family};
 
 /// The size of a file.
 const FILE_BYTES: u64 = 32 << 20;

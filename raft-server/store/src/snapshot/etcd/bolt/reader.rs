@@ -4,11 +4,11 @@ use std::fs::File;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-use super::super::error::EtcdSnapshotError as Error;
 use super::page::{
     BRANCH, BUCKET_BYTES, ELEMENT_BYTES, FIRST_PAGE, HEAD_BYTES, Head, IS_BUCKET, LEAF, META_BYTES,
     Meta, u32_at, u64_at,
 };
+use crate::snapshot::etcd::error::EtcdSnapshotError as Error;
 
 /// The most bytes of a key with its value. Those of etcd have 1.5 MiB unless it is configured otherwise.
 const RECORD_BYTES_MAX: u64 = 32 << 20;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use super::super::error::EtcdSnapshotError as Error;
-use super::super::scratch::ScratchFile;
 use super::page::{
     BRANCH, ELEMENT_BYTES, FIRST_PAGE, FREE_LIST, HEAD_BYTES, Head, IS_BUCKET, LEAF, Meta,
 };
+use crate::snapshot::etcd::error::EtcdSnapshotError as Error;
+use crate::snapshot::etcd::scratch::ScratchFile;
 
 /// bbolt reads files with any size of pages.
 const PAGE_BYTES: usize = 4096;

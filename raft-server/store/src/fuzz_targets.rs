@@ -1,23 +1,38 @@
-//! Any bytes as the commands of a log, and as a captured state that is restored. Each input has a new store.
+//! Any bytes as a message, as a captured state, and as the commands of a log.
 
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, StateMachine};
 use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, LogIndex, NodeId, Term};
+use raft_server_protocol::commands::Revision;
 use tempfile::TempDir;
 
-use super::history::{EventFilter, HistoryBytes};
+use super::etcd_types::etcd::request_op::Request;
+use super::etcd_types::etcd::response_op::Response;
+use super::etcd_types::etcd::{RangeRequest, RequestOp, TxnRequest};
+use super::etcd_types::fuzz_target::{self as messages, commands};
+use super::etcd_types::store::Output;
+use super::etcd_types::{Interval, VERSION};
 use super::machine::KvStateMachine;
 use super::options::KvOptions;
+use super::read::history::{EventFilter, HistoryBytes};
+use super::read::work::Waiting;
 use super::snapshot::CapturedSummary;
-use super::snapshot::fuzz_target::sealed;
-use super::work::Waiting;
-use crate::kv::data::Revision;
-use crate::kv::messages::etcd::request_op::Request;
-use crate::kv::messages::etcd::response_op::Response;
-use crate::kv::messages::etcd::{RangeRequest, RequestOp, TxnRequest};
-use crate::kv::messages::fuzz_target::commands;
-use crate::kv::messages::store::Output;
-use crate::kv::messages::{Interval, VERSION};
+use super::snapshot::fuzz_target::{self as captured_state, sealed};
+
+/// The name of a function, the function, and valid inputs.
+pub type Target = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
+
+/// The functions that need no store.
+pub const ALL: &[Target] = &[
+    ("captured_state", captured_state::captured_state, captured_state::samples),
+    ("upgraded_state", captured_state::captured_state, upgraded_states),
+    ("etcd_nesting", messages::nesting, messages::nestings),
+    ("etcd_peer_message", messages::peer_message, messages::peer_messages),
+];
+
+/// The functions that open a new store for each input, which takes milliseconds.
+pub const WITH_STORE: &[Target] =
+    &[("applied_log", log, logs), ("restored_state", restored_state, upgraded_states)];
 
 const IDENTITY: Identity = Identity {
     cluster: ClusterId(7),
@@ -35,7 +50,7 @@ struct Store {
 }
 
 /// No command stops the node, and the store can be read and captured afterwards.
-pub(in crate::kv) fn log(bytes: &[u8]) {
+fn log(bytes: &[u8]) {
     let mut store = Store::new();
     for command in bytes.split(|byte| *byte == SEPARATOR) {
         store.apply(&[&[VERSION], command].concat().into()).expect("a command is applied");
@@ -45,14 +60,14 @@ pub(in crate::kv) fn log(bytes: &[u8]) {
     assert_eq!(store.read(), Some(summary.keys));
 }
 
-pub(in crate::kv) fn logs() -> Vec<Vec<u8>> {
+fn logs() -> Vec<Vec<u8>> {
     let commands: Vec<_> = commands().iter().map(|command| command[1..].to_vec()).collect();
     assert!(!commands.concat().contains(&SEPARATOR));
     vec![commands.join(&SEPARATOR)]
 }
 
 /// What passes the verification may contradict itself. Then reads and commands fail, but do not panic.
-pub(in crate::kv) fn restored_state(bytes: &[u8]) {
+fn restored_state(bytes: &[u8]) {
     let state = Bytes::from(sealed(bytes));
     let Ok(summary) = CapturedSummary::read(&mut state.clone()) else { return };
     let mut store = Store::new();
@@ -66,7 +81,7 @@ pub(in crate::kv) fn restored_state(bytes: &[u8]) {
 }
 
 /// Captured states of the upgraded format, with and without authentication.
-pub(in crate::kv) fn upgraded_states() -> Vec<Vec<u8>> {
+fn upgraded_states() -> Vec<Vec<u8>> {
     let (mut store, mut states, commands) = (Store::new(), Vec::new(), commands());
     for part in commands.chunks(17) {
         for command in part {
@@ -110,5 +125,22 @@ impl Store {
         let mut txn = reader.read_only_txn(&TxnRequest { success, ..Default::default() }).ok()?;
         let Response::ResponseRange(range) = txn.responses.pop()?.response? else { return None };
         Some(range.count.unsigned_abs())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_testkit::altered;
+
+    use super::*;
+
+    #[test]
+    fn altered_messages_are_refused_or_survive_another_round() {
+        altered::check(ALL, 10_000, |run| allocation_counter::measure(run).bytes_max);
+    }
+
+    #[test]
+    fn altered_commands_and_states_do_not_panic_in_a_store() {
+        altered::check(WITH_STORE, 20, |run| allocation_counter::measure(run).bytes_max);
     }
 }

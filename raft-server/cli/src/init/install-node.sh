@@ -1,0 +1,1 @@
+../../../packaging/install-node.sh

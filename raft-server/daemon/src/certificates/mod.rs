@@ -1,0 +1,13 @@
+//! The certificates, certificate authorities and revocation lists that a node reads, and their renewal while it runs.
+
+pub mod certificate;
+pub mod cluster_directory;
+pub mod host;
+pub mod identity;
+pub mod layout;
+pub mod lifetime;
+pub mod lists;
+pub mod pem;
+pub(crate) mod renewal;
+pub mod revocations;
+pub mod trust;

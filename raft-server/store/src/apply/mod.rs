@@ -1,0 +1,8 @@
+//! Applies commands to the staged state: native ones, and in [`etcd`] those of version 3.
+
+pub(crate) mod changes;
+pub(crate) mod etcd;
+pub(crate) mod operation;
+pub(crate) mod session;
+pub(crate) mod store;
+pub(crate) mod txn;

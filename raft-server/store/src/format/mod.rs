@@ -1,0 +1,4 @@
+//! The keys and values of the records on disk.
+
+pub(crate) mod layout;
+pub(crate) mod record_keys;

@@ -1,0 +1,14 @@
+//! Reads at any revision: single keys, ranges, counts, history and hashes, each with bounded work.
+
+pub(crate) mod budget;
+pub(crate) mod cached;
+pub(crate) mod cost;
+pub(crate) mod counted;
+pub(crate) mod hash;
+pub(crate) mod history;
+pub(crate) mod long_range;
+pub(crate) mod range_read;
+pub(crate) mod reader;
+pub(crate) mod selection;
+pub(crate) mod view;
+pub(crate) mod work;

@@ -1,0 +1,15 @@
+//! The RocksDB database, its directories, and what stands between it and a read: staged changes, caches, cursors.
+
+pub(crate) mod cursor;
+pub(crate) mod database;
+pub(crate) mod directory;
+pub(crate) mod holds;
+pub(crate) mod identity;
+pub(crate) mod lookup;
+pub(crate) mod recent;
+pub(crate) mod session_index;
+pub(crate) mod shared;
+pub(crate) mod staged;
+pub(crate) mod sweep_order;
+pub(crate) mod tally;
+pub(crate) mod versions;
