@@ -8,23 +8,19 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bench::writers::Writers;
 use clap::Parser;
-use raft_core::ports::{PeerAddress, Transport};
-use raft_core::{ClusterId, Config, Membership, NodeId, Settings};
+use raft_core::{ClusterId, NodeId};
+use raft_server::NodeHandle;
 use raft_server::certificates::{Authority, Validity};
 use raft_server::kv::client::{Client, ClientConfig, Retry};
-use raft_server::kv::client_api::{ClientApi, ClientApiConfig};
-use raft_server::kv::state_machine::{KvOptions, KvStateMachine};
 use raft_server::loopback_ports::LoopbackPorts;
-use raft_server::{Node, NodeHandle};
-use raft_storage::{RocksLogStore, RocksOptions};
+use raft_server_daemon::config::{Member, with_defaults};
+use raft_server_daemon::{Environment, Server, start};
 use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
-use raft_transport_quic::{QuicConfig, QuicTransport};
 use tempfile::TempDir;
 
 #[global_allocator]
@@ -101,8 +97,7 @@ async fn measure(cases: &[usize]) -> Result<()> {
 struct Cluster {
     leader: NodeHandle,
     leader_address: String,
-    _followers: Vec<NodeHandle>,
-    _apis: Vec<ClientApi>,
+    _servers: Vec<Server>,
     directory: TempDir,
 }
 
@@ -113,22 +108,27 @@ impl Cluster {
         std::fs::write(directory.path().join("ca.pem"), authority.certificate_pem())?;
         let client = PeerIdentity::Client { cluster: CLUSTER, name: "writer".to_owned() };
         issue(&authority, &client, directory.path(), "client")?;
-        let ports: Vec<SocketAddr> = LoopbackPorts::reserve(NODES, 0)?.udp().collect();
-        let (mut nodes, mut apis) = (Vec::new(), Vec::new());
-        for (id, &port) in (1..).map(NodeId).zip(&ports) {
-            let holder = PeerIdentity::Node { cluster: CLUSTER, node: id };
-            let files = issue(&authority, &holder, directory.path(), &format!("node{id}"))?;
-            let tls = TlsIdentity::load(&files)?;
-            let (node, api) = start_node(id, port, &ports, tls, directory.path()).await?;
-            nodes.push(node);
-            apis.push(api);
+        let ports: Vec<SocketAddr> = LoopbackPorts::reserve(2 * NODES, 0)?.udp().collect();
+        let member = |(id, ports): (u64, &[SocketAddr])| Member {
+            id,
+            peer: ports[0].to_string(),
+            client: ports[1].to_string(),
+        };
+        let members: Vec<Member> = (1..).zip(ports.chunks(2)).map(member).collect();
+        let mut servers = Vec::new();
+        for node in members.iter().map(|member| NodeId(member.id)) {
+            let name = format!("node{node}");
+            let own = directory.path().join(&name);
+            let mut config = with_defaults(CLUSTER, node, members.clone(), &own)?;
+            let holder = PeerIdentity::Node { cluster: CLUSTER, node };
+            config.tls = issue(&authority, &holder, directory.path(), &name)?;
+            config.bootstrap = true;
+            servers.push(start(config, Environment::default()).await?);
         }
-        let followers = nodes.split_off(1);
-        let leader = nodes.remove(0);
-        leader.campaign().await;
-        leader.subscribe().wait_for(|known| known.leader == Some(NodeId(1))).await?;
-        let leader_address = apis[0].address().to_string();
-        Ok(Self { leader, leader_address, _followers: followers, _apis: apis, directory })
+        let leader = servers[0].node.wait_for_leader(Duration::from_secs(30)).await?;
+        let leader = &servers[usize::try_from(leader.get())? - 1];
+        let (leader_address, leader) = (leader.clients.address().to_string(), leader.node.clone());
+        Ok(Self { leader, leader_address, _servers: servers, directory })
     }
 
     /// The number of entries that the leader has applied.
@@ -154,36 +154,6 @@ fn tls_files(directory: &Path, name: &str) -> TlsFiles {
         certificate: directory.join(format!("{name}.pem")),
         key: directory.join(format!("{name}.key")),
     }
-}
-
-async fn start_node(
-    node: NodeId,
-    port: SocketAddr,
-    ports: &[SocketAddr],
-    tls: TlsIdentity,
-    directory: &Path,
-) -> Result<(NodeHandle, ClientApi)> {
-    let data = directory.join(format!("node{node}"));
-    let (log, identity) =
-        RocksLogStore::open_node(data.join("log"), CLUSTER, node, RocksOptions::default())?;
-    let store = KvStateMachine::open(&data.join("kv"), identity, &KvOptions::default())?;
-    let reader = store.reader();
-    let peers = (1..).map(NodeId).zip(ports);
-    let peers = peers.map(|(peer, port)| PeerAddress::new(peer, port.to_string())).collect();
-    let quic = QuicConfig::new(CLUSTER, node, port, tls.clone());
-    let handle = Node::builder()
-        .config(Config::new(identity, node.get(), Settings::default())?)
-        .bootstrap(Membership::of_voters((1..).map(NodeId).take(ports.len())))
-        .peers(peers)
-        .state_machine(store)
-        .store(log)
-        .transport(move |inbox| Ok(QuicTransport::start(quic, inbox)? as Arc<dyn Transport>))
-        .start()
-        .await?;
-    let listen = SocketAddr::from(([127, 0, 0, 1], 0));
-    let api = ClientApiConfig::new(listen, CLUSTER, node, tls);
-    let api = ClientApi::start(api, handle.clone(), reader)?;
-    Ok((handle, api))
 }
 
 async fn write_until_killed(address: String, certificates: &Path, clients: usize) -> Result<()> {

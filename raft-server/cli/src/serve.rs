@@ -6,7 +6,7 @@ use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::process::signals::Signals;
 use raft_server_daemon::process::supervisor;
 use raft_server_daemon::server::start_conditions;
-use raft_server_daemon::{server, telemetry};
+use raft_server_daemon::{Environment, server, telemetry};
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 #[cfg(target_os = "linux")]
 use rustix::thread::disable_transparent_huge_pages;
@@ -32,7 +32,8 @@ pub(crate) fn run(args: ServeArgs) -> Result<(), Failure> {
         exit_with(parent)?;
     }
     let (config, warnings) = args.config.load()?;
-    let log_level = telemetry::start(&config.log);
+    let mut environment = Environment::default();
+    environment.log_level = Some(telemetry::start(&config.log));
     for warning in &warnings {
         tracing::warn!(target: TARGET, "{warning}");
     }
@@ -60,7 +61,8 @@ pub(crate) fn run(args: ServeArgs) -> Result<(), Failure> {
         let mut signals = Signals::install().map_err(|error| {
             Failure::new(Exit::Failure, format!("cannot handle signals: {error}"))
         })?;
-        match supervisor::while_starting(server::start(config, log_level, &mut signals)).await? {
+        let starting = server::start_until_signal(config, environment, &mut signals);
+        match supervisor::while_starting(starting).await? {
             Some(server) => server.run(signals).await,
             None => Ok(()),
         }

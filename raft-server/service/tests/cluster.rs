@@ -1,21 +1,17 @@
 //! Real nodes in this process, with their client ports on loopback.
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::{PeerAddress, Transport};
-use raft_core::{
-    Config, FollowerProposals, FollowerReads, GroupId, Identity, Incarnation, MemberInfo,
-    Membership, NodeId, RoleKind, Settings,
-};
+use raft_core::{MemberInfo, Membership, NodeId, RoleKind};
 use raft_server_client::{Client, ClientConfig, Error, Retry};
+use raft_server_daemon::{Data, Server, start};
 use raft_server_fixtures::raw_client::RawClient;
 use raft_server_fixtures::setup::{StoppedOnDrop, within};
-use raft_server_fixtures::tls::{CLUSTER, Issuer};
+use raft_server_fixtures::tls::Issuer;
 use raft_server_node::Node;
 use raft_server_protocol::commands::{
     Command, DeleteRange, KeyRange, Op, Put, RangeRequest, Revision, Txn, TxnOp, TxnOpResult,
@@ -30,8 +26,9 @@ use raft_storage::MemLogStore;
 use raft_transport_mem::Hub;
 use tempfile::TempDir;
 
+use super::start::{INCARNATION, config, environment, identity};
+
 const NODES: u64 = 3;
-const INCARNATION: Incarnation = Incarnation(1);
 /// The most connections of a node in these tests.
 pub(crate) const CONNECTIONS_MAX: usize = 16;
 const KV: KvOptions = KvOptions { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20 };
@@ -79,7 +76,9 @@ impl Cluster {
     }
 
     /// The same with other settings of their client ports.
-    pub(crate) async fn led_with(configure: impl Fn(&mut ClientApiConfig)) -> Self {
+    pub(crate) async fn led_with(
+        configure: impl Fn(&mut ClientApiConfig) + Clone + Send + 'static,
+    ) -> Self {
         Self::led_with_timeout(Duration::from_secs(600), configure).await
     }
 
@@ -90,13 +89,14 @@ impl Cluster {
 
     async fn led_with_timeout(
         election_timeout_min: Duration,
-        configure: impl Fn(&mut ClientApiConfig),
+        configure: impl Fn(&mut ClientApiConfig) + Clone + Send + 'static,
     ) -> Self {
         let issuer = Issuer::new();
         let hub = Hub::new();
         let mut members = Vec::new();
         for node in 1..=NODES {
-            members.push(member(&issuer, &hub, node, election_timeout_min, &configure).await);
+            members
+                .push(member(&issuer, &hub, node, election_timeout_min, configure.clone()).await);
         }
         let addresses = |(node, member): (u64, &Member)| {
             let client = member.api.address().to_string();
@@ -199,45 +199,27 @@ async fn member(
     hub: &Hub,
     node: u64,
     election_timeout_min: Duration,
-    configure: impl Fn(&mut ClientApiConfig),
+    configure: impl Fn(&mut ClientApiConfig) + Clone + Send + 'static,
 ) -> Member {
     let data = tempfile::tempdir().unwrap();
-    let identity = Identity {
-        cluster: CLUSTER,
-        group: GroupId(0),
-        node: NodeId(node),
-        incarnation: INCARNATION,
-    };
-    let mut settings = Settings::default();
-    settings.election_timeout_min = election_timeout_min;
-    settings.heartbeat_interval = Duration::from_millis(20);
-    settings.follower_proposals = FollowerProposals::Forward;
-    settings.follower_reads = FollowerReads::ReadIndex;
-    settings.awaits_outcomes = true;
-    let config = Config::new(identity, node, settings).unwrap();
-    let machine = KvStateMachine::open(data.path(), identity, &KV).unwrap();
+    let mut config = config(node, NODES, data.path());
+    config.raft.election_timeout_min = election_timeout_min;
+    config.raft.heartbeat_interval = Duration::from_millis(20);
+    let machine = KvStateMachine::open(data.path(), identity(node), &KV).unwrap();
     let reader = machine.reader();
-    let peers = (1..=NODES).filter(|&peer| peer != node);
-    let peers = peers.map(|peer| PeerAddress::new(NodeId(peer), ""));
-    let hub = hub.clone();
-    let handle = Node::builder()
-        .config(config)
+    let builder = Node::builder()
         .bootstrap(first_membership())
-        .peers(peers.collect())
         .state_machine(machine)
-        .store(MemLogStore::default())
-        .transport(move |inbox| Ok(Arc::new(hub.join(NodeId(node), inbox)) as Arc<dyn Transport>))
-        .start()
-        .await
-        .unwrap();
-    let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    let mut config = ClientApiConfig::new(listen, CLUSTER, NodeId(node), issuer.node(node));
+        .store(MemLogStore::default());
     let disk = Disk::with_space();
-    config.connections_max = CONNECTIONS_MAX;
-    config.space = Some(Arc::clone(&disk.monitor));
-    configure(&mut config);
-    let api = ClientApi::start(config, handle.clone(), reader).unwrap();
-    Member { api, node: StoppedOnDrop(handle), disk, _data: data }
+    let mut environment = environment((issuer, hub), node, move |port| {
+        port.connections_max = CONNECTIONS_MAX;
+        configure(port);
+    });
+    environment.data = Some(Data { identity: identity(node), builder, reader });
+    environment.space = Some(Arc::clone(&disk.monitor));
+    let Server { node, clients, .. } = start(config, environment).await.unwrap();
+    Member { api: clients, node: StoppedOnDrop(node), disk, _data: data }
 }
 
 pub(crate) fn put(key: &str, value: &str) -> Put {

@@ -23,3 +23,4 @@ mod read_groups;
 mod response_budget;
 mod single;
 mod stall;
+mod start;

@@ -1,29 +1,28 @@
 //! A cluster of one node in this process, which leads.
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::{LogStore, StateMachine, Transport};
-use raft_core::{
-    Config, GroupId, Identity, Incarnation, LogId, LogIndex, Membership, NodeId, RoleKind,
-    Settings, Term,
-};
+use raft_core::ports::{LogStore, StateMachine};
+use raft_core::{Identity, LogId, LogIndex, Membership, NodeId, RoleKind, Term};
 use raft_server_client::{Client, ClientConfig};
+use raft_server_daemon::{Data, Server, start};
 use raft_server_fixtures::raw_client::RawClient;
 use raft_server_fixtures::setup::{StoppedOnDrop, WAIT_MAX, within};
-use raft_server_fixtures::tls::{CLUSTER, Issuer};
+use raft_server_fixtures::tls::Issuer;
 use raft_server_node::{Node, NodeHandle};
 use raft_server_protocol::commands::{Command, Op, Put};
+use raft_server_protocol::space::SpaceMonitor;
 use raft_server_service::native_port::{ClientApi, ClientApiConfig};
 use raft_server_store::{KvOptions, KvReader, KvStateMachine};
 use raft_storage::MemLogStore;
 use raft_transport_mem::Hub;
 use tempfile::TempDir;
 
-const IDENTITY: Identity =
-    Identity { cluster: CLUSTER, group: GroupId(0), node: NodeId(1), incarnation: Incarnation(1) };
+use super::start::{config, environment, identity};
+
+const IDENTITY: Identity = identity(1);
 const KV: KvOptions = KvOptions { block_cache_bytes: 8 << 20, write_buffer_bytes: 8 << 20 };
 
 /// The node and its client port.
@@ -40,13 +39,12 @@ impl SingleNode {
     /// Starts the node with this log. Its clients read what it applies.
     pub(crate) async fn with_log(
         log: impl LogStore + 'static,
-        configure: impl FnOnce(&mut ClientApiConfig),
+        configure: impl FnOnce(&mut ClientApiConfig) + Send + 'static,
     ) -> Self {
         let data = tempfile::tempdir().unwrap();
         let machine = KvStateMachine::open(data.path(), IDENTITY, &KV).unwrap();
         let reader = machine.reader();
-        let node = leader(machine, log).await;
-        let (issuer, api) = client_port(&node, reader, configure);
+        let (issuer, api, node) = leader((machine, &data), log, reader, configure).await;
         Self { issuer, api, _node: StoppedOnDrop(node), _read_store: None, _data: vec![data] }
     }
 
@@ -54,13 +52,13 @@ impl SingleNode {
     /// all of it is in table files and none of it in the block cache.
     pub(crate) async fn with_cold_store(
         kvs: impl IntoIterator<Item = (String, Bytes)>,
-        configure: impl FnOnce(&mut ClientApiConfig),
+        configure: impl FnOnce(&mut ClientApiConfig) + Send + 'static,
     ) -> Self {
         let data = vec![tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let read_store = cold_store(&data[0], kvs);
         let machine = KvStateMachine::open(data[1].path(), IDENTITY, &KV).unwrap();
-        let node = leader(machine, MemLogStore::default()).await;
-        let (issuer, api) = client_port(&node, read_store.reader(), configure);
+        let (log, reader) = (MemLogStore::default(), read_store.reader());
+        let (issuer, api, node) = leader((machine, &data[1]), log, reader, configure).await;
         Self { issuer, api, _node: StoppedOnDrop(node), _read_store: Some(read_store), _data: data }
     }
 
@@ -90,19 +88,6 @@ impl SingleNode {
     }
 }
 
-fn client_port(
-    node: &NodeHandle,
-    reader: KvReader,
-    configure: impl FnOnce(&mut ClientApiConfig),
-) -> (Issuer, ClientApi) {
-    let issuer = Issuer::new();
-    let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    let mut config = ClientApiConfig::new(listen, CLUSTER, NodeId(1), issuer.node(1));
-    configure(&mut config);
-    let api = ClientApi::start(config, node.clone(), reader).unwrap();
-    (issuer, api)
-}
-
 fn cold_store(dir: &TempDir, kvs: impl IntoIterator<Item = (String, Bytes)>) -> KvStateMachine {
     let mut store = KvStateMachine::open(dir.path(), IDENTITY, &KV).unwrap();
     for ((key, value), index) in kvs.into_iter().zip(1..) {
@@ -115,24 +100,27 @@ fn cold_store(dir: &TempDir, kvs: impl IntoIterator<Item = (String, Bytes)>) -> 
     KvStateMachine::open(dir.path(), IDENTITY, &KV).unwrap()
 }
 
-async fn leader(machine: KvStateMachine, log: impl LogStore + 'static) -> NodeHandle {
-    let hub = Hub::new();
-    let mut settings = Settings::default();
+/// Starts the node, and waits until it leads. Its clients read with `reader`.
+async fn leader(
+    (machine, directory): (KvStateMachine, &TempDir),
+    log: impl LogStore + 'static,
+    reader: KvReader,
+    configure: impl FnOnce(&mut ClientApiConfig) + Send + 'static,
+) -> (Issuer, ClientApi, NodeHandle) {
+    let issuer = Issuer::new();
+    let mut config = config(1, 1, directory.path());
     // A leader whose disk stalls for long steps down; in these tests it must not.
-    settings.election_timeout_min = Duration::from_secs(600);
-    let config = Config::new(IDENTITY, 1, settings).unwrap();
-    let node = Node::builder()
-        .config(config)
+    config.raft.election_timeout_min = Duration::from_secs(600);
+    let builder = Node::builder()
         .bootstrap(Membership::of_voters([NodeId(1)]))
-        .peers(Vec::new())
         .state_machine(machine)
-        .store(log)
-        .transport(move |inbox| Ok(Arc::new(hub.join(NodeId(1), inbox)) as Arc<dyn Transport>))
-        .start()
-        .await
-        .unwrap();
+        .store(log);
+    let mut environment = environment((&issuer, &Hub::new()), 1, configure);
+    environment.data = Some(Data { identity: IDENTITY, builder, reader });
+    environment.space = Some(Arc::new(SpaceMonitor::new(0, || Ok(u64::MAX))));
+    let Server { node, clients, .. } = start(config, environment).await.unwrap();
     let mut leadership = node.subscribe();
     node.campaign().await;
     within(leadership.wait_for(|now| now.role == RoleKind::Leader)).await.unwrap();
-    node
+    (issuer, clients, node)
 }

@@ -75,7 +75,7 @@ impl Config {
 
 /// The addresses of a node's sockets.
 #[derive(Clone, Debug)]
-pub(crate) struct Listen {
+pub struct Listen {
     /// For peers (UDP).
     pub peer: SocketAddr,
     /// For clients (UDP).

@@ -2,8 +2,11 @@
 
 use std::path::Path;
 
+use raft_core::{ClusterId, NodeId};
+
 use super::checked::Config;
 use super::file::{self, FileError};
+use super::member::{Member, Members};
 use super::rules::{self, Problem, Warning};
 use super::settings::Settings;
 
@@ -27,4 +30,28 @@ fn list(problems: &[Problem]) -> String {
 pub fn load(above: Settings, path: Option<&Path>) -> Result<(Config, Vec<Warning>), ConfigError> {
     let file = path.map(file::read).transpose()?.unwrap_or_default();
     rules::check(above.or(file)).map_err(ConfigError::Invalid)
+}
+
+/// The default configuration of a member. Its certificate is in `node.pem`, `node.key` and `ca.pem` of `directory`,
+/// and its data in `data` there.
+///
+/// # Errors
+/// When the node is none of the members, or their ids or addresses cannot be used.
+pub fn with_defaults(
+    cluster: ClusterId,
+    node: NodeId,
+    members: Vec<Member>,
+    directory: &Path,
+) -> Result<Config, ConfigError> {
+    let settings = Settings {
+        cluster_id: Some(cluster.to_string()),
+        node_id: Some(node.get()),
+        members: Some(Members(members)),
+        data_dir: Some(directory.join("data")),
+        tls_ca: Some(directory.join("ca.pem")),
+        tls_certificate: Some(directory.join("node.pem")),
+        tls_key: Some(directory.join("node.key")),
+        ..Settings::default()
+    };
+    load(settings, None).map(|(config, _)| config)
 }

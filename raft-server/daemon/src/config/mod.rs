@@ -20,10 +20,10 @@ pub mod saved_text;
 mod setting;
 mod settings;
 
-pub use checked::Config;
+pub use checked::{Config, Listen};
 pub(crate) use etcd::EtcdPort;
 pub use file::read as read_file;
-pub use load::load;
+pub use load::{ConfigError, load, with_defaults};
 pub(crate) use log::{LogFilter, LogFormat, LogSettings};
 pub use member::{Member, MemberError, Members, check_advertised};
 pub use quantity::{Size, Span};

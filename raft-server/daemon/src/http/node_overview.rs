@@ -25,7 +25,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
     let Watched { node, about, .. } = watched;
     let (status, explanation) = lasting_findings(node).await;
     let (raft, counters, now) = (&status.raft, &status.counters, SystemTime::now());
-    let (services, peers) = (watched.services.status(), watched.transport.status());
+    let (services, peers) = (watched.services.status(), watched.peers());
     let SpaceReport { free_bytes, reserve_bytes, level, .. } = watched.space.report();
     let contradiction = node.contradiction().map(|found| found.to_string());
     let finding = |(topic, text): (&str, String)| Finding { topic: topic.to_owned(), text };

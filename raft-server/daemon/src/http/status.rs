@@ -201,7 +201,7 @@ pub(super) async fn view(watched: &Watched) -> View {
             .map(|(peer, why)| (peer.get(), why.reason.clone()))
             .collect(),
         progress: progress(raft),
-        peers: watched.transport.status().into_iter().map(peer).collect(),
+        peers: watched.peers().into_iter().map(peer).collect(),
         queues: Queues {
             inbox: status.queues.inbox,
             proposals: status.queues.proposals,

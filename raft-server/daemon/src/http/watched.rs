@@ -8,8 +8,8 @@ use raft_server_node::NodeHandle;
 use raft_server_protocol::space::SpaceMonitor;
 use raft_server_service::native_port::ClientApiMonitor;
 use raft_server_service::service::ServicesMonitor;
-use raft_transport_quic::QuicTransport;
 use raft_transport_quic::tls::TlsIdentity;
+use raft_transport_quic::{AcceptCounts, PeerStatus, QuicTransport};
 
 use crate::config::Member;
 use crate::overview::EventRing;
@@ -19,8 +19,8 @@ use crate::overview::EventRing;
 pub(crate) struct Watched {
     /// The node.
     pub node: NodeHandle,
-    /// The transport to the peers.
-    pub(crate) transport: Arc<QuicTransport>,
+    /// The transport to the peers, if that is QUIC.
+    pub(crate) transport: Option<Arc<QuicTransport>>,
     /// The monitor of the free disk space.
     pub space: Arc<SpaceMonitor>,
     /// The monitor of the client port.
@@ -31,6 +31,18 @@ pub(crate) struct Watched {
     pub events: EventRing,
     /// The constant facts.
     pub about: About,
+}
+
+impl Watched {
+    /// The connections to the peers.
+    pub(crate) fn peers(&self) -> Vec<PeerStatus> {
+        self.transport.as_ref().map(|transport| transport.status()).unwrap_or_default()
+    }
+
+    /// The connections that others have made to the port for peers.
+    pub(crate) fn accepts(&self) -> AcceptCounts {
+        self.transport.as_ref().map(|transport| transport.accept_counts()).unwrap_or_default()
+    }
 }
 
 /// The facts that do not change while a node runs, and its certificate, which may be renewed.

@@ -56,6 +56,14 @@ pub enum Cause {
     Other,
 }
 
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Failure {}
+
 impl Failure {
     /// A failure with the message of an error.
     pub fn new(exit: Exit, error: impl fmt::Display) -> Self {

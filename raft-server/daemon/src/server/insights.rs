@@ -7,8 +7,14 @@ use raft_server_protocol::space::{SpaceLevel, SpaceMonitor};
 use raft_transport_quic::QuicTransport;
 
 /// Adds both to what the node explains.
-pub(super) fn add(node: &NodeHandle, transport: &Arc<QuicTransport>, space: &Arc<SpaceMonitor>) {
-    node.add_insight(Arc::new(Connections(Arc::clone(transport))));
+pub(super) fn add(
+    node: &NodeHandle,
+    transport: Option<&Arc<QuicTransport>>,
+    space: &Arc<SpaceMonitor>,
+) {
+    if let Some(transport) = transport {
+        node.add_insight(Arc::new(Connections(Arc::clone(transport))));
+    }
     node.add_insight(Arc::new(Space(Arc::clone(space))));
 }
 

@@ -2,6 +2,8 @@
 
 mod cluster_mark;
 mod console;
+mod directory;
+mod environment;
 mod etcd_port;
 mod failure;
 mod import;
@@ -17,6 +19,7 @@ mod snapshots;
 mod start;
 pub mod start_conditions;
 
+pub use environment::{AdjustPort, Connect, Data, Environment};
 pub use failure::{open_failure, store_failure};
 pub use import::import;
 pub use member_list::{MembersOf, difference};
@@ -25,4 +28,5 @@ pub use open::{
     wait_until_closed,
 };
 pub use restore::{ClusterIdRule, open_saved, restore, unusable};
-pub use start::start;
+pub use run::Server;
+pub use start::{start, start_until_signal};

@@ -9,6 +9,7 @@ use raft_server_node::NodeHandle;
 use raft_server_service::etcd_port::EtcdApi;
 use raft_server_service::native_port::ClientApi;
 use raft_transport_quic::QuicTransport;
+use tokio::task::JoinSet;
 
 use super::failure::stop_failure;
 use super::membership_watch;
@@ -20,15 +21,20 @@ use crate::process::supervisor;
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::server::run";
 
-/// A running node with its ports.
+/// A running node with its ports. Dropping it closes the ports at once, and leaves the node running while a handle
+/// of it exists.
 #[derive(Debug)]
-pub(crate) struct Server {
-    pub(super) node: NodeHandle,
-    pub(super) transport: Arc<QuicTransport>,
-    pub(super) clients: ClientApi,
+pub struct Server {
+    /// The node.
+    pub node: NodeHandle,
+    /// The port of the native protocol, with the service behind it.
+    pub clients: ClientApi,
+    /// `None` with another transport than QUIC.
+    pub(super) transport: Option<Arc<QuicTransport>>,
     pub(super) etcd: Option<EtcdApi>,
     pub(super) http: Option<Http>,
-    pub(super) space_watch: tokio::task::JoinHandle<()>,
+    /// They watch the disk, the certificates and the addresses of the members.
+    pub(super) tasks: JoinSet<()>,
     /// The node and its incarnation.
     pub(super) identity: Identity,
     /// Kept for the console, which does not own it.
@@ -41,11 +47,12 @@ pub(crate) struct Server {
 #[derive(Debug)]
 pub(super) struct Http {
     pub(super) address: SocketAddr,
-    pub(super) task: tokio::task::JoinHandle<()>,
+    pub(super) _task: JoinSet<()>,
 }
 
 impl Server {
     /// Runs until the node stops by itself or a signal arrives.
+    #[doc(hidden)]
     pub async fn run(self, mut signals: Signals) -> Result<(), Failure> {
         let node = self.node.clone();
         tokio::select! {
@@ -62,9 +69,12 @@ impl Server {
     }
 
     /// Transfers the leadership, completes the requests of clients, flushes and stops.
-    async fn shut_down(self) -> Result<(), Failure> {
-        let Self { node, transport, clients, etcd, http, space_watch, grace, .. } = self;
-        space_watch.abort();
+    ///
+    /// # Errors
+    /// When that takes longer than `shutdown_grace`. No acknowledged write is lost then.
+    pub async fn shut_down(self) -> Result<(), Failure> {
+        let Self { node, transport, clients, etcd, http, tasks, grace, .. } = self;
+        drop(tasks);
         let orderly = async {
             // Clients are redirected to the new leader while this port still responds.
             if node.leadership().role == RoleKind::Leader
@@ -78,12 +88,12 @@ impl Server {
             clients.shutdown(grace / 2).await;
             node.step_down().await;
             node.shutdown().await;
-            transport.shutdown().await;
+            if let Some(transport) = transport {
+                transport.shutdown().await;
+            }
         };
         let outcome = tokio::time::timeout(grace, orderly).await;
-        if let Some(http) = http {
-            http.task.abort();
-        }
+        drop(http);
         if outcome.is_err() {
             let message =
                 format!("the shutdown took longer than {grace:?}; no acknowledged write is lost");

@@ -1,6 +1,7 @@
 //! The key-value server and its clients at random, in virtual time.
 //!
-//! Three nodes and their clients run as in production: the transport over QUIC with TLS, the client port, the
+//! Three nodes and their clients run as in production, from the `start` and the settings of the program:
+//! the transport over QUIC with TLS, the client port, the
 //! sessions, the state machine, and the client library with its retries. Only what is below them is simulated:
 //! threads, clocks, the disk of the log, and the UDP network. All of it happens on one thread and in virtual
 //! time: a run of half a minute takes less than a second.

@@ -2,28 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use raft_core::ports::{PeerAddress, Transport};
 use raft_core::{
-    Config, Event, FollowerProposals, FollowerReads, GroupId, Identity, Incarnation, Membership,
-    NodeId, RoleKind, Settings, Term,
+    Event, FollowerProposals, FollowerReads, GroupId, Identity, Incarnation, Membership, NodeId,
+    RoleKind, Settings, Term,
 };
+use raft_server_daemon::config::{Config, Member, with_defaults};
+use raft_server_daemon::{Data, Environment, Server, start};
 use raft_server_fixtures::tls::{CLUSTER, Issuer};
 use raft_server_node::{
     BoxError, EventStream, Node, NodeHandle, SnapshotOptions, StopReason, StreamedEvent,
 };
 use raft_server_protocol::commands::{HashResult, QueryResultBody};
 use raft_server_protocol::space::SpaceMonitor;
-use raft_server_service::native_port::{ClientApi, ClientApiConfig, MemberAddresses};
 use raft_server_service::service::{ServiceOptions, Services};
 use raft_server_store::{KvOptions, KvReader, KvStateMachine};
 use raft_storage::{MemLogStore, MemSnapshotStore};
 use raft_testkit::node_swarm::{LossyUdp, Machine, Shared};
 use raft_transport_quic::tls::TlsIdentity;
-use raft_transport_quic::{QuicConfig, QuicTransport};
 use tempfile::TempDir;
 
 use super::applied_log::{AppliedLog, RecordedStore};
@@ -74,10 +73,9 @@ struct Place {
 
 struct Process {
     reader: KvReader,
-    port: ClientApi,
+    server: Server,
     /// Closed when the process ends.
     runs: tokio::sync::watch::Sender<()>,
-    node: NodeHandle,
 }
 
 pub(super) fn node_ip(node: NodeId) -> IpAddr {
@@ -95,6 +93,16 @@ pub(super) fn client_address(node: NodeId) -> SocketAddr {
 
 fn peer_address(node: NodeId) -> SocketAddr {
     SocketAddr::new(node_ip(node), PEER_PORT)
+}
+
+/// The configuration with which the program starts a node.
+fn config(node: NodeId, directory: &Path) -> Config {
+    let member = |id| Member {
+        id,
+        peer: peer_address(NodeId(id)).to_string(),
+        client: client_address(NodeId(id)).to_string(),
+    };
+    with_defaults(CLUSTER, node, (1..=NODES).map(member).collect(), directory).unwrap()
 }
 
 impl Nodes {
@@ -121,17 +129,16 @@ impl Nodes {
             };
             (NodeId(id), place)
         };
-        let mut settings = Settings::default();
-        settings.awaits_outcomes = true;
-        if forwards {
-            settings.follower_proposals = FollowerProposals::Forward;
-            settings.follower_reads = FollowerReads::ReadIndex;
+        let Config { raft: mut settings, services, .. } = config(NodeId(1), stores.path());
+        if !forwards {
+            settings.follower_proposals = FollowerProposals::default();
+            settings.follower_reads = FollowerReads::default();
         }
         Self {
             shared: Arc::clone(shared),
             network: network.clone(),
             settings,
-            services: ServiceOptions::default(),
+            services,
             places: (1..).zip(&certificates.nodes).map(place).collect(),
             log: Arc::default(),
             space: Arc::new(SpaceMonitor::new(1 << 30, || Ok(0))),
@@ -192,43 +199,24 @@ impl Nodes {
         let reader = store.reader();
         let (log, shared) = (Arc::clone(&self.log), Arc::clone(&self.shared));
         let store = RecordedStore { store, log, shared };
-        let mut quic = QuicConfig::new(CLUSTER, node, peer_address(node), place.tls.clone());
-        quic.network = self.network.at(node_ip(node));
-        let seed = self.shared.below(u64::MAX);
-        let handle = Node::builder()
+        let builder = Node::builder()
             .simulated(place.machine.host())
-            .config(Config::new(identity, seed, self.settings.clone())?)
             .bootstrap(Membership::of_voters(self.places.keys().copied()))
-            .peers(
-                self.ids()
-                    .into_iter()
-                    .map(|id| PeerAddress::new(id, peer_address(id).to_string()))
-                    .collect(),
-            )
             .store(place.log.restarted())
             .snapshots(SnapshotOptions::new(place.snapshots.restarted()))
-            .state_machine(store)
-            .transport(move |inbox| Ok(QuicTransport::start(quic, inbox)? as Arc<dyn Transport>))
-            .start()
-            .await?;
-        tokio::spawn(watch(Arc::clone(&self.shared), node, handle.clone()));
-        tokio::spawn(count_snapshots(Arc::clone(&self.shared), handle.events()));
-        let port = ClientApi::start(self.port_config(node, place), handle.clone(), reader.clone());
-        Ok(Process { reader, port: port?, runs: tokio::sync::watch::Sender::new(()), node: handle })
-    }
-
-    fn port_config(&self, node: NodeId, place: &Place) -> ClientApiConfig {
-        let mut config =
-            ClientApiConfig::new(client_address(node), CLUSTER, node, place.tls.clone());
-        config.network = self.network.at(node_ip(node));
-        config.services = self.services.clone();
-        config.space = Some(Arc::clone(&self.space));
-        let addresses = |&id: &NodeId| {
-            let (peer, client) = (peer_address(id).to_string(), client_address(id).to_string());
-            (id, MemberAddresses { peer, client })
-        };
-        config.members = self.places.keys().map(addresses).collect();
-        config
+            .state_machine(store);
+        let mut environment = Environment::default();
+        environment.data = Some(Data { identity, builder, reader: reader.clone() });
+        environment.tls = Some(place.tls.clone());
+        environment.space = Some(Arc::clone(&self.space));
+        environment.network = self.network.at(node_ip(node));
+        environment.seed = Some(self.shared.below(u64::MAX));
+        let mut config = config(node, &place.store);
+        (config.raft, config.services) = (self.settings.clone(), self.services.clone());
+        let server = start(config, environment).await?;
+        tokio::spawn(watch(Arc::clone(&self.shared), node, server.node.clone()));
+        tokio::spawn(count_snapshots(Arc::clone(&self.shared), server.node.events()));
+        Ok(Process { reader, server, runs: tokio::sync::watch::Sender::new(()) })
     }
 
     /// Kills the process of a node. Returns false if none runs.
@@ -244,7 +232,7 @@ impl Nodes {
     /// The node that leads in the latest term, as far as it knows.
     pub(super) fn leader(&self) -> Option<(Term, NodeId)> {
         let leads = |(id, place): (&NodeId, &Place)| {
-            let known = place.process().as_ref()?.node.leadership();
+            let known = place.process().as_ref()?.server.node.leadership();
             (known.role == RoleKind::Leader).then_some((known.term, *id))
         };
         self.places.iter().filter_map(leads).max()
@@ -261,7 +249,8 @@ impl Nodes {
     /// Has a leader hand over to another node. Returns whether it has.
     pub(super) async fn transfer(&self, node: NodeId) -> bool {
         self.shared.log(format_args!("node {node} hands over"));
-        let handle = self.places[&node].process().as_ref().map(|process| process.node.clone());
+        let handle =
+            self.places[&node].process().as_ref().map(|process| process.server.node.clone());
         let Some(handle) = handle else { return false };
         let transfer = async move { handle.transfer_leadership(None).await.is_ok() };
         self.call(node, async move |_| transfer.await).await == Some(true)
@@ -269,7 +258,7 @@ impl Nodes {
 
     /// Compacts the log of a node whose process runs.
     pub(super) async fn compact(&self, node: NodeId) {
-        let handle = self.places[&node].process().as_ref().unwrap().node.clone();
+        let handle = self.places[&node].process().as_ref().unwrap().server.node.clone();
         handle.compact().await.unwrap();
     }
 
@@ -279,7 +268,8 @@ impl Nodes {
         node: NodeId,
         call: impl AsyncFnOnce(Services) -> T,
     ) -> Option<T> {
-        let process = |process: &Process| (process.port.services(), process.runs.subscribe());
+        let process =
+            |process: &Process| (process.server.clients.services(), process.runs.subscribe());
         let (services, mut runs) = self.places[&node].process().as_ref().map(process)?;
         tokio::select! {
             biased;

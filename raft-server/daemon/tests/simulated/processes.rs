@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use super::run::{self, Outcome};
 
 /// The test that runs what [`Processes::run`] requests.
-const TEST: &str = "client::simulated::clients_see_one_history_whatever_fails";
+const TEST: &str = "simulated::clients_see_one_history_whatever_fails";
 /// The seed of the only run.
 const SEED: &str = "CLIENT_SEED";
 /// The numbers of the faults that happen in it, separated by commas.

@@ -27,8 +27,8 @@ pub(crate) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0
 pub async fn page(watched: &Watched) -> Result<String, fmt::Error> {
     let scrape = Scrape {
         status: watched.node.status().await,
-        peers: watched.transport.status(),
-        accepts: watched.transport.accept_counts(),
+        peers: watched.peers(),
+        accepts: watched.accepts(),
         space: watched.space.report(),
         clients: watched.clients.status(),
         services: watched.services.status(),

@@ -1,0 +1,100 @@
+//! A node's start from its data directory, and what it records there while it runs.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use raft_core::Incarnation;
+use raft_server_node::{Node, NodeHandle};
+use raft_transport_quic::QuicTransport;
+use tokio::task::JoinSet;
+
+use super::environment::Data;
+use super::moved_members::MovedMembers;
+use super::open::Opened;
+use super::{cluster_mark, snapshots};
+use crate::config::Config;
+use crate::data::node_record::NodeRecord;
+use crate::process::exit::{Exit, Failure};
+
+/// The name by which log filters select these lines.
+const TARGET: &str = "raft_server::server::start";
+
+/// What a data directory says about the node's place in its cluster.
+pub(super) struct Directory {
+    pub(super) record: NodeRecord,
+    has_membership: bool,
+    /// The voters of the bootstrap, while the log has no entry.
+    first_voters: usize,
+}
+
+impl Directory {
+    /// Opens the data directory, or creates it.
+    pub(super) async fn open(config: &Config) -> Result<(Data, Self), Failure> {
+        let opening = config.clone();
+        let opened = tokio::task::spawn_blocking(move || Opened::open(&opening)).await;
+        let Opened { record, log, store, snapshots } = opened.map_err(|error| {
+            Failure::new(Exit::Halted, format!("the data could not be opened: {error}"))
+        })??;
+        let has_membership = log.membership().is_some();
+        let first_voters = log.first_voters().map_or(0, BTreeSet::len);
+        let reader = store.reader();
+        let builder = Node::builder()
+            .store(log)
+            .state_machine(store)
+            .snapshots(snapshots::options(config, snapshots));
+        let data = Data { identity: record.identity, builder, reader };
+        Ok((data, Self { record, has_membership, first_voters }))
+    }
+
+    /// Logs what a node without a membership, or with an empty log, waits for.
+    pub(super) fn log_first_steps(&self, config: &Config) {
+        if !self.has_membership {
+            tracing::warn!(target: TARGET, "{}", waiting(config, self.record.identity.incarnation));
+        }
+        if self.first_voters > 1 {
+            tracing::info!(target: TARGET, "{EMPTY_LOG}");
+        }
+    }
+
+    /// Records the cluster that the node joins, and the addresses of members that have moved. `client` is the
+    /// address of its native port.
+    pub(super) fn keep_current(
+        self,
+        config: &Config,
+        (node, transport): (&NodeHandle, &Arc<QuicTransport>),
+        client: SocketAddr,
+        tasks: &mut JoinSet<()>,
+    ) {
+        if self.record.bootstrap.is_none() {
+            let data_dir = config.data_dir.clone();
+            tasks.spawn(cluster_mark::keep(node.clone(), Arc::clone(transport), data_dir));
+        }
+        let moved = MovedMembers {
+            node: node.clone(),
+            own: config.node,
+            transport: Arc::clone(transport),
+            client,
+            listed: config.members.clone(),
+            data_dir: config.data_dir.clone(),
+        };
+        tasks.spawn(moved.follow(self.record.addresses));
+    }
+}
+
+/// What a bootstrapped node logs before the first election.
+const EMPTY_LOG: &str = "the log is empty: the first leader needs the vote of every listed member, so \
+                         that nodes which have lost their data cannot elect one";
+
+/// What an operator does about a node that has no membership.
+fn waiting(config: &Config, incarnation: Incarnation) -> String {
+    let node = config.node;
+    let own = config.members.iter().find(|member| member.id == node.get());
+    let own = own.map_or_else(|| node.to_string(), ToString::to_string);
+    format!(
+        "this node has no membership and waits for a leader that admits it: run `raft-server members \
+         add {own}` or, if it is a member that has lost its data, `raft-server \
+         members replace {node} --incarnation {incarnation}`; for the first start of a new cluster, \
+         start with --bootstrap and another data directory"
+    )
+}
