@@ -1,10 +1,10 @@
 # Functions of the scripts that build outside of the workspace. They run in the root of the repository.
 
-# Later builds link the RocksDB of this target directory as it is: to compile it again takes minutes. They
+# Later builds link the RocksDB of the tests in this target directory as it is: to compile it again takes minutes. They
 # need a target directory of their own, or the next build of the workspace would compile it again.
 link_compiled_rocksdb() {
     local archives
-    archives="$(ls -t "$1"/release/build/librocksdb-sys-*/out/librocksdb.a)"
+    archives="$(ls -t "$1"/debug/build/librocksdb-sys-*/out/librocksdb.a)"
     ROCKSDB_LIB_DIR="$(dirname "${archives%%$'\n'*}")"
     export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
 }

@@ -1,52 +1,56 @@
 #!/usr/bin/env bash
 # Fails if a program that was written for a release no longer compiles. The programs are those of the release
 # itself that use only public items: integration tests, examples, the server, benchmarks and the downstream
-# example. They become further targets in a copy of the workspace, whose dependencies are compiled already.
+# example. Each package of a release loses its library, and depends on that of this checkout instead.
 set -euo pipefail
-source scripts/builds.sh
 
-version=0.1.0
-commit=8f323cd
+# Each release: its version, its commit, and its recording in raft-server/tests/recorded.
+releases=("0.1.0 8f323cd 0.1.0" "0.1.1 11a992f format-4")
+crates=(raft-core raft-storage raft-transport-mem raft-transport-quic raft-server raft-testkit)
 target_dir="$1"
-copy="$target_dir/compatibility"
-released="$copy/released"
+workspace="$target_dir/compatibility"
 
-if ! git cat-file -e "$commit" 2>/dev/null; then
-    echo "release $version (commit $commit) is not in this clone: git fetch --unshallow" >&2
-    exit 1
-fi
-if ! git diff --stat --exit-code "$commit" -- "raft-server/tests/recorded/$version"; then
-    echo "the recording of release $version was changed (above): restore it from commit $commit" >&2
-    exit 1
-fi
-
-copy_workspace "$copy"
-mkdir "$released"
-git archive "$commit" | tar --extract --directory "$released"
-# In one target directory, cargo takes crates of equal names and versions for the same. Warnings do not
-# break a program.
-sed -i -e 's/^\(version = "[^"]*\)"/\1+compatibility"/' \
-    -e '/^\[workspace.lints.rust\]/a warnings = "allow"' "$copy/Cargo.toml"
-
-add_target() {
-    local kind="$1" file="${2#"$released"/}"
-    printf '\n[[%s]]\nname = "released-%s"\npath = "../released/%s"\n' "$kind" "${file//[\/.]/-}" "$file" \
-        >>"$copy/${file%%/*}/Cargo.toml"
+# add_release VERSION COMMIT RECORDING
+add_release() {
+    local directory="$workspace/$1" prefix="released-${1//./-}" crate
+    if ! git cat-file -e "$2" 2>/dev/null; then
+        echo "release $1 (commit $2) is not in this clone: git fetch --unshallow" >&2
+        exit 1
+    fi
+    if ! git diff --stat --exit-code "$2" -- "raft-server/tests/recorded/$3"; then
+        echo "the recording of release $1 was changed (above): restore it from commit $2" >&2
+        exit 1
+    fi
+    mkdir "$directory"
+    git archive "$2" | tar --extract --directory "$directory"
+    rm "$directory"/Cargo.{toml,lock}
+    for crate in "${crates[@]}"; do
+        rm -f "$directory/$crate"/{src/lib.rs,build.rs}
+        sed -i -e "0,/^name = .*/s//name = \"$prefix-$crate\"/" -e '/^raft-storage = { path = "\."/d' \
+            -e "/^\[dependencies\]/a $crate.workspace = true" "$directory/$crate/Cargo.toml"
+        members+=("$1/$crate")
+    done
+    sed -i "0,/^name = .*/s//name = \"$prefix-bench\"/" "$directory/bench/Cargo.toml"
+    printf '\n[lib]\nname = "bench"\n' >>"$directory/bench/Cargo.toml"
+    sed -i -e "0,/^name = .*/s//name = \"$prefix-downstream\"/" -e '/^\[workspace\]/d' \
+        -e 's/path = "[^"]*"/workspace = true/' "$directory/raft-testkit/downstream-example/Cargo.toml"
+    printf '\n[lib]\nname = "downstream_example"\n' >>"$directory/raft-testkit/downstream-example/Cargo.toml"
+    members+=("$1/bench" "$1/raft-testkit/downstream-example")
 }
-for file in "$released"/raft-*/tests/{,*/}main.rs; do
-    add_target test "$file"
-done
-for file in "$released"/raft-*/{examples/*.rs,src/main.rs,src/bin/*/main.rs}; do
-    add_target example "$file"
-done
-for package in bench raft-testkit/downstream-example; do
-    rm -r "${copy:?}/$package"
-    mv "$released/$package" "$copy/$package"
-done
 
-cargo="${CARGO:-cargo}"
-"$cargo" check --release --target-dir "$target_dir" --manifest-path "$copy/Cargo.toml" \
-    --workspace --bins --test 'released-*' --example 'released-*'
-"$cargo" check --release --target-dir "$target_dir/downstream" --all-targets \
-    --manifest-path "$copy/raft-testkit/downstream-example/Cargo.toml"
-echo "the programs of release $version compile"
+rm -rf "$workspace"
+mkdir -p "$workspace"
+# With the features of the workspace, the dependencies are compiled already.
+cp -r Cargo.lock scripts/same-features "$workspace"
+members=(same-features)
+for release in "${releases[@]}"; do
+    read -r version commit recording <<<"$release"
+    add_release "$version" "$commit" "$recording"
+done
+# Warnings do not break a program.
+sed -e "/^members = /,/^]/c members = [$(printf '"%s", ' "${members[@]}")]" -e "s|path = \"|&$PWD/|" \
+    -e '/^\[workspace.lints.rust\]/a warnings = "allow"' Cargo.toml >"$workspace/Cargo.toml"
+
+"${CARGO:-cargo}" check --target-dir "$target_dir" --manifest-path "$workspace/Cargo.toml" \
+    --workspace --all-features --bins --examples --test '*'
+echo "the programs of the releases compile"

@@ -1,15 +1,34 @@
 #!/usr/bin/env bash
-# Checks raft-server without its default features, which a build of the whole workspace always turns on.
+# Checks what a build of the whole workspace hides: crates with fewer features, and what each depends on.
 set -euo pipefail
 
 cargo="${CARGO:-cargo}"
 
-for features in "" client; do
-    selection=(-p raft-server --no-default-features --features "$features")
-    dependencies="$("$cargo" tree "${selection[@]}" -e normal --prefix none)"
-    if grep -E '^(rocksdb|axum|clap|mimalloc) ' <<<"$dependencies"; then
-        echo "raft-server with the features [$features] depends on what only the server needs (above)" >&2
+# forbid PATTERN SELECTION...: fails if the selected packages depend on a crate or a feature that matches.
+forbid() {
+    local tree
+    tree="$("$cargo" tree "${@:2}" -e normal --prefix none --format '{p} {f}')"
+    if grep -E "$1" <<<"$tree"; then
+        echo "cargo build ${*:2} must not compile this (above)" >&2
         exit 1
     fi
-    "$cargo" clippy --release "${selection[@]}" -- -D warnings
+}
+
+forbid '^(rocksdb|axum|clap|mimalloc) ' -p raft-server --no-default-features --features client
+forbid '^(rocksdb|quinn) ' -p raft-server --no-default-features
+forbid '^(rocksdb|rcgen|raft-server-node) ' -p raft-server-client
+forbid '^(rocksdb |raft-server( |-[^n]))' -p raft-testkit --all-features
+forbid 'test-util|conformance|^raft-testkit ' -p raft-server
+forbid 'test-util' -p bench
+
+features_of() {
+    "$cargo" tree "$@" --prefix none --format '{p} {f}' | sed 's/ (\*)$//' | sort -u
+}
+if ! diff <(features_of -p same-features -e normal,build) <(features_of --workspace -e normal,build,dev); then
+    echo "scripts/same-features/Cargo.toml lacks crates or features of the workspace (above)" >&2
+    exit 1
+fi
+
+for features in "" client; do
+    "$cargo" clippy -p raft-server --no-default-features --features "$features" -- -D warnings
 done

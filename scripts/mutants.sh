@@ -13,7 +13,7 @@ files=()
 for group in "$@"; do
     case "$group" in
         core | storage) files+=("raft-$group/src/**") ;;
-        node) files+=("raft-server/src/node/**") ;;
+        node) files+=("raft-server/node/src/**") ;;
         kv) files+=(raft-server/src/kv/{data,state_machine}/"**") ;;
         client) files+=(raft-server/src/kv/{client,client_api,protocol,settings}/"**") ;;
         *) echo "there is no group $group: choose from core, storage, node, kv and client" >&2 && exit 2 ;;

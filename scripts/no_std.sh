@@ -20,10 +20,10 @@ fi
 
 for target in wasm32-unknown-unknown thumbv7em-none-eabi; do
     if rustup target list --installed 2>/dev/null | grep -qx "$target"; then
-        "$cargo" check --release -p raft-core --target "$target"
+        "$cargo" check -p raft-core --target "$target"
         echo "raft-core builds for $target"
         exit 0
     fi
 done
-"$cargo" check --release -p raft-core
+"$cargo" check -p raft-core
 echo "raft-core is no_std down to its dependencies (install wasm32-unknown-unknown to build for it)"

@@ -1,14 +1,15 @@
 #!/usr/bin/env bash
 # packages.sh TARGET_DIR PREFIX
 # Packages every crate under its own name and as PREFIX-NAME, and builds each from the packages alone. Three of
-# the own names belong to other projects on the public index. The libraries keep their names in both forms.
+# our names belong to other projects on the public index. The libraries keep their names in both forms.
 set -euo pipefail
 source scripts/builds.sh
 
 cargo="${CARGO:-cargo}"
 directory="$1/packages"
 prefix="$2"
-crates=(raft-core raft-storage raft-transport-mem raft-transport-quic raft-server raft-testkit)
+crates=(raft-core raft-storage raft-transport-mem raft-transport-quic raft-server raft-testkit
+    raft-server-{node,protocol,client,store,service,daemon,cli})
 version="$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)"
 
 link_compiled_rocksdb "$1"
@@ -16,13 +17,15 @@ export CARGO_TARGET_DIR="$directory/build" CARGO_PROFILE_DEV_DEBUG=false CARGO_I
 
 # `documentation` is set only here: under an own name it could lead to the crate of another project.
 rename() {
-    local workspace="$1" crate name
+    local workspace="$1" crate name manifest
     for crate in "${crates[@]}"; do
         name="$prefix-$crate"
+        manifest="$workspace/${crate/raft-server-/raft-server/}/Cargo.toml"
         sed -i "0,/^name = .*/s||name = \"$name\"\ndocumentation = \"https://docs.rs/$name\"|" \
-            "$workspace/$crate/Cargo.toml"
-        printf '\n[lib]\nname = "%s"\n' "${crate//-/_}" >>"$workspace/$crate/Cargo.toml"
+            "$manifest"
+        printf '\n[lib]\nname = "%s"\n' "${crate//-/_}" >>"$manifest"
         sed -i "s/^$crate = { path/$crate = { package = \"$name\", path/" "$workspace"/{,*/}Cargo.toml
+        sed -i "s/^$crate\.opt-level/$name.opt-level/" "$workspace/Cargo.toml"
     done
 }
 
@@ -64,7 +67,9 @@ package_and_build "$directory/own" "${crates[@]}"
 copy_workspace "$directory/renamed"
 rename "$directory/renamed"
 package_and_build "$directory/renamed" "${crates[@]/#/$prefix-}"
+# The store, and the crates above it, cannot be built without RocksDB.
 for crate in "${crates[@]}"; do
+    [[ "$crate" != raft-server-@(store|service|daemon|cli) ]] || continue
     document "$directory/renamed-unpacked/$prefix-$crate-$version"
 done
 

@@ -86,9 +86,6 @@ if ! command -v strace >/dev/null 2>&1 && ! install_packages strace; then
     echo "strace is missing: tests of power failures are skipped" >&2
 fi
 
-if ! compgen -G "$target_dir/release/build/librocksdb-sys-*/out/librocksdb.a" >/dev/null; then
-    cores="$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2)"
-    minutes=$((30 / cores + 1))
-    echo "The first build compiles RocksDB and takes about $minutes minutes on this machine's" \
-        "$cores cores; later ones reuse it (in $target_dir)."
+if [ -z "${ROCKSDB_LIB_DIR:-}" ] && ! compgen -G "$target_dir/*/build/rocksdb-objects" >/dev/null; then
+    echo "The first build compiles RocksDB and takes some minutes; later ones reuse it (in $target_dir)."
 fi

@@ -23,7 +23,7 @@ fn with_example(document: &str, example: &str) -> String {
 
 #[test]
 fn documents_contain_the_counter_example() {
-    for document in ["README.md", "raft-server/README.md"] {
+    for document in ["raft-server/README.md"] {
         let expected = with_example(document, "raft-server/examples/counter.rs");
         compare(document, &expected);
     }

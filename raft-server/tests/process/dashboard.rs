@@ -119,9 +119,7 @@ const SHOW_MARKUP: &str = r#"{
 fn page_shows_a_node_in_a_browser_until_the_node_ends() {
     let mut cluster = Cluster::started(1);
     let Some(mut browser) = Browser::start() else {
-        // Written to standard error itself, because the test harness captures `eprintln!`.
-        let _ = std::io::stderr()
-            .write_all(b"skipped the dashboard in a browser: chromium is not installed\n");
+        tidy::skip("chromium is not installed");
         return;
     };
     overview_with(&cluster, 1, |overview| overview["verdict"]["level"] == "healthy");

@@ -59,7 +59,7 @@ pub(super) fn with_small_file_systems(test_name: &str, test: impl FnOnce(&Path))
             Err(error) => refused += &error.to_string(),
         }
     }
-    println!("SKIPPED {test_name}: no file system can be mounted here: {}", refused.trim());
+    tidy::skip(&format!("no file system can be mounted here: {refused}"));
 }
 
 /// A file that fills a file system.

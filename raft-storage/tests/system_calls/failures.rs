@@ -60,7 +60,7 @@ pub(crate) fn survives_power_failures(
     images_max: usize,
     options: &[&str],
 ) {
-    if is_traced(workload) || !can_trace(test) {
+    if is_traced(workload) || !can_trace() {
         return;
     }
     let _running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
@@ -98,7 +98,7 @@ pub(crate) fn survives_power_failures(
 
 /// Makes single calls fail, at most `runs_max` of them, each in a process of its own.
 pub(crate) fn survives_errors(test: &str, workload: &impl Workload, runs_max: usize) {
-    if is_traced(workload) || !can_trace(test) {
+    if is_traced(workload) || !can_trace() {
         return;
     }
     let _running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);

@@ -7,7 +7,7 @@
 //! They are a binary of their own because they start processes: until a new process executes its program,
 //! it holds the locks of the stores that other tests close meanwhile.
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
-#![allow(clippy::print_stdout, reason = "names a test that is skipped, and the seed of another")]
+#![allow(clippy::print_stdout, reason = "prints the seed of a test")]
 
 mod disk;
 mod failures;

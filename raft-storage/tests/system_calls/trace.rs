@@ -60,11 +60,11 @@ pub(crate) fn traced_directory() -> Option<PathBuf> {
 }
 
 /// Whether processes can be traced here. If not, prints that this test is skipped.
-pub(crate) fn can_trace(test: &str) -> bool {
+pub(crate) fn can_trace() -> bool {
     let probe = Command::new("strace").args(["-o", "/dev/null", "true"]).output();
     let can_trace = probe.as_ref().is_ok_and(|output| output.status.success());
     if !can_trace {
-        println!("SKIPPED {test}: no process can be traced here: {probe:?}");
+        tidy::skip(&format!("strace is missing, or may not trace: {probe:?}"));
     }
     can_trace
 }

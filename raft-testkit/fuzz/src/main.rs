@@ -5,26 +5,22 @@
 
 #![no_main]
 
-#[path = "../../../raft-server/daemon/src/config/mod.rs"]
-#[allow(dead_code, unused_imports, reason = "the program uses all of it")]
-mod config;
-#[path = "../../../raft-server/daemon/src/data/node_log.rs"]
-#[allow(dead_code, reason = "the program uses all of it")]
-mod node_log;
-
 use std::path::Path;
 use std::sync::OnceLock;
 use std::{env, fs, process};
 
 use libfuzzer_sys::fuzz_target;
+use raft_server_daemon::config;
 use raft_testkit::altered::{Target, check_allocated};
 
 const TARGETS: &[&[Target]] = &[
     raft_core::wire::fuzz_targets::ALL,
     raft_storage::fuzz_targets::ALL,
     raft_transport_quic::fuzz_targets::ALL,
-    raft_server::kv::fuzz_targets::ALL,
-    raft_server::kv::fuzz_targets::WITH_STORE,
+    raft_server_protocol::fuzz_targets::ALL,
+    raft_server_store::fuzz_targets::ALL,
+    raft_server_store::fuzz_targets::WITH_STORE,
+    raft_server_service::etcd_port::fuzz_target::ALL,
     raft_testkit::fuzz_targets::ALL,
     &[("config_file", config::fuzz_target::config, config::fuzz_target::samples)],
 ];

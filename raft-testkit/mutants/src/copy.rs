@@ -5,20 +5,26 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-/// The crates that the runner and the tests of the server depend on, with any features.
-const CRATES: [&str; 7] = [
+/// The crates that the runner and the simulated servers depend on, with any features.
+const CRATES: [&str; 13] = [
     "raft-core",
     "raft-storage",
     "raft-transport-mem",
     "raft-transport-quic",
-    SERVER,
+    "raft-server/node",
+    "raft-server/protocol",
+    "raft-server/client",
+    STORE,
+    "raft-server/service",
+    DAEMON,
+    "raft-server/fixtures",
     "raft-testkit",
     "scripts/tidy",
 ];
+/// It generates code.
+const STORE: &str = "raft-server/store";
 /// Its tests have the random runs of watches and leases.
-const SERVER: &str = "raft-server";
-/// What they need besides its sources.
-const SERVER_DIRECTORIES: [&str; 3] = ["examples", "proto", "tests"];
+const DAEMON: &str = "raft-server/daemon";
 /// The program that runs random schedules.
 const RUNNER: &str = include_str!("../runner.rs");
 /// What the changed sources refer to.
@@ -78,30 +84,17 @@ pub(crate) fn make(
         let mut manifest: toml::Table = manifest.parse()?;
         // A mistake may cause a warning.
         manifest.remove("lints");
-        if name == SERVER {
-            remove_program(&mut manifest)?;
-        } else {
+        if name != DAEMON {
             manifest.retain(|key, _| !["test", "example", "dev-dependencies"].contains(&key));
         }
         write(&to.join(name).join("Cargo.toml"), manifest.to_string())?;
         copy_files(root, to, &format!("{name}/src"), change)?;
     }
-    for directory in SERVER_DIRECTORIES {
-        copy_files(root, to, &format!("{SERVER}/{directory}"), change)?;
-    }
-    write(&to.join(SERVER).join("build.rs"), fs::read(root.join(SERVER).join("build.rs"))?)?;
+    copy_files(root, to, &format!("{DAEMON}/tests"), change)?;
+    copy_files(root, to, &format!("{STORE}/proto"), change)?;
+    write(&to.join(STORE).join("build.rs"), fs::read(root.join(STORE).join("build.rs"))?)?;
     write(&to.join("raft-core/src/mutants.rs"), SELECTION)?;
     write(&to.join("raft-testkit/examples/mutant.rs"), RUNNER)
-}
-
-/// Cargo would build it with the tests, and replace the real one in the target directory.
-fn remove_program(manifest: &mut toml::Table) -> Result<()> {
-    manifest.remove("bin");
-    let package = manifest.get_mut("package").and_then(toml::Value::as_table_mut);
-    let package = package.context("the manifest is that of a package")?;
-    package.remove("default-run");
-    package.insert("autobins".to_owned(), false.into());
-    Ok(())
 }
 
 fn copy_files(

@@ -26,11 +26,13 @@ struct Args {
     target: PathBuf,
 }
 
-/// Where the mistakes come from.
+/// What to do with the mistakes.
 #[derive(Subcommand, Debug)]
 enum Mistakes {
     /// Runs random schedules with the mistakes of `mutants.toml`
     Listed(search::Args),
+    /// Checks that they compile
+    Check,
 }
 
 fn main() -> Result<ExitCode> {
@@ -38,6 +40,8 @@ fn main() -> Result<ExitCode> {
     let own = Path::new(env!("CARGO_MANIFEST_DIR"));
     let root = own.ancestors().nth(2).context("the repository is two levels up")?;
     let target = std::path::absolute(args.target)?;
-    let Mistakes::Listed(listed) = args.mistakes;
-    search::run(&listed, root, &target)
+    match args.mistakes {
+        Mistakes::Listed(listed) => search::run(&listed, root, &target),
+        Mistakes::Check => search::check(root, &target),
+    }
 }

@@ -10,6 +10,9 @@ use crate::found::Found;
 use crate::services::ServerTests;
 use crate::table::{Mutant, Table};
 
+/// The directory of the copy, in the target directory.
+const COPY: &str = "mutants/listed";
+
 /// Which mistakes to try, and for how long.
 #[derive(clap::Args, Debug)]
 pub(crate) struct Args {
@@ -25,26 +28,13 @@ pub(crate) struct Args {
 
 /// Prints a table of the mistakes and of what found each. Fails if one was not found.
 pub(crate) fn run(args: &Args, root: &Path, target: &Path) -> Result<ExitCode> {
-    let table = Table::read(&root.join("raft-testkit/mutants/mutants.toml"))?;
-    for change in &table.changes {
-        ensure!(root.join(&change.file).exists(), "{} does not exist", change.file);
-    }
-    let copied = target.join("mutants/listed");
-    copy::make(root, &copied, &mut |file, text| table.change(file, text))?;
-    let cargo = |command: &str| {
-        let mut cargo = Command::new("cargo");
-        cargo
-            .args([command, "--release", "--quiet", "--manifest-path"])
-            .arg(copied.join("Cargo.toml"));
-        // With other flags than those of the repository the dependencies would be compiled again.
-        cargo.current_dir(root).env("CARGO_TARGET_DIR", target);
-        cargo
-    };
+    let table = make_copy(root, target)?;
+    let cargo = |command| cargo(command, root, target);
     let is_named = |mutant: &Mutant| args.names.is_empty() || args.names.contains(&mutant.name);
     let named: Vec<_> = table.mutants.iter().enumerate().filter(|(_, it)| is_named(it)).collect();
     if named.iter().any(|(_, mutant)| !mutant.in_services) {
         let status =
-            cargo("build").args(["--package", "raft-testkit", "--example", "mutant"]).status()?;
+            cargo("build").args(["--release", "--package", "raft-testkit", "--example", "mutant"]).status()?;
         ensure!(status.success(), "the copy with the mistakes does not compile");
     }
     let has_services = named.iter().any(|(_, mutant)| mutant.in_services);
@@ -74,6 +64,35 @@ pub(crate) fn run(args: &Args, root: &Path, target: &Path) -> Result<ExitCode> {
     let median = times.get(times.len() / 2).copied().unwrap_or_default();
     println!("\n{} of {tried} found, the median in {median:.1} s of CPU time", tried - missed);
     Ok(if missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Fails if a mistake quotes code that has changed, or does not compile.
+pub(crate) fn check(root: &Path, target: &Path) -> Result<ExitCode> {
+    let table = make_copy(root, target)?;
+    let selection = ["--package", "raft-server-daemon", "--package", "raft-testkit"];
+    let status = cargo("check", root, target).args(selection).args(["--lib", "--examples"]).status()?;
+    ensure!(status.success(), "the copy with the mistakes does not compile");
+    println!("{} listed mistakes compile", table.mutants.len());
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Reads the list, and copies the crates with its mistakes.
+fn make_copy(root: &Path, target: &Path) -> Result<Table> {
+    let table = Table::read(&root.join("raft-testkit/mutants/mutants.toml"))?;
+    for change in &table.changes {
+        ensure!(root.join(&change.file).exists(), "{} does not exist", change.file);
+    }
+    copy::make(root, &target.join(COPY), &mut |file, text| table.change(file, text))?;
+    Ok(table)
+}
+
+/// A command of cargo for the copy.
+fn cargo(command: &str, root: &Path, target: &Path) -> Command {
+    let mut cargo = Command::new("cargo");
+    cargo.args([command, "--quiet", "--manifest-path"]).arg(target.join(COPY).join("Cargo.toml"));
+    // With other flags than those of the repository the dependencies would be compiled again.
+    cargo.current_dir(root).env("CARGO_TARGET_DIR", target);
+    cargo
 }
 
 /// Runs schedules with one mistake until a rule is violated, or for this CPU time.

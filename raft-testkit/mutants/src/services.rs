@@ -1,4 +1,4 @@
-//! The random runs of watches and leases, which are a test of raft-server.
+//! The random runs of watches and leases, which are a test of raft-server-daemon.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use crate::found::Found;
 
 const TEST: &str =
-    "client::simulated::watches_miss_nothing_and_no_lease_expires_early_whatever_fails";
+    "simulated::watches_miss_nothing_and_no_lease_expires_early_whatever_fails";
 
 /// The test program of the copy.
 pub(crate) struct ServerTests(PathBuf);
@@ -17,10 +17,9 @@ pub(crate) struct ServerTests(PathBuf);
 impl ServerTests {
     /// Builds it with `cargo test`.
     pub(crate) fn build(mut cargo: Command) -> Result<Self> {
-        cargo.args(["--package", "raft-server", "--test", "main", "--no-run"]);
+        cargo.args(["--package", "raft-server-daemon", "--test", "main", "--no-run"]);
         cargo.arg("--message-format=json-render-diagnostics").stderr(Stdio::inherit());
-        // The copy has no program. Only other tests start it.
-        let output = cargo.env("CARGO_BIN_EXE_raft-server", "").output()?;
+        let output = cargo.output()?;
         ensure!(output.status.success(), "the copy with the mistakes does not compile");
         let messages = String::from_utf8(output.stdout)?;
         let program = between(&messages, "\"executable\":\"", &['"']);
@@ -37,7 +36,7 @@ impl ServerTests {
             .output()?;
         let report = String::from_utf8_lossy(&output.stdout);
         if output.status.success() {
-            ensure!(report.contains(" 1 passed"), "raft-server has no test {TEST}");
+            ensure!(report.contains(" 1 passed"), "raft-server-daemon has no test {TEST}");
             return Ok(None);
         }
         // What follows a colon concerns this seed.

@@ -81,9 +81,7 @@ fn browser() -> Option<&'static str> {
 /// What the page shows, or `None` if no browser is installed.
 fn read_page(trace: &Trace) -> Option<Value> {
     let Some(browser) = browser() else {
-        // Written to standard error itself, because the test harness captures `eprintln!`.
-        let _ = std::io::stderr()
-            .write_all(b"skipped a page in a browser: chromium is not installed\n");
+        tidy::skip("chromium is not installed");
         return None;
     };
     let directory = tempfile::tempdir().expect("a temporary directory");

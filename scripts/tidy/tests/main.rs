@@ -6,5 +6,6 @@ mod cycles;
 mod dependency_lines;
 mod documents;
 mod packages;
+mod skips;
 mod sources;
 mod words;

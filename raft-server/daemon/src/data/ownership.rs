@@ -231,7 +231,7 @@ mod tests {
     #[test]
     fn files_that_root_creates_get_the_owner_of_their_directory() {
         if !geteuid().is_root() {
-            return;
+            return tidy::skip("only root may change owners");
         }
         const NODE: u32 = 65534;
         let [directory, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());

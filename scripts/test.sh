@@ -1,0 +1,102 @@
+#!/usr/bin/env bash
+# test.sh TARGET_DIR [CRATE [FILTER]]
+# Runs the tests of all crates, or of one: a directory below raft-server, or a crate without `raft-`. With a
+# filter, only the tests whose names contain it. Cargo would run one test program after another, and leave
+# cores idle while tests wait for processes; here several run at a time. The output of each is kept in
+# test-logs of the target directory, and shown if it fails.
+set -euo pipefail
+
+cargo="${CARGO:-cargo}"
+target_dir="$1"
+crate="${2:-}"
+filter="${3:-}"
+logs="$target_dir/test-logs"
+jobs_max="${JOBS:-$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2)}"
+
+select_packages() {
+    local directory
+    case "$crate" in
+        "") selection=(--workspace) && return ;;
+        # The scenarios are its tests as well.
+        core | raft-core) selection=(-p raft-core -p raft-testkit -p same-features) && return ;;
+    esac
+    for directory in "raft-server/${crate#raft-server-}" "raft-$crate" "$crate" "scripts/$crate"; do
+        if [ -e "$directory/Cargo.toml" ]; then
+            selection=(-p "$(sed -n '/^name = /{s/.*"\(.*\)"/\1/p;q;}' "$directory/Cargo.toml")" -p same-features)
+            return
+        fi
+    done
+    echo "there is no crate $crate: choose from core, storage, transport-mem, transport-quic, testkit, server," \
+        "node, protocol, client, store, service, daemon, cli, bench and tidy" >&2
+    exit 2
+}
+
+# Builds the test programs. Prints the directory of its package and the path of each, separated by a tab.
+build() {
+    "$cargo" test "${selection[@]}" --no-run --message-format=json-render-diagnostics |
+        sed -n 's|.*"manifest_path":"\([^"]*\)/Cargo.toml".*"test":true},"features".*"executable":"\([^"]*\)".*|\1\t\2|p'
+}
+
+# job NAME DIRECTORY COMMAND...: runs a command in the background, once fewer than JOBS others run.
+job() {
+    local name="$1" directory="$2"
+    shift 2
+    while [ "$(jobs -pr | wc -l)" -ge "$jobs_max" ]; do wait -n || true; done
+    (
+        log="$logs/${name//[\/ ]/-}.log" SECONDS=0 result=ok
+        cd "$directory"
+        CARGO_MANIFEST_DIR="$PWD" "$@" >"$log" 2>&1 </dev/null || result=FAILED
+        printf '%-6s %-50s %5d passed %4d s\n' "$result" "$name" "$(count passed "$log")" "$SECONDS"
+        [ "$result" = FAILED ] || touch "$log.ok"
+    ) &
+}
+
+# count WORD LOG...: the sum of the tests that have passed, or failed.
+count() {
+    cat "${@:2}" | sed -n "s/^test result: .* \([0-9][0-9]*\) $1;.*/\1/p" | awk '{ sum += $1 } END { print sum + 0 }'
+}
+
+# Ends the jobs of an interrupted run, and the processes that they have started.
+end_tree() {
+    local child
+    for child in $(pgrep -P "$1"); do end_tree "$child"; done
+    kill "$1" 2>/dev/null || true
+}
+
+select_packages
+programs="$(build)"
+rm -rf "$logs"
+mkdir -p "$logs"
+trap 'for pid in $(jobs -pr); do end_tree "$pid"; done; exit 130' INT TERM
+
+# The tests of real processes take longest, so they begin first.
+order="$(grep -F $'/raft-server\t' <<<"$programs" || true)"$'\n'"$(grep -vF $'/raft-server\t' <<<"$programs" || true)"
+while IFS=$'\t' read -r directory program; do
+    [ -n "$program" ] || continue
+    name="${program##*/}"
+    job "${directory#"$(pwd -P)"/} ${name%-*}" "$directory" "$program" ${filter:+"$filter"}
+done <<<"$order"
+job "examples in the documentation" . "$cargo" test "${selection[@]}" --doc -- ${filter:+"$filter"}
+if [ -z "$crate" ]; then
+    job raft-testkit/downstream-example raft-testkit/downstream-example \
+        env CARGO_TARGET_DIR="$target_dir/downstream" CARGO_PROFILE_DEV_DEBUG=false "$cargo" test -- ${filter:+"$filter"}
+fi
+wait
+
+status=0
+for log in "$logs"/*.log; do
+    [ ! -e "$log.ok" ] || continue
+    status=1
+    printf '\n== %s\n' "$log"
+    grep -v '^test .* \.\.\. ok$' "$log" || true
+done
+skipped="$(grep -ho 'skipped: .*' "$logs"/*.log | sort -u || true)"
+[ -z "$skipped" ] || printf '\n%s\n' "$skipped"
+skips="$(grep -c . <<<"$skipped" || true)"
+passed="$(count passed "$logs"/*.log)" failed="$(count failed "$logs"/*.log)"
+if [ $((passed + failed)) = 0 ] && [ "$status" = 0 ]; then
+    echo "no test has run${filter:+: none has $filter in its name}" >&2
+    status=1
+fi
+printf '\n%d passed, %d failed, %d skipped\n' $((passed - skips)) "$failed" "$skips"
+exit "$status"
