@@ -6,6 +6,7 @@ mod explore;
 #[cfg(feature = "nodes")]
 mod node_swarm;
 mod outputs;
+mod readme;
 mod records;
 mod scenario_files;
 mod scenario_grammar;
