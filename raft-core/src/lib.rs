@@ -5,6 +5,43 @@
 //! clock, thread, socket, file or source of randomness: time and seed are arguments, so a recorded
 //! run can be replayed exactly.
 //!
+//! # Example
+//!
+//! A cluster of one node elects itself as soon as its vote is durable.
+//!
+//! ```
+//! use std::time::{SystemTime, UNIX_EPOCH};
+//!
+//! use raft_core::{
+//!     ClusterId, Config, Effect, GroupId, Identity, Incarnation, Input, LogIndex, Membership, Node,
+//!     NodeId, Recovered, RoleKind, Settings, Timestamp,
+//! };
+//!
+//! // The host chooses it when it creates the log store, and keeps it there.
+//! let incarnation = Incarnation::created_at(SystemTime::now().duration_since(UNIX_EPOCH)?, 42);
+//! let identity =
+//!     Identity { cluster: ClusterId(7), group: GroupId(0), node: NodeId(1), incarnation };
+//! let config = Config::new(identity, 42, Settings::default())?;
+//! // What the log store recovers after it was bootstrapped with this configuration.
+//! let membership = Membership::of_voters([NodeId(1)]);
+//! let recovered =
+//!     Recovered { memberships: vec![(LogIndex::ZERO, membership)], ..Recovered::default() };
+//! let mut node = Node::new(config, recovered, Timestamp(0))?;
+//!
+//! // The election timeout passes. The node votes for itself and requests to persist the vote.
+//! let mut effects = Vec::new();
+//! node.step(node.deadline(), Input::Tick, &mut effects);
+//! let vote = effects.drain(..).find_map(|effect| match effect {
+//!     Effect::Persist(persist) => Some(persist.id),
+//!     _ => None,
+//! });
+//!
+//! // The host has made the vote durable.
+//! node.step(node.deadline(), Input::Persisted(vote.expect("a vote")), &mut effects);
+//! assert_eq!(node.role(), RoleKind::Leader);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
 //! # The loop
 //!
 //! ```text
@@ -40,7 +77,7 @@
 //! | [`ApplyFailed`] | a command failed; all entries before it are applied | no |
 //! | [`DurablyApplied`] | the effect of all entries up to an index survives a crash without the log | yes: then the log is not compacted |
 //! | [`Compact`](Input::Compact) | an operator requests it | yes |
-//! | [`SnapshotTaken`] | a snapshot of the own state machine is durable, or a requested one is not possible | not after a request |
+//! | [`SnapshotTaken`] | a snapshot of the local state machine is durable, or a requested one is not possible | not after a request |
 //! | [`SnapshotSent`] | the transfer of a snapshot has ended | no: exactly once per transfer |
 //! | [`PeerUnreachable`] | the connection to a peer is lost | yes |
 //!

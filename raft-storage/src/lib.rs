@@ -18,6 +18,32 @@
 //! decrease, and at most one vote is granted in a term. A change that violates a rule is refused,
 //! nothing of it is written, and the store refuses all further calls, because the caller's state no
 //! longer matches the log.
+//!
+//! # Example
+//!
+//! A log in memory takes an entry and returns it. The logs on disk have the same methods.
+//!
+//! ```
+//! use raft_core::ports::LogStore;
+//! use raft_core::{Entry, HardState, LogId, LogIndex, Persist, PersistId, Term};
+//! use raft_storage::MemLogStore;
+//!
+//! let mut store = MemLogStore::new();
+//! let recovered = store.recover()?;
+//! assert_eq!(recovered.terms.last(), LogId::ORIGIN);
+//!
+//! let entry = Entry::command(LogId::new(Term(1), LogIndex(1)), "a command".into());
+//! store.persist(&[Persist {
+//!     id: PersistId(1),
+//!     hard_state: Some(HardState { term: Term(1), voted_for: None, commit: LogIndex(0) }),
+//!     reset: None,
+//!     truncate_from: None,
+//!     entries: vec![entry.clone()].into(),
+//!     broken: None,
+//! }])?;
+//! assert_eq!(store.reader().read(LogIndex(1), LogIndex(1), u64::MAX)?, [entry]);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
 
 mod change;
 #[cfg(feature = "conformance")]

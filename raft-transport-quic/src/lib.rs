@@ -20,6 +20,47 @@
 //!
 //! The bytes on the wire are described in `docs/peer-protocol.md`.
 //!
+//! # Example
+//!
+//! Node 1 starts its transport and connects to node 2.
+//!
+//! ```no_run
+//! use std::sync::Arc;
+//!
+//! use raft_core::ports::{Inbox, PeerAddress, Transport};
+//! use raft_core::{ClusterId, Message, NodeId};
+//! use raft_transport_quic::tls::{TlsFiles, TlsIdentity};
+//! use raft_transport_quic::{QuicConfig, QuicTransport};
+//!
+//! /// Receives messages on the threads of the transport; must not block.
+//! struct Printer;
+//!
+//! impl Inbox for Printer {
+//!     fn deliver(&self, message: Message) {
+//!         println!("node {} sent {:?}", message.from, message.body());
+//!     }
+//!
+//!     fn peer_unreachable(&self, peer: NodeId) {
+//!         println!("node {peer} is unreachable");
+//!     }
+//! }
+//!
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let tls = TlsIdentity::load(&TlsFiles {
+//!         ca: "ca.pem".into(),
+//!         certificate: "node-1.pem".into(),
+//!         key: "node-1.key".into(),
+//!     })?;
+//!     let config = QuicConfig::new(ClusterId(0xc1), NodeId(1), "0.0.0.0:7001".parse()?, tls);
+//!     let transport = QuicTransport::start(config, Arc::new(Printer))?;
+//!     transport.set_peers(&[PeerAddress::new(NodeId(2), "node-2.example:7001")], None);
+//!     // `transport.send(message)` never blocks. `transport.status()` shows each peer.
+//!     transport.shutdown().await;
+//!     Ok(())
+//! }
+//! ```
+//!
 //! [`send`]: raft_core::ports::Transport::send
 //! [`send_snapshot`]: raft_core::ports::Transport::send_snapshot
 
