@@ -116,28 +116,38 @@ fn check_cargo(arguments: &[String]) -> Result<(), String> {
         let position = arguments.iter().position(|argument| argument == flag)?;
         arguments.get(position + 1).cloned()
     };
-    let package = named("-p");
-    let package = package.as_deref();
-    if let Some(package) = package
-        && !root().join(package).join("Cargo.toml").exists()
-    {
-        return Err(format!("no package {package}"));
-    }
+    let package = named("-p").map(|name| directory_of(&name).ok_or(format!("no package {name}")));
+    let package = package.transpose()?;
     if let Some(example) = named("--example") {
         let file = format!("examples/{example}.rs");
-        let package = package.ok_or("an example without its package")?;
-        if !root().join(package).join(file).exists() {
+        let package = package.as_ref().ok_or("an example without its package")?;
+        if !package.join(file).exists() {
             return Err(format!("no example {example}"));
         }
     }
     if let Some(binary) = named("--bin") {
-        let package = package.ok_or("a binary without its package")?;
-        let manifest = std::fs::read_to_string(root().join(package).join("Cargo.toml")).unwrap();
+        let package = package.as_ref().ok_or("a binary without its package")?;
+        let manifest = std::fs::read_to_string(package.join("Cargo.toml")).unwrap();
         if !manifest.contains(&format!("name = \"{binary}\"")) {
             return Err(format!("no binary {binary}"));
         }
     }
     Ok(())
+}
+
+/// The directory of a package, which may have another name than the package.
+fn directory_of(package: &str) -> Option<PathBuf> {
+    let manifest = files(&["Cargo.toml"]).into_iter().find(|file| {
+        let table: toml::Table = file.text.parse().expect("a manifest is TOML");
+        table.get("package").and_then(|section| section.get("name")?.as_str()) == Some(package)
+    })?;
+    root().join(manifest.path).parent().map(Path::to_owned)
+}
+
+#[test]
+fn packages_are_found_by_their_names() {
+    assert_eq!(directory_of("tidy"), Some(root().join("scripts/tidy")));
+    assert_eq!(directory_of("scripts"), None);
 }
 
 #[test]

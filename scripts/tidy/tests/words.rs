@@ -15,6 +15,14 @@ const SYNONYMS: &[(&str, &str)] = &[
 /// This file, and one that uses the type `Folder` of a library.
 const SKIPPED_FILES: &[&str] = &["scripts/tidy/tests/words.rs", "bench/src/flame_graph.rs"];
 
+/// What may stand around a word in prose.
+const MARKS: [char; 12] = ['/', '!', '#', '*', '"', '[', ']', '(', ')', ',', '.', ':'];
+
+/// The endings of the names of all files with prose or comments.
+const TEXT_FILES: &[&str] = &[
+    ".rs", ".md", ".raft", ".toml", ".py", ".sh", ".go", ".c", ".js", ".html", ".yml", "Makefile",
+];
+
 #[test]
 fn concepts_have_the_terms_of_the_glossary() {
     let violations: Vec<_> = files(&[".rs", ".md", ".raft"])
@@ -33,6 +41,40 @@ fn synonyms_are_found_in_names_and_in_the_plural() {
         synonyms_in(&file),
         ["a.rs:1: `folder`: write directory", "a.rs:3: `slaves`: write follower"]
     );
+}
+
+/// "The own certificate" is not English: write "the local", "the native", "its own" or "this node's".
+#[test]
+fn own_does_not_follow_the_article() {
+    let violations: Vec<_> = files(TEXT_FILES)
+        .iter()
+        .filter(|file| !SKIPPED_FILES.contains(&file.path.as_str()))
+        .flat_map(articles_before_own_in)
+        .collect();
+    report("`own` after `the`", &violations);
+}
+
+#[test]
+fn own_after_the_article_is_found_in_links_and_across_lines() {
+    let text = "The [own port](a.md), its own log, the {own} owner.\n// Ask the\n// own node.\n";
+    let file = SourceFile { path: "a.rs".to_owned(), text: text.to_owned() };
+    assert_eq!(articles_before_own_in(&file), ["a.rs:1", "a.rs:3"]);
+}
+
+fn articles_before_own_in(file: &SourceFile) -> Vec<String> {
+    let mut found = Vec::new();
+    let mut previous = String::new();
+    for (number, line) in file.text.lines().enumerate() {
+        // Names such as `the_own_vote` or `{own}` are one word, and the marks of comments none.
+        let words = line.split_whitespace().map(|word| word.trim_matches(MARKS).to_lowercase());
+        for word in words.filter(|word| !word.is_empty()) {
+            if previous == "the" && word == "own" {
+                found.push(format!("{}:{}", file.path, number + 1));
+            }
+            previous = word;
+        }
+    }
+    found
 }
 
 fn synonyms_in(file: &SourceFile) -> Vec<String> {
