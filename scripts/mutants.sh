@@ -14,8 +14,8 @@ for group in "$@"; do
     case "$group" in
         core | storage) files+=("raft-$group/src/**") ;;
         node) files+=("raft-server/node/src/**") ;;
-        kv) files+=(raft-server/src/kv/{data,state_machine}/"**") ;;
-        client) files+=(raft-server/src/kv/{client,client_api,protocol,settings}/"**") ;;
+        kv) files+=(raft-server/{protocol/src/commands,store/src}/"**") ;;
+        client) files+=(raft-server/{client/src,service/src/native_port,protocol/src/{wire,settings}}/"**") ;;
         *) echo "there is no group $group: choose from core, storage, node, kv and client" >&2 && exit 2 ;;
     esac
 done
@@ -31,5 +31,5 @@ fi
 link_compiled_rocksdb "$target_dir"
 # It builds in a temporary copy, so that no mistake remains in the target directory.
 unset CARGO_TARGET_DIR
-CARGO_INCREMENTAL=1 exec "${CARGO:-cargo}" mutants --workspace --profile release --output "$target_dir" \
+exec "${CARGO:-cargo}" mutants --workspace --output "$target_dir" \
     "${files[@]/#/--file=}"
