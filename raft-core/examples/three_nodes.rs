@@ -1,5 +1,5 @@
 //! Three nodes in one thread, with stores in memory and virtual time: an election, commands, and
-//! the crash and restart of the leader. Run it with `cargo run --release -p raft-core --example
+//! the crash and restart of the leader. Run it with `cargo run -p raft-core --example
 //! three_nodes`.
 #![allow(clippy::print_stdout, reason = "an example prints what happens")]
 

@@ -134,7 +134,7 @@ pub struct EntriesFetched {
     pub entries: Vec<Entry>,
 }
 
-/// The result of a request for a snapshot of the own state machine.
+/// The result of a request for a snapshot of the local state machine.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SnapshotTaken {
     /// A snapshot with this last entry is durable. It stays readable until the node has compacted

@@ -1,5 +1,5 @@
 //! A replicated counter: three nodes in one process, each with its log in a directory of its own.
-//! `cargo run --release -p raft-server --example counter --no-default-features`
+//! `cargo run -p raft-server --example counter --no-default-features`
 #![allow(clippy::print_stdout, reason = "an example prints its results")]
 
 use std::path::Path;

@@ -31,7 +31,7 @@ pub enum ReadFinding {
         /// The number of reads.
         reads: usize,
     },
-    /// Reads of the own state wait for the leader's read index, because that state may be too old.
+    /// Reads of the local state wait for the leader's read index, because that state may be too old.
     MayBeStale {
         /// The number of reads.
         reads: usize,

@@ -70,7 +70,7 @@ pub trait SnapshotStore: Send + Sync + 'static {
         self.list().pop()
     }
 
-    /// Begins to write a snapshot of the own state machine, captured at `last`. It is removed if
+    /// Begins to write a snapshot of the local state machine, captured at `last`. It is removed if
     /// its writer does not finish.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! Proposals at a follower: the leader appends them, and the own state machine applies them.
+//! Proposals at a follower: the leader appends them, and the local state machine applies them.
 //!
 //! # Retries
 //!

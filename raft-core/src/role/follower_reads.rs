@@ -1,4 +1,4 @@
-//! Reads at a follower: the leader returns the index, and the own state machine applies it (thesis
+//! Reads at a follower: the leader returns the index, and the local state machine applies it (thesis
 //! §6.4).
 
 use alloc::vec::Vec;
@@ -33,7 +33,7 @@ struct Batch {
 #[derive(Clone, Debug, Default)]
 struct Waiting {
     linearizable: Vec<RequestId>,
-    /// Reads of the own state, which may be too old.
+    /// Reads of the local state, which may be too old.
     local: Vec<RequestId>,
 }
 
@@ -43,7 +43,7 @@ impl ForwardedReads {
         self.in_flight.as_ref().map(|batch| batch.deadline)
     }
 
-    /// The number of reads that wait: linearizable ones, and those of the own state.
+    /// The number of reads that wait: linearizable ones, and those of the local state.
     pub(super) fn counts(&self) -> (usize, usize) {
         let in_flight = self.in_flight.as_ref().map(|batch| &batch.reads);
         let all = || in_flight.into_iter().chain([&self.waiting]);

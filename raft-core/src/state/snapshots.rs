@@ -36,7 +36,7 @@ struct Reset {
     persist: Option<PersistId>,
 }
 
-/// The own snapshot and its transfers.
+/// The local snapshot and its transfers.
 impl Snapshots {
     /// The latest snapshot, if the log holds every entry after it.
     pub(crate) fn usable(&self, terms: &TermRuns) -> Option<LogId> {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct ClientFile {
     /// Client addresses of the nodes, `HOST:PORT`.
     pub(crate) endpoints: Vec<String>,
-    /// The certificates of the authorities (PEM).
+    /// The certificates of the certificate authorities (PEM).
     pub(crate) ca: PathBuf,
     /// The client's certificate chain (PEM).
     pub(crate) certificate: PathBuf,

@@ -21,7 +21,7 @@ async fn client_that_reaches_only_a_follower_writes_and_reads() {
         let first = within(client.put(put("a", "1"))).await.unwrap();
         let second = within(client.put(put("a", "2"))).await.unwrap();
         assert_eq!(second.revision, Revision(first.revision.0 + 1));
-        assert_eq!(second.value.unwrap().value, "1", "the output is that of the own command");
+        assert_eq!(second.value.unwrap().value, "1", "the output is that of its own command");
         let read = within(client.get("a".into())).await.unwrap().value.unwrap();
         assert_eq!(read.value, "2");
     }

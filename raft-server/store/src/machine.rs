@@ -183,12 +183,12 @@ impl KvStateMachine {
                 rights.and_then(|user| Ok(Grants::of_user(user).permit_op(&checked.op)?));
             self.apply_command(rules, id, &checked, permitted)
         } else {
-            etcd::apply(&mut self.store, id, command).map(|outcome| self.output3(outcome))
+            etcd::apply(&mut self.store, id, command).map(|outcome| self.etcd_output(outcome))
         };
         output.map_err(|error| self.record_failure(&error))
     }
 
-    fn output3(&self, outcome: Option<output::Outcome>) -> Bytes {
+    fn etcd_output(&self, outcome: Option<output::Outcome>) -> Bytes {
         store::Output { revision: self.store.state.revision.field(), outcome }.to_bytes()
     }
 
@@ -214,7 +214,7 @@ impl KvStateMachine {
         }
         // After the session: a retry of a command that was applied gets its output.
         if let Err(denied) = permitted {
-            return Ok(self.output3(Some(output::Outcome::Failure(denied.into()))));
+            return Ok(self.etcd_output(Some(output::Outcome::Failure(denied.into()))));
         }
         let outcome = operation::apply(&mut self.store, id.index, &command.op, rules)?;
         let output = self.output(outcome, rules);

@@ -6,7 +6,7 @@
 //! workspace and records its own with:
 //!
 //! ```sh
-//! RECORD=1 cargo test --release --workspace --test main recorded::
+//! RECORD=1 make test CRATE=server TEST=recorded::
 //! ```
 //!
 //! [`upgraded`] has the formats that no release has recorded yet.

@@ -4,7 +4,7 @@
 //! its content (`expected.json`). The program of commit ba0c352 has written it, in this way:
 //!
 //! ```sh
-//! RECORD=format-4 cargo test --release --workspace --test main recorded::upgraded
+//! RECORD=format-4 make test CRATE=server TEST=recorded::upgraded
 //! ```
 
 use std::fs;

@@ -6,7 +6,7 @@
 //! | `IDENTITY`, `LOCK` | as in the directory of a log |
 //! | `INDEX-TERM.snapshot` | a complete snapshot; the name is its last entry |
 //! | `INDEX-TERM.received` | the beginning of a snapshot that another node sends |
-//! | `INDEX-TERM.draft` | an incomplete snapshot of the own state machine |
+//! | `INDEX-TERM.draft` | an incomplete snapshot of the local state machine |
 //!
 //! A draft is removed when the store is opened. All three have the same form (numbers
 //! little-endian). `removed-N` is a large file that is being removed

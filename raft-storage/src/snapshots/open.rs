@@ -31,7 +31,7 @@ pub struct DamagedSnapshot {
 
 impl FileSnapshotStore {
     /// Opens the snapshots in a directory, which is created if it is missing. Incomplete snapshots
-    /// of the own state machine are removed.
+    /// of the local state machine are removed.
     ///
     /// Only the metadata of each snapshot is read: its data is verified when it is read. A snapshot
     /// with damaged metadata is not listed, and its file is not changed: see

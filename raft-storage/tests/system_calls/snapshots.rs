@@ -17,7 +17,7 @@ const INTERRUPTED_AT: usize = 100_000;
 
 #[derive(Clone, Copy)]
 enum Step {
-    /// Captures the own state machine.
+    /// Captures the local state machine.
     Create(LogId),
     /// Begins a capture and abandons it.
     Abandon(LogId),

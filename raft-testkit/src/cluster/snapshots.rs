@@ -197,7 +197,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.step(at, Input::SnapshotTaken(SnapshotTaken::Failed), kind, Some(record));
     }
 
-    /// Makes a snapshot of the own state machine durable and reports it.
+    /// Makes a snapshot of the local state machine durable and reports it.
     fn publish_snapshot(&mut self, at: usize, snapshot: Snapshot, cause: Option<u64>) {
         let last = snapshot.last;
         let kind = RecordKind::SnapshotTaken { last };

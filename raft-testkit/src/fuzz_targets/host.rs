@@ -141,7 +141,9 @@ impl Host {
             durable_term > term || durable_term == term && voted_for == Some(node)
         };
         match message.body() {
-            Body::RequestVote(_) => assert!(is_vote_for(IDENTITY.node), "the own vote is durable"),
+            Body::RequestVote(_) => {
+                assert!(is_vote_for(IDENTITY.node), "the local vote is durable")
+            }
             Body::RequestVoteResponse(response) if response.granted => {
                 assert!(is_vote_for(message.to), "a granted vote is durable");
             }

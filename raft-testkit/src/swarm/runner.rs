@@ -56,7 +56,7 @@ impl Swarm {
             (None, Some(count)) => seeds.start..seeds.start.saturating_add(count),
             (None, None) => seeds,
         };
-        let repeat = "cargo test --release -p raft-testkit swarm".to_owned();
+        let repeat = "cargo test -p raft-testkit swarm".to_owned();
         let steps = number("RAFT_SWARM_STEPS").unwrap_or(1_500);
         let rules = match std::env::var("RAFT_SWARM_RULES").as_deref() {
             Ok("model") => Rules::OnlyModel,

@@ -36,7 +36,7 @@ pub enum TlsError {
         /// The file of the certificate.
         certificate: PathBuf,
     },
-    /// The own certificate has expired.
+    /// The local certificate has expired.
     #[error("our own certificate {path} ({subject}) expired on {not_after}")]
     Expired {
         /// The file of the certificate.
@@ -46,7 +46,7 @@ pub enum TlsError {
         /// The end of its validity.
         not_after: String,
     },
-    /// The own certificate is not valid yet.
+    /// The local certificate is not valid yet.
     #[error(
         "our own certificate {path} ({subject}) is not valid before {not_before}; \
          check the clock of this machine"
@@ -59,7 +59,7 @@ pub enum TlsError {
         /// The start of its validity.
         not_before: String,
     },
-    /// The own certificate contains no identity.
+    /// The local certificate contains no identity.
     #[error("our own certificate {path}: {source}")]
     NoIdentity {
         /// The file of the certificate.

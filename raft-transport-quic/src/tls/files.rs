@@ -9,9 +9,9 @@ use super::error::TlsError;
 pub struct TlsFiles {
     /// The certificates of the trusted authorities: at least one.
     pub ca: PathBuf,
-    /// The own certificate, followed by any intermediate ones.
+    /// The local certificate, followed by any intermediate ones.
     pub certificate: PathBuf,
-    /// The own private key.
+    /// The local private key.
     pub key: PathBuf,
 }
 

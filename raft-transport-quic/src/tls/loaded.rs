@@ -23,7 +23,7 @@ use super::identity::PeerIdentity;
 use super::revocation::RevocationLists;
 use super::verify::{ClientVerifier, ServerVerifier, reason};
 
-/// The own certificate with its private key, and what verifies the certificates of others.
+/// The local certificate with its private key, and what verifies the certificates of others.
 #[derive(Debug)]
 pub(super) struct Loaded {
     pub(super) identity: PeerIdentity,
@@ -33,13 +33,13 @@ pub(super) struct Loaded {
     /// For nodes that dial this side, and for clients unless they have authorities of their own.
     of_dialling: ClientVerifier,
     of_clients: Option<ClientAuthorities>,
-    /// Why the trusted authorities do not accept the own certificate, if so. A revocation does not count.
+    /// Why the trusted authorities do not accept the local certificate, if so. A revocation does not count.
     pub(super) own_refusal: Option<String>,
     /// The file of the certificate.
     path: PathBuf,
     not_before: SystemTime,
     pub(super) not_after: SystemTime,
-    /// The earliest of the trusted authorities and of the own intermediate certificates.
+    /// The earliest of the trusted authorities and of the local intermediate certificates.
     pub(super) authority_not_after: SystemTime,
 }
 

@@ -98,7 +98,7 @@ impl TlsLoader {
         Some(renewed)
     }
 
-    /// Refuses authorities that do not accept the own certificate any more: the others have certificates of
+    /// Refuses authorities that do not accept the local certificate any more: the others have certificates of
     /// the same authority, so that every connection would end.
     fn check_authority(&self, renewed: &TlsIdentity) -> Result<(), TlsError> {
         let own_refusal = |identity: &TlsIdentity| identity.current().loaded().own_refusal.clone();

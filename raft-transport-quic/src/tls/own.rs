@@ -1,4 +1,4 @@
-//! The own certificate.
+//! The local certificate.
 
 use std::time::SystemTime;
 
@@ -12,7 +12,7 @@ use super::identity::PeerIdentity;
 use super::loaded::Loaded;
 use super::negotiated::peer_chain;
 
-/// The own certificate with its private key, and the trusted authorities.
+/// The local certificate with its private key, and the trusted authorities.
 ///
 /// Clones share them: after [`TlsIdentity::renew`] every port and client that was opened with a clone uses
 /// the renewed ones.
@@ -63,19 +63,19 @@ impl TlsIdentity {
         Ok(Self { identity: loaded.identity.clone(), current: Current::new(loaded) })
     }
 
-    /// The identity in the own certificate.
+    /// The identity in the local certificate.
     #[must_use]
     pub const fn identity(&self) -> &PeerIdentity {
         &self.identity
     }
 
-    /// The end of the validity of the own certificate.
+    /// The end of the validity of the local certificate.
     #[must_use]
     pub fn not_after(&self) -> SystemTime {
         self.current.loaded().not_after
     }
 
-    /// The earliest end of the validity of a trusted authority or of an intermediate certificate of the own chain.
+    /// The earliest end of the validity of a trusted authority or of an intermediate certificate of the local chain.
     #[must_use]
     pub fn authority_not_after(&self) -> SystemTime {
         self.current.loaded().authority_not_after

@@ -2,7 +2,7 @@
 //! medians and their ratios. Three nodes each, 256-byte values, 100,000 keys, clients in a closed loop that
 //! are connected to the leader; both sync each batch.
 //!
-//! The etcd port of `raft-server` is measured with the same gRPC client as etcd, without TLS. The own
+//! The etcd port of `raft-server` is measured with the same gRPC client as etcd, without TLS. The native
 //! protocol is measured with `load`, over QUIC with mutual TLS, for both stores that the log can have.
 
 mod fan_out;
@@ -62,9 +62,9 @@ struct Args {
 /// A server and its client.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
 enum System {
-    /// The own protocol, with the log in RocksDB
+    /// The native protocol, with the log in RocksDB
     QuicRocksdb,
-    /// The own protocol, with the log in files
+    /// The native protocol, with the log in files
     QuicFiles,
     /// The etcd port, with the same client as etcd
     Grpc,
@@ -189,7 +189,7 @@ impl System {
         }
     }
 
-    /// The value of `log_store` of a system with the own protocol.
+    /// The value of `log_store` of a system with the native protocol.
     const fn log_store(self) -> Option<&'static str> {
         match self {
             Self::QuicRocksdb | Self::Baseline => Some("rocksdb"),

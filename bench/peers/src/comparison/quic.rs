@@ -1,4 +1,4 @@
-//! Measures the own protocol of `raft-server`, with `load` of the crate `bench`.
+//! Measures the native protocol of `raft-server`, with `load` of the crate `bench`.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;

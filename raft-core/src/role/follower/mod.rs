@@ -161,7 +161,7 @@ impl Follower {
         self.reads.on_read(state, requests, consistency);
     }
 
-    /// Requests the read index, to learn how recent the own state is.
+    /// Requests the read index, to learn how recent the local state is.
     pub(crate) fn confirm_freshness(&mut self, state: &mut NodeState) {
         self.reads.confirm_freshness(state);
     }

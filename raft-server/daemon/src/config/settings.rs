@@ -141,17 +141,17 @@ settings! {
         etcd_name: String, "RAFT_SERVER_ETCD_NAME", Name, text("`node-` and its id"), "-";
     }
     "Certificates" {
-        /// The certificates of the authorities that issue certificates for nodes, and without `tls_client_ca` also
+        /// The certificates of the certificate authorities that issue certificates for nodes, and without `tls_client_ca` also
         /// for clients (PEM).
         tls_ca: PathBuf, "RAFT_SERVER_TLS_CA", File, required, "-";
-        /// The certificates of the authorities that issue certificates for clients (PEM). Then only these count
+        /// The certificates of the certificate authorities that issue certificates for clients (PEM). Then only these count
         /// for clients, and only those of `tls_ca` for nodes.
         tls_client_ca: PathBuf, "RAFT_SERVER_TLS_CLIENT_CA", File, text("those of `tls_ca`"), "-";
         /// The certificate chain of this node (PEM).
         tls_certificate: PathBuf, "RAFT_SERVER_TLS_CERTIFICATE", File, required, "-";
         /// The private key of this node's certificate (PEM).
         tls_key: PathBuf, "RAFT_SERVER_TLS_KEY", File, required, "-";
-        /// The certificate revocation lists of the authorities (PEM). An authority without a list has revoked
+        /// The certificate revocation lists of the certificate authorities (PEM). An authority without a list has revoked
         /// no certificate.
         tls_crl: PathBuf, "RAFT_SERVER_TLS_CRL", File, text("no certificate is revoked"), "-";
     }
@@ -220,7 +220,7 @@ settings! {
         /// `election_timeout`. Leases are shorter by this. Has an effect with `lease` only.
         lease_clock_drift_max: Span, "RAFT_SERVER_LEASE_CLOCK_DRIFT_MAX", Duration,
             text("a tenth of `election_timeout`"),
-            "less than `election_timeout` without `heartbeat_interval`";
+            "less than `election_timeout` minus `heartbeat_interval`";
     }
     "Limits of replication" {
         /// Entries in one append message.

@@ -11,7 +11,7 @@ const BYTES_MIN: u64 = 1 << 20;
 /// compacted up to durable entries only. A state machine that makes its state durable in the background
 /// does so before.
 #[derive(Debug)]
-pub(crate) struct Unsecured {
+pub(crate) struct Undurable {
     /// The index that was reported last.
     durable: LogIndex,
     entries: u64,
@@ -20,7 +20,7 @@ pub(crate) struct Unsecured {
     bytes_max: u64,
 }
 
-impl Unsecured {
+impl Undurable {
     pub(crate) fn new(durable: LogIndex, policy: &CompactionPolicy) -> Self {
         Self {
             durable,
@@ -77,20 +77,20 @@ mod tests {
         let mut policy = CompactionPolicy::default();
         policy.kept_bytes_max = 1 << 20;
         policy.kept_entries_max = 2_500;
-        let mut unsecured = Unsecured::new(LogIndex(7), &policy);
-        assert!(!unsecured.on_durable(LogIndex(7)), "it was reported before");
-        unsecured.add(2 << 20);
-        assert!(!unsecured.take_due());
-        unsecured.add(1);
-        assert!(unsecured.take_due());
-        assert!(!unsecured.take_due(), "the count has begun again");
-        (0..5_000).for_each(|_| unsecured.add(1));
-        assert!(!unsecured.take_due());
-        unsecured.add(1);
-        assert!(unsecured.take_due());
-        (0..5_001).for_each(|_| unsecured.add(1));
-        assert!(unsecured.on_durable(LogIndex(5_000)));
-        assert!(unsecured.is_durable(LogIndex(5_000)) && !unsecured.is_durable(LogIndex(5_001)));
-        assert!(!unsecured.take_due(), "the state machine has made its state durable itself");
+        let mut undurable = Undurable::new(LogIndex(7), &policy);
+        assert!(!undurable.on_durable(LogIndex(7)), "it was reported before");
+        undurable.add(2 << 20);
+        assert!(!undurable.take_due());
+        undurable.add(1);
+        assert!(undurable.take_due());
+        assert!(!undurable.take_due(), "the count has begun again");
+        (0..5_000).for_each(|_| undurable.add(1));
+        assert!(!undurable.take_due());
+        undurable.add(1);
+        assert!(undurable.take_due());
+        (0..5_001).for_each(|_| undurable.add(1));
+        assert!(undurable.on_durable(LogIndex(5_000)));
+        assert!(undurable.is_durable(LogIndex(5_000)) && !undurable.is_durable(LogIndex(5_001)));
+        assert!(!undurable.take_due(), "the state machine has made its state durable itself");
     }
 }

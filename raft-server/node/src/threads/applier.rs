@@ -21,7 +21,7 @@ use crate::observation::counters::Counters;
 use crate::snapshots::capture::{CapturePurpose, Captured};
 use crate::snapshots::recovery::Position;
 use crate::snapshots::report::SnapshotReport;
-use crate::snapshots::undurable::Unsecured;
+use crate::snapshots::undurable::Undurable;
 use crate::snapshots::{RestoreError, SnapshotRequestError, Snapshots};
 
 /// Staged effects and outputs that cause a flush when they exceed this, in bytes. A state machine
@@ -55,7 +55,7 @@ pub(crate) struct Applier {
     flushed: LogId,
     /// `None` in a node without a snapshot store.
     snapshots: Option<Arc<Snapshots>>,
-    unsecured: Unsecured,
+    undurable: Undurable,
     /// The entry that the state machine applies or flushes, for the message of a panic.
     current: Option<LogIndex>,
 }
@@ -109,7 +109,7 @@ impl Applier {
             unflushed: Unflushed::default(),
             flushed: position.applied,
             snapshots,
-            unsecured: Unsecured::new(position.durable, policy),
+            undurable: Undurable::new(position.durable, policy),
             current: None,
         }
     }
@@ -141,7 +141,7 @@ impl Applier {
             self.counters.apply_nanos.add(nanos(started.elapsed()));
         }
         self.report_durable()?;
-        if self.snapshots.is_some() && self.unsecured.take_due() {
+        if self.snapshots.is_some() && self.undurable.take_due() {
             captures.push(CapturePurpose::Durability);
         }
         for purpose in captures {
@@ -161,7 +161,7 @@ impl Applier {
                 return Ok(());
             }
             self.current = Some(entry.index());
-            self.unsecured.add(entry.weight_bytes());
+            self.undurable.add(entry.weight_bytes());
             let output = match &entry.payload {
                 Payload::Command(command) => Some(self.state_machine.apply(entry.id, command)),
                 Payload::Empty | Payload::Membership(_) => None,
@@ -231,7 +231,7 @@ impl Applier {
             return Ok(());
         }
         let durable = self.state_machine.durable_applied()?;
-        if self.unsecured.on_durable(durable) {
+        if self.undurable.on_durable(durable) {
             self.report(ApplierReport::Durable(durable));
         }
         Ok(())
@@ -242,7 +242,7 @@ impl Applier {
     fn capture(&mut self, purpose: CapturePurpose) -> Result<(), StopReason> {
         let last = self.flushed;
         let secures = matches!(purpose, CapturePurpose::Durability);
-        if secures && self.unsecured.is_durable(last.index) {
+        if secures && self.undurable.is_durable(last.index) {
             self.snapshot_report(SnapshotReport::Secured(last.index));
             return Ok(());
         }
@@ -255,7 +255,7 @@ impl Applier {
         };
         // Capturing makes the state of some state machines durable.
         self.report_durable()?;
-        if secures && self.unsecured.is_durable(last.index) {
+        if secures && self.undurable.is_durable(last.index) {
             self.snapshot_report(SnapshotReport::Secured(last.index));
         } else {
             self.snapshot_report(SnapshotReport::Captured(Captured { last, source, purpose }));

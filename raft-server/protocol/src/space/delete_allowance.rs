@@ -28,14 +28,14 @@ pub(super) const DELETED_KEY_BYTES: u64 = 256;
 /// After each sample at least one more command is admitted that is no deletion, and deletions soon: an
 /// operator is never locked out.
 #[derive(Debug)]
-pub(super) struct ReliefBudget {
+pub(super) struct DeleteAllowance {
     bytes_max: u64,
     spent_bytes: AtomicU64,
     /// Samples until the next deletion.
     wait_samples: AtomicU64,
 }
 
-impl ReliefBudget {
+impl DeleteAllowance {
     pub(super) fn of_reserve(reserve_bytes: u64) -> Self {
         let bytes_max = (reserve_bytes / PART_OF_RESERVE).max(BYTES_MIN);
         Self { bytes_max, spent_bytes: AtomicU64::new(0), wait_samples: AtomicU64::new(0) }
@@ -82,14 +82,14 @@ impl ReliefBudget {
 mod tests {
     use super::*;
 
-    fn admitted(budget: &ReliefBudget) -> u64 {
+    fn admitted(budget: &DeleteAllowance) -> u64 {
         (0..u64::MAX).find(|_| !budget.admit()).unwrap()
     }
 
     /// Sessions that are opened without end must not fill the disk.
     #[test]
     fn commands_are_admitted_up_to_a_sixteenth_of_the_reserve() {
-        let budget = ReliefBudget::of_reserve(512 << 20);
+        let budget = DeleteAllowance::of_reserve(512 << 20);
         assert_eq!(admitted(&budget), (32 << 20) / COMMAND_BYTES);
         for _ in 0..RENEWED_AFTER_SAMPLES / 2 {
             budget.renew();
@@ -102,7 +102,7 @@ mod tests {
     #[test]
     fn one_more_command_is_admitted_after_each_sample() {
         for reserve_bytes in [1, 512 << 20] {
-            let budget = ReliefBudget::of_reserve(reserve_bytes);
+            let budget = DeleteAllowance::of_reserve(reserve_bytes);
             budget.charge(u64::MAX);
             assert!(!budget.admit());
             budget.renew();
@@ -116,7 +116,7 @@ mod tests {
     #[test]
     fn deletions_wait_longer_after_a_large_one() {
         for (bytes, samples) in [(100, 1), (100 * BYTES_PER_SAMPLE, 100), (u64::MAX, 3_000)] {
-            let budget = ReliefBudget::of_reserve(512 << 20);
+            let budget = DeleteAllowance::of_reserve(512 << 20);
             while budget.admit() {}
             budget.charge(bytes);
             for _ in 1..samples {

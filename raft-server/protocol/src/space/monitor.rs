@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
 use super::delete_allowance;
-use super::delete_allowance::ReliefBudget;
+use super::delete_allowance::DeleteAllowance;
 use super::level::{NoSpace, SpaceLevel, SpaceReport, SpaceUse};
 
 /// The name by which log filters select this file.
@@ -36,7 +36,7 @@ pub struct SpaceMonitor {
     free_bytes: AtomicU64,
     level: watch::Sender<SpaceLevel>,
     refused: AtomicU64,
-    relief: ReliefBudget,
+    delete_allowance: DeleteAllowance,
 }
 
 impl fmt::Debug for SpaceMonitor {
@@ -59,7 +59,7 @@ impl SpaceMonitor {
             free_bytes: AtomicU64::new(0),
             level: watch::Sender::new(SpaceLevel::Ample),
             refused: AtomicU64::new(0),
-            relief: ReliefBudget::of_reserve(reserve_bytes),
+            delete_allowance: DeleteAllowance::of_reserve(reserve_bytes),
         }
     }
 
@@ -76,7 +76,7 @@ impl SpaceMonitor {
     /// When the free space cannot be read; the last sample stays in force.
     pub fn sample(&self) -> io::Result<()> {
         let free_bytes = (self.source)()?;
-        self.relief.renew();
+        self.delete_allowance.renew();
         self.free_bytes.store(free_bytes, Ordering::Relaxed);
         let before = self.level();
         let level = next_level(before, free_bytes, self.reserve_bytes);
@@ -139,8 +139,8 @@ impl SpaceMonitor {
             (SpaceLevel::Ample, _) | (SpaceLevel::Low, SpaceUse::Deletes | SpaceUse::Compacts) => {
                 true
             }
-            (SpaceLevel::Exhausted, SpaceUse::Deletes) => self.relief.admit_deletion(),
-            (SpaceLevel::Exhausted, SpaceUse::Compacts) => self.relief.admit(),
+            (SpaceLevel::Exhausted, SpaceUse::Deletes) => self.delete_allowance.admit_deletion(),
+            (SpaceLevel::Exhausted, SpaceUse::Compacts) => self.delete_allowance.admit(),
             (SpaceLevel::Low | SpaceLevel::Exhausted, SpaceUse::Writes) => false,
         };
         if admitted {
@@ -162,7 +162,7 @@ impl SpaceMonitor {
     pub fn charge(&self, command_bytes: u64, deleted_keys: u64) {
         if self.level() == SpaceLevel::Exhausted {
             let keys_bytes = deleted_keys.saturating_mul(delete_allowance::DELETED_KEY_BYTES);
-            self.relief.charge(command_bytes.saturating_add(keys_bytes));
+            self.delete_allowance.charge(command_bytes.saturating_add(keys_bytes));
         }
     }
 

@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use super::cork::Gathering;
+use super::cork::Corked;
 use super::executor::Executor;
 use super::peer::{Peer, Port};
 use super::preface::Begun;
@@ -129,7 +129,7 @@ async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static
     let service =
         service_fn(|request| request::respond(Arc::clone(&peer), request).map(Ok::<_, Infallible>));
     let version = stream.version;
-    let stream = Gathering::new(stream, version);
+    let stream = Corked::new(stream, version);
     let connection = async {
         let mut connection = pin!(builder.serve_connection(TokioIo::new(stream.clone()), service));
         tokio::select! {

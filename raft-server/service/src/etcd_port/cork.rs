@@ -21,8 +21,8 @@ const FIRST_BYTES: usize = 4 << 10;
 
 /// A connection that sends short writes together. It holds no memory once they are sent.
 ///
-/// One task uses all clones, and calls [`Gathering::poll_send`] before it waits.
-pub(super) struct Gathering<S>(Arc<Mutex<Socket<S>>>);
+/// One task uses all clones, and calls [`Corked::poll_send`] before it waits.
+pub(super) struct Corked<S>(Arc<Mutex<Socket<S>>>);
 
 struct Socket<S> {
     stream: S,
@@ -34,7 +34,7 @@ struct Socket<S> {
     is_writer_waiting: bool,
 }
 
-impl<S: AsyncWrite + Unpin> Gathering<S> {
+impl<S: AsyncWrite + Unpin> Corked<S> {
     pub(super) fn new(stream: S, version: Version) -> Self {
         let (gathered, read_bytes, is_writer_waiting) = Default::default();
         Self(Arc::new(Mutex::new(Socket {
@@ -60,13 +60,13 @@ impl<S: AsyncWrite + Unpin> Gathering<S> {
     }
 }
 
-impl<S> Gathering<S> {
+impl<S> Corked<S> {
     fn socket(&self) -> MutexGuard<'_, Socket<S>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<S> Clone for Gathering<S> {
+impl<S> Clone for Corked<S> {
     fn clone(&self) -> Self {
         Self(Arc::clone(&self.0))
     }
@@ -111,7 +111,7 @@ impl<S: AsyncWrite + Unpin> Socket<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Gathering<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for Corked<S> {
     fn poll_write(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -148,7 +148,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Gathering<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Gathering<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for Corked<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -179,7 +179,7 @@ mod tests {
 
     #[tokio::test]
     async fn short_writes_wait_until_they_are_sent() {
-        let mut connection = Gathering::new(Vec::new(), Version::HTTP_2);
+        let mut connection = Corked::new(Vec::new(), Version::HTTP_2);
         for bytes in [b"a", b"b"] {
             connection.write_all(bytes).await.unwrap();
             connection.flush().await.unwrap();
@@ -197,7 +197,7 @@ mod tests {
         let lengths = [1, MAX + 1, 0, MAX - 1, 2, MAX, 3 * MAX, 5, 7];
         let writes: Vec<_> = (0..).zip(lengths).map(|(byte, length)| vec![byte; length]).collect();
         let (near, mut far) = duplex(1000);
-        let (connection, executor) = (Gathering::new(near, Version::HTTP_2), Executor::default());
+        let (connection, executor) = (Corked::new(near, Version::HTTP_2), Executor::default());
         let (mut writer, mut received) = (connection.clone(), Vec::new());
         let write = async {
             for bytes in &writes {

@@ -1,4 +1,4 @@
-//! What only the program around a client port knows and does.
+//! Callbacks for the `Overview` and `LogLevel` calls.
 
 use std::fmt;
 

@@ -26,7 +26,7 @@ pub struct ServicesStatus {
     pub events_sent: u64,
     /// The leases in the store.
     pub leases: u64,
-    /// Leases that this node has ended as the leader, because their time was over.
+    /// Leases that this node has ended as the leader, because their TTL had expired.
     pub leases_expired: u64,
     /// The requests to the port for etcd's API, for each code of gRPC in the order of their numbers.
     pub requests: Vec<(Code, u64)>,

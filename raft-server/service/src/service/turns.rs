@@ -3,7 +3,7 @@
 use tokio::task::yield_now;
 
 /// Returns when the runtime has run what was ready, and then what its sockets had received meanwhile. An idle one
-/// needs two calls of the system for that.
+/// needs two system calls for that.
 pub(super) async fn let_others_run() {
     // A task that has yielded runs again before those that the sockets have woken.
     yield_now().await;

@@ -31,7 +31,7 @@ pub(super) fn sample(term: u64, index: u64, size: usize) -> Sample {
     Sample { metadata, data }
 }
 
-/// Writes a snapshot of the own state machine in parts of this length.
+/// Writes a snapshot of the local state machine in parts of this length.
 pub(super) fn write(store: &impl SnapshotStore, sample: &Sample, part: usize) {
     let SnapshotMetadata { last, membership, .. } = sample.metadata.clone();
     let mut writer = store.create(last, membership).expect("begins");

@@ -47,7 +47,7 @@ run_statistics! {
         read_linearizable,
         /// By a lease.
         read_leased,
-        /// From the own state.
+        /// From the local state.
         read_local,
         /// Whichever version the membership has.
         change_any_version,
