@@ -10,6 +10,52 @@
 //! | none | the node | Rust only |
 //! | `client` | `kv::client`, the client library of the key-value server, and its protocol | QUIC and TLS |
 //! | `server` (default) | `client`, the key-value server and the program `raft-server` | RocksDB |
+//!
+//! This crate re-exports smaller ones: `raft-server-node`, `raft-server-client` and others. Its README lists them, and has
+//! a cluster of three nodes with their logs on disk. The smallest cluster:
+//!
+//! ```
+//! use raft_core::{ClusterId, Membership, NodeId};
+//! use raft_server::typed::{InMemory, TypedHandle, TypedMachine};
+//! use raft_server::{BoxError, Node};
+//! use raft_storage::{MemLogStore, new_identity};
+//! use raft_transport_mem::Hub;
+//!
+//! #[derive(serde::Serialize, serde::Deserialize)]
+//! struct Sum(u64);
+//!
+//! impl TypedMachine for Sum {
+//!     type Command = u64;
+//!     type Output = u64;
+//!     type Query = ();
+//!     type Answer = u64;
+//!
+//!     fn execute(&mut self, number: u64) -> u64 {
+//!         self.0 = self.0.saturating_add(number);
+//!         self.0
+//!     }
+//!
+//!     fn answer(&self, (): ()) -> u64 {
+//!         self.0
+//!     }
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), BoxError> {
+//! // A cluster of one node, with its log in memory.
+//! let identity = new_identity(ClusterId(1), NodeId(1));
+//! let node = Node::builder()
+//!     .identity(identity, Node::settings())
+//!     .bootstrap(Membership::of_voters([NodeId(1)]))
+//!     .state_machine(InMemory(Sum(0)))
+//!     .store(MemLogStore::new())
+//!     .connect(move |inbox| Ok(Hub::new().join(identity, inbox)));
+//! let sum = TypedHandle::<Sum>::new(node.start().await?);
+//! assert_eq!(sum.propose(&2).await?, 2);
+//! assert_eq!(sum.read(&()).await?, 2);
+//! # Ok(())
+//! # }
+//! ```
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

@@ -1,4 +1,12 @@
-//! The command line: one module a command.
+//! The command line of the program `raft-server`. Each command has a module.
+//!
+//! A program with another memory allocator, or with a name of its own, is this:
+//!
+//! ```no_run
+//! fn main() -> std::process::ExitCode {
+//!     raft_server_cli::run()
+//! }
+//! ```
 
 mod cert;
 mod check;

@@ -1,11 +1,58 @@
-//! The node: the core with a log store, a transport and a state machine.
+//! A Raft node around your state machine: the core with a log store and a transport, on a Tokio runtime.
 //!
-//! One task, the *driver*, owns the core ([`driver`]). Everything that the core must know arrives
+//! [`Node::builder`] starts a node. A [`NodeHandle`] proposes commands to it, reads from it and shuts it down.
+//!
+//! ```
+//! use raft_core::{ClusterId, Membership, NodeId};
+//! use raft_server_node::typed::{InMemory, TypedHandle, TypedMachine};
+//! use raft_server_node::{BoxError, Node};
+//! use raft_storage::{MemLogStore, new_identity};
+//! use raft_transport_mem::Hub;
+//!
+//! #[derive(serde::Serialize, serde::Deserialize)]
+//! struct Sum(u64);
+//!
+//! impl TypedMachine for Sum {
+//!     type Command = u64;
+//!     type Output = u64;
+//!     type Query = ();
+//!     type Answer = u64;
+//!
+//!     fn execute(&mut self, number: u64) -> u64 {
+//!         self.0 = self.0.saturating_add(number);
+//!         self.0
+//!     }
+//!
+//!     fn answer(&self, (): ()) -> u64 {
+//!         self.0
+//!     }
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), BoxError> {
+//! // A cluster of one node, with its log in memory.
+//! let identity = new_identity(ClusterId(1), NodeId(1));
+//! let node = Node::builder()
+//!     .identity(identity, Node::settings())
+//!     .bootstrap(Membership::of_voters([NodeId(1)]))
+//!     .state_machine(InMemory(Sum(0)))
+//!     .store(MemLogStore::new())
+//!     .connect(move |inbox| Ok(Hub::new().join(identity, inbox)));
+//! let sum = TypedHandle::<Sum>::new(node.start().await?);
+//! assert_eq!(sum.propose(&2).await?, 2);
+//! assert_eq!(sum.read(&()).await?, 2);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Tasks and threads
+//!
+//! One task, the *driver*, owns the core. Everything that the core must know arrives
 //! in one mailbox: requests of callers, messages of peers, completions of the node's threads. The
 //! driver takes the whole content, steps the core and dispatches the effects: messages to the
 //! transport, work to threads. The *persister* writes the log with one sync a batch, the *log
 //! reader* reads older entries back at the same time, and the *applier* runs the state machine.
-//! A node with a snapshot store has a fourth one, which writes snapshots ([`snapshots`]).
+//! A node with a snapshot store has a fourth one, which writes snapshots.
 //! Their completions return through the mailbox, so that the driver wakes once for many of them.
 //!
 //! ```text
@@ -16,7 +63,7 @@
 //! ```
 //!
 //! No other task or thread reads the core. The driver publishes what others need to see: the
-//! leadership and the membership after each change, the status on request ([`shared`]).
+//! leadership and the membership after each change, the status on request.
 
 mod builder;
 mod clock;

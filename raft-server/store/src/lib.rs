@@ -12,8 +12,34 @@
 //! Commands of version 3 are in [`etcd_types`]. They add leases, an index of changes for
 //! watches, and users.
 //!
-//! [`KvStateMachine`] applies commands; [`KvReader`] reads on other threads. The `layout` module
+//! [`KvStateMachine`] applies commands; [`KvReader`] reads on other threads. `format::layout`
 //! describes the records on disk, `snapshot::format` a captured state.
+//!
+//! ```
+//! use raft_core::ports::StateMachine;
+//! use raft_core::{ClusterId, LogId, LogIndex, NodeId, Term};
+//! use raft_server_protocol::commands::{Command, Op, Put, Revision};
+//! use raft_server_store::{KvOptions, KvStateMachine};
+//!
+//! let directory = tempfile::tempdir()?;
+//! let identity = raft_storage::new_identity(ClusterId(1), NodeId(1));
+//! let mut store = KvStateMachine::open(directory.path(), identity, &KvOptions::default())?;
+//!
+//! // A node does this with each committed entry.
+//! let put = Op::Put(Put { key: "greeting".into(), value: "hello".into(), prev_kv: false });
+//! let entry = LogId::new(Term(1), LogIndex(1));
+//! store.apply(entry, &Command::without_session(put).encode())?;
+//! store.flush(entry)?;
+//! assert_eq!(store.reader().revision(), Revision(1));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! [`Command`]: raft_server_protocol::commands::Command
+//! [`Output`]: raft_server_protocol::commands::Output
+//! [`Query`]: raft_server_protocol::commands::Query
+//! [`QueryResult`]: raft_server_protocol::commands::QueryResult
+//! [`Limits::check`]: raft_server_protocol::commands::Limits::check
+//! [`Rules`]: raft_server_protocol::commands::Rules
 
 pub mod access;
 mod apply;
