@@ -22,7 +22,7 @@ forbid 'test-util|conformance|^raft-testkit ' -p raft-server
 forbid 'test-util' -p bench
 
 features_of() {
-    "$cargo" tree "$@" --prefix none --format '{p} {f}' | sed 's/ (\*)$//' | sort -u
+    "$cargo" tree "$@" --prefix none --format '{p} {f}' | sed -e 's/ (\*)$//' -e '/^$/d' | sort -u
 }
 if ! diff <(features_of -p same-features -e normal,build) <(features_of --workspace -e normal,build,dev); then
     echo "scripts/same-features/Cargo.toml lacks crates or features of the workspace (above)" >&2

@@ -1,4 +1,4 @@
-//! No import cycles between the files of a crate.
+//! No import cycles between the files or the directories of a crate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -157,6 +157,51 @@ fn cyclic(krate: &Crate) -> Vec<String> {
     let edges = krate.edges();
     let modules = edges.keys().filter(|module| reachable(&edges, module).contains(**module));
     modules.map(|module| module.join("/")).collect()
+}
+
+/// The files and directories that are part of a cycle among those of one directory. A directory imports what any
+/// file below it imports. Its `mod.rs` does not count: that may hold the type that the others implement.
+fn cyclic_directories(krate: &Crate) -> Vec<String> {
+    let mut siblings = BTreeMap::<Module, BTreeSet<Module>>::new();
+    for (from, targets) in krate.edges() {
+        for to in targets {
+            let shared = from.iter().zip(&to).take_while(|(a, b)| a == b).count();
+            if let (Some(from), Some(to)) = (from.get(..=shared), to.get(..=shared)) {
+                siblings.entry(from.to_vec()).or_default().insert(to.to_vec());
+            }
+        }
+    }
+    let edges = siblings.iter().map(|(from, to)| (from, to.clone())).collect();
+    let modules = siblings.keys().filter(|module| reachable(&edges, module).contains(module));
+    modules.map(|module| module.join("/")).collect()
+}
+
+#[test]
+fn no_directories_of_the_server_import_each_other_in_a_cycle() {
+    let files = files(&[".rs"]);
+    let sources: BTreeSet<_> = files.iter().filter_map(|file| source_root(&file.path)).collect();
+    let cycle = |src: &String| {
+        let modules = cyclic_directories(&Crate::of(src, &files));
+        (!modules.is_empty()).then(|| format!("{src}: {}", modules.join(", ")))
+    };
+    let of_server: Vec<_> = sources.iter().filter(|src| src.starts_with("raft-server/")).collect();
+    assert!(of_server.len() >= 7, "{sources:?}");
+    report("cycles of directories", &of_server.into_iter().filter_map(cycle).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_cycle_of_directories_is_found_where_files_have_none() {
+    let file = |path: &str, text: &str| SourceFile { path: path.to_owned(), text: text.to_owned() };
+    let files = [
+        file("x/src/a/mod.rs", ""),
+        file("x/src/a/high.rs", "use crate::b::middle::M;\n"),
+        file("x/src/a/low.rs", ""),
+        file("x/src/b/mod.rs", ""),
+        file("x/src/b/middle.rs", "use crate::a::low::L;\n"),
+    ];
+    let krate = Crate::of("x/src/", &files);
+    assert_eq!(cyclic(&krate), [""; 0]);
+    assert_eq!(cyclic_directories(&krate), ["a", "b"]);
 }
 
 #[test]

@@ -5,6 +5,7 @@
 mod cycles;
 mod dependency_lines;
 mod documents;
+mod log_targets;
 mod packages;
 mod skips;
 mod sources;

@@ -8,7 +8,8 @@ use peers_bench::latencies::Latencies;
 use serde_json::{Value, json};
 
 use crate::System;
-use crate::large_values::VALUE_BYTES;
+
+pub(crate) const LARGE_VALUE_BYTES: usize = 1 << 20;
 
 /// The figures of each turn.
 pub(crate) type Measured = BTreeMap<Case, Vec<Figures>>;
@@ -107,7 +108,7 @@ pub(crate) fn report(
             other.cpu_us,
         );
         if *work == Work::LargeValues {
-            let each = |figures: Figures| figures.written_bytes / VALUE_BYTES as f64;
+            let each = |figures: Figures| figures.written_bytes / LARGE_VALUE_BYTES as f64;
             println!(
                 "  bytes written for each one {:.2} / {:.2}; small writes beside them, p99 {:.0} / {:.0} ms; \
                  memory {:.0} / {:.0} MiB",

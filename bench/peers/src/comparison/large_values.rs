@@ -10,11 +10,10 @@ use peers_bench::messages::Put;
 use peers_bench::pace::Pace;
 use tokio::time::Instant;
 
-use crate::figures::{Case, Figures};
+use crate::figures::{Case, Figures, LARGE_VALUE_BYTES};
 use crate::requests::closed_loop;
 
 pub(crate) const CLIENTS: usize = 4;
-pub(crate) const VALUE_BYTES: usize = 1 << 20;
 /// Until the write buffers of the nodes are full for the first time.
 pub(crate) const WARM_UP: Duration = Duration::from_secs(3);
 /// The small writes of `load --beside`.
@@ -45,7 +44,7 @@ pub(crate) async fn run(
     let large =
         closed_loop(cluster, &connections, case.clients, times.clone(), move |connection| {
             let key = format!("key-{:08}", next.replace(next.get() + 1));
-            let put = Put { key, value: vec![b'v'; VALUE_BYTES], lease: 0 };
+            let put = Put { key, value: vec![b'v'; LARGE_VALUE_BYTES], lease: 0 };
             async move { connection.put(put).await.map(drop) }
         });
     let (figures, ()) = tokio::try_join!(large, small)?;

@@ -32,7 +32,7 @@ pub(crate) fn large_values(args: &Args, system: System, case: Case) -> anyhow::R
     let mut load = load(args, system, large_values::WARM_UP, args.large_seconds);
     load.args(["--clients", &case.clients.to_string()])
         .args(["--connections", &case.connections.to_string()])
-        .args(["--value-bytes", &large_values::VALUE_BYTES.to_string()])
+        .args(["--value-bytes", &crate::figures::LARGE_VALUE_BYTES.to_string()])
         .args(["--writes-only", "--beside"]);
     figures(run(load)?.first().context("no case")?)
 }

@@ -126,7 +126,7 @@ settings! {
         /// has no authentication: use a loopback address or a firewall.
         listen_http: String, "RAFT_SERVER_LISTEN_HTTP", Address, value("off"), "an address or `off`";
         /// The address to bind for clients of etcd (TCP), or `off`. Once all members support it, the store is
-        /// upgraded, and release 0.1.0 cannot read it any more.
+        /// upgraded to a format that release 0.1.0 cannot read.
         listen_etcd: String, "RAFT_SERVER_LISTEN_ETCD", Address, value("off"), "an address or `off`";
         /// How that port is secured. `mutual-tls`: every client has a certificate of the cluster. `tls`: clients
         /// without one may connect, and log in with a password. `plain`: no encryption.

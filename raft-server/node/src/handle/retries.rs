@@ -1,7 +1,7 @@
 //! Requests that are made again until a time limit.
 //!
 //! This module owns the retries of embedders. It repeats only what was refused, and so had no effect. A
-//! command with an unknown outcome needs a session for that, as in `kv/client_api/commands`.
+//! command with an unknown outcome needs a session for that, as the key-value server has.
 
 use std::time::Duration;
 

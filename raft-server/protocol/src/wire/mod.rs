@@ -8,7 +8,7 @@
 //! of its own.
 //!
 //! `docs/client-protocol.md` describes it for clients in other languages.
-//! `client_api` is the node's side, [`client`](raft_server_client) the client's.
+//! `raft-server-service` has the node's side, and `raft-server-client` the client's.
 
 mod calls;
 mod frame;

@@ -22,9 +22,8 @@ pub use self::wait::WAIT_MAX;
 /// Makes one test for each rule of [`suite::transport`](crate::suite::transport). The expression
 /// makes the [`TransportFactory`](crate::suite::transport::TransportFactory) of one test.
 ///
-/// ```ignore
-/// raft_testkit::transport_suite!(MyTransports::new());
-/// ```
+/// A file of tests has `raft_testkit::transport_suite!(MyTransports::new());` at its top level. The tests of
+/// `raft-transport-mem` are a complete example.
 #[macro_export]
 macro_rules! transport_suite {
     ($factory:expr) => {
