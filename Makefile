@@ -73,7 +73,7 @@ test: prerequisites ## Run every test; CRATE=store those of one crate, TEST=word
 
 check: fmt tidy lint clippy docs no-std features outside ## Format, lints, documentation, other features, all that tests do not build
 
-acceptance: benchmarks debug-build ## Run every trial that is too long for CI, and show one table; takes TRIALS
+acceptance: server debug-build ## Run every trial that is too long for CI, and show one table; takes TRIALS
 	@scripts/acceptance.sh "$(TARGET_DIR)"
 
 fmt:
@@ -89,7 +89,7 @@ tidy: ## Check the rules of the repository: links, layout, terms, manifests; tak
 	$(CARGO) test --quiet -p tidy
 
 lint:
-	@scripts/lint.sh
+	@scripts/lint.sh "$(TARGET_DIR)"
 
 outside: prerequisites
 	@scripts/outside.sh "$(TARGET_DIR)"
@@ -163,8 +163,9 @@ crashloop: prerequisites ## Kill leaders, wipe and change members ROUNDS times u
 	CRASH_LOOP_ROUNDS=$(ROUNDS) $(CARGO) test -p raft-server -p same-features --test main -- \
 		--nocapture --exact process::crash_loop::no_acknowledged_write_is_lost
 
-chaos: benchmarks ## Run processes under faults of all kinds for MINUTES; verify what the clients saw
-	"$(TARGET_DIR)/release/chaos" --minutes $(MINUTES)
+chaos: server ## Run processes under faults of all kinds for MINUTES; verify what the clients saw
+	$(CARGO) build --workspace --bin chaos
+	"$(TARGET_DIR)/debug/chaos" --server "$(SERVER)" --minutes $(MINUTES)
 
 etcd-compare: server ## Send the same requests to raft-server and to etcd; compare the responses
 	@scripts/etcd/compare.sh "$(SERVER)"

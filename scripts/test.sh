@@ -51,9 +51,13 @@ job() {
     ) &
 }
 
-# count WORD LOG...: the sum of the tests that have passed, or failed.
+# count WORD LOG...: the sum of the tests that have passed, or failed. A test may run itself again in another
+# process, so only the last result of each program counts.
 count() {
-    cat "${@:2}" | sed -n "s/^test result: .* \([0-9][0-9]*\) $1;.*/\1/p" | awk '{ sum += $1 } END { print sum + 0 }'
+    awk -v word="$1;" '
+        FNR == 1 || /^ *(Running|Doc-tests) / { sum += last; last = 0; is_doc = /Doc-tests/ }
+        /^test result: / { for (i = 1; i < NF; i++) if ($(i + 1) == word) last = is_doc ? last + $i : $i }
+        END { print sum + last }' "${@:2}"
 }
 
 # Ends the jobs of an interrupted run, and the processes that they have started.

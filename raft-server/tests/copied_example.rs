@@ -3,14 +3,17 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::path::Path;
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{
     ClusterId, Identity, Incarnation, Membership, MembershipChange, NodeId, PromoteWhen,
 };
 use raft_server::typed::{InMemory, TypedMachine};
-use raft_server::{BoxError, MembershipInForce, Node, NodeHandle, ProposeError, ReadError};
-use raft_server_node_t::cluster::{LINEARIZABLE, LOCAL, within};
+use raft_server::{
+    BoxError, Consistency, MembershipInForce, Node, NodeHandle, ProposeError, ReadError,
+};
+use raft_server_fixtures::setup::within;
 use raft_storage::{FileLogOptions, FileLogStore, new_identity};
 use raft_transport_mem::Hub;
 use tempfile::TempDir;
@@ -63,6 +66,8 @@ fn this_program_is_a_copy_of_the_example() {
     assert_eq!(copy, code_of(include_str!("../examples/counter.rs"), "\n#[tokio::main]"));
 }
 
+const LINEARIZABLE: Consistency = Consistency::Linearizable;
+const LOCAL: Consistency = Consistency::Local { staleness_max: None };
 /// A number below 128 is encoded as one byte.
 const DEPOSIT: u8 = 100;
 

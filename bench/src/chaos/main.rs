@@ -20,6 +20,7 @@ mod schedule;
 mod timeline;
 mod verify;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -42,6 +43,9 @@ struct Args {
     /// Clients that write and read, each with one request at a time
     #[arg(long, default_value_t = 8)]
     clients: usize,
+    /// Program of the nodes [default: raft-server beside this program]
+    #[arg(long)]
+    server: Option<PathBuf>,
 }
 
 fn main() -> anyhow::Result<ExitCode> {
@@ -55,7 +59,7 @@ fn main() -> anyhow::Result<ExitCode> {
     let runtime = tokio::runtime::Runtime::new()?;
     let ended = runtime.block_on(async {
         tokio::select! {
-            finished = run::run(parameters, temporary.path()) => finished.map(Some),
+            finished = run::run(parameters, args.server, temporary.path()) => finished.map(Some),
             interrupted = interruption() => interrupted.map(|()| None),
         }
     });

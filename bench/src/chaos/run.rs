@@ -55,14 +55,22 @@ pub(crate) struct Finished {
     pub(crate) snapshots_received: usize,
 }
 
-/// Runs a cluster in a directory.
-pub(crate) async fn run(parameters: Parameters, directory: &Path) -> anyhow::Result<Finished> {
+/// Runs a cluster in a directory, with this program or that of this build.
+pub(crate) async fn run(
+    parameters: Parameters,
+    server: Option<PathBuf>,
+    directory: &Path,
+) -> anyhow::Result<Finished> {
     let Parameters { seed, time, clients } = parameters;
     let begun = Instant::now();
     let links = Arc::new(DisturbedLinks::new(seed));
     let machines = MachineFaults::compile(directory, MEMBERS + SPARES)
         .inspect_err(|error| print(&format!("without faults of machines: {error:#}")))
         .ok();
+    let setup = match server {
+        Some(server) => Setup::new(server, directory.to_owned()),
+        None => Setup::of_this_build(directory.to_owned())?,
+    };
     let cluster = Cluster::start(&Setup {
         keys: [SMALL_LOG, etcd::SETTINGS].concat(),
         has_etcd_port: true,
@@ -70,7 +78,7 @@ pub(crate) async fn run(parameters: Parameters, directory: &Path) -> anyhow::Res
         spares: SPARES,
         links: Links::Disturbed(Arc::clone(&links) as _),
         machine_faults: machines.clone(),
-        ..Setup::of_this_build(directory.to_owned())?
+        ..setup
     })
     .await?;
 

@@ -90,6 +90,7 @@ impl Exchange for Call {
                 nodes.responded(node);
                 return Ok(Some((reply, stream, node)));
             }
+            _ => return Err(progress.error(other_reply(&reply))),
         }
         nodes.avoid(node);
         Ok(None)

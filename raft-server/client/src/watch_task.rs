@@ -103,6 +103,7 @@ impl WatchTask {
                 | Reply::LogLevel(_)
                 | Reply::Written { .. }
                 | Reply::NoSuchLease(_)) => return Err(other_reply(&other)),
+                other => return Err(other_reply(&other)),
             }
         }
     }

@@ -70,3 +70,11 @@ pub struct AppliedCommand {
     /// The output of the state machine.
     pub output: Bytes,
 }
+
+impl AppliedCommand {
+    /// For tests that stand in for a node.
+    #[must_use]
+    pub const fn new(index: LogIndex, output: Bytes) -> Self {
+        Self { index, output }
+    }
+}

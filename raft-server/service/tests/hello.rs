@@ -156,12 +156,12 @@ async fn client_with_a_certificate_of_another_authority_fails_the_handshake() {
 /// expired or were revoked.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn connection_ends_when_the_certificate_of_the_client_is_refused() {
-    let mut tls = None;
-    let keep = |config: &mut ClientApiConfig| tls = Some(config.tls.clone());
+    let (kept, tls) = std::sync::mpsc::channel();
+    let keep = move |config: &mut ClientApiConfig| kept.send(config.tls.clone()).unwrap();
     let node = SingleNode::with_log(MemLogStore::default(), keep).await;
     let mut client = node.raw_client().await;
     client.ping(1).await;
-    tls.unwrap().renew(&Issuer::new().node(1)).unwrap();
+    tls.try_recv().unwrap().renew(&Issuer::new().node(1)).unwrap();
     let ConnectionError::ApplicationClosed(close) = within(client.connection.closed()).await else {
         panic!("the node does not close the connection")
     };

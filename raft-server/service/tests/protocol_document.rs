@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use raft_core::{ClusterId, LogId, LogIndex, NodeId, Term};
+use raft_core::{ClusterId, LogIndex, NodeId, Term};
 use raft_server_fixtures::raw_client::frame;
 use raft_server_fixtures::setup::status;
 use raft_server_fixtures::tls::Issuer;
@@ -14,12 +14,12 @@ use raft_server_protocol::commands::{
     Relation, Revision, Rules, SessionId, SessionLimit, SessionLimitChange, SessionLimits,
     SessionSerial, StoreRefusal, Txn, TxnOp, TxnOpResult, TxnResult,
 };
-use raft_server_protocol::space::{NoSpace, SpaceLevel, SpaceReport};
+use raft_server_protocol::space::NoSpace;
 use raft_server_protocol::wire::{
-    ClientHello, Consistency, ExplanationReport, FRAME_BYTES_MAX, FindingReport, FollowerReport,
-    LeaderHint, MemberReport, PROTOCOL_VERSION, REQUEST_BYTES_MAX, Refusal, Request, RequestBody,
-    Response, ResponseBody, Role, ServerHello, SnapshotRequest, SnapshotResponse, StatusReport,
-    TransferReport, read_extensible, read_message,
+    ClientHello, Consistency, ExplanationReport, FRAME_BYTES_MAX, FindingReport, LeaderHint,
+    MemberReport, PROTOCOL_VERSION, REQUEST_BYTES_MAX, Refusal, Request, RequestBody, Response,
+    ResponseBody, Role, ServerHello, SnapshotRequest, SnapshotResponse, read_extensible,
+    read_message,
 };
 use raft_server_service::native_port::ClientApiConfig;
 use raft_transport_quic::{CloseCode, VersionRange, tls};

@@ -137,7 +137,8 @@ async fn rights_are_those_after_the_barrier() {
 async fn each_slow_read_is_reported_also_if_its_client_leaves() {
     let (reporter, mut reports) = RequestReporter::new(Some(Duration::ZERO), None);
     let reporter = Arc::new(reporter);
-    let cluster = Cluster::led_with(|api| api.services.reporter = Some(reporter.clone())).await;
+    let cluster =
+        Cluster::led_with(move |api| api.services.reporter = Some(reporter.clone())).await;
     within(cluster.client(1).put(put("a", "1"))).await.unwrap();
     for leaves in [false, true] {
         let mut reader = connect(&cluster, LEADER).await;

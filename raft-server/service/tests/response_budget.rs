@@ -20,7 +20,7 @@ const VALUE_BYTES: usize = 8 << 10;
 async fn node(connection_bytes_max: usize, identity_bytes_max: usize) -> SingleNode {
     let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
     let kvs = (0..KEYS).map(|number| (format!("k{number}"), value.clone()));
-    SingleNode::with_cold_store(kvs, |config| {
+    SingleNode::with_cold_store(kvs, move |config| {
         config.connection_response_bytes_max = connection_bytes_max;
         config.identity_response_bytes_max = identity_bytes_max;
     })

@@ -63,12 +63,15 @@ mod test_store;
 pub use error::{CallError, OpenError, ReadError};
 pub use machine::KvStateMachine;
 pub use options::KvOptions;
+pub use read::cost::has_ranges;
 pub use read::history::{EventFilter, HeldStore, History, HistoryBytes};
 pub use read::long_range::{LongRange, RangeTurn};
-pub use read::range_read::RangeRest;
+pub use read::range_read::{RangeRead, RangeRest};
 pub use read::reader::KvReader;
 pub use read::work::{Waiting, Work};
 pub use snapshot::{
     CapturedSummary, EtcdSnapshot, EtcdSnapshotError, ExportedFile, ImportedState, ImportedSummary,
 };
 pub use tables::lease_table::LeaseTable;
+pub use tables::table_set::Tables;
+pub use tables::tokens::Tokens;

@@ -484,7 +484,11 @@ mod tests {
     /// differ while a cluster is upgraded.
     #[test]
     fn kept_outputs_are_encoded_by_the_rules_of_their_command() {
-        const OTHER: Rules = Rules { version: 77, ..Rules::CURRENT };
+        const OTHER: Rules = {
+            let mut rules = Rules::CURRENT;
+            rules.version = 77;
+            rules
+        };
         let directory = tempfile::tempdir().unwrap();
         let mut machine = open(directory.path());
         let seed = 16;

@@ -57,7 +57,7 @@ fn command_is_refused_before_the_log_or_its_work_is_bounded() {
             let op = random_txn(rng, &store);
             let (refusal, checked) = steps(|| store.reader().refusal_beyond(&op, &work()).unwrap());
             assert!(checked <= 2 * STEPS_MAX, "{checked} steps to check {op:?}");
-            if refusal.is_none() || !op.has_ranges() {
+            if refusal.is_none() || !crate::has_ranges(&op) {
                 store.put(FLAG, &rng.bool().to_string());
                 let ((), steps) = steps(|| store.run(op.clone()));
                 assert!(steps <= STEPS_MAX, "{steps} steps to apply {op:?}");

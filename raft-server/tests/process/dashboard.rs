@@ -1,6 +1,5 @@
 //! The dashboard and `top`, with real nodes.
 
-use std::io::Write as _;
 use std::process::Command;
 
 use bytes::Bytes;

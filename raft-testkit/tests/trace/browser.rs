@@ -1,6 +1,5 @@
 //! The page in headless Chromium, if it is installed.
 
-use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 

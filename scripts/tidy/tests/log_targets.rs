@@ -9,7 +9,10 @@ const LEVELS: [&str; 5] = ["trace", "debug", "info", "warn", "error"];
 fn server_logs_under_the_name_of_raft_server() {
     let files = files(&[".rs"]);
     let of_server = files.iter().filter(|it| it.path.starts_with("raft-server/") && !it.is_test());
-    report("logging without a target in `raft_server::`", &of_server.flat_map(violations).collect::<Vec<_>>());
+    report(
+        "logging without a target in `raft_server::`",
+        &of_server.flat_map(violations).collect::<Vec<_>>(),
+    );
 }
 
 #[test]

@@ -41,7 +41,8 @@ fn every_package_has_a_description_a_readme_and_the_licences() {
             violations.push(format!("{name}: the licence is not the workspace's"));
         }
         let readme = text_of(&root().join(&name).join("README.md"));
-        let has_readme = readme.starts_with(&format!("# {}\n", package["name"].as_str().unwrap())) && readme.lines().count() >= 10;
+        let has_readme = readme.starts_with(&format!("# {}\n", package["name"].as_str().unwrap()))
+            && readme.lines().count() >= 10;
         if package.get("readme").is_some() && !has_readme {
             violations.push(format!("{name}: no README.md with a title and a text"));
         }

@@ -19,7 +19,7 @@ pub const CLIENT_AUTHORITY_FILE: &str = "client-ca.pem";
 pub const CLIENT_AUTHORITY_NAME: &str = "raft client authority";
 
 /// What is beside the directory of an authority, a node or a client.
-#[derive(Default)]
+#[derive(Default, Debug)]
 pub struct ClusterDirectory {
     root: Option<PathBuf>,
     directories: Vec<PathBuf>,

@@ -8,7 +8,7 @@ use crate::terminal::printable::one_line;
 
 /// A certificate that cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum IdentityError {
+pub enum IdentityError {
     /// A file cannot be read or is invalid. The message may contain text of the certificate.
     #[error("{}", one_line(.0))]
     Tls(#[from] TlsError),

@@ -10,11 +10,11 @@ use super::pem;
 use crate::process::exit::Failure;
 
 /// The list with the highest number of each authority, which is the one that counts.
-#[derive(Clone, PartialEq, Eq, Default)]
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Lists(Vec<List>);
 
 /// One revocation list.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct List {
     /// The name of its authority, in DER form.
     issuer: Vec<u8>,

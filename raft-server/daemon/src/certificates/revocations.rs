@@ -14,7 +14,7 @@ use super::{lifetime, pem};
 use crate::process::exit::Failure;
 
 /// What an authority has revoked.
-#[derive(Default)]
+#[derive(Default, Debug)]
 pub struct Revocations {
     /// The serial numbers, each with the time of its revocation.
     revoked: BTreeMap<BigUint, OffsetDateTime>,

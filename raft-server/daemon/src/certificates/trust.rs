@@ -11,7 +11,7 @@ use crate::config::Config;
 use crate::terminal::printable::one_line;
 
 /// The files that decide whom a node or a client accepts.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct TrustFiles {
     pub ca: PathBuf,
     pub client_ca: Option<PathBuf>,
@@ -19,6 +19,7 @@ pub struct TrustFiles {
 }
 
 /// Their content. A file that cannot be read counts as empty: loading the certificate reports it.
+#[derive(Debug)]
 pub struct Trust {
     of_nodes: Vec<Certificate>,
     of_clients: Vec<Certificate>,

@@ -86,7 +86,7 @@ pub struct Listen {
 
 /// Limits on the requests of clients. `None` selects the default of the client port.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ClientSettings {
+pub struct ClientSettings {
     pub(crate) connections_max: Option<usize>,
     pub(crate) identity_request_bytes_max: Option<usize>,
     pub(crate) connection_response_bytes_max: Option<usize>,

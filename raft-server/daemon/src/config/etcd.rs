@@ -10,7 +10,7 @@ use serde::Deserialize;
 /// How connections are secured.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(crate) enum EtcdSecurity {
+pub enum EtcdSecurity {
     /// TLS, and every client has a certificate.
     #[default]
     MutualTls,
@@ -22,8 +22,10 @@ pub(crate) enum EtcdSecurity {
 
 /// The port, if it is enabled.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct EtcdPort {
+pub struct EtcdPort {
+    /// Its address.
     pub listen: SocketAddr,
+    /// How it is secured.
     pub security: EtcdSecurity,
 }
 

@@ -12,7 +12,7 @@ use super::settings::{KEYS, Settings};
 
 /// A configuration file that cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum FileError {
+pub enum FileError {
     /// The file cannot be read.
     #[error("cannot read the configuration file {}: {source}", path.display())]
     Read {

@@ -12,7 +12,7 @@ use super::settings::Settings;
 
 /// A configuration that cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ConfigError {
+pub enum ConfigError {
     /// The file cannot be read, or is malformed.
     #[error(transparent)]
     File(#[from] FileError),

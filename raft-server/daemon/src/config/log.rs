@@ -10,7 +10,7 @@ use tracing_subscriber::filter::ParseError;
 
 /// The format and the filter of log lines.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct LogSettings {
+pub struct LogSettings {
     /// The format.
     pub format: LogFormat,
     /// The filter.
@@ -20,7 +20,7 @@ pub(crate) struct LogSettings {
 /// The format of log lines.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum LogFormat {
+pub enum LogFormat {
     /// Text.
     #[default]
     Text,
@@ -30,7 +30,7 @@ pub(crate) enum LogFormat {
 
 /// A filter such as `info` or `info,raft_server=debug`, known to be valid.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(crate) struct LogFilter(String);
+pub struct LogFilter(String);
 
 impl LogFilter {
     /// The filter in the form of the logging library.

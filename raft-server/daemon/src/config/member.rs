@@ -65,7 +65,7 @@ impl fmt::Display for Member {
 
 /// A fault of an address to which others connect.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum AddressFault {
+pub enum AddressFault {
     /// The address is not `HOST:PORT`.
     #[error("is not HOST:PORT")]
     Form,

@@ -18,7 +18,7 @@ pub struct Size(pub u64);
 
 /// A text that is not a quantity.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum QuantityError {
+pub enum QuantityError {
     /// The text is not a duration.
     #[error(
         "`{0}` is not a duration: write a number with a unit, such as 300ms, 2s or 1m; the units are ms, s, m and h"

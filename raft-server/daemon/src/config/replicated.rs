@@ -10,7 +10,8 @@ use super::settings::KEYS;
 
 /// A text that names no setting of the cluster, or is no value of it.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum ReplicatedError {
+#[doc(hidden)]
+pub enum ReplicatedError {
     #[error("the cluster has no setting `{name}`; did you mean `{nearest}`?")]
     Similar { name: String, nearest: &'static str },
     #[error("the cluster has no setting `{name}`; it has {}", names().join(", "))]
@@ -73,6 +74,7 @@ fn kind(name: &str) -> Result<(&'static str, SettingValue), ReplicatedError> {
 }
 
 /// A value as it is written in a configuration file.
+#[derive(Debug)]
 pub struct Written(pub SettingValue);
 
 impl fmt::Display for Written {

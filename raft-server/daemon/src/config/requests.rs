@@ -7,7 +7,7 @@ use hyper::Uri;
 
 /// Which requests are reported.
 #[derive(Clone, Debug)]
-pub(crate) struct RequestSettings {
+pub struct RequestSettings {
     /// The time from which a request is slow; `None` if none is.
     pub(crate) slow_time: Option<Duration>,
     /// `None` if no request is traced.
@@ -16,7 +16,7 @@ pub(crate) struct RequestSettings {
 
 /// Which requests are traced, and where the traces go.
 #[derive(Clone, Debug)]
-pub(crate) struct TraceSettings {
+pub struct TraceSettings {
     /// Has the scheme `http`, a port and a path.
     pub endpoint: Uri,
     /// One of so many requests is traced.

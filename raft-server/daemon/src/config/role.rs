@@ -28,7 +28,7 @@ pub(super) const ROLE_KEYS: [&str; 4] = ["clients", "read", "write", "administer
 /// All roles, as one setting.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Deserialize)]
 #[serde(transparent)]
-pub(crate) struct Roles(pub(super) Vec<RoleSetting>);
+pub struct Roles(pub(super) Vec<RoleSetting>);
 
 impl Roles {
     /// Each right of each client, such as `web read "app/"`.
@@ -50,7 +50,7 @@ impl Roles {
 #[error(
     "{0}; write a list of tables, such as [{{clients = [\"web\"], read = [\"app/\"], write = [\"app/\"]}}]"
 )]
-pub(crate) struct RolesError(String);
+pub struct RolesError(String);
 
 impl FromStr for Roles {
     type Err = RolesError;

@@ -49,7 +49,8 @@ macro_rules! settings {
                     help_heading = $group,
                     $($($argument)*)?
                 )]
-                pub(crate) $key: Option<$type>,
+                #[doc(hidden)]
+                pub $key: Option<$type>,
             )+)+
         }
 

@@ -72,7 +72,7 @@ pub(crate) struct HttpPort {
 
 impl HttpPort {
     /// Binds the port.
-    pub async fn bind(address: SocketAddr) -> Result<Self, HttpError> {
+    pub(crate) async fn bind(address: SocketAddr) -> Result<Self, HttpError> {
         let error = |source| HttpError::Bind { address, source };
         let listener = TcpListener::bind(address).await.map_err(error)?;
         let address = listener.local_addr().map_err(error)?;
@@ -80,12 +80,12 @@ impl HttpPort {
     }
 
     /// The bound address.
-    pub const fn address(&self) -> SocketAddr {
+    pub(crate) const fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// Serves until the task is dropped.
-    pub async fn serve(self, started: StartedNode) {
+    pub(crate) async fn serve(self, started: StartedNode) {
         let (pages, probes) = (router(Arc::clone(&started)), probes(started));
         let (pages, probes) = (self.for_local_hosts(pages), self.for_local_hosts(probes));
         let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));

@@ -20,7 +20,7 @@ pub(crate) struct EventRing(Arc<Mutex<VecDeque<ProtocolEvent>>>);
 
 impl EventRing {
     /// Keeps the events of a node that has just started, until it stops.
-    pub fn follow(node: &NodeHandle, id: NodeId) -> Self {
+    pub(crate) fn follow(node: &NodeHandle, id: NodeId) -> Self {
         let (ring, events) = (Self::default(), node.events());
         let recorder = Recorder { ring: ring.clone(), id, state: node.leadership() };
         recorder.record("start", "started".to_owned(), Message::None);
@@ -29,7 +29,7 @@ impl EventRing {
     }
 
     /// The events, the oldest first.
-    pub fn events(&self) -> Vec<ProtocolEvent> {
+    pub(crate) fn events(&self) -> Vec<ProtocolEvent> {
         self.lock().iter().cloned().collect()
     }
 

@@ -9,7 +9,7 @@ use super::node::{Histogram, NodeOverview};
 /// What a node did between two overviews. A figure is absent if one of them lacks its counter, and a time if
 /// nothing was measured.
 #[derive(Clone, PartialEq, Debug, Default, Serialize)]
-pub(crate) struct Figures {
+pub struct Figures {
     pub commits_per_second: Option<f64>,
     pub reads_per_second: Option<f64>,
     /// Part of the figures of the cluster.

@@ -16,7 +16,7 @@ mod verdict;
 
 pub use cluster::ClusterOverview;
 pub(crate) use event_ring::EventRing;
-pub use figures::Percentiles;
+pub use figures::{Figures, Percentiles};
 pub use member::MemberOverview;
 pub use node::{
     Disk, Finding, Follower, Histogram, ListedMember, Log, NodeOverview, ProtocolEvent, Services,
@@ -24,3 +24,4 @@ pub use node::{
 };
 pub use request::overview_at;
 pub use survey::Survey;
+pub use verdict::{Level, Verdict};

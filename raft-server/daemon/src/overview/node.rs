@@ -54,7 +54,7 @@ pub struct NodeOverview {
 /// A member in the membership of a node.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct ListedMember {
+pub struct ListedMember {
     pub node: u64,
     /// `voter`, `outgoing voter` or `learner`; `not a member` for a node that waits to be added.
     pub part: String,
@@ -110,7 +110,7 @@ pub struct Histogram {
 /// Leases and watches.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Services {
+pub struct Services {
     pub leases: u64,
     pub watches: u64,
     pub(crate) slow_watches: u64,
@@ -119,7 +119,7 @@ pub(crate) struct Services {
 /// The disk of the data directory.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Disk {
+pub struct Disk {
     pub free_bytes: u64,
     pub reserve_bytes: u64,
     /// Whether the node would refuse writes as the leader.
@@ -129,7 +129,7 @@ pub(crate) struct Disk {
 /// One thing that a node waits for.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Finding {
+pub struct Finding {
     pub topic: String,
     pub text: String,
 }
@@ -149,9 +149,9 @@ pub struct ProtocolEvent {
     /// The term of the node afterwards.
     pub term: u64,
     /// The sender of the message that caused the event.
-    pub(crate) received_from: Option<u64>,
+    pub received_from: Option<u64>,
     /// The receiver of the message that the event stands for.
-    pub(crate) sent_to: Option<u64>,
+    pub sent_to: Option<u64>,
     /// How often it happened again, with no other event between.
     pub repeats: u64,
 }

@@ -17,7 +17,7 @@ pub struct Verdict {
 /// How urgent a verdict is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Level {
+pub enum Level {
     /// Nothing is to be done.
     Healthy,
     /// The cluster accepts writes, and a member needs attention or time.

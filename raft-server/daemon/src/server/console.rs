@@ -19,7 +19,7 @@ pub(crate) struct NodeConsole {
 
 impl NodeConsole {
     /// The console of a node that may not have started yet.
-    pub fn new(watched: &Arc<OnceLock<Watched>>, log_level: Arc<LogLevel>) -> Self {
+    pub(super) fn new(watched: &Arc<OnceLock<Watched>>, log_level: Arc<LogLevel>) -> Self {
         Self { watched: Arc::downgrade(watched), log_level }
     }
 }

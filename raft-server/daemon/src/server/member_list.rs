@@ -6,7 +6,7 @@ use raft_core::NodeId;
 
 /// Where the members with which a list is compared are from.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum MembersOf {
+pub enum MembersOf {
     /// The membership in the log.
     Cluster,
     /// The list of the last start. The cluster may have changed since.

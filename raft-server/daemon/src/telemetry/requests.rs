@@ -26,7 +26,7 @@ pub(crate) struct RequestReports {
 
 impl RequestReports {
     /// Makes the ports with these options report their requests, if the settings need any report.
-    pub fn of(settings: &RequestSettings, options: &mut ServiceOptions) -> Self {
+    pub(crate) fn of(settings: &RequestSettings, options: &mut ServiceOptions) -> Self {
         let RequestSettings { slow_time, traces } = settings.clone();
         let (reporter, reports) =
             RequestReporter::new(slow_time, traces.as_ref().map(|it| it.one_in));
@@ -36,7 +36,7 @@ impl RequestReports {
     }
 
     /// Serves the reports in a task, until the node stops.
-    pub fn serve(mut self, services: Services, node: NodeHandle, identity: Identity) {
+    pub(crate) fn serve(mut self, services: Services, node: NodeHandle, identity: Identity) {
         let (traced, waiting) = mpsc::channel(TRACES_MAX);
         let traces = self.traces.take();
         let export = async move {

@@ -67,6 +67,7 @@ impl Drop for Progress {
 }
 
 /// A captured state that shows how much of it was read.
+#[allow(missing_debug_implementations, reason = "its source has none")]
 pub struct ShownSource<'a> {
     source: &'a mut dyn SnapshotSource,
     progress: Progress,

@@ -7,8 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use raft_core::{
-    Event, FollowerProposals, FollowerReads, GroupId, Identity, Incarnation, Membership, NodeId,
-    RoleKind, Settings, Term,
+    Event, GroupId, Identity, Incarnation, Membership, NodeId, RoleKind, Settings, Term,
 };
 use raft_server_daemon::config::{Config, Member, with_defaults};
 use raft_server_daemon::{Data, Environment, Server, start};
@@ -131,8 +130,8 @@ impl Nodes {
         };
         let Config { raft: mut settings, services, .. } = config(NodeId(1), stores.path());
         if !forwards {
-            settings.follower_proposals = FollowerProposals::default();
-            settings.follower_reads = FollowerReads::default();
+            settings.follower_proposals = Settings::default().follower_proposals;
+            settings.follower_reads = Settings::default().follower_reads;
         }
         Self {
             shared: Arc::clone(shared),

@@ -28,7 +28,7 @@ pub(crate) mod report;
 mod restore;
 mod send;
 mod spare_space;
-mod undurable;
+pub(crate) mod undurable;
 pub(crate) mod writer;
 
 pub use capture::CapturedState;

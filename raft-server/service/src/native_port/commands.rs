@@ -222,6 +222,8 @@ impl Commands {
                 ProposeError::ApplyFailed { .. }
                 | ProposeError::Restoring { .. }
                 | ProposeError::Stopped => (false, false),
+                // Nothing says that the command had no effect.
+                _ => (true, false),
             };
             // As by a leader with a full disk, which would refuse all further attempts too.
             let is_redirected = matches!(error, ProposeError::Refused(Refusal::NotLeader { .. }));

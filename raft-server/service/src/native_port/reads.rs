@@ -207,6 +207,7 @@ impl<'a> Client<'a> {
                 Err(Refusal::Unreadable { reason: error.to_string() })
             }
             Err(ReadError::Stopped) => Err(Refusal::Stopped),
+            Err(error) => Err(Refusal::Unreadable { reason: error.to_string() }),
         }
     }
 }

@@ -187,7 +187,7 @@ impl Service {
         if let Err(exceeded) = self.limits.check(command, encoded.len()) {
             return (invalid(&exceeded), None);
         }
-        if command.op.has_ranges()
+        if raft_server_store::has_ranges(&command.op)
             && let Some(refused) = Box::pin(self.refused_for_cost(client, command)).await
         {
             return (refused, None);
@@ -249,6 +249,8 @@ impl Service {
                 ResponseBody::Refused(Refusal::Unreadable { reason: error.to_string() })
             }
             ProposeError::Stopped => ResponseBody::Refused(Refusal::Stopped),
+            // Nothing says that the command had no effect.
+            _ => ResponseBody::Unknown { leader: None },
         }
     }
 
@@ -310,10 +312,10 @@ impl Service {
         match self.node.transfer_leadership(to).await {
             Ok(leader) => ResponseBody::Transferred { leader },
             Err(TransferError::Refused(refusal)) => ResponseBody::Refused(self.refusal(refusal)),
-            Err(error @ (TransferError::Failed(_) | TransferError::Unknown)) => {
+            Err(TransferError::Stopped) => ResponseBody::Refused(Refusal::Stopped),
+            Err(error) => {
                 ResponseBody::Refused(Refusal::NotTransferred { reason: error.to_string() })
             }
-            Err(TransferError::Stopped) => ResponseBody::Refused(Refusal::Stopped),
         }
     }
 
@@ -354,6 +356,7 @@ impl Service {
                 ResponseBody::Unknown { leader: leader.map(|node| self.members.hint(node)) }
             }
             Err(ChangeMembershipError::Stopped) => ResponseBody::Refused(Refusal::Stopped),
+            Err(_) => ResponseBody::Unknown { leader: None },
         }
     }
 

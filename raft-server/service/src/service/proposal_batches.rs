@@ -98,7 +98,7 @@ mod tests {
         let ((batches, queued), lengths) = (ProposalBatches::new(), Mutex::new(Vec::new()));
         let mut serving = Box::pin(queued.serve(|commands| {
             lengths.lock().unwrap().push(commands.len());
-            let applied = |output| Ok(AppliedCommand { index: raft_core::LogIndex(1), output });
+            let applied = |output| Ok(AppliedCommand::new(raft_core::LogIndex(1), output));
             async move { commands.into_iter().map(applied).collect() }
         }));
         assert!(batches.propose("cancelled".into()).now_or_never().is_none());

@@ -57,11 +57,7 @@ impl Services {
                 Err(ReadError::Refused(refusal)) => Err(refused(refusal)),
                 Err(ReadError::Stopped) => Err(Failed::Finally(Error::STOPPED)),
                 Err(ReadError::TimedOut) => Err(Failed::Finally(Error::TIMED_OUT)),
-                Err(
-                    error @ (ReadError::Query(_)
-                    | ReadError::Contradiction(_)
-                    | ReadError::Restoring { .. }),
-                ) => Err(Failed::Finally(Error::unavailable(&error))),
+                Err(error) => Err(Failed::Finally(Error::unavailable(&error))),
             }
         })
         .await
@@ -154,7 +150,7 @@ impl Services {
             })?;
             space.charge(command.len() as u64, 0);
         }
-        let AppliedCommand { index, output } =
+        let AppliedCommand { index, output, .. } =
             self.1.proposals.propose(command.clone()).await.map_err(|error| match error {
                 ProposeError::Refused(Refusal::NotLeader { leader }) => Failed::Redirected(leader),
                 ProposeError::Refused(refusal) => refused(refusal),
@@ -163,6 +159,7 @@ impl Services {
                 ProposeError::ApplyFailed { .. } | ProposeError::Restoring { .. } => {
                     Failed::Finally(Error::unavailable(&error))
                 }
+                _ => Failed::Finally(Error::unavailable(&error)),
             })?;
         timing::note_entry(index);
         if let Some(space) =

@@ -82,14 +82,18 @@ impl ReadThreads {
 
 #[cfg(test)]
 mod tests {
-    use raft_server_store::test_store::TestStore;
+    use raft_core::{ClusterId, NodeId};
+    use raft_server_store::{KvOptions, KvStateMachine};
 
     use super::*;
 
     /// A count whose client has left would keep its permit, and delay the ranges of others.
     #[tokio::test]
     async fn read_in_progress_is_notified_when_its_caller_is_cancelled() {
-        let store = TestStore::new();
+        let directory = tempfile::tempdir().unwrap();
+        let identity = raft_storage::new_identity(ClusterId(1), NodeId(1));
+        let store =
+            KvStateMachine::open(directory.path(), identity, &KvOptions::default()).unwrap();
         let reads = ReadThreads::new(store.reader(), UdpNetwork::default(), 1);
         let (begins, begun) = tokio::sync::oneshot::channel();
         let (_continues, continued) = std::sync::mpsc::channel::<()>();

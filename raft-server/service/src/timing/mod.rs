@@ -10,7 +10,8 @@ mod stages;
 mod trace_parent;
 
 pub use report::{MemberTimes, RequestReport, StageTime};
-pub use reporter::{RequestReporter, TimedRequest, timed};
+pub use reporter::RequestReporter;
+pub(crate) use reporter::{TimedRequest, timed};
 pub use stages::Stage;
 pub(crate) use stages::{enter, note_entry, note_key, waited_since};
 pub use trace_parent::TraceParent;

@@ -160,12 +160,14 @@ mod tests {
             intervals.map(|(stage, from, to)| (stage.name(), (to - from).as_millis())).collect()
         };
         assert_eq!(millis(EntryTimes::default()), [("admit", 1), ("replicate", 99)]);
-        let [appended, durable, committed, applied] = [4, 50, 80, 95].map(|it| Some(at(it)));
-        let entry = EntryTimes { appended, durable, committed, applied };
+        let mut entry = EntryTimes::default();
+        [entry.appended, entry.durable, entry.committed, entry.applied] =
+            [4, 50, 80, 95].map(|it| Some(at(it)));
         let divided = [("admit", 1), ("append", 3), ("commit", 76), ("apply", 15), ("respond", 5)];
         assert_eq!(millis(entry), divided);
         // The batch of the entry has ended after the response.
-        let late = millis(EntryTimes { applied: Some(at(120)), ..entry });
+        entry.applied = Some(at(120));
+        let late = millis(entry);
         assert_eq!(late[3..], [("apply", 20), ("respond", 0)]);
     }
 }

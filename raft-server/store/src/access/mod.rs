@@ -16,4 +16,5 @@ mod users;
 pub use denied::{Denied, Right};
 pub use grants::{Access, Grants};
 pub use role::Role;
-pub use users::{ROOT, Users};
+pub use user_rights::UserRights;
+pub use users::{Changed, ROOT, Users};

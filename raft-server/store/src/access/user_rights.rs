@@ -7,7 +7,8 @@ use crate::etcd_types::{Interval, key_range};
 
 /// What the roles of a user permit together. The default permits nothing.
 #[derive(Default, Debug)]
-pub(crate) struct UserRights {
+#[doc(hidden)]
+pub struct UserRights {
     is_root: bool,
     /// Ascending, with keys between any two.
     read: Vec<Interval>,

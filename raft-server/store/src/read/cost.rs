@@ -31,18 +31,14 @@ struct Cost<'a> {
     changed: Vec<(Bytes, Option<Bytes>)>,
 }
 
-impl Op {
-    /// Whether its cost depends on the content of the store.
-    #[doc(hidden)]
-    pub fn has_ranges(&self) -> bool {
-        let is_range = |op: &TxnOp| Scan::of(op).is_some();
-        match self {
-            Self::DeleteRange(delete) => !matches!(delete.range, KeyRange::Key(_)),
-            Self::Txn(txn) => txn.then.iter().chain(&txn.otherwise).any(is_range),
-            Self::Put(_) | Self::Compact(_) | Self::OpenSession | Self::ChangeSessionLimits(_) => {
-                false
-            }
-        }
+/// Whether the cost of an operation depends on the content of the store.
+#[doc(hidden)]
+pub fn has_ranges(op: &Op) -> bool {
+    let is_range = |op: &TxnOp| Scan::of(op).is_some();
+    match op {
+        Op::DeleteRange(delete) => !matches!(delete.range, KeyRange::Key(_)),
+        Op::Txn(txn) => txn.then.iter().chain(&txn.otherwise).any(is_range),
+        Op::Put(_) | Op::Compact(_) | Op::OpenSession | Op::ChangeSessionLimits(_) => false,
     }
 }
 

@@ -65,6 +65,7 @@ pub enum History {
 
 /// A store of which one revision and all later ones stay readable.
 #[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the service uses it")]
 pub struct HeldStore {
     database: Arc<Database>,
     /// The oldest revision that can be read.

@@ -34,7 +34,9 @@ struct Scan {
 }
 
 /// A range whose keys are being selected and counted.
-pub(crate) struct RangeRead {
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the service uses it")]
+pub struct RangeRead {
     request: RangeRequest,
     scan: Scan,
     selection: Selection,
@@ -45,6 +47,7 @@ pub(crate) struct RangeRead {
 
 /// The keys of a response after its first part.
 #[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the service uses it")]
 pub struct RangeRest {
     request: RangeRequest,
     scan: Scan,

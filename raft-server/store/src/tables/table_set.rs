@@ -18,7 +18,8 @@ use crate::format::record_keys::{ALARM, ATTACHED, LEASE, MEMBER, ROLE, STATUS, T
 
 /// The tables in memory. They change when a command is applied, a moment before its keys can be read.
 #[derive(Default, Debug)]
-pub(crate) struct Tables {
+#[doc(hidden)]
+pub struct Tables {
     /// Changes after this revision are in the index of changes. `None` until the store is upgraded.
     pub(crate) indexed_after: Option<Revision>,
     pub leases: LeaseTable,

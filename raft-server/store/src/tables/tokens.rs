@@ -13,7 +13,8 @@ use crate::etcd_types::store::{Account, Login};
 const TOKENS_MAX: usize = 100_000;
 
 #[derive(Default, Debug)]
-pub(crate) struct Tokens {
+#[doc(hidden)]
+pub struct Tokens {
     /// With the time of the last use at this node, in seconds since 1970.
     by_digest: HashMap<Bytes, (Account, AtomicU64)>,
     by_age: VecDeque<Bytes>,

@@ -29,7 +29,8 @@ impl Findings {
 
 /// A rule that a configuration violates.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(crate) enum Problem {
+#[doc(hidden)]
+pub enum Problem {
     #[error("{key} is not set: {remedy}")]
     Missing { key: &'static str, remedy: &'static str },
     #[error("cluster_id `{0}` is not 32 hexadecimal digits: write the same id on every node")]
@@ -108,6 +109,7 @@ pub(crate) enum Problem {
 
 /// A valid setting that is likely a mistake.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[doc(hidden)]
 pub enum Warning {
     #[error(
         "{0} members: an even number tolerates no more failures than {less} and needs a larger \

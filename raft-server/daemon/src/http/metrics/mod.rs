@@ -13,4 +13,4 @@ mod services;
 mod snapshots;
 mod voters;
 
-pub use scrape::{CONTENT_TYPE, page};
+pub(crate) use scrape::{CONTENT_TYPE, page};

@@ -24,7 +24,7 @@ use crate::http::watched::Watched;
 pub(crate) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The page with the present values.
-pub async fn page(watched: &Watched) -> Result<String, fmt::Error> {
+pub(crate) async fn page(watched: &Watched) -> Result<String, fmt::Error> {
     let scrape = Scrape {
         status: watched.node.status().await,
         peers: watched.peers(),

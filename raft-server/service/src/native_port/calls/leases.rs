@@ -28,6 +28,7 @@ pub(super) async fn serve(
         Call::Revoke(lease) | Call::Put(_, lease) => (Some(lease), true),
         Call::Renew(lease) | Call::TimeLeft(lease) => (Some(lease), false),
         Call::Leases | Call::Watch(_) | Call::Overview | Call::LogLevel(_) => (None, false),
+        _ => (None, false),
     };
     let served = match call {
         // In a put of etcd, zero stands for no lease.
@@ -42,6 +43,7 @@ pub(super) async fn serve(
         Call::Watch(_) | Call::Overview | Call::LogLevel(_) => {
             Ok(invalid(&"the call is not about a lease"))
         }
+        _ => Ok(invalid(&"this node does not serve the call")),
     };
     served.unwrap_or_else(|error| match lease {
         Some(lease) if error == Error::LEASE_NOT_FOUND => Reply::NoSuchLease(lease),

@@ -34,6 +34,7 @@ const PART_BYTES: usize = 256 << 10;
 
 /// A complete snapshot in a temporary file, which is removed when this is dropped. That may wait for the disk.
 #[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the service uses it")]
 pub struct ExportedFile {
     file: ScratchFile,
     offset: u64,
