@@ -2,6 +2,7 @@
 # Installs what is missing to build this repository where no password is needed (Debian, as root or
 # with passwordless sudo), names it elsewhere, and warns before a long build.
 set -euo pipefail
+source scripts/debian.sh
 
 target_dir="${CARGO_TARGET_DIR:-target}"
 
@@ -32,22 +33,6 @@ has_libclang() {
         compgen -G "$directory/libclang.dylib" >/dev/null && return 0
     done
     return 1
-}
-
-# Runs a command as root, if that needs no password.
-as_root() {
-    if [ "$(id -u)" = 0 ]; then
-        "$@"
-    elif sudo -n true 2>/dev/null; then
-        sudo "$@"
-    else
-        return 1
-    fi
-}
-
-install_packages() {
-    command -v apt-get >/dev/null 2>&1 && as_root apt-get update -q &&
-        as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y "$@"
 }
 
 # RocksDB is C++, and its Rust bindings are generated with libclang. The package clang has both.
