@@ -1,0 +1,131 @@
+#!/usr/bin/env bash
+# Runs the trials that are too long for CI, one after another and in at most 45 minutes, and ends with a table. The log
+# of each is in the directory `acceptance` of the target directory. acceptance_trial.sh installs what a trial needs.
+#
+# usage: acceptance.sh TARGET_DIR
+#
+#   TRIALS         the trials to run, by the names of their make targets; all by default
+#   RELEASE_0_1_0  the program of that release, for the runbooks; by default it is built
+#   CI             if `true`, a skipped trial fails the run
+set -euo pipefail
+
+if [ "$#" != 1 ]; then
+    echo "usage: $0 TARGET_DIR" >&2
+    exit 2
+fi
+target_dir="$(realpath -m "$1")"
+logs="$target_dir/acceptance"
+cd "$(dirname "$0")/.."
+
+all_trials=(kubernetes patroni etcd-compare etcd-migration etcd-clients chaos runbooks mutants-listed alerts)
+# Each limit leaves time for the installations and builds of a first run on two cores.
+declare -A minutes_max=(
+    [kubernetes]=6 [patroni]=6 [etcd-compare]=10 [etcd-migration]=4 [etcd-clients]=12
+    [chaos]=7 [runbooks]=14 [mutants-listed]=22 [alerts]=12
+)
+# After SIGTERM a trial has this long to end its processes and to remove its files.
+stop_seconds_max=15
+total_seconds_max=$((45 * 60 - 2 * stop_seconds_max))
+# Exit codes of acceptance_trial.sh and of timeout.
+code_skipped=77
+code_time_limit=124
+
+rows=()
+status=0
+group=
+interrupted=
+
+main() {
+    local trial trials
+    read -r -d '' -a trials <<<"${TRIALS:-}" || true
+    [ "${#trials[@]}" != 0 ] || trials=("${all_trials[@]}")
+    for trial in "${trials[@]}"; do
+        if [ -z "${minutes_max[$trial]:-}" ]; then
+            echo "TRIALS has \`$trial\`, which is none of: ${all_trials[*]}" >&2
+            exit 2
+        fi
+    done
+
+    mkdir -p "$logs"
+    trap 'interrupted=1' INT TERM HUP
+    trap end_group EXIT
+    for trial in "${trials[@]}"; do
+        rm -f "$logs/$trial.log"
+        if [ -n "$interrupted" ]; then
+            record "$trial" "FAILED: not started, the run was interrupted" 0 -
+        elif [ "$SECONDS" -ge "$total_seconds_max" ]; then
+            record "$trial" "FAILED: not started, the run has no time left" 0 -
+        else
+            run "$trial"
+        fi
+    done
+    print_table
+    return "$status"
+}
+
+run() {
+    local trial="$1" log="$logs/$1.log" started="$SECONDS" code=0 result
+    local seconds_max=$((minutes_max[$trial] * 60)) limit="its time limit"
+    if [ "$seconds_max" -gt $((total_seconds_max - started)) ]; then
+        seconds_max=$((total_seconds_max - started))
+        limit="the time limit of the run"
+    fi
+
+    echo "$trial runs for at most $(duration "$seconds_max"), with the log $log"
+    # timeout leads a new process group, which therefore has its id.
+    timeout --kill-after "$stop_seconds_max" "$seconds_max" scripts/acceptance_trial.sh "$target_dir" "$trial" \
+        </dev/null >"$log" 2>&1 &
+    group=$!
+    [ -n "$interrupted" ] || wait "$group" || code=$?
+    end_group
+
+    if [ -n "$interrupted" ]; then
+        result="FAILED: interrupted"
+    elif [ "$code" = 0 ]; then
+        result=passed
+    elif [ "$code" = "$code_skipped" ]; then
+        result="$(tail -n 1 "$log")"
+        [ "${CI:-}" != true ] || result="FAILED: $result"
+    elif [ "$code" = "$code_time_limit" ] || [ $((SECONDS - started)) -gt "$seconds_max" ]; then
+        result="FAILED: ended at $limit"
+    else
+        result=FAILED
+    fi
+    [[ $result != FAILED* ]] || tail -n 20 "$log" | sed 's/^/    /'
+    echo "$trial $result"
+    record "$trial" "$result" $((SECONDS - started)) "$log"
+}
+
+# Ends what is left of a trial, so that it does not disturb the next one.
+end_group() {
+    local deadline=$((SECONDS + stop_seconds_max))
+    [ -n "$group" ] || return 0
+    kill -TERM -- "-$group" 2>/dev/null || true
+    while kill -0 -- "-$group" 2>/dev/null && [ "$SECONDS" -lt "$deadline" ]; do
+        sleep 0.2 || true
+    done
+    kill -KILL -- "-$group" 2>/dev/null || true
+    group=
+}
+
+# Takes a trial, its result, its seconds and its log.
+record() {
+    [[ $2 != FAILED* ]] || status=1
+    rows+=("$1" "$2" "$(duration "$3")" "$4")
+}
+
+print_table() {
+    local index width=6
+    for ((index = 1; index < ${#rows[@]}; index += 4)); do
+        [ "${#rows[index]}" -le "$width" ] || width="${#rows[index]}"
+    done
+    echo
+    printf "%-14s  %-${width}s  %5s  %s\n" trial result time log "${rows[@]}"
+    printf "%-14s  %-${width}s  %5s\n" total "" "$(duration "$SECONDS")"
+}
+
+duration() {
+    printf '%d:%02d' $(($1 / 60)) $(($1 % 60))
+}
+
+main

@@ -1,0 +1,184 @@
+#!/usr/bin/env bash
+# Installs what one trial of acceptance.sh needs, and runs its make target. If a tool or a right is missing, the exit
+# code is 77 and the last line gives the reason. With INSTALL_ONLY=1 the trial is not run.
+#
+# usage: acceptance_trial.sh TARGET_DIR TRIAL
+#
+# Programs on PATH are used as they are. Missing servers go to the directory `tools` of the target directory, except
+# PostgreSQL and Patroni. These and small tools are installed as packages of Debian, where that needs no password.
+set -euo pipefail
+
+if [ "$#" != 2 ]; then
+    echo "usage: $0 TARGET_DIR TRIAL" >&2
+    exit 2
+fi
+target_dir="$(realpath -m "$1")"
+trial="$2"
+cd "$(dirname "$0")/.."
+source scripts/builds.sh
+source scripts/debian.sh
+
+tools="$target_dir/tools"
+export CARGO_TARGET_DIR="$target_dir" PATH="$tools/debian/usr/bin:$PATH:/usr/sbin"
+kubernetes_version=1.34
+chaos_minutes=3
+commit_0_1_0=8f323cd
+
+main() {
+    local variables=()
+    case "$trial" in
+        kubernetes)
+            need_namespaces
+            need openssl openssl
+            need_kubernetes
+            ;;
+        patroni)
+            need_namespaces
+            need_patroni
+            ;;
+        etcd-compare)
+            need_namespaces
+            need curl curl
+            need_server etcd etcd-server etcdctl etcd-client
+            # The permitted differences are those of this release.
+            [[ $(etcd --version) == "etcd Version: 3.4."* ]] || skip "needs etcd 3.4, as in Debian 12"
+            ;;
+        etcd-migration)
+            need_namespaces
+            need_server etcd etcd-server etcdctl etcd-client
+            ;;
+        etcd-clients)
+            need_namespaces
+            need pgrep procps protoc protobuf-compiler
+            need_server etcdctl etcd-client
+            need_module python3 ensurepip python3-venv
+            ;;
+        chaos)
+            need cc gcc
+            variables=(MINUTES="$chaos_minutes")
+            ;;
+        runbooks)
+            need_machines
+            need jq jq vmstat procps
+            need_release_0_1_0
+            variables=(RELEASE_0_1_0="$RELEASE_0_1_0")
+            ;;
+        alerts)
+            need_machines
+            need_server prometheus prometheus promtool promtool
+            ;;
+        mutants-listed) ;;
+        *)
+            echo "there is no trial \`$trial\`" >&2
+            exit 2
+            ;;
+    esac
+    [ "${INSTALL_ONLY:-}" = 1 ] || exec make --no-print-directory "$trial" "${variables[@]}"
+}
+
+skip() {
+    echo "skipped: $1"
+    exit 77
+}
+
+has() {
+    command -v "$1" >/dev/null
+}
+
+# Takes pairs of a program and its package in Debian.
+need() {
+    while [ "$#" -gt 0 ]; do
+        has "$1" || { install_packages "$2" && has "$1"; } || skip "needs $1 (Debian: $2)"
+        shift 2
+    done
+}
+
+# Like `need`, but only unpacks the package: to install it would start a service on this machine.
+need_server() {
+    while [ "$#" -gt 0 ]; do
+        has "$1" || { unpack_package "$2" && has "$1"; } || skip "needs $1 (Debian: $2)"
+        shift 2
+    done
+}
+
+unpack_package() (
+    has apt-get && mkdir -p "$tools/debian" && cd "$tools/debian" && rm -f ./*.deb &&
+        { apt-get download -q "$1" || { as_root apt-get update -q && apt-get download -q "$1"; }; } &&
+        dpkg-deb --extract ./*.deb . && rm ./*.deb
+)
+
+# Takes an interpreter, a module and its package in Debian.
+need_module() {
+    "$1" -c "import $2" 2>/dev/null || { install_packages "$3" && "$1" -c "import $2"; } ||
+        skip "needs the Python module $2 (Debian: $3)"
+}
+
+need_namespaces() {
+    local user=()
+    need python3 python3 unshare util-linux ip iproute2
+    [ "$(id -u)" = 0 ] || user=(--user --map-root-user)
+    unshare "${user[@]}" --net --pid --mount-proc --fork true || skip "needs the right to create namespaces"
+}
+
+# The machines of scripts/operations mount file systems, and run nodes as another user.
+need_machines() {
+    [ "$(id -u)" = 0 ] || skip "needs root"
+    need_namespaces
+    need curl curl openssl openssl strace strace
+}
+
+need_kubernetes() {
+    local prefix="$tools/kubernetes-$kubernetes_version"
+    if [ -n "${KUBERNETES_BIN:-}" ] || { has kube-apiserver && has kube-controller-manager && has kubectl; }; then
+        return
+    fi
+    if [ ! -e "$prefix/installed" ]; then
+        has micromamba || skip "needs Kubernetes $kubernetes_version in KUBERNETES_BIN, or micromamba"
+        rm -rf "$prefix"
+        micromamba create --yes --quiet --prefix "$prefix" --override-channels --channel conda-forge \
+            "kubernetes-server=$kubernetes_version" "kubernetes-client=$kubernetes_version" ||
+            skip "micromamba cannot install Kubernetes $kubernetes_version"
+        touch "$prefix/installed"
+    fi
+    export KUBERNETES_BIN="$prefix/bin"
+}
+
+# If root runs the trial, both run as the user `nobody`, who may be unable to read the target directory.
+need_patroni() {
+    if ! has patroni; then
+        install_packages patroni python3-etcd || skip "needs patroni (Debian: patroni python3-etcd)"
+    elif [ "$(command -v patroni)" -ef /usr/bin/patroni ]; then
+        need_module /usr/bin/python3 etcd python3-etcd
+    fi
+    if [ -z "${POSTGRESQL_BIN:-}" ] && ! has postgres; then
+        local servers='/usr/lib/postgresql/*/bin/postgres'
+        compgen -G "$servers" >/dev/null || install_packages postgresql || skip "needs postgres (Debian: postgresql)"
+        POSTGRESQL_BIN="$(dirname "$(compgen -G "$servers" | sort -V | tail -n 1)")"
+        export POSTGRESQL_BIN
+    fi
+}
+
+need_release_0_1_0() {
+    [ -z "${RELEASE_0_1_0:-}" ] || return 0
+    RELEASE_0_1_0="$tools/raft-server-0.1.0"
+    [ ! -x "$RELEASE_0_1_0" ] || return 0
+    git cat-file -e "$commit_0_1_0" || skip "needs RELEASE_0_1_0, or commit $commit_0_1_0 (git fetch --unshallow)"
+    build_release_0_1_0
+}
+
+# The runbooks put little load on the program, so the profile that compiles soonest is enough. In a subshell, because
+# the workspace would be compiled again with the variables of RocksDB.
+build_release_0_1_0() (
+    local directory="$tools/release-0.1.0"
+    rm -rf "$directory/source"
+    mkdir -p "$directory/source"
+    git archive "$commit_0_1_0" | tar --extract --directory "$directory/source"
+    link_compiled_rocksdb "$target_dir"
+    cd "$directory/source"
+    CARGO_TARGET_DIR="$directory/target" CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 \
+        "${CARGO:-cargo}" build --locked --package raft-server --bin raft-server
+    mv "$directory/target/debug/raft-server" "$RELEASE_0_1_0"
+    rm -rf "$directory"
+)
+
+main
