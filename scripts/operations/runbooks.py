@@ -133,10 +133,14 @@ def full_disk(book):
     book.nodes[3].leave_free(DISK_MIB)
     book.step()
     revision = re.search(r"leader +(\d+ +){2}\S+ +(\d+ +){2}(\d+)", book.step())[3]
+    # The leader keeps the entries that a follower lacks.
+    last = book.nodes[1].status()["log"]["last_index"]
+    book.trial.until("node 3 to catch up", 60, lambda: book.nodes[3].status()["log"]["applied_index"] >= last)
     book.step(EXAMPLE_REVISION, revision)
-    # A flush alone may bring the leader above its reserve.
+    # A flush alone may bring the leader above its reserve. Of the 400 MiB, the keys took about 230, and the log
+    # may keep a file of 128.
     book.trial.until("the space of the deleted keys", 120,
-                     lambda: book.nodes[1].status()["space"]["free_bytes"] > (512 + 300) * MIB, 1)
+                     lambda: book.nodes[1].status()["space"]["free_bytes"] > (512 + 250) * MIB, 1)
 
 
 def lost_disk(book):
