@@ -4,7 +4,9 @@
 # Sets `scratch` to a directory that is removed at the exit. It is in memory if possible: no test here needs a disk.
 create_scratch() {
     scratch="$(mktemp -d -p /dev/shm 2>/dev/null || mktemp -d)"
-    trap '[ -z "${namespace:-}" ] || { kill -KILL "$namespace"; wait "$namespace"; } 2>/dev/null || true
+    # A signal to the process group arrives a second time through make, and would end the removal.
+    trap 'trap "" INT TERM
+          [ -z "${namespace:-}" ] || { kill -KILL "$namespace"; wait "$namespace"; } 2>/dev/null || true
           rm -rf "$scratch"' EXIT
 }
 
