@@ -22,6 +22,7 @@ tools="$target_dir/tools"
 export CARGO_TARGET_DIR="$target_dir" PATH="$tools/debian/usr/bin:$PATH:/usr/sbin"
 kubernetes_version=1.34
 chaos_minutes=3
+compared_requests=30000
 commit_0_1_0=8f323cd
 
 main() {
@@ -42,6 +43,7 @@ main() {
             need_server etcd etcd-server etcdctl etcd-client
             # The permitted differences are those of this release.
             [[ $(etcd --version) == "etcd Version: 3.4."* ]] || skip "needs etcd 3.4, as in Debian 12"
+            variables=(REQUESTS="$compared_requests")
             ;;
         etcd-migration)
             need_namespaces
