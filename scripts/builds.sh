@@ -4,6 +4,7 @@
 # need a target directory of their own, or the next build of the workspace would compile it again.
 link_compiled_rocksdb() {
     local archives
+    [ -z "${ROCKSDB_LIB_DIR:-}" ] || return 0
     archives="$(ls -t "$1"/debug/build/librocksdb-sys-*/out/librocksdb.a)"
     ROCKSDB_LIB_DIR="$(dirname "${archives%%$'\n'*}")"
     export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # mutants.sh TARGET_DIR COMMIT [GROUP...]
 # Runs cargo-mutants on the source files that differ from a commit, or on whole groups of files. It builds and
-# tests a package once for each mistake, and writes its report to `mutants.out` in the target directory.
+# tests the workspace once for each mistake, and writes its report to `mutants.out` in the target directory.
 set -euo pipefail
 source scripts/builds.sh
 
@@ -31,5 +31,5 @@ fi
 link_compiled_rocksdb "$target_dir"
 # It builds in a temporary copy, so that no mistake remains in the target directory.
 unset CARGO_TARGET_DIR
-exec "${CARGO:-cargo}" mutants --workspace --output "$target_dir" \
+exec "${CARGO:-cargo}" mutants --workspace --test-workspace=true --output "$target_dir" \
     "${files[@]/#/--file=}"

@@ -12,6 +12,11 @@ crate="${2:-}"
 filter="${3:-}"
 logs="$target_dir/test-logs"
 jobs_max="${JOBS:-$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2)}"
+started=()
+
+package_in() {
+    sed -n '/^name = /{s/.*"\(.*\)"/\1/p;q;}' "$1/Cargo.toml"
+}
 
 select_packages() {
     local directory
@@ -22,7 +27,7 @@ select_packages() {
     esac
     for directory in "raft-server/${crate#raft-server-}" "raft-$crate" "$crate" "scripts/$crate"; do
         if [ -e "$directory/Cargo.toml" ]; then
-            selection=(-p "$(sed -n '/^name = /{s/.*"\(.*\)"/\1/p;q;}' "$directory/Cargo.toml")" -p same-features)
+            selection=(-p "$(package_in "$directory")" -p same-features)
             return
         fi
     done
@@ -42,10 +47,14 @@ job() {
     local name="$1" directory="$2"
     shift 2
     while [ "$(jobs -pr | wc -l)" -ge "$jobs_max" ]; do wait -n || true; done
+    # A library and a program may have the same name.
+    local log="$logs/${name//[\/ ]/-}.${#started[@]}.log"
+    started+=("$log")
     (
-        log="$logs/${name//[\/ ]/-}.log" SECONDS=0 result=ok
+        SECONDS=0 result=ok
         cd "$directory"
-        CARGO_MANIFEST_DIR="$PWD" "$@" >"$log" 2>&1 </dev/null || result=FAILED
+        # The testkit reads these two, which cargo would set.
+        CARGO_PKG_NAME="$(package_in .)" CARGO_MANIFEST_DIR="$PWD" "$@" >"$log" 2>&1 </dev/null || result=FAILED
         printf '%-6s %-50s %5d passed %4d s\n' "$result" "$name" "$(count passed "$log")" "$SECONDS"
         [ "$result" = FAILED ] || touch "$log.ok"
     ) &
@@ -60,18 +69,21 @@ count() {
         END { print sum + last }' "${@:2}"
 }
 
-# Ends the jobs of an interrupted run, and the processes that they have started.
-end_tree() {
+# Ends the processes that one has started, and theirs. Jobs in the background ignore Ctrl-C.
+# shellcheck disable=SC2317 # A trap calls it.
+end_children() {
     local child
-    for child in $(pgrep -P "$1"); do end_tree "$child"; done
-    kill "$1" 2>/dev/null || true
+    for child in $(pgrep -P "$1"); do
+        end_children "$child"
+        kill "$child" 2>/dev/null || true
+    done
 }
 
 select_packages
 programs="$(build)"
 rm -rf "$logs"
 mkdir -p "$logs"
-trap 'for pid in $(jobs -pr); do end_tree "$pid"; done; exit 130' INT TERM
+trap 'end_children $$; exit 130' INT TERM
 
 # The tests of real processes take longest, so they begin first.
 order="$(grep -F $'/raft-server\t' <<<"$programs" || true)"$'\n'"$(grep -vF $'/raft-server\t' <<<"$programs" || true)"
@@ -88,7 +100,7 @@ fi
 wait
 
 status=0
-for log in "$logs"/*.log; do
+for log in "${started[@]}"; do
     [ ! -e "$log.ok" ] || continue
     status=1
     printf '\n== %s\n' "$log"

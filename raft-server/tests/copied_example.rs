@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::path::Path;
-use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{

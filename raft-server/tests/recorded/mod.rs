@@ -83,7 +83,7 @@ fn releases() -> Vec<PathBuf> {
         fs::read_dir(root()).unwrap().map(|entry| entry.unwrap().path()).collect();
     found.retain(|path| path.is_dir() && *path != upgraded::directory());
     found.sort();
-    assert!(!found.is_empty(), "at least this release is recorded: {RECORD_AGAIN}");
+    assert!(found.contains(&own()), "this release is recorded: {RECORD_AGAIN}");
     found
 }
 

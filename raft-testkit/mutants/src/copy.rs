@@ -5,26 +5,6 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-/// The crates that the runner and the simulated servers depend on, with any features.
-const CRATES: [&str; 13] = [
-    "raft-core",
-    "raft-storage",
-    "raft-transport-mem",
-    "raft-transport-quic",
-    "raft-server/node",
-    "raft-server/protocol",
-    "raft-server/client",
-    STORE,
-    "raft-server/service",
-    DAEMON,
-    "raft-server/fixtures",
-    "raft-testkit",
-    "scripts/tidy",
-];
-/// It generates code.
-const STORE: &str = "raft-server/store";
-/// Its tests have the random runs of watches and leases.
-const DAEMON: &str = "raft-server/daemon";
 /// The program that runs random schedules.
 const RUNNER: &str = include_str!("../runner.rs");
 /// What the changed sources refer to.
@@ -71,7 +51,9 @@ pub(crate) fn make(
     let mut manifest: toml::Table = manifest.parse()?;
     let workspace = manifest.get_mut("workspace").and_then(toml::Value::as_table_mut);
     let workspace = workspace.context("the manifest is that of a workspace")?;
-    workspace.insert("members".to_owned(), CRATES.to_vec().into());
+    // With all of them the dependencies have the features of the repository, and are compiled already.
+    let members = workspace.get("members").cloned().context("the workspace has members")?;
+    let members: Vec<String> = members.try_into()?;
     // In one target directory, cargo takes crates of equal names and versions for the same.
     let package = workspace.get_mut("package").and_then(toml::Value::as_table_mut);
     let version = package.and_then(|package| package.get_mut("version"));
@@ -79,24 +61,19 @@ pub(crate) fn make(
     *version = format!("{}+mutants", version.as_str().context("a version is a string")?).into();
     write(&to.join("Cargo.toml"), manifest.to_string())?;
     write(&to.join("Cargo.lock"), fs::read(root.join("Cargo.lock"))?)?;
-    for name in CRATES {
-        let manifest = fs::read_to_string(root.join(name).join("Cargo.toml"))?;
-        let mut manifest: toml::Table = manifest.parse()?;
+    for member in &members {
+        copy_files(root, to, member, change)?;
+        let manifest = to.join(member).join("Cargo.toml");
+        let mut table: toml::Table = fs::read_to_string(&manifest)?.parse()?;
         // A mistake may cause a warning.
-        manifest.remove("lints");
-        if name != DAEMON {
-            manifest.retain(|key, _| !["test", "example", "dev-dependencies"].contains(&key));
-        }
-        write(&to.join(name).join("Cargo.toml"), manifest.to_string())?;
-        copy_files(root, to, &format!("{name}/src"), change)?;
+        table.remove("lints");
+        write(&manifest, table.to_string())?;
     }
-    copy_files(root, to, &format!("{DAEMON}/tests"), change)?;
-    copy_files(root, to, &format!("{STORE}/proto"), change)?;
-    write(&to.join(STORE).join("build.rs"), fs::read(root.join(STORE).join("build.rs"))?)?;
     write(&to.join("raft-core/src/mutants.rs"), SELECTION)?;
     write(&to.join("raft-testkit/examples/mutant.rs"), RUNNER)
 }
 
+/// Copies a directory, without the packages below it.
 fn copy_files(
     root: &Path,
     to: &Path,
@@ -107,7 +84,9 @@ fn copy_files(
         let entry = entry?;
         let file = format!("{directory}/{}", entry.file_name().to_string_lossy());
         if entry.file_type()?.is_dir() {
-            copy_files(root, to, &file, change)?;
+            if !entry.path().join("Cargo.toml").exists() {
+                copy_files(root, to, &file, change)?;
+            }
             continue;
         }
         if !file.ends_with(".rs") {

@@ -19,7 +19,7 @@ pub(crate) struct Args {
     /// Names of the mistakes to try [default: all]
     names: Vec<String>,
     /// CPU time after which a mistake counts as not found, in seconds
-    #[arg(long, default_value_t = 120)]
+    #[arg(long, default_value_t = 240)]
     seconds: u64,
     /// Seeds after which a mistake in watches or leases counts as not found
     #[arg(long, default_value_t = 500)]
@@ -33,8 +33,9 @@ pub(crate) fn run(args: &Args, root: &Path, target: &Path) -> Result<ExitCode> {
     let is_named = |mutant: &Mutant| args.names.is_empty() || args.names.contains(&mutant.name);
     let named: Vec<_> = table.mutants.iter().enumerate().filter(|(_, it)| is_named(it)).collect();
     if named.iter().any(|(_, mutant)| !mutant.in_services) {
-        let status =
-            cargo("build").args(["--release", "--package", "raft-testkit", "--example", "mutant"]).status()?;
+        let status = cargo("build")
+            .args(["--release", "--package", "raft-testkit", "--example", "mutant"])
+            .status()?;
         ensure!(status.success(), "the copy with the mistakes does not compile");
     }
     let has_services = named.iter().any(|(_, mutant)| mutant.in_services);
@@ -69,8 +70,9 @@ pub(crate) fn run(args: &Args, root: &Path, target: &Path) -> Result<ExitCode> {
 /// Fails if a mistake quotes code that has changed, or does not compile.
 pub(crate) fn check(root: &Path, target: &Path) -> Result<ExitCode> {
     let table = make_copy(root, target)?;
-    let selection = ["--package", "raft-server-daemon", "--package", "raft-testkit"];
-    let status = cargo("check", root, target).args(selection).args(["--lib", "--examples"]).status()?;
+    let selection = ["-p", "raft-server-service", "-p", "raft-testkit", "-p", "same-features"];
+    let status =
+        cargo("check", root, target).args(selection).args(["--lib", "--examples"]).status()?;
     ensure!(status.success(), "the copy with the mistakes does not compile");
     println!("{} listed mistakes compile", table.mutants.len());
     Ok(ExitCode::SUCCESS)

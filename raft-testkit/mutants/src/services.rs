@@ -8,8 +8,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::found::Found;
 
-const TEST: &str =
-    "simulated::watches_miss_nothing_and_no_lease_expires_early_whatever_fails";
+const TEST: &str = "simulated::watches_miss_nothing_and_no_lease_expires_early_whatever_fails";
 
 /// The test program of the copy.
 pub(crate) struct ServerTests(PathBuf);
@@ -17,7 +16,15 @@ pub(crate) struct ServerTests(PathBuf);
 impl ServerTests {
     /// Builds it with `cargo test`.
     pub(crate) fn build(mut cargo: Command) -> Result<Self> {
-        cargo.args(["--package", "raft-server-daemon", "--test", "main", "--no-run"]);
+        cargo.args([
+            "-p",
+            "raft-server-daemon",
+            "-p",
+            "same-features",
+            "--test",
+            "main",
+            "--no-run",
+        ]);
         cargo.arg("--message-format=json-render-diagnostics").stderr(Stdio::inherit());
         let output = cargo.output()?;
         ensure!(output.status.success(), "the copy with the mistakes does not compile");

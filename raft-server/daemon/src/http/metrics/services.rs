@@ -29,7 +29,7 @@ pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Re
     page.counter("etcd_debugging_mvcc_events", "Events sent to watches", status.events_sent)?;
     page.counter(
         "etcd_debugging_server_lease_expired",
-        "Leases that this node has ended as the leader, because their TTL had expired",
+        "Leases that this node has ended as the leader, because their time was over",
         status.leases_expired,
     )?;
     page.counter(
