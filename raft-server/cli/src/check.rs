@@ -15,8 +15,8 @@ use raft_server_daemon::server::start_conditions;
 use raft_server_daemon::terminal::stderr::lines;
 use raft_storage::data_directory::wait_until_unlocked;
 
-use super::check_files;
-use super::config_args::ConfigArgs;
+use crate::check_files;
+use crate::config_args::ConfigArgs;
 
 /// The configuration of this machine, or the files of several.
 #[derive(Args, Debug)]

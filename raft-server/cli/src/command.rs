@@ -8,9 +8,9 @@ use raft_server_daemon::process::exit;
 use raft_server_daemon::process::exit::Failure;
 use raft_server_daemon::terminal::stderr::note;
 
-use super::completions::{self, CompletionsArgs};
-use super::manual_pages::{self, ManualPagesArgs};
-use super::{
+use crate::completions::{self, CompletionsArgs};
+use crate::manual_pages::{self, ManualPagesArgs};
+use crate::{
     cert, check, config, dev, import, init, log, recover, serve, snapshot, variables, verbs,
 };
 

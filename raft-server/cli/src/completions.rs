@@ -4,7 +4,7 @@ use clap::{Args, Command};
 use clap_complete::Shell;
 use raft_server_daemon::process::exit::Failure;
 
-use super::output::print_text;
+use crate::output::print_text;
 
 const EXAMPLES: &str = "\
 The Debian package installs these scripts. Without it:

@@ -4,7 +4,7 @@ use clap::Subcommand;
 use raft_server_daemon::config::reference;
 use raft_server_daemon::process::exit::Failure;
 
-use super::output::print_text;
+use crate::output::print_text;
 
 /// The commands on the configuration.
 #[derive(Subcommand, Debug)]

@@ -7,8 +7,8 @@ use raft_server_daemon::process::exit::Failure;
 use raft_server_daemon::server;
 use serde_json::json;
 
-use super::config_args::ConfigArgs;
-use super::output::{Format, print_json, print_text};
+use crate::config_args::ConfigArgs;
+use crate::output::{Format, print_json, print_text};
 
 /// How a cluster is made.
 const HELP: &str = "\

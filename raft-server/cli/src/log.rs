@@ -4,15 +4,15 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use raft_core::BrokenMark;
+use raft_server_daemon::config::LogStoreKind;
 use raft_server_daemon::data::node_log;
-use raft_server_daemon::data::node_log::LogStoreKind;
 use raft_server_daemon::data::ownership::KeptOwner;
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server::{LOG_DIRECTORY, open_failure};
 use serde_json::{Value, json};
 
-use super::data_dir_args::DataDirArgs;
-use super::output::{Format, print_json, print_text};
+use crate::data_dir_args::DataDirArgs;
+use crate::output::{Format, print_json, print_text};
 
 /// The commands on a log.
 #[derive(Subcommand, Debug)]

@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 #[cfg(target_os = "linux")]
 use rustix::thread::disable_transparent_huge_pages;
 
-use super::config_args::ConfigArgs;
+use crate::config_args::ConfigArgs;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::cli::serve";

@@ -12,9 +12,9 @@ use raft_server_daemon::terminal::progress::ShownSource;
 use raft_server_store::CapturedSummary;
 use serde_json::json;
 
-use super::config_args::ConfigArgs;
-use super::output::{Format, Printer, print_json, print_text, written};
-use super::verbs;
+use crate::config_args::ConfigArgs;
+use crate::output::{Format, Printer, print_json, print_text, written};
+use crate::verbs;
 
 /// The commands on snapshots.
 #[derive(Subcommand, Debug)]

@@ -14,13 +14,13 @@ use raft_server_protocol::wire::{
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::debug;
 
-use super::config::{ClientConfig, Retry};
-use super::connection::{NodeConnection, RequestError};
-use super::dial::{Dialler, no_response};
-use super::error::Error;
-use super::exchange::Exchange;
-use super::nodes::{NodeIndex, Nodes, Target};
-use super::progress::{Attempts, Progress, RetrySafety};
+use crate::config::{ClientConfig, Retry};
+use crate::connection::{NodeConnection, RequestError};
+use crate::dial::{Dialler, no_response};
+use crate::error::Error;
+use crate::exchange::Exchange;
+use crate::nodes::{NodeIndex, Nodes, Target};
+use crate::progress::{Attempts, Progress, RetrySafety};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::client::call";

@@ -7,7 +7,7 @@ use raft_server_protocol::wire::{
     CALL_MARK, Call, FrameReader, REQUEST_BYTES_MAX, Reply, read_message, write_frame_within,
 };
 
-use super::connection::{NodeConnection, RequestError};
+use crate::connection::{NodeConnection, RequestError};
 
 /// The replies of a call. The node ends the call when this is dropped.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use raft_server_protocol::wire::{
 use rustc_hash::FxHashMap;
 use tokio::sync::{Notify, Semaphore, oneshot, watch};
 
-use super::reported_members::ReportedMembers;
+use crate::reported_members::ReportedMembers;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::client::connection";

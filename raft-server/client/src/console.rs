@@ -2,9 +2,9 @@
 
 use raft_server_protocol::wire::{Call, LogLevelChange, LogLevelReport, Reply};
 
-use super::error::Error;
-use super::exchange::other_reply;
-use super::handle::Client;
+use crate::error::Error;
+use crate::exchange::other_reply;
+use crate::handle::Client;
 
 impl Client {
     /// The figures of the node at an address that `raft-server top` shows, as a JSON document. Later releases

@@ -12,8 +12,8 @@ use raft_server_protocol::commands::{
 use raft_server_protocol::wire::{Consistency, EventKind, LeaseId, WatchRequest};
 use tokio::time::sleep;
 
-use super::error::Error;
-use super::handle::{Client, Revisioned};
+use crate::error::Error;
+use crate::handle::{Client, Revisioned};
 
 /// The pause before a call is repeated that no node has served.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

@@ -14,12 +14,12 @@ use raft_transport_quic::{CloseCode, Names, PortWatch, UdpNetwork, mtu_discovery
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::addresses::{FailedAttempt, connect_to_any};
-use super::config::ClientConfig;
-use super::connection::NodeConnection;
-use super::error::Error;
-use super::local_ports::{CLOSED, LocalPorts};
-use super::{liveness, members_watch};
+use crate::addresses::{FailedAttempt, connect_to_any};
+use crate::config::ClientConfig;
+use crate::connection::NodeConnection;
+use crate::error::Error;
+use crate::local_ports::{CLOSED, LocalPorts};
+use crate::{liveness, members_watch};
 
 /// How long a connection may receive nothing before QUIC closes it.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);

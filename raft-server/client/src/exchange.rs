@@ -6,11 +6,11 @@ use std::time::Duration;
 use raft_server_protocol::wire::{Call, Refusal, Reply, RequestBody, Response, ResponseBody};
 use tracing::debug;
 
-use super::call_stream::CallStream;
-use super::connection::{NodeConnection, RequestError};
-use super::error::Error;
-use super::nodes::{NodeIndex, Nodes, Target};
-use super::progress::Progress;
+use crate::call_stream::CallStream;
+use crate::connection::{NodeConnection, RequestError};
+use crate::error::Error;
+use crate::nodes::{NodeIndex, Nodes, Target};
+use crate::progress::Progress;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::client::exchange";

@@ -14,14 +14,14 @@ use raft_server_protocol::wire::{
     ResponseBody, StatusReport,
 };
 
-use super::call::Caller;
-use super::config::{ClientConfig, Retry};
-use super::error::Error;
-use super::nodes::Target;
-use super::outputs::{mismatch, output, unexpected};
-use super::progress::RetrySafety;
-use super::snapshots::SnapshotDownload;
-use super::{session, snapshots};
+use crate::call::Caller;
+use crate::config::{ClientConfig, Retry};
+use crate::error::Error;
+use crate::nodes::Target;
+use crate::outputs::{mismatch, output, unexpected};
+use crate::progress::RetrySafety;
+use crate::snapshots::SnapshotDownload;
+use crate::{session, snapshots};
 
 /// A client of one cluster. Clones share connections and sessions; a clone is cheap.
 ///

@@ -6,7 +6,7 @@ use raft_server_protocol::commands::{KeyValue, Revision};
 use raft_server_protocol::wire::Event;
 use tokio::sync::Notify;
 
-use super::error::Error;
+use crate::error::Error;
 
 /// The events that wait for the program. Beyond this the watch leaves its node, and continues when they are taken.
 const WAITING_BYTES_MAX: usize = 4 << 20;

@@ -7,9 +7,9 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::error::{Error, Loss};
-use super::handle::Client;
-use super::leases::Lease;
+use crate::error::{Error, Loss};
+use crate::handle::Client;
+use crate::leases::Lease;
 
 /// The least time from one attempt of a renewal to the next.
 const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(100);

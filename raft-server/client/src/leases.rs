@@ -6,12 +6,12 @@ use raft_server_protocol::commands::{KeyValue, Put};
 use raft_server_protocol::wire::{Call, LeaseId, Reply};
 use tokio::time::Instant;
 
-use super::error::Error;
-use super::exchange::other_reply;
-use super::handle::{Client, Revisioned};
-use super::moment::Moment;
-use super::nodes::Target;
-use super::progress::{Attempts, RetrySafety};
+use crate::error::Error;
+use crate::exchange::other_reply;
+use crate::handle::{Client, Revisioned};
+use crate::moment::Moment;
+use crate::nodes::Target;
+use crate::progress::{Attempts, RetrySafety};
 
 /// A lease that was granted or renewed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

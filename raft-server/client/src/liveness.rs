@@ -11,7 +11,7 @@ use raft_server_protocol::wire::{REQUEST_BYTES_MAX, Request, RequestBody, write_
 use raft_transport_quic::PortWatch;
 use tokio::time::{Instant, timeout};
 
-use super::connection::NodeConnection;
+use crate::connection::NodeConnection;
 
 /// The request id of pings. They are the only requests on their stream.
 const PING_ID: u64 = 0;

@@ -8,12 +8,12 @@ use raft_server_protocol::wire::LeaseId;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::contenders::{check_name, key_of};
-use super::error::{Error, Loss};
-use super::handle::{Client, Revisioned};
-use super::keep_alive::KeepAlive;
-use super::leases::Lease;
-use super::progress::RetrySafety;
+use crate::contenders::{check_name, key_of};
+use crate::error::{Error, Loss};
+use crate::handle::{Client, Revisioned};
+use crate::keep_alive::KeepAlive;
+use crate::leases::Lease;
+use crate::progress::RetrySafety;
 
 /// A lock that is held, or the leadership of an election. It has a lease of its own.
 ///

@@ -9,9 +9,9 @@ use raft_server_protocol::commands::{
 use raft_server_protocol::wire::Consistency;
 use tokio::time::{Instant, sleep};
 
-use super::error::Error;
-use super::handle::{Client, Read, Revisioned};
-use super::outputs::mismatch;
+use crate::error::Error;
+use crate::handle::{Client, Read, Revisioned};
+use crate::outputs::mismatch;
 
 /// How often a read begins again because its revision was compacted.
 const RESTARTS_MAX: u32 = 5;

@@ -9,8 +9,8 @@ use std::time::Duration;
 use raft_server_protocol::wire::{MemberReport, RequestBody, ResponseBody};
 use tokio::time::{Instant, timeout};
 
-use super::connection::NodeConnection;
-use super::reported_members::MemberAddresses;
+use crate::connection::NodeConnection;
+use crate::reported_members::MemberAddresses;
 
 /// The time between two requests for the members, on average.
 const PAUSE: Duration = Duration::from_secs(10);

@@ -10,9 +10,9 @@ use tokio::sync::watch::error::SendError;
 use tokio::sync::watch::{self};
 use tokio::time::Instant;
 
-use super::connection::NodeConnection;
-use super::dial::{DialError, Dialler};
-use super::local_ports::CLOSED;
+use crate::connection::NodeConnection;
+use crate::dial::{DialError, Dialler};
+use crate::local_ports::CLOSED;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::client::node_entry";

@@ -9,10 +9,10 @@ use raft_core::NodeId;
 use raft_server_protocol::wire::LeaderHint;
 use tokio::time::{Instant, timeout};
 
-use super::connection::NodeConnection;
-use super::dial::{DialError, Dialler};
-use super::local_ports::CLOSED;
-use super::node_entry::{ConnectionState, Dialled, NodeEntry};
+use crate::connection::NodeConnection;
+use crate::dial::{DialError, Dialler};
+use crate::local_ports::CLOSED;
+use crate::node_entry::{ConnectionState, Dialled, NodeEntry};
 
 /// The most nodes in the list; hints beyond that are ignored.
 const NODES_MAX: usize = 128;

@@ -3,7 +3,7 @@
 use raft_server_protocol::commands::{Outcome, Output};
 use raft_server_protocol::wire::ResponseBody;
 
-use super::error::Error;
+use crate::error::Error;
 
 /// The output of a command. A node that responds with anything else may have applied it.
 pub(crate) fn output(response: ResponseBody) -> Result<Output, Error> {

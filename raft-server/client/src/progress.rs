@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::error::Error;
+use crate::error::Error;
 
 /// How long a call pauses before the next attempt, at first and at most.
 const PAUSE_MIN: Duration = Duration::from_millis(5);

@@ -8,10 +8,10 @@ use raft_server_protocol::commands::{Command, Op, Outcome, Output, SessionSerial
 use raft_server_protocol::wire::RequestBody;
 use tokio::time::Instant;
 
-use super::call::{Caller, IdleSession};
-use super::error::Error;
-use super::outputs::{mismatch, output};
-use super::progress::{Attempts, RetrySafety};
+use crate::call::{Caller, IdleSession};
+use crate::error::Error;
+use crate::outputs::{mismatch, output};
+use crate::progress::{Attempts, RetrySafety};
 
 /// Applies an operation once.
 pub(crate) async fn command(caller: &Caller, op: Op) -> Result<Output, Error> {

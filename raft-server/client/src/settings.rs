@@ -5,10 +5,10 @@ use raft_server_protocol::commands::{Op, Outcome, SessionLimitChange, SessionLim
 use raft_server_protocol::settings::SettingChange;
 use raft_server_protocol::wire::{RequestBody, ResponseBody, SettingsReport};
 
-use super::error::Error;
-use super::handle::Client;
-use super::outputs::{mismatch, unexpected};
-use super::progress::RetrySafety;
+use crate::error::Error;
+use crate::handle::Client;
+use crate::outputs::{mismatch, unexpected};
+use crate::progress::RetrySafety;
 
 impl Client {
     /// The settings that the cluster can replicate, with their values in force at one node: any

@@ -9,9 +9,9 @@ use raft_core::{LogId, LogIndex, Membership};
 use raft_server_protocol::wire::{RequestBody, ResponseBody, SnapshotRequest, SnapshotResponse};
 use tokio::time::{Instant, sleep};
 
-use super::call::Caller;
-use super::error::Error;
-use super::outputs::unexpected;
+use crate::call::Caller;
+use crate::error::Error;
+use crate::outputs::unexpected;
 
 /// How long a node keeps a captured state for the next request.
 const KEPT_TIME: Duration = Duration::from_secs(30);

@@ -6,10 +6,10 @@ use raft_server_protocol::commands::Revision;
 use raft_server_protocol::wire::{Event, WatchRequest};
 use tokio::task::JoinSet;
 
-use super::error::Error;
-use super::handle::Client;
-use super::inbox::Inbox;
-use super::watch_task::WatchTask;
+use crate::error::Error;
+use crate::handle::Client;
+use crate::inbox::Inbox;
+use crate::watch_task::WatchTask;
 
 /// The changes of a range of keys: each once, and in order, whatever happens to nodes and connections. A program
 /// that reads them slowly delays nothing else. The watch ends when this is dropped.

@@ -11,13 +11,13 @@ use raft_server_protocol::wire::{Call, Reply, WatchRequest};
 use tokio::time::{sleep, timeout};
 use tracing::debug;
 
-use super::call::Caller;
-use super::call_stream::CallStream;
-use super::error::Error;
-use super::exchange::other_reply;
-use super::inbox::Inbox;
-use super::nodes::{NodeIndex, Target};
-use super::progress::RetrySafety;
+use crate::call::Caller;
+use crate::call_stream::CallStream;
+use crate::error::Error;
+use crate::exchange::other_reply;
+use crate::inbox::Inbox;
+use crate::nodes::{NodeIndex, Target};
+use crate::progress::RetrySafety;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::client::watch_task";

@@ -12,18 +12,18 @@ use raft_core::{
 };
 use tracing::Instrument;
 
-use super::clock::Clock;
-use super::driver::Driver;
-use super::driver::pending_requests::PendingRequests;
-use super::error::{BoxError, StartError};
-use super::handle::NodeHandle;
-use super::host::{Host, SimulatedHost};
-use super::mailbox::queue_limits::QueueLimits;
-use super::peers::peer_set::{Connections, PeerSet};
-use super::shared::Shared;
-use super::snapshots::SnapshotOptions;
-use super::start::{StartTransport, Starter};
-use super::threads::worker::EndTime;
+use crate::clock::Clock;
+use crate::driver::Driver;
+use crate::driver::pending_requests::PendingRequests;
+use crate::error::{BoxError, StartError};
+use crate::handle::NodeHandle;
+use crate::host::{Host, SimulatedHost};
+use crate::mailbox::queue_limits::QueueLimits;
+use crate::peers::peer_set::{Connections, PeerSet};
+use crate::shared::Shared;
+use crate::snapshots::SnapshotOptions;
+use crate::start::{StartTransport, Starter};
+use crate::threads::worker::EndTime;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::builder";

@@ -7,7 +7,7 @@ use std::time::Duration;
 use raft_core::Timestamp;
 use tokio::time::{Instant, Sleep};
 
-use super::host::Host;
+use crate::host::Host;
 
 /// Measures the core's time, which begins when the node starts. It counts the time in which the
 /// machine is suspended if [`Clock::COUNTS_SUSPENSION`]: a lease that did not end meanwhile would

@@ -8,7 +8,7 @@ use raft_core::{
     TransferFailure,
 };
 
-use super::snapshots::RestoreError;
+use crate::snapshot_error::RestoreError;
 
 /// An error of an embedder's own code.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;

@@ -66,6 +66,7 @@
 //! leadership and the membership after each change, the status on request.
 
 mod builder;
+mod capture;
 mod clock;
 mod consistency;
 mod driver;
@@ -73,17 +74,20 @@ mod encoding;
 mod error;
 mod handle;
 mod host;
+mod inbox;
 mod mailbox;
 mod observation;
 mod peers;
 mod running_clock;
 mod shared;
+mod snapshot_error;
 mod snapshots;
 mod start;
 mod threads;
 pub mod typed;
 
 pub use builder::{Node, NodeBuilder};
+pub use capture::CapturedState;
 pub use consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
 pub use error::{
     BoxError, ChangeMembershipError, ProposeError, ReadError, StartError, StopReason,
@@ -100,9 +104,8 @@ pub use observation::explanation::{HostFinding, HostInsight, NodeExplanation};
 pub use observation::histogram::{
     DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations,
 };
+pub use observation::peer_refusals::RefusedBy;
 pub use observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
-pub use peers::peer_refusals::RefusedBy;
-pub use snapshots::{
-    CapturedState, RestoreError, SnapshotOptions, SnapshotRequestError, TooLittleSpace,
-    TransferDirection, TransferProgress,
-};
+pub use observation::transfers::{TransferDirection, TransferProgress};
+pub use snapshot_error::{RestoreError, SnapshotRequestError, TooLittleSpace};
+pub use snapshots::SnapshotOptions;

@@ -14,17 +14,17 @@ use raft_core::ports::SnapshotMetadata;
 use raft_core::{Contradiction, Explanation, Identity, NodeId, Timestamp};
 use tokio::sync::watch;
 
-use super::error::StopReason;
-use super::mailbox::Mailbox;
-use super::mailbox::service_messages::ServiceMessages;
-use super::observation::counters::Counters;
-use super::observation::entry_times::EntryJournal;
-use super::observation::event_stream::EventSource;
-use super::observation::explanation::HostInsight;
-use super::observation::status::{Leadership, MembershipInForce};
-use super::peers::peer_refusals::PeerRefusals;
-use super::running_clock::RunningClock;
-use super::snapshots::Snapshots;
+use crate::error::StopReason;
+use crate::mailbox::Mailbox;
+use crate::mailbox::service_messages::ServiceMessages;
+use crate::observation::counters::Counters;
+use crate::observation::entry_times::EntryJournal;
+use crate::observation::event_stream::EventSource;
+use crate::observation::explanation::HostInsight;
+use crate::observation::peer_refusals::PeerRefusals;
+use crate::observation::status::{Leadership, MembershipInForce};
+use crate::running_clock::RunningClock;
+use crate::snapshots::Snapshots;
 
 /// What a node's handles and its driver share.
 pub(crate) struct Shared {

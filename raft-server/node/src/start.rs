@@ -9,24 +9,25 @@ use raft_core::{
 };
 use tokio::sync::oneshot;
 
-use super::clock::Clock;
-use super::error::{BoxError, StartError, StopReason};
-use super::host::{Host, NodeThread};
-use super::mailbox::Mailbox;
-use super::mailbox::arrivals::ApplierReport;
-use super::mailbox::inbox::NodeInbox;
-use super::mailbox::queue_limits::QueueLimits;
-use super::observation::counters::Counters;
-use super::peers::peer_refusals::PeerRefusals;
-use super::snapshots::recovery::{self, Position};
-use super::snapshots::report::SnapshotReport;
-use super::snapshots::writer::{self, SnapshotTask};
-use super::snapshots::{SnapshotOptions, Snapshots};
-use super::threads::applier::{Applier, ApplierTask};
-use super::threads::persister::{LogTask, Persister};
-use super::threads::work_queue::WorkQueue;
-use super::threads::worker::{EndTime, Worker};
-use super::threads::{Threads, log_reader};
+use crate::clock::Clock;
+use crate::error::{BoxError, StartError, StopReason};
+use crate::host::{Host, NodeThread};
+use crate::inbox::NodeInbox;
+use crate::mailbox::Mailbox;
+use crate::mailbox::arrivals::ApplierReport;
+use crate::mailbox::queue_limits::QueueLimits;
+use crate::mailbox::snapshot_report::SnapshotReport;
+use crate::observation::counters::Counters;
+use crate::observation::peer_refusals::PeerRefusals;
+use crate::snapshots::recovery::{self, Position};
+use crate::snapshots::writer::SnapshotTask;
+use crate::snapshots::{SnapshotOptions, Snapshots};
+use crate::threads::applier::{Applier, ApplierTask};
+use crate::threads::persister::{LogTask, Persister};
+use crate::threads::snapshot_writer;
+use crate::threads::work_queue::WorkQueue;
+use crate::threads::worker::{EndTime, Worker};
+use crate::threads::{Threads, log_reader};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::start";
@@ -228,8 +229,9 @@ impl Starter {
 
     fn start_snapshot_writer(&self) -> Result<Option<Worker<SnapshotTask>>, StartError> {
         let Some(snapshots) = self.snapshots.clone() else { return Ok(None) };
-        let work =
-            move |queue: Arc<WorkQueue<_>>| async move { writer::run(&snapshots, &queue).await };
+        let work = move |queue: Arc<WorkQueue<_>>| async move {
+            snapshot_writer::run(&snapshots, &queue).await
+        };
         self.start_worker(NodeThread::Snapshot, work).map(Some)
     }
 

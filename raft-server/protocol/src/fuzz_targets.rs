@@ -11,9 +11,9 @@ use raft_core::{ClusterId, NodeId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::commands::{Command, KeyRange, Limits, Output, Query, QueryResult};
-use super::wire::samples::{requests, responses};
-use super::wire::{
+use crate::commands::{Command, KeyRange, Limits, Output, Query, QueryResult};
+use crate::wire::samples::{requests, responses};
+use crate::wire::{
     Call, ClientHello, FrameReader, LeaseId, Reply, Request, RequestBody, Response, ResponseBody,
     SUPPORTED_VERSIONS, ServerHello, WatchRequest, negotiate, read_extensible, read_shared_message,
     write_frame,

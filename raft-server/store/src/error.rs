@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use raft_core::Identity;
 use raft_server_protocol::commands::StoreRefusal;
 
-use super::etcd_types::{Code, Error};
-use super::format::layout::DamagedRecord;
+use crate::etcd_types::{Code, Error};
+use crate::format::layout::DamagedRecord;
 
 /// Why the store could not be read.
 #[derive(Debug, thiserror::Error)]

@@ -6,18 +6,18 @@ use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, LogIndex, Node
 use raft_server_protocol::commands::Revision;
 use tempfile::TempDir;
 
-use super::etcd_types::etcd::request_op::Request;
-use super::etcd_types::etcd::response_op::Response;
-use super::etcd_types::etcd::{RangeRequest, RequestOp, TxnRequest};
-use super::etcd_types::fuzz_target::{self as messages, commands};
-use super::etcd_types::store::Output;
-use super::etcd_types::{Interval, VERSION};
-use super::machine::KvStateMachine;
-use super::options::KvOptions;
-use super::read::history::{EventFilter, HistoryBytes};
-use super::read::work::Waiting;
-use super::snapshot::CapturedSummary;
-use super::snapshot::fuzz_target::{self as captured_state, sealed};
+use crate::etcd_types::etcd::request_op::Request;
+use crate::etcd_types::etcd::response_op::Response;
+use crate::etcd_types::etcd::{RangeRequest, RequestOp, TxnRequest};
+use crate::etcd_types::fuzz_target::{self as messages, commands};
+use crate::etcd_types::store::Output;
+use crate::etcd_types::{Interval, VERSION};
+use crate::machine::KvStateMachine;
+use crate::options::KvOptions;
+use crate::read::history::{EventFilter, HistoryBytes};
+use crate::read::work::Waiting;
+use crate::snapshot::CapturedSummary;
+use crate::snapshot::fuzz_target::{self as captured_state, sealed};
 
 /// The name of a function, the function, and valid inputs.
 pub type Target = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);

@@ -14,26 +14,26 @@ use raft_server_protocol::commands::{
     Command, FormatError, Outcome, Output, Query, Revision, Rules, StoreRefusal,
 };
 
-use super::access::Grants;
-use super::apply::session::Lookup;
-use super::apply::store::Store;
-use super::apply::{etcd, operation};
-use super::error::{OpenError, ReadError};
-use super::etcd_types;
-use super::etcd_types::store::command::Op;
-use super::etcd_types::store::output;
-use super::etcd_types::{Error, store};
-use super::format::layout::State;
-use super::maintenance::counter::CHANGES_PER_TALLY;
-use super::maintenance::threads::Maintenance;
-use super::options::KvOptions;
-use super::read::reader::KvReader;
-use super::snapshot::{self, CapturedState, Header, Origin, RestoreError};
-use super::storage::database::Database;
-use super::storage::directory::StoreDirectory;
-use super::storage::identity;
-use super::storage::shared::SharedDatabase;
-use super::storage::sweep_order::Rank;
+use crate::access::Grants;
+use crate::apply::session::Lookup;
+use crate::apply::store::Store;
+use crate::apply::{etcd, operation};
+use crate::error::{OpenError, ReadError};
+use crate::etcd_types;
+use crate::etcd_types::store::command::Op;
+use crate::etcd_types::store::output;
+use crate::etcd_types::{Error, store};
+use crate::format::layout::State;
+use crate::maintenance::counter::CHANGES_PER_TALLY;
+use crate::maintenance::threads::Maintenance;
+use crate::options::KvOptions;
+use crate::read::reader::KvReader;
+use crate::snapshot::{self, CapturedState, Header, Origin, RestoreError};
+use crate::storage::database::Database;
+use crate::storage::directory::StoreDirectory;
+use crate::storage::identity;
+use crate::storage::shared::SharedDatabase;
+use crate::storage::sweep_order::Rank;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::state_machine::machine";

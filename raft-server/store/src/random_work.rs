@@ -11,11 +11,11 @@ use raft_server_protocol::commands::{
 };
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 
-use super::read::long_range::{LongRange, RangeTurn};
-use super::read::reader::view;
-use super::read::work::{Waiting, Work};
-use super::storage::database::Family;
-use super::test_store::TestStore;
+use crate::read::long_range::{LongRange, RangeTurn};
+use crate::read::reader::view;
+use crate::read::work::{Waiting, Work};
+use crate::storage::database::Family;
+use crate::test_store::TestStore;
 
 /// Few enough to stay in the write buffer, where RocksDB counts steps.
 const KEYS: u32 = 1_500;

@@ -8,14 +8,14 @@ use raft_server_protocol::commands::{
 use rocksdb::WriteBatch;
 use tempfile::TempDir;
 
-use super::format::layout;
-use super::format::layout::{STATE_KEY, State, Version};
-use super::machine::KvStateMachine;
-use super::options::KvOptions;
-use super::read::reader::KvReader;
-use super::storage::database::{Database, Family};
-use super::storage::directory::StoreDirectory;
-use super::storage::staged::EMPTY;
+use crate::format::layout;
+use crate::format::layout::{STATE_KEY, State, Version};
+use crate::machine::KvStateMachine;
+use crate::options::KvOptions;
+use crate::read::reader::KvReader;
+use crate::storage::database::{Database, Family};
+use crate::storage::directory::StoreDirectory;
+use crate::storage::staged::EMPTY;
 
 const IDENTITY: Identity = Identity {
     cluster: ClusterId(7),

@@ -19,7 +19,7 @@ impl Crate {
         let mut texts = BTreeMap::new();
         let mut reexports = BTreeMap::<Module, BTreeMap<String, Vec<String>>>::new();
         let of_crate = |file: &&SourceFile| source_root(&file.path).as_deref() == Some(src);
-        for file in files.iter().filter(of_crate) {
+        for file in files.iter().filter(of_crate).filter(|file| !is_for_tests(file, files)) {
             let path = file.path[src.len()..].trim_end_matches(".rs");
             let mut module: Module = path.split('/').map(str::to_owned).collect();
             let is_face =
@@ -27,7 +27,7 @@ impl Crate {
             if is_face {
                 module.pop();
             }
-            let text = file.text.split("#[cfg(test)]\nmod ").next().unwrap_or_default();
+            let text = file.text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
             for (public, path) in imports(text) {
                 if public && let Some(name) = path.last().cloned() {
                     reexports.entry(module.clone()).or_default().insert(name, path);
@@ -86,6 +86,14 @@ impl Crate {
         };
         self.texts.iter().map(|(module, text)| (module, edges_of(module, text))).collect()
     }
+}
+
+/// Whether a file is a module that only tests compile.
+fn is_for_tests(file: &SourceFile, files: &[SourceFile]) -> bool {
+    let Some((directory, name)) = file.path.rsplit_once('/') else { return false };
+    let declaration = format!("#[cfg(test)]\nmod {};", name.trim_end_matches(".rs"));
+    let parents = [format!("{directory}/mod.rs"), format!("{directory}/lib.rs")];
+    files.iter().any(|other| parents.contains(&other.path) && other.text.contains(&declaration))
 }
 
 /// The directory of the root module of the crate that a file belongs to.

@@ -77,11 +77,11 @@ fn paths_in_documents_exist() {
     report("paths that do not exist", &violations);
 }
 
-/// Whether a path without its crate and ending names a module: `role/leader/commit`.
+/// Whether a path names a module: `role/leader/commit` in any crate, or `store/read/cached` in that of the server.
 fn is_module(sources: &[PathBuf], path: &str) -> bool {
-    let file = format!("{path}.rs");
-    let directory = PathBuf::from(path).join("mod.rs");
-    sources.iter().any(|source| source.ends_with(&file) || source.ends_with(&directory))
+    let of_server = format!("raft-server/{}", path.replacen('/', "/src/", 1));
+    let endings = [path, &of_server].map(|path| [format!("{path}.rs"), format!("{path}/mod.rs")]);
+    sources.iter().any(|source| endings.as_flattened().iter().any(|end| source.ends_with(end)))
 }
 
 #[test]

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use raft_core::ports::{LogStore, SnapshotStore};
 use raft_core::{Membership, NodeId, Recovered};
+use raft_server_daemon::config::LogStoreKind;
 use raft_server_daemon::data::node_log;
-use raft_server_daemon::data::node_log::LogStoreKind;
 use raft_server_daemon::data::node_record::NodeRecord;
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server::{

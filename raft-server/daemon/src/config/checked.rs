@@ -13,9 +13,9 @@ use raft_transport_quic::tls::TlsFiles;
 
 use super::etcd::EtcdPort;
 use super::log::LogSettings;
+use super::log_store::LogStoreKind;
 use super::member::Member;
 use super::requests::RequestSettings;
-use crate::data::node_log::LogStoreKind;
 
 /// The configuration of one node. It follows all rules.
 #[derive(Clone, Debug)]

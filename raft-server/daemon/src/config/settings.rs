@@ -20,11 +20,11 @@ use super::defaults::{
 };
 use super::etcd::EtcdSecurity;
 use super::log::{LogFilter, LogFormat};
+use super::log_store::LogStoreKind;
 use super::member::Members;
 use super::quantity::{Size, Span};
 use super::role::Roles;
 use super::setting::{DefaultValue, Group, Kind, Setting};
-use crate::data::node_log::LogStoreKind;
 
 /// Declares the settings. A key `a_b` is also the flag `--a-b`.
 macro_rules! settings {

@@ -14,6 +14,7 @@ mod probe;
 #[cfg(test)]
 mod sample;
 mod serve;
+mod started;
 mod status;
 mod watched;
 

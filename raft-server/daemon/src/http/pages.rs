@@ -1,6 +1,6 @@
 //! The pages and their responses.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use axum::Router;
@@ -10,12 +10,9 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use serde::Serialize;
 
-use super::watched::Watched;
+use super::started::{STARTING, StartedNode};
 use super::{dashboard, metrics, probe, status};
 use crate::terminal::printable::{printable, printable_json, printable_lines};
-
-/// The node that the pages describe; empty until it has started.
-pub(super) type StartedNode = Arc<OnceLock<Watched>>;
 
 /// The router of all pages.
 pub(super) fn router(started: StartedNode) -> Router {
@@ -132,4 +129,3 @@ fn json_response(value: &impl Serialize) -> Response {
 
 const OCCUPIED: &str = "too many HTTP connections are open: until some are closed, this port serves only /livez and \
                         /readyz";
-pub(super) const STARTING: &str = "starting: the data is being opened and recovered";

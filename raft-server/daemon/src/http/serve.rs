@@ -21,7 +21,8 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use super::pages::{StartedNode, probes, router};
+use super::pages::{probes, router};
+use super::started::StartedNode;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::http::serve";

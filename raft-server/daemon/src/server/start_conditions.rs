@@ -5,7 +5,7 @@ use raft_server_protocol::space;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::config::Config;
-use crate::data::node_log::LogStoreKind;
+use crate::config::LogStoreKind;
 use crate::data::node_record::NodeRecord;
 use crate::data::{node_log, ownership, permissions};
 use crate::server::{LOG_DIRECTORY, MembersOf, difference};

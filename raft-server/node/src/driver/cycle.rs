@@ -17,6 +17,7 @@ use super::forwarding::Forwarding;
 use super::next_batch::NextBatch;
 use super::pauses::Pauses;
 use super::pending_requests::PendingRequests;
+use super::snapshots::SnapshotDispatch;
 use crate::clock::{Clock, Timer};
 use crate::error::StopReason;
 use crate::mailbox::arrivals::{ApplierReport, Arrivals};
@@ -25,7 +26,6 @@ use crate::observation::event_log::EventLog;
 use crate::observation::status::Leadership;
 use crate::peers::peer_set::{Connections, PeerSet};
 use crate::shared::{PublishedStatus, Shared, StopGuard};
-use crate::snapshots::dispatch::SnapshotDispatch;
 use crate::threads::Threads;
 use crate::threads::executor::panic_message;
 

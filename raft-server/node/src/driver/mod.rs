@@ -7,5 +7,6 @@ mod next_batch;
 mod pauses;
 pub(crate) mod pending_requests;
 mod requests;
+mod snapshots;
 
 pub(crate) use cycle::Driver;

@@ -10,16 +10,17 @@ use raft_core::{Contradiction, Input, LogIndex, MembershipChange, NodeId, ReadCo
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
+use crate::capture::CapturedState;
 use crate::consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
 use crate::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
 use crate::mailbox::request::{
     AdminCommand, QueuedMembershipChange, QueuedProposal, QueuedRead, QueuedTransfer,
 };
+use crate::mailbox::snapshot_report::SnapshotRequest;
+use crate::observation::peer_refusals::RefusedBy;
 use crate::observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
-use crate::peers::peer_refusals::RefusedBy;
 use crate::shared::Shared;
-use crate::snapshots::report::SnapshotRequest;
-use crate::snapshots::{CapturedState, SnapshotRequestError};
+use crate::snapshot_error::SnapshotRequestError;
 
 /// How long [`NodeHandle::status`] waits for the driver.
 pub(super) const STATUS_TIME_MAX: Duration = Duration::from_secs(1);

@@ -12,9 +12,9 @@ use super::request::{
     AdminCommand, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal, QueuedRead,
     QueuedTransfer,
 };
+use super::snapshot_report::{SnapshotReport, SnapshotRequest};
 use crate::consistency::AppliedCommand;
 use crate::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
-use crate::snapshots::report::{SnapshotReport, SnapshotRequest};
 
 /// Everything that has arrived since the driver's last cycle.
 #[derive(Debug, Default)]

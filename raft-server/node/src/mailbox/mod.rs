@@ -2,10 +2,10 @@
 
 pub(crate) mod arrivals;
 pub(crate) mod host_message;
-pub(crate) mod inbox;
 mod queue;
 pub(crate) mod queue_limits;
 pub(crate) mod request;
 pub(crate) mod service_messages;
+pub(crate) mod snapshot_report;
 
 pub(crate) use queue::Mailbox;

@@ -13,9 +13,9 @@ use super::request::{
     AdminCommand, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal, QueuedRead,
     QueuedTransfer,
 };
+use super::snapshot_report::SnapshotRequest;
 use crate::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
-use crate::snapshots::SnapshotRequestError;
-use crate::snapshots::report::SnapshotRequest;
+use crate::snapshot_error::SnapshotRequestError;
 
 /// Transfers, and changes of the membership, that wait for the driver. The core carries out one at a time.
 const TRANSFERS_MAX: usize = 16;

@@ -6,7 +6,7 @@ use std::fmt;
 use raft_core::ports::PeerRefusal;
 use raft_core::{Identity, Incarnation, NodeId, Participation};
 
-use crate::peers::peer_refusals::RefusedBy;
+use super::peer_refusals::RefusedBy;
 
 /// Why a node takes no part in its cluster. Displayed with the command that ends it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]

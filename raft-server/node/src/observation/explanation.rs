@@ -6,7 +6,7 @@ use std::time::Duration;
 use raft_core::NodeId;
 
 use super::exclusion::Exclusion;
-use crate::snapshots::{TransferDirection, TransferProgress};
+use super::transfers::{TransferDirection, TransferProgress};
 
 /// What a node waits for at one moment, and why.
 ///

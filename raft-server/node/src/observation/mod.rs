@@ -9,4 +9,6 @@ pub(crate) mod exclusion;
 pub(crate) mod explanation;
 pub(crate) mod histogram;
 mod log_limit;
+pub(crate) mod peer_refusals;
 pub(crate) mod status;
+pub(crate) mod transfers;

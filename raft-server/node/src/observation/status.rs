@@ -8,9 +8,9 @@ use raft_core::ports::SnapshotMetadata;
 use raft_core::{LogIndex, Membership, NodeId, Participation, RoleKind, Term};
 
 use super::counters::NodeCounters;
+use super::peer_refusals::RefusedBy;
+use super::transfers::TransferProgress;
 use crate::error::StopReason;
-use crate::peers::peer_refusals::RefusedBy;
-use crate::snapshots::TransferProgress;
 
 /// The leader, as one node knows it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,5 +1,4 @@
-//! Which nodes the transport connects to, and which of them refuse this one.
+//! Which nodes the transport connects to.
 
 mod outsiders;
-pub(crate) mod peer_refusals;
 pub(crate) mod peer_set;

@@ -8,7 +8,7 @@ use raft_core::LogId;
 /// The core may not install a snapshot that was received completely: its message may be of a leader that
 /// was superseded meanwhile. Such a snapshot is removed, because the next one needs its space.
 #[derive(Debug, Default)]
-pub(super) struct Deliveries {
+pub(crate) struct Deliveries {
     state: Mutex<State>,
 }
 
@@ -43,7 +43,7 @@ impl Deliveries {
 
     /// The core has handled a message. Returns whether the snapshot is to be removed: it is not
     /// installed, and no other message may install it.
-    pub(super) fn end(&self, last: LogId, is_installed: bool) -> bool {
+    pub(crate) fn end(&self, last: LogId, is_installed: bool) -> bool {
         let mut state = self.state();
         let pending = state.pending.remove(&last).unwrap_or(1) - 1;
         if pending > 0 {

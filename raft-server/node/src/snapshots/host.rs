@@ -9,13 +9,13 @@ use raft_core::ports::{SnapshotMetadata, SnapshotStore, StateCheck};
 
 use super::deliveries::Deliveries;
 use super::options::SnapshotOptions;
-use super::progress::{TransferProgress, Transfers};
 use super::reception::Receptions;
-use super::report::SnapshotReport;
 use super::spare_space::SpareSpace;
 use crate::host::Host;
 use crate::mailbox::Mailbox;
+use crate::mailbox::snapshot_report::SnapshotReport;
 use crate::observation::counters::Counters;
+use crate::observation::transfers::{TransferProgress, Transfers};
 
 /// The snapshot store of a node, and what its parts share about it.
 pub(crate) struct Snapshots {
@@ -23,7 +23,7 @@ pub(crate) struct Snapshots {
     pub(super) mailbox: Arc<Mailbox>,
     pub(super) counters: Arc<Counters>,
     pub(super) receptions: Arc<Receptions>,
-    pub(super) deliveries: Deliveries,
+    pub(crate) deliveries: Deliveries,
     pub(super) transfers: Arc<Transfers>,
     /// `None` if the options name no disk.
     spare_space: Option<Arc<SpareSpace>>,
@@ -71,7 +71,7 @@ impl Snapshots {
 
     /// What the log may take for a follower that is replicated by a snapshot; `None` if that is not
     /// known.
-    pub(super) fn log_bytes_max(&self) -> Option<u64> {
+    pub(crate) fn log_bytes_max(&self) -> Option<u64> {
         self.spare_space.as_ref()?.bytes()
     }
 

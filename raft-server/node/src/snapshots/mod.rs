@@ -3,7 +3,7 @@
 //! The core decides when a snapshot is needed and never sees its data. The data is kept in a
 //! [`SnapshotStore`] that the embedder provides.
 //!
-//! - *Taking.* The applier captures the state machine between two batches ([`capture`]); a thread of
+//! - *Taking.* The applier captures the state machine between two batches ([`capture`](crate::capture)); a thread of
 //!   its own reads the captured state into the store ([`writer`]).
 //! - *Sending.* The transport reads the data from the store ([`send`]).
 //! - *Receiving.* The transport writes the data into the store ([`receive`]). The state machine checks its
@@ -11,28 +11,20 @@
 //! - *Restoring.* The applier replaces the state of the state machine ([`restore`]), in order with
 //!   the entries that it applies; after an interruption the start does it again ([`recovery`]).
 //!
-//! [`dispatch`] is the driver's side: it passes on what the core requests.
+//! `driver::snapshots` is the driver's side: it passes on what the core requests.
 
 mod acceptance;
-pub(crate) mod capture;
 mod deliveries;
-pub(crate) mod dispatch;
-mod error;
 mod host;
 mod options;
-mod progress;
 mod receive;
 mod reception;
 pub(crate) mod recovery;
-pub(crate) mod report;
 mod restore;
 mod send;
 mod spare_space;
 pub(crate) mod undurable;
 pub(crate) mod writer;
 
-pub use capture::CapturedState;
-pub use error::{RestoreError, SnapshotRequestError};
 pub(crate) use host::Snapshots;
-pub use options::{SnapshotOptions, TooLittleSpace};
-pub use progress::{TransferDirection, TransferProgress};
+pub use options::SnapshotOptions;

@@ -6,6 +6,8 @@ use std::{fmt, io};
 
 use raft_core::ports::SnapshotStore;
 
+use crate::snapshot_error::TooLittleSpace;
+
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::snapshots::options";
 
@@ -29,18 +31,6 @@ pub struct SnapshotOptions {
 pub(super) struct DiskBudget {
     reserve_bytes: u64,
     free_bytes: FreeBytes,
-}
-
-/// There is too little free space.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "the disk has {free_bytes} bytes free, and {needed_bytes} are needed, a reserve of \
-     {reserve_bytes} included: free some space"
-)]
-pub struct TooLittleSpace {
-    free_bytes: u64,
-    needed_bytes: u64,
-    reserve_bytes: u64,
 }
 
 impl SnapshotOptions {

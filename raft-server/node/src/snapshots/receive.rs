@@ -10,9 +10,9 @@ use raft_core::{Body, LogId, Message, NodeId};
 
 use super::acceptance::Beginning;
 use super::host::Snapshots;
-use super::progress::{TransferDirection, TransferGuard, TransferProgress};
 use super::reception::ReceptionGuard;
-use super::report::SnapshotReport;
+use crate::mailbox::snapshot_report::SnapshotReport;
+use crate::observation::transfers::{TransferDirection, TransferGuard, TransferProgress};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::snapshots::receive";

@@ -3,8 +3,8 @@
 use raft_core::LogId;
 use raft_core::ports::StateMachine;
 
-use super::error::RestoreError;
 use super::host::Snapshots;
+use crate::snapshot_error::RestoreError;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::snapshots::restore";

@@ -9,8 +9,8 @@ use raft_core::ports::{
 use raft_core::{Body, LogId, Message, NodeId, SendOutcome, SnapshotSent};
 
 use super::host::Snapshots;
-use super::progress::{TransferDirection, TransferGuard, TransferProgress};
-use super::report::SnapshotReport;
+use crate::mailbox::snapshot_report::SnapshotReport;
+use crate::observation::transfers::{TransferDirection, TransferGuard, TransferProgress};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::snapshots::send";
@@ -28,7 +28,7 @@ struct Outgoing {
 impl Snapshots {
     /// The transfer of the snapshot that this message installs; `None` if the store does not hold
     /// it, or if the message installs none.
-    pub(super) fn transfer(self: &Arc<Self>, message: Message) -> Option<SnapshotTransfer> {
+    pub(crate) fn transfer(self: &Arc<Self>, message: Message) -> Option<SnapshotTransfer> {
         let Body::InstallSnapshot(install) = message.body() else { return None };
         let (to, last) = (message.to, install.last);
         let metadata = self.store().list().into_iter().find(|snapshot| snapshot.last == last)?;
@@ -45,7 +45,7 @@ impl Snapshots {
     }
 
     /// Reports the end of a transfer.
-    pub(super) fn report_sent(&self, to: NodeId, last: LogId, outcome: SendOutcome) {
+    pub(crate) fn report_sent(&self, to: NodeId, last: LogId, outcome: SendOutcome) {
         self.report(SnapshotReport::Sent(SnapshotSent { to, last, outcome }));
     }
 }

@@ -1,15 +1,14 @@
-//! The thread that reads captured states into the snapshot store.
+//! Reads captured states into the snapshot store, and removes snapshots.
 
 use std::fmt;
 
 use raft_core::ports::{SnapshotError, StorageFailure};
 use raft_core::{LogId, LogIndex, Membership};
 
-use super::capture::{Captured, Unwanted};
 use super::host::Snapshots;
-use super::options::TooLittleSpace;
-use super::report::SnapshotReport;
-use crate::threads::work_queue::WorkQueue;
+use crate::capture::{Captured, Unwanted};
+use crate::mailbox::snapshot_report::SnapshotReport;
+use crate::snapshot_error::TooLittleSpace;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::snapshots::writer";
@@ -19,7 +18,7 @@ const READ_BYTES: usize = 256 << 10;
 /// Bytes after which the free space is checked again.
 const CHECKED_BYTES: u64 = 64 << 20;
 
-/// Work for the thread.
+/// Work for the thread that writes snapshots.
 #[derive(Debug)]
 pub(crate) enum SnapshotTask {
     /// Make a snapshot of this captured state, with the configuration in force at its last entry.
@@ -45,25 +44,19 @@ enum WriteError {
     Stopped,
 }
 
-/// Runs until the queue is closed. A snapshot that is being written then is abandoned.
-pub(crate) async fn run(snapshots: &Snapshots, queue: &WorkQueue<SnapshotTask>) {
-    let mut batch = Vec::new();
-    while queue.take(&mut batch).await {
-        for task in batch.drain(..) {
-            match task {
-                SnapshotTask::Write(captured, membership) => {
-                    let report = snapshots.write(captured, membership, || queue.is_closed());
-                    snapshots.report(report);
-                }
-                SnapshotTask::RemoveBefore(index) => snapshots.remove_before(index),
-                SnapshotTask::Discard(last) => snapshots.discard(last),
-                SnapshotTask::Free(Unwanted(source)) => drop(source),
+impl Snapshots {
+    /// Executes a task. A snapshot that is being written is abandoned once `stops` returns true.
+    pub(crate) fn execute(&self, task: SnapshotTask, stops: impl Fn() -> bool) {
+        match task {
+            SnapshotTask::Write(captured, membership) => {
+                self.report(self.write(captured, membership, stops));
             }
+            SnapshotTask::RemoveBefore(index) => self.remove_before(index),
+            SnapshotTask::Discard(last) => self.discard(last),
+            SnapshotTask::Free(Unwanted(source)) => drop(source),
         }
     }
-}
 
-impl Snapshots {
     fn write(
         &self,
         captured: Captured,

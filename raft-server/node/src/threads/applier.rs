@@ -12,17 +12,18 @@ use raft_core::{
 };
 
 use super::executor::{Executor, panic_message};
+use crate::capture::{CapturePurpose, Captured};
 use crate::clock::nanos;
 use crate::consistency::AppliedCommand;
 use crate::error::StopReason;
 use crate::mailbox::Mailbox;
 use crate::mailbox::arrivals::ApplierReport;
+use crate::mailbox::snapshot_report::SnapshotReport;
 use crate::observation::counters::Counters;
-use crate::snapshots::capture::{CapturePurpose, Captured};
+use crate::snapshot_error::{RestoreError, SnapshotRequestError};
+use crate::snapshots::Snapshots;
 use crate::snapshots::recovery::Position;
-use crate::snapshots::report::SnapshotReport;
 use crate::snapshots::undurable::Undurable;
-use crate::snapshots::{RestoreError, SnapshotRequestError, Snapshots};
 
 /// Staged effects and outputs that cause a flush when they exceed this, in bytes. A state machine
 /// bounds what it stages for one command itself.

@@ -5,6 +5,7 @@ pub(crate) mod executor;
 pub(crate) mod log_reader;
 pub(crate) mod persister;
 mod set;
+pub(crate) mod snapshot_writer;
 pub(crate) mod work_queue;
 pub(crate) mod worker;
 

@@ -6,8 +6,8 @@ use raft_core::{CommittedEntries, FetchEntries, LogId, LogIndex, Persist, Reques
 use super::applier::ApplierTask;
 use super::persister::LogTask;
 use super::worker::Worker;
+use crate::capture::CapturePurpose;
 use crate::host::NodeThread;
-use crate::snapshots::capture::CapturePurpose;
 use crate::snapshots::writer::SnapshotTask;
 
 /// The threads of a node. Work is collected over a cycle and passed on by [`Threads::submit`], with

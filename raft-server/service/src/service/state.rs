@@ -17,13 +17,14 @@ use super::barriers::Barriers;
 use super::budgets::Budgets;
 use super::counters::Counters;
 use super::large_commands::LargeCommands;
-use super::lease::{LeaseClock, Renewals};
+use super::lease_time::clock::LeaseClock;
+use super::lease_time::renewals::Renewals;
 use super::options::ServicesConfig;
 use super::passwords::Passwords;
 use super::peer_calls::PeerCalls;
 use super::proposal_batches::ProposalBatches;
 use super::read_threads::{ReadKind, ReadThreads};
-use super::watch::Hub;
+use super::watchers::hub::Hub;
 use crate::timing::RequestReporter;
 
 /// How long a call may take, in addition to two election timeouts.

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::budgets::Budget;
-use super::lease::Renewals;
+use super::lease_time::renewals::Renewals;
 use super::options::ServicesConfig;
 use super::proposal_batches::{ProposalBatches, QueuedProposals};
 use super::state::Services;

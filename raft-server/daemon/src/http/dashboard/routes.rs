@@ -7,7 +7,7 @@ use axum::routing::get;
 
 use super::page::{HTML, POLICY};
 use super::surveyor::Surveyor;
-use crate::http::pages::StartedNode;
+use crate::http::started::StartedNode;
 
 /// The router of both pages. Needs a runtime.
 pub(in crate::http) fn router(started: StartedNode) -> Router<StartedNode> {

@@ -8,7 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::http::node_overview;
-use crate::http::pages::{STARTING, StartedNode};
+use crate::http::started::{STARTING, StartedNode};
 use crate::http::watched::Watched;
 use crate::overview::Survey;
 use crate::terminal::printable::{one_line, printable_json};

@@ -19,10 +19,10 @@ use ring::rand::{SystemRandom, generate};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::clock::TTL_MAX;
-use super::renewals::Renewal;
 use crate::service::caller::Caller;
 use crate::service::keys::other_outcome;
+use crate::service::lease_time::clock::TTL_MAX;
+use crate::service::lease_time::renewals::Renewal;
 use crate::service::read_threads::ReadKind;
 use crate::service::state::Services;
 

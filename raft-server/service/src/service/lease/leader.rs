@@ -9,7 +9,7 @@ use raft_server_store::etcd_types::store::{Expire, Lease, Time, Times};
 use raft_server_store::{KvReader, LeaseTable};
 use tokio::time::{Instant, sleep};
 
-use super::clock::Deadlines;
+use crate::service::lease_time::clock::Deadlines;
 use crate::service::state::Services;
 
 /// The time between two looks for expired leases.

@@ -9,9 +9,4 @@
 //! - A lease whose time is over is not renewed, and the command that ends it has no effect in another term.
 
 mod calls;
-mod clock;
 mod leader;
-mod renewals;
-
-pub(super) use clock::LeaseClock;
-pub(super) use renewals::Renewals;

@@ -4,10 +4,10 @@ use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::WatchResponse;
 use raft_server_store::{History, HistoryBytes, KvReader};
 
-use super::queue::Serial;
 use super::watches::Watches;
 use crate::service::budgets::Share;
 use crate::service::read_threads::ReadKind;
+use crate::service::watchers::queue::Serial;
 
 /// Bytes of events that one turn reads; fewer while the budget of the identity is used up.
 const PART_BYTES_MAX: usize = 1 << 20;

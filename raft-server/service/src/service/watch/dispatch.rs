@@ -9,10 +9,10 @@ use raft_server_store::etcd_types::etcd::Event;
 use raft_server_store::etcd_types::store::Change;
 use raft_server_store::{HeldStore, KvReader, ReadError};
 
-use super::hub::{Hub, Watcher};
-use super::response::SharedEvents;
 use crate::service::read_threads::ReadKind;
 use crate::service::state::Services;
+use crate::service::watchers::hub::{Hub, Watcher};
+use crate::service::watchers::response::SharedEvents;
 
 /// The changes that one round reads, unless a single revision has more.
 const CHANGES_MAX: usize = 1024;

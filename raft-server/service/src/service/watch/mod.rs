@@ -10,12 +10,6 @@
 
 mod catch_up;
 mod dispatch;
-mod hub;
-mod queue;
 mod requests;
-mod response;
 mod stream;
 mod watches;
-
-pub(super) use hub::Hub;
-pub(crate) use response::SharedResponse;

@@ -15,13 +15,13 @@ use raft_server_store::etcd_types::etcd::{WatchRequest, WatchResponse};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::queue::{Item, Queue};
 use super::requests::too_many_watches;
-use super::response::SharedResponse;
 use super::watches::{NO_WATCH, Watch, Watches};
 use crate::service::budgets::Share;
 use crate::service::caller::{Authorized, Caller};
 use crate::service::state::Services;
+use crate::service::watchers::queue::{Item, Queue};
+use crate::service::watchers::response::SharedResponse;
 
 /// Items of the queue that one turn takes, so that they count for the budgets until shortly before they are sent.
 const ITEMS_MAX: usize = 64;

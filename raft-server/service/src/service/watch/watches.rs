@@ -8,12 +8,12 @@ use raft_server_protocol::commands::Revision;
 use raft_server_store::EventFilter;
 use raft_server_store::etcd_types::etcd::{Event, WatchResponse};
 
-use super::hub::Watcher;
-use super::queue::{Queue, Serial};
-use super::response::{SharedEvents, SharedResponse};
 use crate::service::budgets::{Budget, Share};
 use crate::service::caller::{Authorized, Caller};
 use crate::service::state::Services;
+use crate::service::watchers::hub::Watcher;
+use crate::service::watchers::queue::{Queue, Serial};
+use crate::service::watchers::response::{SharedEvents, SharedResponse};
 
 /// The id in a response that concerns no watch.
 pub(super) const NO_WATCH: i64 = -1;

@@ -15,10 +15,10 @@ const KEPT_BYTES_MAX: usize = 4 << 10;
 
 /// All events of one revision for some watches.
 #[derive(Debug)]
-pub(super) struct SharedEvents {
-    pub(super) list: Vec<Arc<Event>>,
+pub(crate) struct SharedEvents {
+    pub(crate) list: Vec<Arc<Event>>,
     /// Their length as fields of a response.
-    pub(super) bytes: usize,
+    pub(crate) bytes: usize,
     encoded: OnceLock<Vec<u8>>,
 }
 
@@ -33,7 +33,7 @@ pub(crate) struct SharedResponse {
 }
 
 impl SharedEvents {
-    pub(super) fn new(list: Vec<Arc<Event>>) -> Arc<Self> {
+    pub(crate) fn new(list: Vec<Arc<Event>>) -> Arc<Self> {
         let bytes = list.iter().map(|event| message::encoded_len(EVENTS_FIELD, &**event)).sum();
         Arc::new(Self { list, bytes, encoded: OnceLock::new() })
     }
@@ -55,11 +55,11 @@ impl SharedEvents {
 }
 
 impl SharedResponse {
-    pub(super) const fn new(own: WatchResponse, events: Arc<SharedEvents>) -> Self {
+    pub(crate) const fn new(own: WatchResponse, events: Arc<SharedEvents>) -> Self {
         Self { own, shared: Some(events), place: None }
     }
 
-    pub(super) fn events(&self) -> usize {
+    pub(crate) fn events(&self) -> usize {
         self.own.events.len() + self.shared.as_ref().map_or(0, |shared| shared.list.len())
     }
 

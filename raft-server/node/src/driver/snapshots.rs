@@ -9,12 +9,12 @@ use raft_core::{
     Body, Input, LogId, LogIndex, Message, NodeId, RoleKind, SendOutcome, SnapshotTaken,
 };
 
-use super::capture::{CapturePurpose, Captured, CapturedState, Unwanted};
-use super::error::SnapshotRequestError;
-use super::host::Snapshots;
-use super::report::{CompactionSender, SnapshotReport, SnapshotRequest};
-use super::writer::SnapshotTask;
+use crate::capture::{CapturePurpose, Captured, CapturedState, Unwanted};
 use crate::mailbox::Mailbox;
+use crate::mailbox::snapshot_report::{CompactionSender, SnapshotReport, SnapshotRequest};
+use crate::snapshot_error::SnapshotRequestError;
+use crate::snapshots::Snapshots;
+use crate::snapshots::writer::SnapshotTask;
 use crate::threads::Threads;
 
 /// The name by which log filters select this file.

@@ -10,17 +10,17 @@ use raft_server_store::etcd_types::store::{Lease, Time};
 use tokio::time::Instant;
 
 /// The longest time of a lease, in seconds.
-pub(super) const TTL_MAX: i64 = 9_000_000_000;
+pub(crate) const TTL_MAX: i64 = 9_000_000_000;
 /// Revoked leases that are remembered until their time is over, beyond as many as exist.
 const REVOKED_MAX: usize = 1024;
 
 /// The deadlines of the term in which this node leads or last led.
 #[derive(Default, Debug)]
-pub(in super::super) struct LeaseClock(Mutex<Deadlines>);
+pub(crate) struct LeaseClock(Mutex<Deadlines>);
 
 /// Leases are named by the index of their grant.
 #[derive(Default, Debug)]
-pub(super) struct Deadlines {
+pub(crate) struct Deadlines {
     term: Option<Term>,
     /// Earlier terms are over. Counting in one of them again would renew leases whose end is in the log.
     term_min: Term,
@@ -33,13 +33,13 @@ pub(super) struct Deadlines {
 }
 
 impl LeaseClock {
-    pub(super) fn counts_in(&self, term: Term) -> bool {
+    pub(crate) fn counts_in(&self, term: Term) -> bool {
         self.deadlines().term == Some(term)
     }
 
     /// The deadlines of a term, in which this node has applied every command of earlier ones. `None` if it
     /// knows of a later term.
-    pub(super) fn at(
+    pub(crate) fn at(
         &self,
         (term, now): (Term, Instant),
         leases: &LeaseTable,
@@ -59,7 +59,7 @@ impl LeaseClock {
     }
 
     /// Frees the memory of a node that does not lead.
-    pub(super) fn stop_before(&self, term: Term) {
+    pub(crate) fn stop_before(&self, term: Term) {
         let mut deadlines = self.deadlines();
         if deadlines.term.is_some_and(|counted| counted < term) {
             *deadlines = Deadlines { term_min: term, ..Deadlines::default() };
@@ -73,7 +73,7 @@ impl LeaseClock {
 
 impl Deadlines {
     /// Gives a lease its whole time again, unless that is over.
-    pub(super) fn renew(&mut self, lease: &Lease, now: Instant) -> Time {
+    pub(crate) fn renew(&mut self, lease: &Lease, now: Instant) -> Time {
         let Some(before) = self.by_grant.get(&lease.granted_at).copied() else { return EXPIRED };
         if lease.ending_from.is_some() {
             return EXPIRED;
@@ -83,7 +83,7 @@ impl Deadlines {
         Time { seconds: Some(lease.ttl), is_expired: false }
     }
 
-    pub(super) fn time_left(&self, lease: &Lease, now: Instant) -> Time {
+    pub(crate) fn time_left(&self, lease: &Lease, now: Instant) -> Time {
         let deadline = self.by_grant.get(&lease.granted_at).filter(|_| lease.ending_from.is_none());
         deadline.map_or(EXPIRED, |deadline| {
             let seconds = deadline.saturating_duration_since(now).as_secs();
@@ -92,7 +92,7 @@ impl Deadlines {
     }
 
     /// The first leases whose time is over, and that have not begun to end.
-    pub(super) fn expired(&mut self, leases: &LeaseTable, leases_max: usize) -> Vec<u64> {
+    pub(crate) fn expired(&mut self, leases: &LeaseTable, leases_max: usize) -> Vec<u64> {
         let mut first = Vec::new();
         while first.len() < leases_max
             && let Some(granted_at) = self.expired.pop_first()

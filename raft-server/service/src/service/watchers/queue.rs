@@ -15,38 +15,38 @@ use crate::service::budgets::{Budget, Share};
 const STREAM_BYTES_MAX: usize = 16 << 20;
 
 /// Names a watch within its stream. Unlike its id, it is never used again.
-pub(super) type Serial = u64;
+pub(crate) type Serial = u64;
 
 /// What has happened to a watch at a revision.
 #[derive(Debug)]
-pub(super) struct Item {
-    pub(super) watch: Serial,
-    pub(super) at: Revision,
+pub(crate) struct Item {
+    pub(crate) watch: Serial,
+    pub(crate) at: Revision,
     /// All its events of that revision. `None`: it is behind from that revision on.
-    pub(super) events: Option<Arc<SharedEvents>>,
+    pub(crate) events: Option<Arc<SharedEvents>>,
     _shares: Option<[Share; 2]>,
 }
 
 /// Items in the order of their revisions.
 #[derive(Debug)]
-pub(super) struct Queue {
+pub(crate) struct Queue {
     items: Mutex<Vec<Item>>,
     pushed: Notify,
     /// Whether the dispatcher is about to wake the stream.
     is_listed: AtomicBool,
     of_stream: Arc<Budget>,
-    pub(super) of_identity: Arc<Budget>,
+    pub(crate) of_identity: Arc<Budget>,
 }
 
 impl Queue {
-    pub(super) fn new(of_identity: Arc<Budget>) -> Self {
+    pub(crate) fn new(of_identity: Arc<Budget>) -> Self {
         let of_stream = Budget::new(STREAM_BYTES_MAX);
         let (items, pushed, is_listed) = Default::default();
         Self { items, pushed, is_listed, of_stream, of_identity }
     }
 
     /// Returns false if there is no room.
-    pub(super) fn push(&self, watch: Serial, at: Revision, events: Arc<SharedEvents>) -> bool {
+    pub(crate) fn push(&self, watch: Serial, at: Revision, events: Arc<SharedEvents>) -> bool {
         let mut items = self.items();
         let last = items.last().and_then(|item| item.events.as_ref());
         let bytes = size_of::<Item>() + added_bytes(&events, last);
@@ -57,12 +57,12 @@ impl Queue {
         true
     }
 
-    pub(super) fn push_behind(&self, watch: Serial, from: Revision) {
+    pub(crate) fn push_behind(&self, watch: Serial, from: Revision) {
         self.items().push(Item { watch, at: from, events: None, _shares: None });
     }
 
     /// Adds this to the queues that the dispatcher wakes after all its items, unless it is among them.
-    pub(super) fn list_in(self: &Arc<Self>, to_wake: &mut Vec<Arc<Self>>) {
+    pub(crate) fn list_in(self: &Arc<Self>, to_wake: &mut Vec<Arc<Self>>) {
         if !self.is_listed.load(Ordering::Relaxed) {
             self.is_listed.store(true, Ordering::Relaxed);
             to_wake.push(Arc::clone(self));
@@ -70,17 +70,17 @@ impl Queue {
     }
 
     /// Wakes the stream.
-    pub(super) fn wake(&self) {
+    pub(crate) fn wake(&self) {
         self.is_listed.store(false, Ordering::Relaxed);
         self.pushed.notify_one();
     }
 
-    pub(super) fn take(&self) -> Vec<Item> {
+    pub(crate) fn take(&self) -> Vec<Item> {
         std::mem::take(&mut *self.items())
     }
 
     /// Waits until there may be items.
-    pub(super) async fn woken(&self) {
+    pub(crate) async fn woken(&self) {
         self.pushed.notified().await;
     }
 

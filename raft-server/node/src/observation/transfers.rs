@@ -73,26 +73,26 @@ impl fmt::Display for TransferProgress {
 
 /// The transfers of a node.
 #[derive(Debug, Default)]
-pub(super) struct Transfers {
+pub(crate) struct Transfers {
     in_progress: Mutex<BTreeMap<(NodeId, TransferDirection), TransferProgress>>,
 }
 
 /// A transfer, until it is dropped.
 #[derive(Debug)]
-pub(super) struct TransferGuard {
+pub(crate) struct TransferGuard {
     transfers: Arc<Transfers>,
     progress: TransferProgress,
 }
 
 impl Transfers {
     /// Begins to watch a transfer.
-    pub(super) fn begin(self: &Arc<Self>, progress: TransferProgress) -> TransferGuard {
+    pub(crate) fn begin(self: &Arc<Self>, progress: TransferProgress) -> TransferGuard {
         let mut guard = TransferGuard { transfers: Arc::clone(self), progress };
         guard.reached(0);
         guard
     }
 
-    pub(super) fn list(&self) -> Vec<TransferProgress> {
+    pub(crate) fn list(&self) -> Vec<TransferProgress> {
         self.in_progress().values().copied().collect()
     }
 
@@ -106,7 +106,7 @@ impl Transfers {
 
 impl TransferGuard {
     /// Everything before this offset was transferred.
-    pub(super) fn reached(&mut self, offset: u64) {
+    pub(crate) fn reached(&mut self, offset: u64) {
         self.progress.bytes = offset;
         // An earlier transfer of the same peer may have ended after this one began.
         self.transfers.in_progress().insert(self.progress.key(), self.progress);

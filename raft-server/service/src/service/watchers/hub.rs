@@ -15,26 +15,26 @@ use super::queue::{Queue, Serial};
 
 /// A watch while it is current.
 #[derive(Debug)]
-pub(super) struct Watcher {
+pub(crate) struct Watcher {
     /// Unique in the hub.
-    pub(super) number: u64,
-    pub(super) serial: Serial,
-    pub(super) filter: EventFilter,
+    pub(crate) number: u64,
+    pub(crate) serial: Serial,
+    pub(crate) filter: EventFilter,
     /// The first revision that the dispatcher delivers to it.
-    pub(super) from: Revision,
-    pub(super) queue: Arc<Queue>,
+    pub(crate) from: Revision,
+    pub(crate) queue: Arc<Queue>,
     has_left: AtomicBool,
 }
 
 impl Watcher {
-    pub(super) fn has_left(&self) -> bool {
+    pub(crate) fn has_left(&self) -> bool {
         self.has_left.load(Ordering::Relaxed)
     }
 }
 
 /// The current watches, and how far the dispatcher is.
 #[derive(Debug)]
-pub(in super::super) struct Hub {
+pub(crate) struct Hub {
     index: Mutex<Index>,
     /// Every current watch has all its events up to this revision in its queue, or before.
     delivered: watch::Sender<Revision>,
@@ -42,9 +42,9 @@ pub(in super::super) struct Hub {
 
 /// Watchers by the longest prefix that all their keys have. A key is looked up once for each length of a prefix.
 #[derive(Default, Debug)]
-pub(super) struct Index {
+pub(crate) struct Index {
     /// The dispatcher has chosen the watchers of the changes up to here.
-    pub(super) matched: Revision,
+    pub(crate) matched: Revision,
     by_prefix: HashMap<Bytes, BTreeMap<u64, Arc<Watcher>>>,
     /// The number of prefixes with each length.
     lengths: BTreeMap<usize, usize>,
@@ -61,7 +61,7 @@ impl Default for Hub {
 
 impl Hub {
     /// Makes a watch current from the revision `next` on, or from a later one if the dispatcher is beyond it.
-    pub(super) fn join(
+    pub(crate) fn join(
         &self,
         (queue, serial): (&Arc<Queue>, Serial),
         filter: &EventFilter,
@@ -86,7 +86,7 @@ impl Hub {
         watcher
     }
 
-    pub(super) fn leave(&self, watcher: &Watcher) {
+    pub(crate) fn leave(&self, watcher: &Watcher) {
         watcher.has_left.store(true, Ordering::Relaxed);
         let (mut index, prefix) = (self.index(), common_prefix(&watcher.filter.keys));
         let Some(watchers) = index.by_prefix.get_mut(&prefix) else { return };
@@ -102,29 +102,29 @@ impl Hub {
         }
     }
 
-    pub(in super::super) fn current_watches(&self) -> usize {
+    pub(crate) fn current_watches(&self) -> usize {
         self.index().current
     }
 
-    pub(super) fn delivered(&self) -> watch::Receiver<Revision> {
+    pub(crate) fn delivered(&self) -> watch::Receiver<Revision> {
         self.delivered.subscribe()
     }
 
-    pub(super) fn set_delivered(&self, revision: Revision) {
+    pub(crate) fn set_delivered(&self, revision: Revision) {
         self.delivered.send_replace(revision);
     }
 
-    pub(super) fn index(&self) -> MutexGuard<'_, Index> {
+    pub(crate) fn index(&self) -> MutexGuard<'_, Index> {
         self.index.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Index {
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.by_prefix.is_empty()
     }
 
-    pub(super) fn watchers_of<'a>(
+    pub(crate) fn watchers_of<'a>(
         &'a self,
         at: Revision,
         change: &'a Change,
@@ -136,7 +136,7 @@ impl Index {
     }
 
     /// Puts all watches behind, and continues after a revision.
-    pub(super) fn skip_to(&mut self, revision: Revision) {
+    pub(crate) fn skip_to(&mut self, revision: Revision) {
         let watchers: BTreeMap<_, _> =
             std::mem::take(&mut self.by_prefix).into_values().flatten().collect();
         for watcher in watchers.values() {

@@ -2,8 +2,6 @@
 
 use raft_core::ports::{SnapshotError, StorageFailure};
 
-use super::options::TooLittleSpace;
-
 /// Why a state could not be captured, or the log not be compacted. A retry is safe.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -38,4 +36,16 @@ pub enum RestoreError {
     /// The state machine failed, or the data is damaged.
     #[error(transparent)]
     StateMachine(#[from] StorageFailure),
+}
+
+/// There is too little free space.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error(
+    "the disk has {free_bytes} bytes free, and {needed_bytes} are needed, a reserve of \
+     {reserve_bytes} included: free some space"
+)]
+pub struct TooLittleSpace {
+    pub(crate) free_bytes: u64,
+    pub(crate) needed_bytes: u64,
+    pub(crate) reserve_bytes: u64,
 }

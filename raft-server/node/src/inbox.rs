@@ -6,9 +6,9 @@ use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse};
 use raft_core::{Message, NodeId};
 
-use super::queue::Mailbox;
+use crate::mailbox::queue::Mailbox;
 use crate::observation::counters::Counters;
-use crate::peers::peer_refusals::{PeerRefusals, RefusedBy};
+use crate::observation::peer_refusals::{PeerRefusals, RefusedBy};
 use crate::snapshots::Snapshots;
 
 /// The name by which filters of logs select these lines.

@@ -6,7 +6,7 @@ use raft_core::ports::SnapshotSource;
 use raft_core::{LogId, LogIndex, Membership};
 use tokio::sync::oneshot;
 
-use super::error::SnapshotRequestError;
+use crate::snapshot_error::SnapshotRequestError;
 
 /// Sends a captured state to its caller.
 pub(crate) type CaptureSender = oneshot::Sender<Result<CapturedState, SnapshotRequestError>>;

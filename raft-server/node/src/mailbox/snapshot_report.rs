@@ -3,8 +3,8 @@
 use raft_core::{Body, LogId, LogIndex, Message, SnapshotSent};
 use tokio::sync::oneshot;
 
-use super::capture::{CaptureSender, Captured};
-use super::error::SnapshotRequestError;
+use crate::capture::{CaptureSender, Captured};
+use crate::snapshot_error::SnapshotRequestError;
 
 /// What the driver must know about snapshots.
 #[derive(Debug)]

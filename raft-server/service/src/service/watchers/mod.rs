@@ -1,0 +1,5 @@
+//! The watches that are current, and the queues of their streams. `watch` fills and empties them.
+
+pub(super) mod hub;
+pub(super) mod queue;
+pub(super) mod response;
