@@ -29,6 +29,7 @@ if ! diff <(features_of -p same-features -e normal,build) <(features_of --worksp
     exit 1
 fi
 
+"$cargo" clippy -p downstream-example --all-targets -- -D warnings
 for features in "" client; do
     "$cargo" clippy -p raft-server --no-default-features --features "$features" -- -D warnings
 done

@@ -16,7 +16,6 @@ check() (
 )
 
 check bench/peers --all-features
-check raft-testkit/downstream-example
 check raft-testkit/mutants
 # Nothing is linked, so that any directory will do for RocksDB.
 ROCKSDB_LIB_DIR="$target_dir" check raft-testkit/fuzz

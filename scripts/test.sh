@@ -53,8 +53,7 @@ job() {
     (
         SECONDS=0 result=ok
         cd "$directory"
-        # The testkit reads these two, which cargo would set.
-        CARGO_PKG_NAME="$(package_in .)" CARGO_MANIFEST_DIR="$PWD" "$@" >"$log" 2>&1 </dev/null || result=FAILED
+        "$@" >"$log" 2>&1 </dev/null || result=FAILED
         printf '%-6s %-50s %5d passed %4d s\n' "$result" "$name" "$(count passed "$log")" "$SECONDS"
         [ "$result" = FAILED ] || touch "$log.ok"
     ) &
@@ -90,13 +89,11 @@ order="$(grep -F $'/raft-server\t' <<<"$programs" || true)"$'\n'"$(grep -vF $'/r
 while IFS=$'\t' read -r directory program; do
     [ -n "$program" ] || continue
     name="${program##*/}"
-    job "${directory#"$(pwd -P)"/} ${name%-*}" "$directory" "$program" ${filter:+"$filter"}
+    # The testkit reads these two, which cargo would set. Cargo itself must not see them: it would compile ring again.
+    variables=(CARGO_PKG_NAME="$(package_in "$directory")" CARGO_MANIFEST_DIR="$directory")
+    job "${directory#"$(pwd -P)"/} ${name%-*}" "$directory" env "${variables[@]}" "$program" ${filter:+"$filter"}
 done <<<"$order"
 job "examples in the documentation" . "$cargo" test "${selection[@]}" --doc -- ${filter:+"$filter"}
-if [ -z "$crate" ]; then
-    job raft-testkit/downstream-example raft-testkit/downstream-example \
-        env CARGO_TARGET_DIR="$target_dir/downstream" CARGO_PROFILE_DEV_DEBUG=false "$cargo" test -- ${filter:+"$filter"}
-fi
 wait
 
 status=0

@@ -44,7 +44,7 @@ impl Node {
     /// # use std::sync::Arc;
     /// # use raft_core::ports::{Inbox, LogStore, StateMachine, Transport};
     /// # use raft_core::{Identity, Membership, NodeId};
-    /// # use raft_server::{BoxError, Node, NodeHandle};
+    /// # use raft_server_node::{BoxError, Node, NodeHandle};
     /// # async fn example(
     /// #     log: (impl LogStore, Identity),
     /// #     state_machine: impl StateMachine,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse};
 use raft_core::{Message, NodeId};
 
-use crate::mailbox::queue::Mailbox;
+use crate::mailbox::Mailbox;
 use crate::observation::counters::Counters;
 use crate::observation::peer_refusals::{PeerRefusals, RefusedBy};
 use crate::snapshots::Snapshots;
