@@ -9,7 +9,7 @@ use hyper::Uri;
 #[derive(Clone, Debug)]
 pub struct RequestSettings {
     /// The time from which a request is slow; `None` if none is.
-    pub(crate) slow_time: Option<Duration>,
+    pub slow_time: Option<Duration>,
     /// `None` if no request is traced.
     pub(crate) traces: Option<TraceSettings>,
 }
