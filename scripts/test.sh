@@ -42,6 +42,10 @@ build() {
         sed -n 's|.*"manifest_path":"\([^"]*\)/Cargo.toml".*"test":true},"features".*"executable":"\([^"]*\)".*|\1\t\2|p'
 }
 
+has_memory_for_files() {
+    [ -w /dev/shm ] && [ "$(df -Pk /dev/shm | awk 'NR == 2 { print $4 }')" -gt $((2 << 20)) ]
+}
+
 # job NAME DIRECTORY COMMAND...: runs a command in the background, once fewer than JOBS others run.
 job() {
     local name="$1" directory="$2"
@@ -91,6 +95,8 @@ while IFS=$'\t' read -r directory program; do
     name="${program##*/}"
     # The testkit reads these two, which cargo would set. Cargo itself must not see them: it would compile ring again.
     variables=(CARGO_PKG_NAME="$(package_in "$directory")" CARGO_MANIFEST_DIR="$directory")
+    # The tests of the store open thousands of databases, and none depends on what a sync does.
+    if [[ $directory == */raft-server/store ]] && has_memory_for_files; then variables+=(TMPDIR=/dev/shm); fi
     job "${directory#"$(pwd -P)"/} ${name%-*}" "$directory" env "${variables[@]}" "$program" ${filter:+"$filter"}
 done <<<"$order"
 job "examples in the documentation" . "$cargo" test "${selection[@]}" --doc -- ${filter:+"$filter"}

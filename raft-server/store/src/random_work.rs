@@ -5,6 +5,7 @@
 
 use fastrand::Rng;
 use raft_core::ports::StateMachine;
+use raft_server_fixtures::background::wait_until;
 use raft_server_protocol::commands::{
     Compare, DeleteRange, Expected, KeyRange, Op, Projection, Put, RangeRequest, Relation,
     Revision, Txn, TxnOp,
@@ -103,9 +104,7 @@ fn compaction_frees_deleted_values_and_its_revision_stays_readable() {
         let past = RangeRequest { revision: Some(revision), ..RangeRequest::new(KeyRange::all()) };
         let expected = store.reader().range(&past).unwrap().body;
         store.compact(revision);
-        while store.reader().swept_revision() < revision {
-            std::thread::yield_now();
-        }
+        wait_until(|| store.reader().swept_revision() >= revision);
         let files = store.reader().database().version_files().unwrap();
         let bytes: usize = files.iter().map(|(.., bytes)| bytes).sum();
         assert!(bytes < 3 * value.len(), "{bytes} bytes for two values");

@@ -1,10 +1,9 @@
 //! The bounds of a command or read, and what an outcome may depend on.
 
-use std::time::{Duration, Instant};
-
 use bytes::Bytes;
 use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, Term};
+use raft_server_fixtures::background::wait_until;
 use raft_server_protocol::commands::{
     Command, DeleteRange, KeyRange, Op, Outcome, Output, Projection, Put, QueryResultBody,
     RangeRequest, Revision, Rules, StoreRefusal, Txn, TxnOp, TxnOpResult,
@@ -198,11 +197,7 @@ fn visits_of_a_past_revision_do_not_depend_on_what_is_swept() {
     store.apply(&Command::without_session(Op::Compact(past)));
     check(&mut store);
     store.flush();
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while reader.swept_revision() < past {
-        assert!(Instant::now() < deadline, "the versions are not swept");
-        std::thread::yield_now();
-    }
+    wait_until(|| reader.swept_revision() >= past);
     check(&mut store);
 }
 

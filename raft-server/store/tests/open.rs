@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use raft_core::ports::{ApplyError, StateMachine};
 use raft_core::{ClusterId, Identity, LogId, LogIndex, NodeId, Term};
+use raft_server_fixtures::background::wait_until;
 use raft_server_protocol::commands::{Command, Op, Put, Revision, SessionSerial};
 use raft_server_store::{KvOptions, KvStateMachine, OpenError};
 
@@ -197,9 +198,7 @@ fn failed_flush_in_the_background_is_reported() {
     for _ in 0..56 {
         store.run(put("a", &value));
     }
-    while store.machine().durable_applied().is_ok() {
-        std::thread::yield_now();
-    }
+    wait_until(|| store.machine().durable_applied().is_err());
     assert!(store.machine().flush(LogId::new(Term(1), LogIndex(65))).is_err());
 }
 

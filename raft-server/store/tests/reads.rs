@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use raft_server_fixtures::background::wait_until;
 use raft_server_protocol::commands::{
     Command, KeyRange, Op, Outcome, Projection, QueryResultBody, RangeRequest, Revision, Rules,
     StoreRefusal, Txn, TxnOp,
@@ -171,9 +172,7 @@ fn swept_history_frees_space_and_keeps_the_hash() {
     store.run(Op::Compact(compact));
     let hash = store.hash(None).unwrap();
     // The sweeper runs on its own thread; it is done when the space is free.
-    while reader.size_bytes() > before / 10 {
-        std::thread::yield_now();
-    }
+    wait_until(|| reader.size_bytes() <= before / 10);
     assert_eq!(store.hash(None).unwrap(), hash);
     assert_eq!(store.all(Some(compact)).unwrap().len(), 10);
 }

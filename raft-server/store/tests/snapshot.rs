@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use raft_core::ports::{STATE_CHECK_BYTES, StateMachine, StorageFailure};
 use raft_core::{ClusterId, GroupId, Identity, LogId, LogIndex, NodeId, Term};
+use raft_server_fixtures::background::wait_until;
 use raft_server_protocol::commands::{
     Command, KeyRange, Op, QueryResultBody, RangeRequest, Revision, StoreRefusal,
 };
@@ -62,9 +63,7 @@ fn nodes_capture_the_same_bytes_at_the_same_entry() {
     }
     one.flush();
     let reader = other.machine().reader();
-    while reader.swept_revision() < Revision(200) {
-        std::thread::yield_now();
-    }
+    wait_until(|| reader.swept_revision() >= Revision(200));
     assert_eq!(capture(&mut one), capture(&mut other));
 }
 
@@ -485,9 +484,7 @@ fn durable_index_rises_with_table_files_only() {
     for _ in 0..56 {
         store.run(put("a", &value));
     }
-    while durable(&mut store) < LogIndex(1_002) {
-        std::thread::yield_now();
-    }
+    wait_until(|| durable(&mut store) >= LogIndex(1_002));
 }
 
 /// A restored store compacts and frees space as any other.
@@ -501,9 +498,7 @@ fn restored_store_is_swept() {
     store.machine().apply(id, &compact).unwrap();
     store.machine().flush(id).unwrap();
     let reader = store.machine().reader();
-    while reader.swept_revision() < Revision(50) {
-        std::thread::yield_now();
-    }
+    wait_until(|| reader.swept_revision() >= Revision(50));
     source.run(Op::Compact(Revision(50)));
     assert_eq!(store.hash(None), source.hash(None));
 }

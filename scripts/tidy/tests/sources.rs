@@ -12,6 +12,7 @@ const LONG_FILES: &[(&str, &str)] = &[];
 
 /// The only places where a test waits by time, each with its reason.
 const WAITS: &[(&str, &str)] = &[
+    ("raft-server/fixtures/src/background.rs", "polls a condition; the pause only frees the core"),
     (
         "raft-server/tests/process/poll.rs",
         "polls other processes, which do not notify a test when their state changes",
