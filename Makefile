@@ -73,7 +73,7 @@ test: prerequisites ## Run every test; CRATE=store those of one crate, TEST=word
 
 check: fmt tidy lint clippy docs no-std features outside ## Format, lints, documentation, other features, all that tests do not build
 
-acceptance: server debug-build ## Run every trial that is too long for CI, and show one table; takes TRIALS
+acceptance: server debug-build ## Run the long trials with other programs and with faults, and show one table; takes TRIALS
 	@scripts/acceptance.sh "$(TARGET_DIR)"
 
 fmt:
@@ -88,7 +88,7 @@ docs: prerequisites
 tidy: ## Check the rules of the repository: links, layout, terms, manifests; takes seconds
 	$(CARGO) test --quiet -p tidy
 
-lint:
+lint: ## Check scripts with shellcheck, ruff, mypy and go vet
 	@scripts/lint.sh "$(TARGET_DIR)"
 
 outside: prerequisites
