@@ -89,7 +89,11 @@ fn a_difference_from_the_golden_table_is_reported_with_file_and_line() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("golden.raft");
     fs::write(&path, "cluster 1 voters\ncampaign 1\ntrace\nsomething else\n").unwrap();
-    let Err(error) = script::run_file(&path) else { panic!("the tables differ") };
+    let outcome = script::run_file(&path);
+    if std::env::var_os("UPDATE").is_some_and(|update| update == "1") {
+        return assert!(!fs::read_to_string(&path).unwrap().contains("something else"));
+    }
+    let Err(error) = outcome else { panic!("the tables differ") };
     assert!(error.to_string().starts_with(&format!("{}: line 4: ", path.display())), "{error}");
     let RunError::GoldenTable { line, expected, .. } = error else { panic!("{error}") };
     assert_eq!((line, expected.as_str()), (4, "something else"));

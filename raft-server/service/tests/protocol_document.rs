@@ -18,8 +18,8 @@ use raft_server_protocol::space::NoSpace;
 use raft_server_protocol::wire::{
     ClientHello, Consistency, ExplanationReport, FRAME_BYTES_MAX, FindingReport, LeaderHint,
     MemberReport, PROTOCOL_VERSION, REQUEST_BYTES_MAX, Refusal, Request, RequestBody, Response,
-    ResponseBody, Role, ServerHello, SnapshotRequest, SnapshotResponse, read_extensible,
-    read_message,
+    ResponseBody, Role, ServerHello, SnapshotRequest, SnapshotResponse, StatusReport,
+    read_extensible, read_message,
 };
 use raft_server_service::native_port::ClientApiConfig;
 use raft_transport_quic::{CloseCode, VersionRange, tls};
@@ -218,7 +218,7 @@ fn responses() -> Vec<ResponseBody> {
             ResponseBody::Range { result: QueryResult { revision, body }, staleness_ms }
         }))
         .chain([
-            ResponseBody::Status(Box::new(status())),
+            ResponseBody::Status(Box::new(StatusReport { cluster: CLUSTER, ..status() })),
             ResponseBody::Members(vec![member]),
             ResponseBody::Pong,
         ])

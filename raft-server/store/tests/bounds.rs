@@ -158,7 +158,8 @@ fn staged_bytes_grow_with_commands_and_are_zero_after_a_flush() {
 #[test]
 fn visits_of_a_past_revision_do_not_depend_on_what_is_swept() {
     const KEYS: u64 = 100;
-    let mut store = Store::new();
+    // The same values are read thousands of times.
+    let mut store = Store::with_options(KvOptions { block_cache_bytes: 64 << 20, ..OPTIONS });
     let value = "x".repeat(4 << 10);
     let write_all = |store: &mut Store, name: &str| {
         for number in 0..KEYS {

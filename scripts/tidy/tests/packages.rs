@@ -21,7 +21,8 @@ fn packages() -> Vec<Package> {
         let manifest = fs::read_to_string(root().join(&name).join("Cargo.toml")).unwrap();
         Package { name, manifest: manifest.parse().unwrap() }
     };
-    members.iter().map(read).collect()
+    // The example stands for the project of a user, which takes nothing from our manifest.
+    members.iter().map(read).filter(|it| it.name != "raft-testkit/downstream-example").collect()
 }
 
 fn text_of(path: &Path) -> String {
