@@ -23,8 +23,6 @@ fn with_example(document: &str, example: &str) -> String {
 
 #[test]
 fn documents_contain_the_counter_example() {
-    for document in ["raft-server/README.md"] {
-        let expected = with_example(document, "raft-server/examples/counter.rs");
-        compare(document, &expected);
-    }
+    let document = "raft-server/README.md";
+    compare(document, &with_example(document, "raft-server/examples/counter.rs"));
 }

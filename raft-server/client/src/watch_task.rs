@@ -102,8 +102,8 @@ impl WatchTask {
                 | Reply::Overview(_)
                 | Reply::LogLevel(_)
                 | Reply::Written { .. }
-                | Reply::NoSuchLease(_)) => return Err(other_reply(&other)),
-                other => return Err(other_reply(&other)),
+                | Reply::NoSuchLease(_)
+                | _) => return Err(other_reply(&other)),
             }
         }
     }

@@ -155,9 +155,8 @@ fn counted<T>(metric: PerfMetric, work: impl FnOnce() -> T) -> (T, u64) {
 fn with_deleted_keys(rng: &mut Rng) -> TestStore {
     let mut store = TestStore::new();
     let hot = rng.u32(..KEYS);
-    for number in (0..KEYS).chain([hot; 300]) {
-        store.put(&key(number), "v");
-    }
+    store.put_all((0..KEYS).map(key), "v");
+    (0..300).for_each(|_| store.put(&key(hot), "v"));
     let [live_max, deleted_max] = [(); 2].map(|()| rng.choice([2, 10, 30, 400]).unwrap());
     let mut start = 0;
     while start < KEYS {
@@ -174,7 +173,7 @@ fn with_one_large_part(rng: &mut Rng) -> TestStore {
     let value = "v".repeat(rng.usize(8_000..16_000));
     store.put("large", &value);
     match rng.u32(..3) {
-        0 => (0..rng.u32(60_000..90_000)).for_each(|number| store.put(&key(number), "v")),
+        0 => store.put_all((0..rng.u32(60_000..90_000)).map(key), "v"),
         1 => (0..rng.u32(600..900)).for_each(|_| store.put("large", &value)),
         _ => {
             let read = txn(vec![TxnOp::Range(RangeRequest::new(KeyRange::all()))]);

@@ -56,6 +56,18 @@ impl TestStore {
         self.run(Op::Put(Put { key, value, prev_kv: false }));
     }
 
+    /// Gives each key a value, with one revision for each and a flush for many.
+    pub(crate) fn put_all(&mut self, keys: impl IntoIterator<Item = String>, value: &'static str) {
+        for key in keys {
+            let put = Put { key: key.into(), value: value.into(), prev_kv: false };
+            self.stage(&Command::without_session(Op::Put(put)));
+            if self.last.index.get().is_multiple_of(100) {
+                self.machine.flush(self.last).unwrap();
+            }
+        }
+        self.machine.flush(self.last).unwrap();
+    }
+
     pub(crate) fn delete(&mut self, range: KeyRange) {
         self.run(Op::DeleteRange(DeleteRange { range, prev_kv: false }));
     }
@@ -76,9 +88,13 @@ impl TestStore {
     }
 
     fn apply(&mut self, command: &Command) {
+        self.stage(command);
+        self.machine.flush(self.last).unwrap();
+    }
+
+    fn stage(&mut self, command: &Command) {
         self.last = LogId::new(Term(1), LogIndex(self.last.index.get() + 1));
         self.machine.apply(self.last, &command.encode()).unwrap();
-        self.machine.flush(self.last).unwrap();
     }
 }
 

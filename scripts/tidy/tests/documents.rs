@@ -116,7 +116,8 @@ fn check_cargo(arguments: &[String]) -> Result<(), String> {
         let position = arguments.iter().position(|argument| argument == flag)?;
         arguments.get(position + 1).cloned()
     };
-    let package = named("-p").map(|name| directory_of(&name).ok_or(format!("no package {name}")));
+    let package =
+        named("-p").map(|name| directory_of(&name).ok_or_else(|| format!("no package {name}")));
     let package = package.transpose()?;
     if let Some(example) = named("--example") {
         let file = format!("examples/{example}.rs");

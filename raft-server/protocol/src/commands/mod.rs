@@ -1,6 +1,6 @@
 //! What clients and the store exchange: commands, queries, their results, and the binary form of each.
 //!
-//! Nothing here needs a database. The public path of these types is [`state_machine`](raft_server_store).
+//! Nothing here needs a database. `raft-server` re-exports these types in `kv::state_machine`.
 
 #[doc(hidden)]
 pub mod blob;

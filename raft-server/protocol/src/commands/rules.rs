@@ -61,7 +61,7 @@ impl Rules {
     };
 
     /// Of the operations of etcd's API. Their binary form is another one, so they are not in
-    /// [`Self::SUPPORTED`]. The bounds of one range do not apply.
+    /// `SUPPORTED`. The bounds of one range do not apply.
     pub const V3: Self = Self {
         version: 3,
         output_bytes_max: 256 << 20,

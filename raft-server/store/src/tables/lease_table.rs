@@ -44,6 +44,10 @@ impl LeaseTable {
         self.by_grant.len()
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.by_grant.is_empty()
+    }
+
     pub fn count_of(&self, owner: &str) -> usize {
         self.by_owner.get(owner).copied().unwrap_or(0)
     }
