@@ -17,8 +17,8 @@ check() (
 
 check bench/peers --all-features
 check raft-testkit/mutants
-# Nothing is linked, so that any directory will do for RocksDB.
-ROCKSDB_LIB_DIR="$target_dir" check raft-testkit/fuzz
+# Nothing is linked, so that any directory will do for RocksDB, and no instrumentation is needed.
+RUSTFLAGS=--cfg=fuzzing ROCKSDB_LIB_DIR="$target_dir" check raft-testkit/fuzz
 
 cd raft-testkit/mutants
 CARGO_TARGET_DIR="$target_dir/mutants" "$cargo" run --quiet -- --target "$target_dir" check

@@ -66,7 +66,7 @@ pub(crate) fn make(
         let manifest = to.join(member).join("Cargo.toml");
         let mut table: toml::Table = fs::read_to_string(&manifest)?.parse()?;
         // A mistake may cause a warning.
-        table.remove("lints");
+        table.insert("lints".to_owned(), toml::toml! { rust.warnings = "allow" }.into());
         write(&manifest, table.to_string())?;
     }
     write(&to.join("raft-core/src/mutants.rs"), SELECTION)?;
