@@ -21,7 +21,7 @@ SCENARIO_DOCS := $(TARGET_DIR)/scenario-docs
 SERVER := $(TARGET_DIR)/release/raft-server
 
 .DEFAULT_GOAL := help
-.PHONY: help prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
+.PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-peers etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-clients etcd-migration kubernetes patroni alerts runbooks
 .PHONY: server benchmarks debug-build lint outside acceptance package package-test ten-minutes dashboard-pictures
@@ -34,8 +34,11 @@ help: ## What can be made
 prerequisites:
 	@scripts/prerequisites.sh
 
+release-prerequisites:
+	@scripts/prerequisites.sh release
+
 # Its package alone: with the whole workspace it would get the features that tests turn on.
-server: prerequisites
+server: release-prerequisites
 	$(CARGO) build --release --locked -p raft-server
 
 benchmarks: server
@@ -51,7 +54,7 @@ install: server ## Build the program raft-server and copy it to PREFIX/bin
 	mkdir -p "$(PREFIX)/bin"
 	install "$(SERVER)" "$(PREFIX)/bin"
 
-package: prerequisites ## Build a Debian package, a static tarball and the files of a container image, in package/ of the target directory
+package: release-prerequisites ## Build a Debian package, a static tarball and the files of a container image, in package/ of the target directory
 	@command -v cargo-deb >/dev/null || $(CARGO) install --locked cargo-deb@3.8.0
 	@# The static program is a second result of the last link step, which therefore has to run.
 	@[ "$(SERVER)-static" -nt "$(SERVER)" ] || touch raft-server/src/main.rs

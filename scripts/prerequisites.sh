@@ -71,6 +71,8 @@ if ! command -v strace >/dev/null 2>&1 && ! install_packages strace; then
     echo "strace is missing: tests of power failures are skipped" >&2
 fi
 
-if [ -z "${ROCKSDB_LIB_DIR:-}" ] && ! compgen -G "$target_dir/*/build/rocksdb-objects" >/dev/null; then
+profile="${1:-debug}"
+if [ -z "${ROCKSDB_LIB_DIR:-}" ] && [ ! -e "$target_dir/$profile/build/rocksdb-objects" ] &&
+    { [ "$profile" = release ] || ! scripts/prebuilt_rocksdb.sh "$target_dir"; }; then
     echo "The first build compiles RocksDB and takes some minutes; later ones reuse it (in $target_dir)."
 fi
