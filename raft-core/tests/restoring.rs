@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use raft_core::{FollowerProposals, FollowerReads, RoleKind};
-use raft_testkit::{Cluster, Crash, Timers, timeout_now, timeout_now_response};
+use raft_core::{FollowerProposals, FollowerReads, NodeId, RoleKind};
+use raft_testkit::{Cluster, Crash, RequestHandle, Timers, timeout_now, timeout_now_response};
 
 /// Node 1 leads, and compacts entries that this node lacks. It gets a snapshot, to which its state machine
 /// is not restored before `apply_at_once`.
@@ -111,6 +111,44 @@ fn promotion_waits_for_a_restoring_learner() {
     c.apply_at_once(4);
     heartbeats(&mut c, 10);
     c.expect(promoted).is_membership_changed();
+}
+
+/// Node 4 is a learner whose restore does not end, and whose promotion waits.
+fn with_waiting_promotion() -> (Cluster, RequestHandle) {
+    let mut c = with_leader(Cluster::new(3).spares(2).timers(Timers::On).untraced());
+    c.add_learner(1, 4);
+    c.deliver_all();
+    restore_slowly(&mut c, 4);
+    heartbeats(&mut c, 1);
+    let promoted = c.promote_when_caught_up(1, 4);
+    (c, promoted)
+}
+
+#[test]
+fn learner_whose_promotion_waits_can_be_removed() {
+    let (mut c, promoted) = with_waiting_promotion();
+    let removed = c.remove(1, 4);
+    c.expect(promoted).is_refused();
+    heartbeats(&mut c, 2);
+    c.expect(removed).is_membership_changed();
+}
+
+/// A restore may take hours, and another member may have to be replaced meanwhile.
+#[test]
+fn promotion_that_waits_for_long_holds_up_no_other_change() {
+    let (mut c, promoted) = with_waiting_promotion();
+    let early = c.add_learner(1, 5);
+    c.expect(early).is_refused();
+    c.run_for(Duration::from_secs(5));
+    let (repeated, added) = (c.promote_when_caught_up(1, 4), c.add_learner(1, 5));
+    heartbeats(&mut c, 2);
+    c.expect(repeated).is_refused();
+    c.expect(added).is_membership_changed();
+    c.expect(promoted).is_pending();
+    c.apply_at_once(4);
+    c.run_for(Duration::from_secs(2));
+    c.expect(promoted).is_membership_changed();
+    assert!(c.status(1).membership.contains(NodeId(5)), "the promotion keeps the other change");
 }
 
 /// It could serve nothing as the leader, and another node can lead.

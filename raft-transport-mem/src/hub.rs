@@ -1,6 +1,7 @@
 //! The in-process network, and each node's endpoint on it.
 
 use std::fmt;
+use std::pin::Pin;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
@@ -207,6 +208,12 @@ impl Transport for MemTransport {
         for notice in notices {
             notice.deliver();
         }
+    }
+
+    /// Leaves the hub, which breaks the transfers from and to this node.
+    fn free_resources(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        self.hub.leave(self.node, self.join);
+        Box::pin(async {})
     }
 }
 

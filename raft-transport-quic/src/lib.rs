@@ -67,6 +67,7 @@
 mod accept;
 mod admission;
 mod backoff;
+mod bound_socket;
 mod claims;
 mod close;
 mod config;

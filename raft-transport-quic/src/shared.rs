@@ -11,6 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use crate::admission::{Admission, Source};
+use crate::bound_socket::BoundSocket;
 use crate::close::CloseCode;
 use crate::config::QuicConfig;
 use crate::metrics::{AcceptMetrics, increment};
@@ -28,6 +29,7 @@ pub(crate) struct Shared {
     pub(crate) adopted_fingerprint: OnceLock<u64>,
     pub(crate) inbox: Arc<dyn Inbox>,
     pub(crate) endpoint: Endpoint,
+    pub(crate) socket: BoundSocket,
     pub(crate) local_addr: SocketAddr,
     /// The host names of the peers.
     pub(crate) names: Names,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::admission::{Admission, AdmissionLimits};
+use crate::bound_socket::BoundSocket;
 use crate::config::QuicConfig;
 use crate::error::TransportError;
 use crate::host_messages;
@@ -36,7 +38,7 @@ use crate::{accept, datagram_size, dial, snapshot_sender, tuning};
 /// message.
 ///
 /// Dropping the transport closes all connections; [`QuicTransport::shutdown`] also waits until the
-/// closes have been sent.
+/// closes have been sent and the port is free.
 pub struct QuicTransport {
     shared: Arc<Shared>,
 }
@@ -65,9 +67,11 @@ impl QuicTransport {
 
         let bind_error = |source| TransportError::Bind { address: config.listen, source };
         let endpoint_config = datagram_size::endpoint_config();
+        let socket =
+            config.network.bind_to_accept(config.listen, &handshakes).map_err(bind_error)?;
         let endpoint = config
             .network
-            .server_endpoint(config.listen, endpoint_config, server_config, handshakes.clone())
+            .endpoint_on(socket.clone(), endpoint_config, Some(server_config), handshakes.clone())
             .map_err(bind_error)?;
         let local_addr = endpoint.local_addr().map_err(bind_error)?;
         let admission = Admission::new(AdmissionLimits {
@@ -82,6 +86,7 @@ impl QuicTransport {
             adopted_fingerprint: OnceLock::new(),
             inbox,
             endpoint,
+            socket: BoundSocket::new(socket),
             local_addr,
             names,
             client_config,
@@ -128,12 +133,15 @@ impl QuicTransport {
 
     /// Closes every connection and lets the closes be sent, so that peers need not wait for the idle
     /// timeout. No message is sent or delivered afterwards, and no data of a
-    /// snapshot: calls of hosts that are in progress are waited for.
+    /// snapshot: calls of hosts that are in progress are waited for. Then the port is free.
     pub async fn shutdown(&self) {
+        let Shared { endpoint, socket, local_addr, transfers, .. } = &*self.shared;
         self.shared.close();
         // An elapsed time is no failure: the closes are sent at once.
-        let _ = timeout(CLOSE_TIME_MAX, self.shared.endpoint.wait_idle()).await;
-        self.shared.transfers.wait_for_none().await;
+        let _ = timeout(CLOSE_TIME_MAX, endpoint.wait_idle()).await;
+        // A transfer that waits for the disk must not keep the port.
+        let _ = timeout(CLOSE_TIME_MAX, socket.close(endpoint, *local_addr)).await;
+        transfers.wait_for_none().await;
     }
 }
 
@@ -218,6 +226,10 @@ impl Transport for QuicTransport {
 
     fn message_bytes_max(&self) -> Option<u64> {
         Some(u64::from(self.shared.config.frame_bytes_max))
+    }
+
+    fn free_resources(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(self.shutdown())
     }
 }
 

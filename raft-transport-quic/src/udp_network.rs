@@ -88,12 +88,34 @@ impl UdpNetwork {
         server: ServerConfig,
         runtime: Arc<HandshakeRuntime>,
     ) -> io::Result<Endpoint> {
+        let socket = self.bind_to_accept(address, &runtime)?;
+        self.endpoint_on(socket, config, Some(server), runtime)
+    }
+
+    /// Binds the socket of an endpoint that accepts connections.
+    pub(crate) fn bind_to_accept(
+        &self,
+        address: SocketAddr,
+        runtime: &HandshakeRuntime,
+    ) -> io::Result<Arc<dyn AsyncUdpSocket>> {
         match &self.0 {
-            None => Endpoint::new(config, Some(server), bind(address)?, runtime),
-            Some(network) => {
-                simulated_endpoint(network.as_ref(), address, config, Some(server), runtime)
-            }
+            None => runtime.wrap_udp_socket(bind(address)?),
+            Some(network) => network.bind(address),
         }
+    }
+
+    /// Opens an endpoint on a socket of this network.
+    pub(crate) fn endpoint_on(
+        &self,
+        socket: Arc<dyn AsyncUdpSocket>,
+        mut config: EndpointConfig,
+        server: Option<ServerConfig>,
+        runtime: Arc<dyn Runtime>,
+    ) -> io::Result<Endpoint> {
+        if let Some(network) = &self.0 {
+            config.rng_seed(Some(network.endpoint_seed()));
+        }
+        Endpoint::new_with_abstract_socket(config, server, socket, runtime)
     }
 
     /// Runs work that may block on a thread for it. In a simulation it is a task, since virtual time does not
@@ -127,28 +149,17 @@ impl UdpNetwork {
     /// # Errors
     /// When the socket cannot be bound.
     pub fn client_endpoint(&self, address: SocketAddr) -> io::Result<Endpoint> {
-        let (config, runtime) = (endpoint_config(), Arc::new(TokioRuntime));
-        match &self.0 {
-            None => Endpoint::new(config, None, bind_to_dial(address)?, runtime),
-            Some(network) => simulated_endpoint(network.as_ref(), address, config, None, runtime),
-        }
+        let socket = match &self.0 {
+            None => TokioRuntime.wrap_udp_socket(bind_to_dial(address)?)?,
+            Some(network) => network.bind(address)?,
+        };
+        self.endpoint_on(socket, endpoint_config(), None, Arc::new(TokioRuntime))
     }
 }
 
 fn lookup_on_machine(address: &str) -> NameLookup {
     let address = address.to_owned();
     Box::pin(async { Ok(tokio::net::lookup_host(address).await?.collect()) })
-}
-
-fn simulated_endpoint(
-    network: &dyn SimulatedUdp,
-    address: SocketAddr,
-    mut config: EndpointConfig,
-    server: Option<ServerConfig>,
-    runtime: Arc<dyn Runtime>,
-) -> io::Result<Endpoint> {
-    config.rng_seed(Some(network.endpoint_seed()));
-    Endpoint::new_with_abstract_socket(config, server, network.bind(address)?, runtime)
 }
 
 /// Binds a socket. One of IPv6 also reaches addresses of IPv4, where the system permits that.

@@ -10,6 +10,7 @@ mod raw;
 mod redial;
 mod refusals;
 mod renewal;
+mod shutdown;
 mod simulated;
 mod snapshots;
 mod urgent;

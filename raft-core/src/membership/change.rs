@@ -115,7 +115,8 @@ pub enum PromoteWhen {
     /// Promote now, or refuse if the learner lags.
     Now,
     /// Promote when the learner has caught up. Refused after ten rounds in which it did not, or if
-    /// it does not respond for an election timeout. Other changes are refused meanwhile.
+    /// it does not respond for an election timeout. While the learner receives or restores a snapshot, it waits without a
+    /// limit. Other changes are refused for the first ten election timeouts, except the removal of the learner.
     CaughtUp,
 }
 

@@ -1,8 +1,10 @@
 //! The transport of messages between nodes.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::pin::Pin;
 
 use bytes::Bytes;
 
@@ -133,6 +135,12 @@ pub trait Transport: Send + Sync + 'static {
     fn message_bytes_max(&self) -> Option<u64> {
         None
     }
+
+    /// The node has stopped. Ends once another transport can take the place of this one: its address is free, and
+    /// it holds no data of a snapshot. The default ends at once; a transport that wraps another one passes it on.
+    fn free_resources(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(async {})
+    }
 }
 
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the method of the transport")]
@@ -167,6 +175,10 @@ impl<T: Transport + ?Sized> Transport for Arc<T> {
 
     fn message_bytes_max(&self) -> Option<u64> {
         T::message_bytes_max(self)
+    }
+
+    fn free_resources(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        T::free_resources(self)
     }
 }
 

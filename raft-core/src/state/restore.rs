@@ -9,7 +9,12 @@ use core::time::Duration;
 
 use crate::types::{LogIndex, Timestamp};
 
-/// Lasts from the reset of the log until the state machine keeps up with the commit index.
+/// After so many rounds without a gain the state machine is as close to the commit index as it gets.
+const ROUNDS_WITHOUT_GAIN_MAX: u8 = 3;
+/// A round is a gain if it is shorter than the last one that was, by this share of that.
+const GAIN_SHARE: u32 = 16;
+
+/// Lasts from the reset of the log until the state machine keeps up with the commit index, or gets no closer.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Restore {
     round: Option<RestoreRound>,
@@ -49,16 +54,20 @@ impl Restore {
 struct RestoreRound {
     target: LogIndex,
     began: Timestamp,
+    /// The time below which this round is a gain. `None` in the first one, whose time says nothing about later ones.
+    gain_below: Option<Duration>,
+    rounds_without_gain: u8,
 }
 
 impl RestoreRound {
     /// The first round, for a snapshot that ends at `last`.
     const fn begin(last: LogIndex, now: Timestamp) -> Self {
-        Self { target: last, began: now }
+        Self { target: last, began: now, gain_below: None, rounds_without_gain: 0 }
     }
 
     /// The next round, if this one has ended and took `timeout` or longer: what was committed meanwhile
-    /// takes long as well. `None` once the state machine keeps up.
+    /// takes long as well. `None` once the state machine keeps up, or the rounds get no shorter: under steady
+    /// writes each of its batches may take that long.
     fn next(
         self,
         applied: LogIndex,
@@ -69,8 +78,15 @@ impl RestoreRound {
         if applied < self.target {
             return Some(self);
         }
-        let is_behind = applied < commit && now.since(self.began) >= timeout;
-        is_behind.then_some(Self { target: commit, began: now })
+        let took = now.since(self.began);
+        let mut next = Self { target: commit, began: now, ..self };
+        match self.gain_below {
+            None => next.gain_below = Some(Duration::MAX),
+            Some(below) if took < below => next.gain_below = Some(took - took / GAIN_SHARE),
+            Some(_) => next.rounds_without_gain += 1,
+        }
+        let is_behind = applied < commit && took >= timeout;
+        (is_behind && next.rounds_without_gain < ROUNDS_WITHOUT_GAIN_MAX).then_some(next)
     }
 }
 
@@ -97,5 +113,26 @@ mod tests {
         let round = next(round, 49, 60, 1_200).expect("the next round has not ended");
         assert!(next(round, 50, 60, 1_299).is_none());
         assert!(next(round, 50, 60, 1_300).is_some());
+    }
+
+    /// The rounds after the restore until it ends, if each takes so many milliseconds and entries keep arriving.
+    fn rounds_with(millis: impl Fn(u64) -> u64) -> Option<u64> {
+        let mut restore = Restore::default();
+        restore.begin(LogIndex(10), at(0));
+        let (mut now, timeout) = (0, Duration::from_millis(300));
+        (0..50).find(|&round| {
+            now += millis(round);
+            restore.on_applied(LogIndex(10 + round), LogIndex(11 + round), at(now), timeout);
+            !restore.is_in_progress()
+        })
+    }
+
+    /// Such a node is no further behind than one that never got a snapshot.
+    #[test]
+    fn a_restore_ends_once_its_rounds_get_no_shorter() {
+        assert_eq!(rounds_with(|_| 350), Some(4));
+        assert_eq!(rounds_with(|round| 350 + 100 * round), Some(4));
+        let halves = |round: u64| if round == 0 { 400 } else { 512_000 >> round };
+        assert_eq!(rounds_with(halves), Some(11), "it gains until a round takes 250 ms");
     }
 }

@@ -1,6 +1,6 @@
 //! The receiving end of the transport.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse};
@@ -23,8 +23,8 @@ pub(crate) struct NodeInbox {
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) refusals: Arc<PeerRefusals>,
-    /// `None` in a node without a snapshot store.
-    pub(crate) snapshots: Option<Arc<Snapshots>>,
+    /// `None` in a node without a snapshot store. A transport that outlives the node must not keep the store locked.
+    pub(crate) snapshots: Option<Weak<Snapshots>>,
 }
 
 impl Inbox for NodeInbox {
@@ -58,13 +58,12 @@ impl Inbox for NodeInbox {
     }
 
     fn snapshot_offered(&self, from: NodeId, offer: &SnapshotOffer) -> SnapshotResponse {
-        match &self.snapshots {
-            Some(snapshots) => snapshots.offered(from, offer),
-            None => {
-                let reason = "this node has no snapshot store".to_owned();
-                SnapshotResponse::Refuse(SnapshotRefusal::Failed(reason))
-            }
-        }
+        let reason = match self.snapshots.as_ref().map(Weak::upgrade) {
+            Some(Some(snapshots)) => return snapshots.offered(from, offer),
+            Some(None) => "the node has stopped",
+            None => "this node has no snapshot store",
+        };
+        SnapshotResponse::Refuse(SnapshotRefusal::Failed(reason.to_owned()))
     }
 
     fn refused_by_peer(&self, peer: NodeId, refusal: PeerRefusal, reason: &str) {

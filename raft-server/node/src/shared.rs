@@ -135,7 +135,7 @@ impl Shared {
         listed.or_else(|| self.last_snapshots.get().cloned()).unwrap_or_default()
     }
 
-    fn close_snapshots(&self) {
+    pub(crate) fn close_snapshots(&self) {
         let _ = self.last_snapshots.set(self.list_snapshots());
         *self.snapshots.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }

@@ -150,7 +150,7 @@ impl Starter {
                 arrivals.applier_reports.push(ApplierReport::Durable(durable));
             }
             if let Some(last) = position.snapshot {
-                arrivals.snapshot_reports.push(SnapshotReport::Taken(last));
+                arrivals.snapshot_reports.push(SnapshotReport::Held(last));
             }
         });
     }
@@ -161,7 +161,8 @@ impl Starter {
         config: &Config,
     ) -> Result<Arc<dyn Transport>, StartError> {
         let (mailbox, counters) = (Arc::clone(&self.mailbox), Arc::clone(&self.counters));
-        let (refusals, snapshots) = (Arc::clone(&self.refusals), self.snapshots.clone());
+        let refusals = Arc::clone(&self.refusals);
+        let snapshots = self.snapshots.as_ref().map(Arc::downgrade);
         let inbox = NodeInbox { mailbox, counters, refusals, snapshots };
         let transport = start(Arc::new(inbox)).map_err(StartError::Transport)?;
         if let Some(message_bytes_max) = transport.message_bytes_max() {

@@ -10,7 +10,7 @@ use raft_server_node::SnapshotOptions;
 use raft_storage::{MemLogStore, MemSnapshotStore};
 use tokio::sync::watch;
 
-use super::receptions::{HeldSnapshots, Receptions};
+use super::snapshot_store::{Gate, HeldSnapshots};
 
 /// Free space that snapshots leave.
 const RESERVE_BYTES: u64 = 1 << 20;
@@ -21,7 +21,9 @@ const RESERVE_BYTES: u64 = 1 << 20;
 pub(crate) struct Disk {
     pub(crate) log: MemLogStore,
     pub(crate) snapshots: MemSnapshotStore,
-    pub(crate) receptions: Arc<Receptions>,
+    pub(crate) receptions: Arc<Gate>,
+    pub(crate) creations: Arc<Gate>,
+    pub(crate) has_damaged_snapshots: Arc<AtomicBool>,
     pub(crate) fails: AtomicBool,
     pub(crate) panics: AtomicBool,
     /// Which thread wrote last.
@@ -63,8 +65,12 @@ impl Disk {
 
     /// The snapshots. They leave a reserve of free space, if that is measured.
     pub(crate) fn snapshot_options(self: &Arc<Self>, measures_disk: bool) -> SnapshotOptions {
-        let receptions = Arc::clone(&self.receptions);
-        let store = HeldSnapshots { store: self.snapshots.restarted(), receptions };
+        let store = HeldSnapshots {
+            store: self.snapshots.restarted(),
+            receptions: Arc::clone(&self.receptions),
+            creations: Arc::clone(&self.creations),
+            is_damaged: Arc::clone(&self.has_damaged_snapshots),
+        };
         let options = SnapshotOptions::new(store);
         if !measures_disk {
             return options;

@@ -18,7 +18,7 @@ use super::disk::Disk;
 use super::machine::Machine;
 
 /// A cluster whose third member has stopped and lacks entries that the leader has compacted.
-async fn with_member_that_needs_a_snapshot() -> (Cluster, Arc<Disk>) {
+pub(crate) async fn with_member_that_needs_a_snapshot() -> (Cluster, Arc<Disk>) {
     let mut cluster = Cluster::with_leader(Setup::default().nothing_kept()).await;
     let away = cluster.members.pop().expect("three members");
     within(away.handle.shutdown()).await;
@@ -37,7 +37,7 @@ async fn propose(leader: &Member, count: usize) {
 }
 
 /// Waits until a member has the same state as the leader.
-async fn converges(member: &Member, leader: &Member) {
+pub(crate) async fn converges(member: &Member, leader: &Member) {
     let last = leader.handle.status().await.raft.last_log.index;
     within(member.machine.has_flushed(last)).await;
     assert_eq!(member.machine.commands(), leader.machine.commands());

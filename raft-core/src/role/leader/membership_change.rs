@@ -6,6 +6,8 @@
 //! both be in force without a common majority ("bug in single-server membership changes", raft-dev
 //! 2015).
 
+use alloc::vec::Vec;
+
 use super::commit;
 use super::replication::Replication;
 use crate::effect::{Outcome, Refusal};
@@ -17,48 +19,49 @@ use crate::membership::{
 };
 use crate::role::transition::Transition;
 use crate::state::NodeState;
-use crate::types::{Incarnation, LogId, NodeId, RequestId, Timestamp};
+use crate::types::{Incarnation, LogId, LogIndex, NodeId, RequestId, Timestamp};
 
 /// How many rounds of catching up a promotion waits (thesis §4.2.1).
 pub(super) const PROMOTION_ROUNDS_MAX: u64 = 10;
 
-/// The change in progress, if a caller waits for it. A change whose caller does not wait here, left
-/// by an earlier leader, is visible in the log alone.
+/// For how many election timeouts other changes are refused while a promotion waits. A snapshot may take
+/// any time to send and to restore.
+const PROMOTION_PRIORITY_TIMEOUTS: u32 = 10;
+
+/// The changes for which callers wait. A change whose caller does not wait here, left by an earlier leader, is
+/// visible in the log alone.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MembershipChanges {
-    pending: Option<PendingRequest>,
+    pending: Option<Appended>,
+    /// At most one for each learner.
+    promotions: Vec<Promotion>,
 }
 
+/// A change of which a configuration is appended, and the final one is not committed.
 #[derive(Clone, Debug)]
-enum PendingRequest {
-    /// A promotion waits until its learner has caught up. Nothing is appended.
-    Promotion {
-        id: RequestId,
-        node: NodeId,
-        change: MembershipChange,
-        /// When the request arrived.
-        began: Timestamp,
-        /// The number of rounds that the learner had completed when the request arrived.
-        rounds_before: u64,
-    },
-    /// A configuration of the change is appended, and the final one is not committed.
-    Appended {
-        id: RequestId,
-        /// What is requested, if the change does not end with the configuration that is appended or,
-        /// if that is joint, with the one that follows from it.
-        target: Option<Membership>,
-    },
+struct Appended {
+    id: RequestId,
+    /// What is requested, if the change does not end with the configuration that is appended or,
+    /// if that is joint, with the one that follows from it.
+    target: Option<Membership>,
+}
+
+/// A promotion that waits until its learner has caught up. Nothing is appended.
+#[derive(Clone, Copy, Debug)]
+struct Promotion {
+    id: RequestId,
+    node: NodeId,
+    if_version: Option<LogIndex>,
+    /// When the request arrived.
+    began: Timestamp,
+    /// The number of rounds that the learner had completed when the request arrived.
+    rounds_before: u64,
 }
 
 impl MembershipChanges {
-    /// The learner whose promotion waits, and the rounds that it had completed when it was requested.
-    pub(super) const fn waiting_promotion(&self) -> Option<(NodeId, u64)> {
-        match &self.pending {
-            Some(PendingRequest::Promotion { node, rounds_before, .. }) => {
-                Some((*node, *rounds_before))
-            }
-            Some(PendingRequest::Appended { .. }) | None => None,
-        }
+    /// The learners whose promotions wait, each with the rounds that it had completed when that was requested.
+    pub(super) fn waiting_promotions(&self) -> impl Iterator<Item = (NodeId, u64)> {
+        self.promotions.iter().map(|promotion| (promotion.node, promotion.rounds_before))
     }
 
     /// Begins the change that a caller requests, or refuses it.
@@ -80,11 +83,10 @@ impl MembershipChanges {
         request: &MembershipRequest,
     ) -> Result<(), Refusal> {
         self.check_idle(state)?;
-        let version = state.memberships.version();
-        if let Some(expected) = request.if_version.filter(|&expected| expected != version) {
-            let differs = MembershipRefusal::VersionDiffers { expected, version };
-            return Err(Refusal::Membership(differs));
+        if self.promotions.iter().any(|waiting| waiting.holds_up(state, &request.change)) {
+            return Err(change_in_progress(state));
         }
+        check_version(state, request.if_version)?;
         let target =
             requested_configuration(state, &request.change).map_err(Refusal::Membership)?;
         if let MembershipChange::Promote { node, when } = request.change
@@ -93,10 +95,10 @@ impl MembershipChanges {
             return match when {
                 PromoteWhen::Now => Err(lagging(state, replication, node)),
                 PromoteWhen::CaughtUp => {
-                    self.pending = Some(PendingRequest::Promotion {
+                    self.promotions.push(Promotion {
                         id: request.id,
                         node,
-                        change: request.change.clone(),
+                        if_version: request.if_version,
                         began: state.now(),
                         rounds_before: replication.rounds_completed(node),
                     });
@@ -122,7 +124,15 @@ impl MembershipChanges {
             None => (current.towards(target), None),
         };
         append(state, replication, next);
-        self.pending = Some(PendingRequest::Appended { id, target });
+        self.pending = Some(Appended { id, target });
+        // Otherwise such a promotion could apply to a later learner with the same id.
+        self.promotions.retain(|&Promotion { id, node, .. }| {
+            let is_learner = state.membership().learners.contains(&node);
+            if !is_learner {
+                state.effects.refuse(id, Refusal::Membership(MembershipRefusal::NotALearner(node)));
+            }
+            is_learner
+        });
     }
 
     /// Checks that a change may begin now. The caller has checked that no transfer is in progress.
@@ -134,8 +144,7 @@ impl MembershipChanges {
         let is_final =
             state.memberships.is_committed(state.commit_index()) && !state.membership().is_joint();
         if self.pending.is_some() || !is_final {
-            let version = state.memberships.version();
-            return Err(Refusal::Membership(MembershipRefusal::ChangeInProgress { version }));
+            return Err(change_in_progress(state));
         }
         Ok(())
     }
@@ -160,15 +169,15 @@ impl MembershipChanges {
             return None;
         }
         match self.pending.take() {
-            Some(PendingRequest::Appended { id, target: Some(target) }) => {
+            Some(Appended { id, target: Some(target) }) => {
                 self.append_step(state, replication, id, target);
                 return None;
             }
-            Some(PendingRequest::Appended { id, target: None }) => {
+            Some(Appended { id, target: None }) => {
                 let version = state.memberships.version();
                 state.effects.respond(id, Outcome::MembershipChanged { version });
             }
-            waiting => self.pending = waiting,
+            None => {}
         }
         if state.membership().is_voter(state.id()) {
             return None;
@@ -179,43 +188,33 @@ impl MembershipChanges {
     }
 
     /// A learner responded, or time has passed: a promotion that waits for it is made, or refused
-    /// when the learner does not catch up.
+    /// when the learner does not catch up. Not while another change is in progress.
     pub(super) fn continue_promotion(
         &mut self,
         state: &mut NodeState,
         replication: &mut Replication,
     ) {
-        let Some(PendingRequest::Promotion { id, node, change, began, rounds_before }) =
-            &self.pending
-        else {
-            return;
-        };
-        let (id, node) = (*id, *node);
-        // The learner may have been unreachable before the request.
-        let is_silent = state.now().since(*began) > state.config().election_timeout_min
-            && !replication.has_recent_contact_with(state, node);
-        let rounds = replication.rounds_completed(node).saturating_sub(*rounds_before);
-        // Its log keeps up, and its state machine will.
-        let is_restoring = replication.has_declined(state, node);
-        if replication.is_caught_up(state, node) {
-            match requested_configuration(state, change) {
-                Ok(target) => self.append_step(state, replication, id, target),
-                Err(refusal) => {
-                    self.pending = None;
-                    state.effects.refuse(id, Refusal::Membership(refusal));
+        for promotion in core::mem::take(&mut self.promotions) {
+            let is_idle = self.check_idle(state).is_ok();
+            match is_idle.then(|| promotion.target(state, replication)) {
+                None | Some(Ok(None)) => self.promotions.push(promotion),
+                Some(Ok(Some(target))) => {
+                    self.append_step(state, replication, promotion.id, target);
                 }
+                Some(Err(refusal)) => state.effects.refuse(promotion.id, refusal),
             }
-        } else if (rounds >= PROMOTION_ROUNDS_MAX && !is_restoring) || is_silent {
-            self.pending = None;
-            let refusal = lagging(state, replication, node);
-            state.effects.refuse(id, refusal);
         }
     }
 
     /// Pins the incarnations of members that this node has met, itself included, unless a change is
     /// in progress. From then on only they vote and acknowledge.
-    pub(super) fn pin_incarnations(&self, state: &mut NodeState, replication: &mut Replication) {
-        if self.check_idle(state).is_err() {
+    pub(super) fn pin_incarnations(
+        &mut self,
+        state: &mut NodeState,
+        replication: &mut Replication,
+    ) {
+        let is_held_up = self.promotions.iter().any(|waiting| waiting.has_priority(state));
+        if is_held_up || self.check_idle(state).is_err() {
             return;
         }
         let known = state.incarnations.to_pin(state.config().identity, state.membership());
@@ -226,22 +225,79 @@ impl MembershipChanges {
         for (node, incarnation) in known {
             next.nodes.entry(node).or_default().incarnation = Some(incarnation);
         }
+        let before = Some(state.memberships.version());
         append(state, replication, next);
+        // No caller has made this change.
+        for waiting in self.promotions.iter_mut().filter(|waiting| waiting.if_version == before) {
+            waiting.if_version = Some(state.memberships.version());
+        }
     }
 
     /// Leadership is lost. A configuration that is in the log may or may not remain there; a
     /// promotion that waits is refused.
     pub(super) fn end(self, state: &mut NodeState) {
-        match self.pending {
-            Some(PendingRequest::Appended { id, .. }) => {
-                state.effects.respond(id, state.unknown());
-            }
-            Some(PendingRequest::Promotion { id, .. }) => {
-                let refusal = state.not_leader();
-                state.effects.refuse(id, refusal);
-            }
-            None => {}
+        if let Some(Appended { id, .. }) = self.pending {
+            state.effects.respond(id, state.unknown());
         }
+        for Promotion { id, .. } in self.promotions {
+            let refusal = state.not_leader();
+            state.effects.refuse(id, refusal);
+        }
+    }
+}
+
+impl Promotion {
+    fn has_priority(&self, state: &NodeState) -> bool {
+        let timeout = state.config().election_timeout_min;
+        state.now().since(self.began) <= timeout.saturating_mul(PROMOTION_PRIORITY_TIMEOUTS)
+    }
+
+    /// Whether another change is refused because of this one. The removal of its learner never is.
+    fn holds_up(&self, state: &NodeState, change: &MembershipChange) -> bool {
+        let is_repeated =
+            matches!(*change, MembershipChange::Promote { node, .. } if node == self.node);
+        let is_removal = *change == MembershipChange::Remove { node: self.node };
+        is_repeated || (!is_removal && self.has_priority(state))
+    }
+
+    /// The configuration to append now; `None` while the promotion still waits. Other changes may have been made
+    /// since it was requested.
+    fn target(
+        &self,
+        state: &NodeState,
+        replication: &Replication,
+    ) -> Result<Option<Membership>, Refusal> {
+        let node = self.node;
+        check_version(state, self.if_version)?;
+        if replication.is_caught_up(state, node) {
+            let change = MembershipChange::Promote { node, when: PromoteWhen::CaughtUp };
+            return requested_configuration(state, &change).map(Some).map_err(Refusal::Membership);
+        }
+        // The learner may have been unreachable before the request.
+        let is_silent = state.now().since(self.began) > state.config().election_timeout_min
+            && !replication.has_recent_contact_with(state, node);
+        let rounds = replication.rounds_completed(node).saturating_sub(self.rounds_before);
+        // Its log keeps up, and its state machine will.
+        let is_restoring = replication.has_declined(state, node);
+        if (rounds >= PROMOTION_ROUNDS_MAX && !is_restoring) || is_silent {
+            return Err(lagging(state, replication, node));
+        }
+        Ok(None)
+    }
+}
+
+fn change_in_progress(state: &NodeState) -> Refusal {
+    let version = state.memberships.version();
+    Refusal::Membership(MembershipRefusal::ChangeInProgress { version })
+}
+
+fn check_version(state: &NodeState, expected: Option<LogIndex>) -> Result<(), Refusal> {
+    let version = state.memberships.version();
+    match expected.filter(|&expected| expected != version) {
+        Some(expected) => {
+            Err(Refusal::Membership(MembershipRefusal::VersionDiffers { expected, version }))
+        }
+        None => Ok(()),
     }
 }
 

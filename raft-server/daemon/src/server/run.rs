@@ -8,7 +8,6 @@ use raft_core::{Identity, RoleKind};
 use raft_server_node::NodeHandle;
 use raft_server_service::etcd_port::EtcdApi;
 use raft_server_service::native_port::ClientApi;
-use raft_transport_quic::QuicTransport;
 use tokio::task::JoinSet;
 
 use super::failure::stop_failure;
@@ -29,8 +28,6 @@ pub struct Server {
     pub node: NodeHandle,
     /// The port of the native protocol, with the service behind it.
     pub clients: ClientApi,
-    /// `None` with another transport than QUIC.
-    pub(super) transport: Option<Arc<QuicTransport>>,
     pub(super) etcd: Option<EtcdApi>,
     pub(super) http: Option<Http>,
     /// They watch the disk, the certificates and the addresses of the members.
@@ -73,7 +70,7 @@ impl Server {
     /// # Errors
     /// When that takes longer than `shutdown_grace`. No acknowledged write is lost then.
     pub async fn shut_down(self) -> Result<(), Failure> {
-        let Self { node, transport, clients, etcd, http, tasks, grace, .. } = self;
+        let Self { node, clients, etcd, http, tasks, grace, .. } = self;
         drop(tasks);
         let orderly = async {
             // Clients are redirected to the new leader while this port still responds.
@@ -88,9 +85,6 @@ impl Server {
             clients.shutdown(grace / 2).await;
             node.step_down().await;
             node.shutdown().await;
-            if let Some(transport) = transport {
-                transport.shutdown().await;
-            }
         };
         let outcome = tokio::time::timeout(grace, orderly).await;
         drop(http);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use raft_core::ports::Transport;
 use raft_core::{Body, Effect, HaltReason, Input, RoleKind, Timestamp};
 use tokio::sync::oneshot;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::forwarding::Forwarding;
 use super::next_batch::NextBatch;
@@ -31,6 +31,9 @@ use crate::threads::executor::panic_message;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::driver";
+
+/// How long a shutdown waits for the transport, whose transfers may wait for a disk that does not respond.
+const TRANSPORT_END_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Steps the core with everything that arrives and dispatches the effects, until the node stops.
 ///
@@ -168,6 +171,7 @@ impl Driver {
         self.forwarding.take(&mut arrivals, &self.core, &*self.transport);
         self.step_requests(&mut arrivals);
         self.step_tick();
+        self.snapshots.capture(&mut self.threads);
         self.threads.submit();
         self.publish(&mut arrivals);
         self.forwarding.respond(&*self.transport);
@@ -213,7 +217,7 @@ impl Driver {
                     self.threads.compact(up_to);
                     self.snapshots.on_compacted(up_to.index, &*self.transport, &mut self.threads);
                 }
-                Effect::TakeSnapshot => self.snapshots.take(&mut self.threads),
+                Effect::TakeSnapshot => self.snapshots.take(),
                 Effect::SendSnapshot(message) => self.snapshots.send(message, &*self.transport),
                 Effect::RestoreSnapshot(last) => self.threads.restore(last),
                 Effect::Respond(response) => {
@@ -338,7 +342,7 @@ impl Driver {
         }
     }
 
-    /// Waits until the threads have finished their work, and ends all requests.
+    /// Waits until the threads have finished their work, ends all requests, and frees the transport.
     async fn shut_down(mut self, reason: StopReason) {
         self.publish_last_status();
         self.shared.mailbox.stop();
@@ -367,6 +371,16 @@ impl Driver {
             tracing::error!(target: TARGET, error, "the node has stopped");
         }
         self.stop.reason = Some(reason);
+        self.shared.close_snapshots();
+        let freed = async {
+            self.transport.free_resources().await;
+            if left_behind.is_none() {
+                self.snapshots.close().await;
+            }
+        };
+        if timeout(TRANSPORT_END_TIME_MAX, freed).await.is_err() {
+            tracing::warn!(target: TARGET, "the transport still has its port or the snapshot store");
+        }
     }
 
     fn publish_last_status(&self) {

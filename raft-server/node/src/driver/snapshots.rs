@@ -14,6 +14,7 @@ use crate::mailbox::Mailbox;
 use crate::mailbox::snapshot_report::{CompactionSender, SnapshotReport, SnapshotRequest};
 use crate::snapshot_error::SnapshotRequestError;
 use crate::snapshots::Snapshots;
+use crate::snapshots::life::SnapshotLife;
 use crate::snapshots::writer::SnapshotTask;
 use crate::threads::Threads;
 
@@ -26,6 +27,7 @@ pub(crate) struct SnapshotDispatch {
     /// `None` in a node without a snapshot store.
     snapshots: Option<Arc<Snapshots>>,
     mailbox: Arc<Mailbox>,
+    life: SnapshotLife,
     /// The followers to which a transfer is in progress, each with the last entry of its snapshot.
     sending: BTreeMap<NodeId, LogId>,
     /// Callers that wait until the entries up to an index, which are applied, are durable outside of the
@@ -36,10 +38,11 @@ pub(crate) struct SnapshotDispatch {
 }
 
 impl SnapshotDispatch {
-    pub(crate) const fn new(snapshots: Option<Arc<Snapshots>>, mailbox: Arc<Mailbox>) -> Self {
+    pub(crate) fn new(snapshots: Option<Arc<Snapshots>>, mailbox: Arc<Mailbox>) -> Self {
         Self {
             snapshots,
             mailbox,
+            life: SnapshotLife::default(),
             sending: BTreeMap::new(),
             compactions: Vec::new(),
             compacted: Vec::new(),
@@ -47,9 +50,9 @@ impl SnapshotDispatch {
     }
 
     /// Captures the state machine for the followers.
-    pub(crate) fn take(&self, threads: &mut Threads) {
+    pub(crate) fn take(&mut self) {
         if self.snapshots.is_some() {
-            threads.capture(CapturePurpose::ForFollowers);
+            self.life.on_needed();
         } else {
             let reason = SnapshotRequestError::NoStore.to_string();
             self.report(SnapshotReport::NotTaken(reason));
@@ -61,12 +64,16 @@ impl SnapshotDispatch {
         let Body::InstallSnapshot(install) = message.body() else { return };
         let (to, last) = (message.to, install.last);
         let Some(snapshots) = &self.snapshots else { return };
-        match snapshots.transfer(message) {
+        let transfer = (!self.life.is_unreadable(last)).then(|| snapshots.transfer(message));
+        match transfer.flatten() {
             Some(transfer) => {
                 self.sending.insert(to, last);
                 transport.send_snapshot(transfer);
             }
-            None => snapshots.report_sent(to, last, SendOutcome::Failed),
+            None => {
+                self.life.on_unreadable(last);
+                snapshots.report_sent(to, last, SendOutcome::Failed);
+            }
         }
     }
 
@@ -94,12 +101,13 @@ impl SnapshotDispatch {
         }
     }
 
-    /// The core has handled the message of a received snapshot. If it did not install that, the snapshot is
+    /// The core has handled the message of a received snapshot. If the node does not depend on that, it is
     /// removed.
     pub(crate) fn on_handled(&self, last: LogId, core: &raft_core::Node, threads: &mut Threads) {
-        let is_installed = core.term_at(last.index) == Some(last.term);
+        let is_in_log = core.term_at(last.index) == Some(last.term);
+        let is_needed = SnapshotLife::may_depend_on(last, is_in_log, core.commit_index());
         if let Some(snapshots) = &self.snapshots
-            && snapshots.deliveries.end(last, is_installed)
+            && snapshots.deliveries.end(last, is_needed)
         {
             threads.snapshot(SnapshotTask::Discard(last));
         }
@@ -128,7 +136,7 @@ impl SnapshotDispatch {
             }
             SnapshotRequest::Compact(outcome) => {
                 self.compactions.push((applied, outcome));
-                threads.capture(CapturePurpose::Durability);
+                self.life.on_due();
             }
         }
     }
@@ -141,18 +149,33 @@ impl SnapshotDispatch {
         threads: &mut Threads,
     ) -> Vec<Input> {
         match report {
+            SnapshotReport::Due => {
+                self.life.on_due();
+                Vec::new()
+            }
             SnapshotReport::Captured(captured) => {
                 self.write(captured, core, threads);
                 Vec::new()
             }
-            SnapshotReport::Secured(index) => self.compact(index),
+            SnapshotReport::Secured(index) => {
+                self.life.on_secured();
+                self.compact(index)
+            }
             SnapshotReport::Taken(last) => {
-                let taken = Input::SnapshotTaken(SnapshotTaken::Durable { last });
-                let mut inputs = vec![taken, Input::DurablyApplied(last.index)];
-                inputs.append(&mut self.compact(last.index));
-                inputs
+                self.life.on_taken(last);
+                self.on_durable(last)
+            }
+            SnapshotReport::Held(last) => {
+                self.life.on_held(last);
+                threads.snapshot(SnapshotTask::RemoveBefore(last.index));
+                self.on_durable(last)
+            }
+            SnapshotReport::Unreadable(last) => {
+                self.life.on_unreadable(last);
+                Vec::new()
             }
             SnapshotReport::NotTaken(reason) => {
+                self.life.on_not_taken();
                 for (_, outcome) in self.compactions.drain(..) {
                     let _ = outcome.send(Err(SnapshotRequestError::Failed(reason.clone())));
                 }
@@ -166,11 +189,33 @@ impl SnapshotDispatch {
         }
     }
 
+    /// Begins a capture, if one is wanted and none is in progress.
+    pub(crate) fn capture(&mut self, threads: &mut Threads) {
+        if let Some(purpose) = self.life.begin_capture() {
+            threads.capture(purpose);
+        }
+    }
+
+    /// The node has stopped. Waits until nothing has its snapshot store.
+    pub(crate) async fn close(&mut self) {
+        if let Some(snapshots) = self.snapshots.take() {
+            snapshots.close().await;
+        }
+    }
+
     /// Ends the requests for a compaction that the core has executed.
     pub(crate) fn finish_cycle(&mut self) {
         for outcome in self.compacted.drain(..) {
             let _ = outcome.send(Ok(()));
         }
+    }
+
+    /// The inputs that tell the core of a snapshot in the store.
+    fn on_durable(&mut self, last: LogId) -> Vec<Input> {
+        let taken = Input::SnapshotTaken(SnapshotTaken::Durable { last });
+        let mut inputs = vec![taken, Input::DurablyApplied(last.index)];
+        inputs.append(&mut self.compact(last.index));
+        inputs
     }
 
     /// Compacts the log for the callers that waited for this index. A snapshot for a follower may end

@@ -9,13 +9,19 @@ use crate::snapshot_error::SnapshotRequestError;
 /// What the driver must know about snapshots.
 #[derive(Debug)]
 pub(crate) enum SnapshotReport {
+    /// So many entries were applied since the last durable one that a snapshot is due.
+    Due,
     /// The state machine was captured.
     Captured(Captured),
     /// A capture that was to make the applied entries durable was not needed: those up to this one are
     /// durable in the state machine.
     Secured(LogIndex),
-    /// A snapshot with this last entry is durable.
+    /// The captured state with this last entry is a durable snapshot.
     Taken(LogId),
+    /// The state machine was restored to this snapshot, or was found at the start to cover it.
+    Held(LogId),
+    /// The data of this snapshot cannot be read.
+    Unreadable(LogId),
     /// No snapshot could be taken, for this reason.
     NotTaken(String),
     /// A transfer has ended.

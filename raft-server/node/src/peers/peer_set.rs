@@ -18,8 +18,8 @@ const TARGET: &str = "raft_server::node::peer_set";
 /// removal.
 const PATIENCE_ELECTION_TIMEOUTS: u32 = 10;
 
-/// Sets the peers of a transport to the members of the configuration in force and of the one before
-/// it: a removed node learns of its removal from the leader, which still sends to it. It has
+/// Sets the peers of a transport to the members of the configuration in force and to those that were
+/// removed last: a removed node learns of its removal from the leader, which still sends to it. It has
 /// [`PATIENCE_ELECTION_TIMEOUTS`] for that once the removal is committed; then it is refused. Publishes
 /// the configuration to the handles.
 ///
@@ -32,7 +32,8 @@ pub(crate) struct PeerSet {
     listed: BTreeMap<NodeId, PeerAddress>,
     own: NodeId,
     current: Membership,
-    previous: Membership,
+    /// The nodes that earlier configurations name and the current one does not, until their time is over.
+    removed: BTreeMap<NodeId, Removed>,
     /// The index of the current configuration.
     version: LogIndex,
     /// The last configuration that is known to be committed, and its index.
@@ -41,11 +42,16 @@ pub(crate) struct PeerSet {
     /// Whether this node's part in the configuration in force is published. It may change until the
     /// configuration is committed.
     is_settled: bool,
-    /// When the members of `previous` leave the set; known once the current configuration is committed.
-    previous_until: Option<Timestamp>,
     outsiders: Outsiders,
     /// The leader that was observed last, and whether it is in the peer set or this node.
     leader: Option<(Option<NodeId>, bool)>,
+}
+
+/// A former member.
+struct Removed {
+    peer: PeerAddress,
+    /// When it leaves the set; known once a configuration without it is committed.
+    until: Option<Timestamp>,
 }
 
 /// The transport and its peers.
@@ -69,7 +75,6 @@ impl PeerSet {
             let in_force = published.borrow();
             (in_force.version, in_force.membership.clone())
         };
-        let previous = Membership::default();
         let waits = current.members().is_empty();
         let is_committed = is_committed && !waits;
         let committed = is_committed.then(|| (version, current.clone()));
@@ -78,12 +83,11 @@ impl PeerSet {
             listed,
             own,
             current,
-            previous,
+            removed: BTreeMap::new(),
             version,
             committed,
             published,
             is_settled: false,
-            previous_until: None,
             outsiders: if waits { Outsiders::Accepted } else { Outsiders::Refused },
             leader: None,
         };
@@ -99,10 +103,13 @@ impl PeerSet {
     }
 
     fn on_membership(&mut self, version: LogIndex, membership: &Membership) {
-        self.previous = std::mem::replace(&mut self.current, membership.clone());
+        let previous = std::mem::replace(&mut self.current, membership.clone());
+        for node in previous.members() {
+            self.removed.insert(node, Removed { peer: self.peer(&previous, node), until: None });
+        }
+        self.removed.retain(|&node, _| !membership.contains(node));
         self.version = version;
         self.is_settled = false;
-        self.previous_until = None;
         self.leader = None;
         self.apply();
         self.published.send_modify(|published| {
@@ -150,13 +157,13 @@ impl PeerSet {
     /// Notes which leader is in contact. Refuses a removed node once its time is over, and accepts nodes
     /// that this node does not know while only they could lead it.
     fn observe_leader(&mut self, leader: Option<NodeId>, now: Timestamp, patience: Duration) {
-        if self.is_settled && self.previous_until.is_none() {
-            self.previous_until = Some(now.after(patience));
-        }
-        let previous_ends = !self.previous.members().is_empty()
-            && self.previous_until.is_some_and(|until| until <= now);
-        if previous_ends {
-            self.previous = Membership::default();
+        let (is_settled, waiting) = (self.is_settled, self.removed.len());
+        self.removed.retain(|_, Removed { until, .. }| {
+            *until = until.or_else(|| is_settled.then(|| now.after(patience)));
+            until.is_none_or(|until| now < until)
+        });
+        let is_any_refused = self.removed.len() < waiting;
+        if is_any_refused {
             self.leader = None;
         }
         let is_known = match self.leader {
@@ -167,20 +174,19 @@ impl PeerSet {
         let before = self.outsiders;
         self.outsiders.observe(is_known, now, patience);
         let accepts = |outsiders| outsiders == Outsiders::Accepted;
-        if previous_ends || accepts(before) != accepts(self.outsiders) {
+        if is_any_refused || accepts(before) != accepts(self.outsiders) {
             self.apply();
         }
     }
 
     /// When [`observe`](Self::observe) has to be called again although nothing happens.
     pub(crate) fn deadline(&self) -> Option<Timestamp> {
-        let removal = self.previous_until.filter(|_| !self.previous.members().is_empty());
-        [removal, self.outsiders.deadline()].into_iter().flatten().min()
+        let removals = self.removed.values().filter_map(|removed| removed.until);
+        removals.chain(self.outsiders.deadline()).min()
     }
 
     fn knows(&self, leader: NodeId) -> bool {
-        let known = [&self.previous, &self.current];
-        known.into_iter().any(|membership| membership.members().contains(&leader))
+        self.current.contains(leader) || self.removed.contains_key(&leader)
     }
 
     fn apply(&self) {
@@ -199,11 +205,10 @@ impl PeerSet {
         if self.current.members().is_empty() {
             return self.listed.values().cloned().collect();
         }
-        let mut peers = BTreeMap::new();
-        for membership in [&self.previous, &self.current] {
-            let members = membership.members().into_iter().filter(|&node| node != self.own);
-            peers.extend(members.map(|node| (node, self.peer(membership, node))));
-        }
+        let members = self.current.members().into_iter().map(|node| self.peer(&self.current, node));
+        let removed = self.removed.values().map(|removed| removed.peer.clone());
+        let others = members.chain(removed).filter(|peer| peer.node != self.own);
+        let mut peers: BTreeMap<_, _> = others.map(|peer| (peer.node, peer)).collect();
         // The change may be rolled back, and another incarnation may lead until then.
         for peer in peers.values_mut().filter(|peer| !self.is_admission_committed(peer)) {
             peer.incarnation = None;
@@ -317,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn peers_are_the_members_of_the_last_two_configurations() {
+    fn peers_are_the_members_and_all_that_were_just_removed() {
         let (recorder, mut set, published) = waiting();
         assert_eq!(recorder.peers(), [peer(2, "listed-2", None), peer(9, "listed-9", None)]);
         assert_eq!(recorder.version(), None, "every node has a later configuration");
@@ -331,10 +336,11 @@ mod tests {
         set.on_membership(LogIndex(3), &described(&[1, 3, 4], "b", 5));
         set.on_settled();
         let removed = peer(2, "a", Some(5));
-        assert_eq!(recorder.peers(), [removed, peer(3, "b", Some(5)), peer(4, "b", Some(5))]);
+        let peers = [removed, peer(3, "b", Some(5)), peer(4, "b", Some(5))];
+        assert_eq!(recorder.peers(), peers);
         set.on_membership(LogIndex(4), &described(&[1, 4], "b", 5));
         set.on_settled();
-        assert_eq!(recorder.peers(), [peer(3, "b", Some(5)), peer(4, "b", Some(5))]);
+        assert_eq!(recorder.peers(), peers, "node 2 may not know of its removal yet");
         assert_eq!(recorder.version(), Some(4));
         assert_eq!(published.borrow().version, LogIndex(4));
         assert_eq!(published.borrow().membership, described(&[1, 4], "b", 5));

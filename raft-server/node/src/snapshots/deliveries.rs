@@ -42,15 +42,15 @@ impl Deliveries {
     }
 
     /// The core has handled a message. Returns whether the snapshot is to be removed: it is not
-    /// installed, and no other message may install it.
-    pub(crate) fn end(&self, last: LogId, is_installed: bool) -> bool {
+    /// needed, and no other message may install it.
+    pub(crate) fn end(&self, last: LogId, is_needed: bool) -> bool {
         let mut state = self.state();
         let pending = state.pending.remove(&last).unwrap_or(1) - 1;
         if pending > 0 {
             state.pending.insert(last, pending);
             return false;
         }
-        !is_installed && state.discarded.insert(last)
+        !is_needed && state.discarded.insert(last)
     }
 
     /// The snapshot is removed: it may be received again.

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use raft_core::LogIndex;
 use raft_core::ports::{SnapshotMetadata, SnapshotStore, StateCheck};
+use tokio::sync::watch;
 
 use super::deliveries::Deliveries;
 use super::options::SnapshotOptions;
@@ -31,6 +32,8 @@ pub(crate) struct Snapshots {
     applied: AtomicU64,
     /// That of the state machine, from its opening on.
     state_check: OnceLock<Option<StateCheck>>,
+    /// The last field, so that its receivers are told after the store is dropped.
+    exists: watch::Sender<()>,
 }
 
 impl Snapshots {
@@ -52,6 +55,7 @@ impl Snapshots {
             spare_space,
             applied,
             state_check: OnceLock::new(),
+            exists: watch::Sender::new(()),
         }
     }
 
@@ -73,6 +77,14 @@ impl Snapshots {
     /// known.
     pub(crate) fn log_bytes_max(&self) -> Option<u64> {
         self.spare_space.as_ref()?.bytes()
+    }
+
+    /// Waits until no transfer and no other part of the node has the store.
+    pub(crate) async fn close(self: Arc<Self>) {
+        let mut exists = self.exists.subscribe();
+        drop(self);
+        // Nothing is ever sent.
+        let _ = exists.changed().await;
     }
 
     /// The complete snapshots, ascending.

@@ -11,11 +11,12 @@
 //! - *Restoring.* The applier replaces the state of the state machine ([`restore`]), in order with
 //!   the entries that it applies; after an interruption the start does it again ([`recovery`]).
 //!
-//! `driver::snapshots` is the driver's side: it passes on what the core requests.
+//! `driver::snapshots` is the driver's side: it passes on what the core requests, as [`life`] decides.
 
 mod acceptance;
 mod deliveries;
 mod host;
+pub(crate) mod life;
 mod options;
 mod receive;
 mod reception;

@@ -89,7 +89,10 @@ impl Outgoing {
 
 impl OutgoingSnapshot for Outgoing {
     fn read_at(&mut self, offset: u64, buffer: &mut [u8]) -> Result<(), StorageFailure> {
-        self.read(offset, buffer).map_err(|error| StorageFailure { reason: error.to_string() })
+        self.read(offset, buffer).map_err(|error| {
+            self.snapshots.report(SnapshotReport::Unreadable(self.last));
+            StorageFailure { reason: error.to_string() }
+        })
     }
 
     fn ended(self: Box<Self>, outcome: SnapshotOutcome) {

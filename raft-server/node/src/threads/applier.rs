@@ -143,7 +143,7 @@ impl Applier {
         }
         self.report_durable()?;
         if self.snapshots.is_some() && self.undurable.take_due() {
-            captures.push(CapturePurpose::Durability);
+            self.snapshot_report(SnapshotReport::Due);
         }
         for purpose in captures {
             self.capture(purpose)?;
@@ -221,7 +221,7 @@ impl Applier {
         self.flushed = last;
         let last = last.index;
         self.report(ApplierReport::Applied { last, outputs: Vec::new() });
-        self.snapshot_report(SnapshotReport::Taken(self.flushed));
+        self.snapshot_report(SnapshotReport::Held(self.flushed));
         Ok(())
     }
 

@@ -116,7 +116,7 @@ impl Leader {
                 );
             }
         }
-        if let Some((node, rounds_before)) = self.membership_changes.waiting_promotion() {
+        for (node, rounds_before) in self.membership_changes.waiting_promotions() {
             let rounds = self.replication.rounds_completed(node).saturating_sub(rounds_before);
             let rounds_max = PROMOTION_ROUNDS_MAX;
             findings.push(MembershipFinding::PromotionWaits { node, rounds, rounds_max }.into());

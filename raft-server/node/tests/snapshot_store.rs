@@ -1,5 +1,6 @@
-//! A snapshot store whose receptions a test holds up.
+//! A snapshot store that a test holds up or damages.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 
 use raft_core::ports::{
@@ -9,17 +10,17 @@ use raft_core::{LogId, LogIndex, Membership};
 use raft_storage::MemSnapshotStore;
 use tokio::sync::watch;
 
-/// Holds up what is received while a test requests it.
+/// Holds up work of the store while a test requests it.
 #[derive(Default)]
-pub(crate) struct Receptions {
+pub(crate) struct Gate {
     are_held: Mutex<bool>,
     released: Condvar,
-    /// Whether a reception has waited.
+    /// Whether a call has waited.
     waiting: watch::Sender<bool>,
 }
 
-impl Receptions {
-    /// From now on receptions wait before their data is written.
+impl Gate {
+    /// From now on calls wait.
     pub(crate) fn hold(&self) {
         *self.are_held.lock().expect("no panic under this lock") = true;
     }
@@ -29,7 +30,7 @@ impl Receptions {
         self.released.notify_all();
     }
 
-    /// Waits until a reception is held up.
+    /// Waits until a call is held up.
     pub(crate) async fn is_holding(&self) {
         let mut waiting = self.waiting.subscribe();
         waiting.wait_for(|&waiting| waiting).await.expect("the sender exists");
@@ -44,10 +45,13 @@ impl Receptions {
     }
 }
 
-/// Snapshots in memory, with receptions under the control of a test.
+/// Snapshots in memory, under the control of a test.
 pub(crate) struct HeldSnapshots {
     pub(crate) store: MemSnapshotStore,
-    pub(crate) receptions: Arc<Receptions>,
+    pub(crate) receptions: Arc<Gate>,
+    pub(crate) creations: Arc<Gate>,
+    /// Whether the snapshots cannot be opened, until another one is created.
+    pub(crate) is_damaged: Arc<AtomicBool>,
 }
 
 impl SnapshotStore for HeldSnapshots {
@@ -60,6 +64,8 @@ impl SnapshotStore for HeldSnapshots {
         last: LogId,
         membership: (LogIndex, Membership),
     ) -> Result<Box<dyn SnapshotWriter>, SnapshotError> {
+        self.creations.wait();
+        self.is_damaged.store(false, Ordering::SeqCst);
         self.store.create(last, membership)
     }
 
@@ -72,6 +78,10 @@ impl SnapshotStore for HeldSnapshots {
     }
 
     fn open(&self, last: LogId) -> Result<Option<Box<dyn SnapshotReader>>, SnapshotError> {
+        if self.is_damaged.load(Ordering::SeqCst) {
+            let (what, detail) = (last.to_string(), "injected damage".to_owned());
+            return Err(SnapshotError::Corrupt { what, detail });
+        }
         self.store.open(last)
     }
 
@@ -82,7 +92,7 @@ impl SnapshotStore for HeldSnapshots {
 
 struct HeldWriter {
     writer: Box<dyn SnapshotWriter>,
-    receptions: Arc<Receptions>,
+    receptions: Arc<Gate>,
 }
 
 impl SnapshotWriter for HeldWriter {
