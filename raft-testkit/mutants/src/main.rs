@@ -37,7 +37,9 @@ enum Mistakes {
 
 fn main() -> Result<ExitCode> {
     let args = Args::parse();
-    let own = Path::new(env!("CARGO_MANIFEST_DIR"));
+    // Not `env!`: cargo may have compiled this program in another clone with the same target directory.
+    let own = std::env::var_os("CARGO_MANIFEST_DIR").context("start this with `cargo run`")?;
+    let own = Path::new(&own);
     let root = own.ancestors().nth(2).context("the repository is two levels up")?;
     let target = std::path::absolute(args.target)?;
     match args.mistakes {
