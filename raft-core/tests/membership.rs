@@ -269,3 +269,25 @@ fn a_learner_whose_log_is_longer_than_those_of_the_voters_is_elected() {
         c.expect(write).is_applied();
     }
 }
+
+/// The leader stops sending to it, so it would never learn that the later change is committed.
+#[test]
+fn removed_node_knows_it_although_a_later_change_is_not_committed() {
+    let mut c = Cluster::new(5);
+    c.elect(1);
+    c.deliver_all();
+    c.cut_off(5);
+    let removed = c.remove(1, 5);
+    c.deliver_all();
+    c.expect(removed).is_membership_changed();
+    c.heal();
+    c.partition(&[&[1, 5], &[2, 3, 4]]);
+    c.remove(1, 4);
+    for _ in 0..3 {
+        c.heartbeat(1);
+        c.deliver_all();
+    }
+    let status = c.status(5);
+    assert!(status.membership_version > status.commit_index, "it has the later change");
+    assert_eq!(status.participation, Participation::Removed);
+}

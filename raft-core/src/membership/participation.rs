@@ -12,7 +12,7 @@ pub enum Participation {
     Voter,
     /// It receives the log and does not vote.
     Learner,
-    /// An earlier configuration names it, and the one in force, which is committed, does not: it
+    /// An earlier configuration names it, and neither the last committed one nor a later one does: it
     /// was removed and has no vote. A node that is added again and receives the log from its
     /// beginning passes through this state.
     Removed,

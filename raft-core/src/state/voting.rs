@@ -32,7 +32,9 @@ impl Voting<'_> {
             Participation::Voter
         } else if membership.contains(id) {
             Participation::Learner
-        } else if self.memberships.named_before(id) && self.memberships.is_committed(self.commit) {
+        } else if self.memberships.named_before(id)
+            && self.memberships.since(self.commit).all(|membership| !membership.contains(id))
+        {
             Participation::Removed
         } else {
             Participation::NotAMember
