@@ -82,6 +82,7 @@ pub(crate) fn start(
     let ReceivedHello { incoming, mut frames, .. } = received;
     frames.set_bytes_max(config.frame_bytes_max as usize);
     let control = ControlStreams { outgoing, incoming, frames };
+    peer_connection.permit_host_messages();
     stream_tasks::start(peer_connection, &Arc::new(context), control);
 }
 

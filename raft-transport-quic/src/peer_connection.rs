@@ -29,7 +29,7 @@ pub(crate) struct PeerConnection {
     pub(crate) hello: Hello,
     /// The protocol version that both sides use.
     pub(crate) version: u16,
-    /// Limits the host messages that wait for a stream.
+    /// Limits the host messages that wait for a stream. It has no permits until the control stream is open.
     pub(crate) host_messages: Arc<Semaphore>,
     queues: [SendQueue; StreamKind::ALL.len()],
     /// The kinds of streams that the peer has opened, one bit each.
@@ -46,8 +46,14 @@ impl PeerConnection {
         let queues = array::from_fn(|_| SendQueue::new(limits));
         // The hello has arrived on the control stream.
         let opened = AtomicU8::new(bit(StreamKind::Control));
-        let host_messages = Arc::new(Semaphore::new(HOST_MESSAGES_MAX));
+        let host_messages = Arc::new(Semaphore::new(0));
         Self { quic, dialled_by, hello, version, host_messages, queues, opened }
+    }
+
+    /// Accepts host messages from now on. The control stream must be open: the peer expects the hello on the
+    /// first stream.
+    pub(crate) fn permit_host_messages(&self) {
+        self.host_messages.add_permits(HOST_MESSAGES_MAX);
     }
 
     /// Adds a message to the queue of a stream.

@@ -125,7 +125,7 @@ async fn renewed_certificates_are_presented_on_new_connections() {
     }
 }
 
-async fn until(transport: &QuicTransport, wanted: impl Fn(&PeerStatus) -> bool) {
+pub(crate) async fn until(transport: &QuicTransport, wanted: impl Fn(&PeerStatus) -> bool) {
     let reached = async {
         while !transport.status().iter().all(&wanted) {
             tokio::task::yield_now().await;

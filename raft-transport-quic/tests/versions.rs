@@ -1,17 +1,22 @@
 //! Peers of other releases.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
-use quinn::{ConnectionError, Endpoint};
+use quinn::{ConnectionError, Endpoint, TransportConfig};
 use raft_core::ports::{HOST_MESSAGE_BYTES_MAX, NotSent, PeerAddress, Transport};
-use raft_transport_quic::tls::{PeerIdentity, Protocol, server_config};
+use raft_transport_quic::tls::{PeerIdentity, Protocol, SERVER_NAME, client_config, server_config};
 use raft_transport_quic::{CloseCode, PeerStatus, QuicTransport};
 
 use crate::authority::{Authority, CLUSTER};
 use crate::raw::{
-    ONE, TWO, WAIT_MAX, configure, frame, frame_of_unknown_kind, hello_of, raw_dial, send_raw,
-    start, vote,
+    Counting, ONE, TWO, WAIT_MAX, config, configure, frame, frame_of_unknown_kind, hello_of,
+    raw_dial, send_raw, start, vote,
 };
+use crate::renewal::until;
+
+/// The offset of the flags of a hello in the control stream.
+const FLAGS_AT: usize = 1 + 4 + 24;
 
 fn only_status(transport: &QuicTransport) -> PeerStatus {
     let statuses = transport.status();
@@ -81,7 +86,7 @@ async fn dial_without_a_common_version_reports_both_ranges() {
     let ca = Authority::new("ours");
     let newer = Endpoint::server(
         server_config(&ca.node(TWO), Protocol::Peer).unwrap(),
-        (std::net::Ipv4Addr::LOCALHOST, 0).into(),
+        (Ipv4Addr::LOCALHOST, 0).into(),
     )
     .unwrap();
     let (one, inbox) = start(ONE, ca.node(ONE));
@@ -105,7 +110,6 @@ async fn dial_without_a_common_version_reports_both_ranges() {
 /// A node of release 0.1.0 would close the connection because of the unknown stream.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn host_messages_need_the_flag_in_the_hello_and_have_a_limit() {
-    const FLAGS_AT: usize = 1 + 4 + 24;
     for (flags, sent) in [(0, Err(NotSent::Unsupported)), (0x80, Ok(()))] {
         let ca = Authority::new("ours");
         let (two, inbox) = start(TWO, ca.node(TWO));
@@ -125,4 +129,33 @@ async fn host_messages_need_the_flag_in_the_hello_and_have_a_limit() {
         let end = tokio::time::timeout(WAIT_MAX, connection.closed()).await.unwrap();
         assert!(end.to_string().contains("a host message of more than"), "{end}");
     }
+}
+
+/// The peer would close a connection whose first stream has no hello.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn host_messages_are_refused_until_the_control_stream_is_open() {
+    let ca = Authority::new("ours");
+    let mut patient = config(TWO, ca.node(TWO));
+    patient.handshake_timeout = WAIT_MAX;
+    let inbox = Arc::new(Counting::default());
+    let two = QuicTransport::start(patient, inbox.clone()).unwrap();
+    configure(&two, ONE);
+
+    // Node 2 brings the connection into use, and cannot open a stream for its hello.
+    let mut without_streams = TransportConfig::default();
+    without_streams.max_concurrent_uni_streams(0_u32.into());
+    let mut client = client_config(&ca.node(ONE), Protocol::Peer).unwrap();
+    client.transport_config(Arc::new(without_streams));
+    let endpoint = Endpoint::client((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+    let connecting = endpoint.connect_with(client, two.local_addr(), SERVER_NAME).unwrap();
+    let connection = connecting.await.unwrap();
+    let mut hello = hello_of(1, 2);
+    hello[FLAGS_AT] = 0x80;
+    send_raw(&connection, &[hello, frame(&vote(ONE, TWO))].concat()).await.unwrap();
+    until(&two, |peer| peer.connected).await;
+    assert_eq!(two.send_to_host(ONE, "early".into()), Err(NotSent::Unreachable));
+
+    connection.set_max_concurrent_uni_streams(4_u32.into());
+    inbox.wait("the message behind the hello", |seen| seen.messages == 1);
+    assert_eq!(two.send_to_host(ONE, "request".into()), Ok(()));
 }
