@@ -125,7 +125,9 @@ fn is_report(error: &std::io::Error) -> bool {
     error.kind() == ErrorKind::ConnectionRefused
 }
 
-async fn connected(remote: SocketAddr) -> Result<UdpSocket> {
+async fn connected(mut remote: SocketAddr) -> Result<UdpSocket> {
+    // A socket at `[::]` reports IPv4 addresses in mapped form, which a new socket of IPv6 may not reach.
+    remote.set_ip(remote.ip().to_canonical());
     let any =
         if remote.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind(SocketAddr::new(any, 0)).await?;
@@ -175,5 +177,13 @@ mod tests {
         assert!(timeout(FIRST_PAUSE * 8, closed).await.is_err());
         assert_eq!(open.try_recv(&mut [0]).unwrap_err().kind(), ErrorKind::WouldBlock);
         assert!(packets.into_inner() > 2);
+    }
+
+    #[tokio::test]
+    async fn mapped_address_is_probed_over_ipv4() {
+        let open = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let remote = open.local_addr().unwrap();
+        let mapped = SocketAddr::from((Ipv4Addr::LOCALHOST.to_ipv6_mapped(), remote.port()));
+        assert_eq!(connected(mapped).await.unwrap().peer_addr().unwrap(), remote);
     }
 }

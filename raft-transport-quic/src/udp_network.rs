@@ -99,7 +99,7 @@ impl UdpNetwork {
         runtime: &HandshakeRuntime,
     ) -> io::Result<Arc<dyn AsyncUdpSocket>> {
         match &self.0 {
-            None => runtime.wrap_udp_socket(bind(address)?),
+            None => runtime.wrap_udp_socket(bind_with_buffers(socket_for(address)?, address)?),
             Some(network) => network.bind(address),
         }
     }
@@ -150,7 +150,7 @@ impl UdpNetwork {
     /// When the socket cannot be bound.
     pub fn client_endpoint(&self, address: SocketAddr) -> io::Result<Endpoint> {
         let socket = match &self.0 {
-            None => TokioRuntime.wrap_udp_socket(bind_to_dial(address)?)?,
+            None => TokioRuntime.wrap_udp_socket(bind(socket_for(address)?, address)?)?,
             Some(network) => network.bind(address)?,
         };
         self.endpoint_on(socket, endpoint_config(), None, Arc::new(TokioRuntime))
@@ -162,9 +162,13 @@ fn lookup_on_machine(address: &str) -> NameLookup {
     Box::pin(async { Ok(tokio::net::lookup_host(address).await?.collect()) })
 }
 
-/// Binds a socket. One of IPv6 also reaches addresses of IPv4, where the system permits that.
-fn bind_to_dial(address: SocketAddr) -> io::Result<UdpSocket> {
-    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, None)?;
+fn socket_for(address: SocketAddr) -> io::Result<Socket> {
+    Socket::new(Domain::for_address(address), Type::DGRAM, None)
+}
+
+/// Binds a socket. One of IPv6 also reaches addresses of IPv4 where the system permits that, whatever its
+/// default is (`net.ipv6.bindv6only`).
+fn bind(socket: Socket, address: SocketAddr) -> io::Result<UdpSocket> {
     if address.is_ipv6() {
         let _ = socket.set_only_v6(false);
     }
@@ -174,8 +178,8 @@ fn bind_to_dial(address: SocketAddr) -> io::Result<UdpSocket> {
 
 /// Binds a socket with large buffers: those of the system hold fewer than a hundred packets, and packets
 /// beyond that are lost.
-fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
-    let socket = UdpSocket::bind(address)?;
+fn bind_with_buffers(socket: Socket, address: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = bind(socket, address)?;
     // The system may grant less, which only reduces throughput.
     let _ = rustix::net::sockopt::set_socket_recv_buffer_size(&socket, SOCKET_BUFFER_BYTES);
     let _ = rustix::net::sockopt::set_socket_send_buffer_size(&socket, SOCKET_BUFFER_BYTES);
@@ -208,5 +212,15 @@ mod tests {
     async fn simulated_network_has_the_names_of_this_machine_by_default() {
         let found = UdpNetwork::simulated(Minimal).lookup("localhost:7002").await.unwrap();
         assert!(!found.is_empty() && found.iter().all(|address| address.ip().is_loopback()));
+    }
+
+    /// A node that listens at `[::]` dials peers with addresses of IPv4.
+    #[test]
+    fn socket_that_accepts_uses_both_families_whatever_the_default_of_the_system() {
+        let any = SocketAddr::from(([0_u16; 8], 0));
+        let socket = socket_for(any).unwrap();
+        socket.set_only_v6(true).unwrap();
+        let bound = Socket::from(bind_with_buffers(socket, any).unwrap());
+        assert!(!bound.only_v6().unwrap());
     }
 }
