@@ -3,6 +3,10 @@
 use quinn::{ConnectionError, TransportErrorCode, VarInt};
 use raft_core::ports::PeerRefusal;
 
+/// What helps if connections time out. QUIC cannot tell a node that has stopped from packets that are dropped.
+const CHECK_UDP: &str = "check that the other node runs, and that no firewall drops UDP packets between the two \
+                         nodes in either direction";
+
 /// The application error code with which a connection is closed. The numbers are part of both
 /// protocols. A close also carries a text for logs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -110,12 +114,22 @@ pub(crate) fn describe_close(close: &ConnectionError) -> String {
         ConnectionError::ConnectionClosed(close) if is_tls(close.error_code) => {
             format!("refused by the other side: {}", tls_reason(&printable(&close.reason)))
         }
+        ConnectionError::ConnectionClosed(ended)
+            if is_dropped(close) && ended.reason.is_empty() =>
+        {
+            given_up()
+        }
         ConnectionError::ConnectionClosed(close) => {
             format!(
                 "closed by the QUIC layer of the other side: {} {}",
                 close.error_code,
                 printable(&close.reason)
             )
+        }
+        ConnectionError::ApplicationClosed(ended)
+            if is_dropped(close) && ended.reason.is_empty() =>
+        {
+            given_up()
         }
         ConnectionError::ApplicationClosed(close) if close.reason.is_empty() => {
             format!("closed by the other side with code {}", close.error_code)
@@ -125,7 +139,7 @@ pub(crate) fn describe_close(close: &ConnectionError) -> String {
         }
         ConnectionError::Reset => "the other side has restarted".to_owned(),
         ConnectionError::TimedOut => {
-            "no packet arrived from the other side within the idle timeout".to_owned()
+            format!("no packet arrived from the other side within the idle timeout; {CHECK_UDP}")
         }
         ConnectionError::LocallyClosed => "closed by this side".to_owned(),
         ConnectionError::VersionMismatch => {
@@ -133,6 +147,14 @@ pub(crate) fn describe_close(close: &ConnectionError) -> String {
         }
         ConnectionError::CidsExhausted => "no connection ids are left".to_owned(),
     }
+}
+
+/// Describes the close that QUIC sends for a connection that is dropped, mostly at the handshake timeout.
+fn given_up() -> String {
+    format!(
+        "the other side has given the connection up, as it does if no response of this node arrives in time; \
+         {CHECK_UDP}"
+    )
 }
 
 fn is_tls(code: TransportErrorCode) -> bool {
@@ -155,4 +177,34 @@ fn printable(reason: &[u8]) -> String {
     const SHOWN_CHARS_MAX: usize = 400;
     let text = String::from_utf8_lossy(reason);
     text.chars().take(SHOWN_CHARS_MAX).map(|c| if c.is_control() { '?' } else { c }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use quinn::{ApplicationClose, ConnectionClose};
+
+    use super::*;
+
+    fn closed(code: CloseCode, reason: &'static str) -> ConnectionError {
+        let close = ApplicationClose { error_code: code.into(), reason: reason.into() };
+        ConnectionError::ApplicationClosed(close)
+    }
+
+    /// These are all that a node learns of a firewall that drops packets.
+    #[test]
+    fn close_after_a_timeout_of_either_side_says_what_to_check() {
+        let in_handshake = ConnectionError::ConnectionClosed(ConnectionClose {
+            error_code: TransportErrorCode::APPLICATION_ERROR,
+            frame_type: None,
+            reason: "".into(),
+        });
+        for close in [closed(CloseCode::Shutdown, ""), in_handshake, ConnectionError::TimedOut] {
+            let text = describe_close(&close);
+            assert!(text.contains("no firewall drops UDP packets"), "{text}");
+        }
+        let shutdown = closed(CloseCode::Shutdown, "the node shuts down");
+        assert_eq!(describe_close(&shutdown), "closed by the other side: the node shuts down");
+        let other = closed(CloseCode::Protocol, "");
+        assert_eq!(describe_close(&other), "closed by the other side with code 11");
+    }
 }
