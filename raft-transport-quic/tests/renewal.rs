@@ -262,3 +262,24 @@ fn expiry_is_reported_in_the_last_quarter_of_the_validity_and_the_last_30_days()
     assert!(expired.contains("expired on") && expired.contains("2500"), "{expired}");
     assert_eq!(tls.expiry_warning(SystemTime::now()), None);
 }
+
+/// Editors of Windows save files like this.
+#[test]
+fn files_with_a_byte_order_mark_and_crlf_are_loaded() {
+    let saved = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let ca = Authority::new("ours");
+    let (own, revoked) = (ca.issue(&[&name(ONE)]), ca.issue(&[&name(TWO)]));
+    let marked =
+        Issued { ca: saved(&own.ca), certificate: saved(&own.certificate), key: saved(&own.key) };
+    marked.load().unwrap();
+
+    let directory = tempfile::tempdir().unwrap();
+    let files = write(&marked, directory.path());
+    let lists = directory.path().join("revoked.pem");
+    let (earlier, later) = (ca.revocation_list(&[]), ca.revocation_list(&[&revoked]));
+    std::fs::write(&lists, [saved(&earlier), saved(&later)].concat()).unwrap();
+    let client_ca = files.ca.clone();
+    let loader = TlsLoader::load_with_client_ca(files, Some(lists), Some(client_ca)).unwrap();
+    let refusal = loader.identity().refusal_of(&revoked.load().unwrap()).unwrap();
+    assert!(refusal.contains("is revoked"), "{refusal}");
+}

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::error::TlsError;
+use super::pem_text::read_pem;
 
 /// The paths of the three PEM files.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -82,9 +83,5 @@ impl Sources {
 }
 
 fn read(what: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {
-    std::fs::read(path).map_err(|source| TlsError::Unreadable {
-        what,
-        path: path.to_owned(),
-        source,
-    })
+    read_pem(path).map_err(|source| TlsError::Unreadable { what, path: path.to_owned(), source })
 }

@@ -11,6 +11,7 @@ use super::files::{Contents, Sources, TlsFiles};
 use super::identity::PeerIdentity;
 use super::loaded::Loaded;
 use super::negotiated::peer_chain;
+use super::pem_text::plain;
 
 /// The local certificate with its private key, and the trusted authorities.
 ///
@@ -49,9 +50,9 @@ impl TlsIdentity {
         key: &[u8],
     ) -> Result<Self, TlsError> {
         let contents = Contents {
-            ca: ca.to_vec(),
-            certificate: certificate.to_vec(),
-            key: key.to_vec(),
+            ca: plain(ca),
+            certificate: plain(certificate),
+            key: plain(key),
             revocation_lists: None,
             client_ca: None,
         };

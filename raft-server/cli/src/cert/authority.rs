@@ -16,7 +16,7 @@ use raft_server_daemon::certificates::revocations::Revocations;
 use raft_server_daemon::certificates::{lifetime, pem};
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::terminal::stderr::lines;
-use raft_transport_quic::tls::PeerIdentity;
+use raft_transport_quic::tls::{PeerIdentity, read_pem};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType,
@@ -243,7 +243,7 @@ fn not_made(error: rcgen::Error) -> Failure {
 }
 
 fn read_key(path: &Path) -> Result<KeyPair, Failure> {
-    let bytes = std::fs::read(path)
+    let bytes = read_pem(path)
         .map_err(|error| pem::unusable(path, format_args!("cannot be read: {error}")))?;
     let key = PrivateKeyDer::from_pem_slice(&bytes).ok();
     key.and_then(|key| KeyPair::try_from(&key).ok()).ok_or_else(|| {

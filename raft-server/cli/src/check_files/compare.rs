@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use raft_server_daemon::certificates::certificate::Certificate;
+use raft_server_daemon::certificates::pem;
 use raft_server_daemon::config::{Config, Span};
 use raft_server_daemon::terminal::printable::one_line;
 
@@ -96,12 +97,8 @@ fn other_trust(first: &Node, node: &Node) -> Vec<String> {
     let of_clients =
         |node: &Node| read(node.config.client_ca.as_ref().unwrap_or(&node.config.tls.ca));
     let lists = |node: &Node| {
-        let text = node
-            .config
-            .revocation_lists
-            .as_ref()
-            .and_then(|path| std::fs::read_to_string(path).ok());
-        text.map(|text| text.lines().map(str::to_owned).collect::<BTreeSet<_>>())
+        let blocks = node.config.revocation_lists.as_ref().and_then(|path| pem::read(path).ok());
+        blocks.map(|blocks| blocks.into_iter().map(|block| block.contents).collect::<BTreeSet<_>>())
     };
     let has_client_ca = first.config.client_ca.is_some() || node.config.client_ca.is_some();
     let compared = [

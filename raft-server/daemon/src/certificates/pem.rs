@@ -5,6 +5,7 @@ use std::path::Path;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use raft_transport_quic::tls::read_pem;
 use x509_parser::pem::Pem;
 
 use crate::process::exit::{Exit, Failure};
@@ -20,7 +21,7 @@ pub fn read(path: &Path) -> Result<Vec<Pem>, Failure> {
     if path.is_dir() {
         return Err(unusable(path, "is a directory: name the PEM files in it"));
     }
-    let bytes = std::fs::read(path).map_err(|error| {
+    let bytes = read_pem(path).map_err(|error| {
         Failure::new(Exit::Config, format!("cannot read {}: {error}", path.display()))
     })?;
     let blocks: Result<Vec<Pem>, _> = Pem::iter_from_buffer(&bytes).collect();
@@ -40,4 +41,26 @@ pub(crate) fn encode(label: &str, der: &[u8]) -> String {
 /// The failure of a file whose content cannot be used. `fault` continues a sentence that begins with the path.
 pub fn unusable(path: &Path, fault: impl Display) -> Failure {
     Failure::new(Exit::Config, one_line(format_args!("{} {fault}", path.display())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn block_behind_a_byte_order_mark_is_read() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("ca.pem");
+        let saved = format!("\u{feff}{}", encode(CERTIFICATE, b"der")).replace('\n', "\r\n");
+        std::fs::write(&path, saved.repeat(2)).unwrap();
+        let contents: Vec<_> =
+            read(&path).unwrap().into_iter().map(|block| block.contents).collect();
+        assert_eq!(contents, [b"der".to_vec(), b"der".to_vec()]);
+    }
+
+    #[test]
+    fn directory_is_refused_with_the_remedy() {
+        let error = read(Path::new(".")).unwrap_err().to_string();
+        assert_eq!(error, ". is a directory: name the PEM files in it");
+    }
 }
