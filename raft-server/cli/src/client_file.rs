@@ -30,6 +30,8 @@ pub(crate) enum ClientFileError {
     Unreadable { path: PathBuf, source: std::io::Error },
     #[error("{}: {}", path.display(), detail.trim_end())]
     Malformed { path: PathBuf, detail: String },
+    #[error("{}: {key} is empty: {remedy}", path.display())]
+    EmptyPath { path: PathBuf, key: &'static str, remedy: &'static str },
 }
 
 impl ClientFile {
@@ -42,11 +44,29 @@ impl ClientFile {
             detail: error.to_string(),
         })?;
         let directory = path.parent().unwrap_or_else(|| Path::new(""));
-        for file in [&mut file.ca, &mut file.certificate, &mut file.key] {
-            *file = directory.join(&*file);
+        let required = [&mut file.ca, &mut file.certificate, &mut file.key];
+        for named in required.into_iter().chain(file.crl.as_mut()) {
+            // An empty path stays empty: joined, it would name the directory.
+            if !named.as_os_str().is_empty() {
+                *named = directory.join(&*named);
+            }
         }
-        file.crl = file.crl.map(|crl| directory.join(crl));
         Ok(file)
+    }
+
+    /// Refuses empty paths, once flags had the chance to replace them. `path` is that of the client file.
+    pub(crate) fn check_paths(&self, path: &Path) -> Result<(), ClientFileError> {
+        self.check_trust_paths(path)?;
+        let remedy = "name the PEM file with this client's certificate";
+        not_empty(path, "certificate", &self.certificate, remedy)?;
+        not_empty(path, "key", &self.key, "name the PEM file with this client's private key")
+    }
+
+    /// As [`Self::check_paths`], for the authorities and the revocation lists only.
+    pub(crate) fn check_trust_paths(&self, path: &Path) -> Result<(), ClientFileError> {
+        not_empty(path, "ca", &self.ca, "name the PEM file with the authorities' certificates")?;
+        let remedy = "name the PEM file with the revocation lists, or remove the line";
+        self.crl.as_ref().map_or(Ok(()), |crl| not_empty(path, "crl", crl, remedy))
     }
 
     /// The text of the file.
@@ -62,6 +82,18 @@ impl ClientFile {
             key: self.key.clone(),
         }
     }
+}
+
+fn not_empty(
+    path: &Path,
+    key: &'static str,
+    value: &Path,
+    remedy: &'static str,
+) -> Result<(), ClientFileError> {
+    if value.as_os_str().is_empty() {
+        return Err(ClientFileError::EmptyPath { path: path.to_owned(), key, remedy });
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -95,5 +127,19 @@ mod tests {
         std::fs::write(&path, "endpoint = []\n").unwrap();
         let error = ClientFile::read(&path).unwrap_err().to_string();
         assert!(error.contains("`endpoint`") && error.contains("endpoints"), "{error}");
+    }
+
+    #[test]
+    fn empty_path_in_a_client_file_is_refused_with_its_key() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("client.toml");
+        let valid =
+            "endpoints = []\nca = 'ca'\ncertificate = 'certificate'\nkey = 'key'\ncrl = 'crl'";
+        for key in ["ca", "certificate", "key", "crl"] {
+            std::fs::write(&path, valid.replace(&format!("'{key}'"), "''")).unwrap();
+            let error =
+                ClientFile::read(&path).unwrap().check_paths(&path).unwrap_err().to_string();
+            assert!(error.contains(&format!("client.toml: {key} is empty: name ")), "{error}");
+        }
     }
 }

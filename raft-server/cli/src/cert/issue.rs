@@ -172,7 +172,8 @@ fn copy_client_file(
     out: &Path,
     files: &mut NewFiles,
 ) -> Result<(), Failure> {
-    let like = ClientFile::read(like).map_err(|error| Failure::new(Exit::Config, error))?;
+    let read = ClientFile::read(like).and_then(|file| file.check_trust_paths(like).map(|()| file));
+    let like = read.map_err(|error| Failure::new(Exit::Config, error))?;
     let authorities: String =
         Certificate::read_all(&like.ca)?.iter().map(Certificate::pem).collect();
     files.add(out.join(AUTHORITY_FILE), authorities, PUBLIC);

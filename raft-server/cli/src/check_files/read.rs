@@ -99,6 +99,7 @@ impl Files {
 
     fn read_client(&mut self, path: &Path, findings: &mut Findings) -> Result<(), String> {
         let file = ClientFile::read(path).map_err(|error| error.to_string())?;
+        file.check_paths(path).map_err(|error| error.to_string())?;
         findings.warn(file.tls_files().key_warning());
         let loader = TlsLoader::load(file.tls_files(), file.crl.clone()).map_err(one_line)?;
         let trust = TrustFiles { ca: file.ca, client_ca: None, lists: file.crl };

@@ -87,8 +87,7 @@ impl ConnectionArgs {
             return Err(ConnectionError::Timeout(seconds));
         }
         let file = self.file()?;
-        let crl = self.args.crl.as_ref().or(file.crl.as_ref()).cloned();
-        let tls = TlsLoader::load(file.tls_files(), crl)?.identity().clone();
+        let tls = TlsLoader::load(file.tls_files(), file.crl.clone())?.identity().clone();
         let mut config = ClientConfig::new(file.endpoints, tls);
         if let Some(seconds) = self.args.timeout {
             config.timeout = Duration::from_secs_f64(seconds);
@@ -104,7 +103,7 @@ impl ConnectionArgs {
     }
 
     fn file(&self) -> Result<ClientFile, ConnectionError> {
-        let ConnectionValues { client_file, cacert, cert, tls_key, .. } = &self.args;
+        let ConnectionValues { client_file, cacert, cert, tls_key, crl, .. } = &self.args;
         let given = endpoints(&self.args.endpoints, None)?;
         if self.names_nodes() && given.is_empty() {
             return Err(ConnectionError::Endpoint { text: String::new(), file: None });
@@ -113,7 +112,7 @@ impl ConnectionArgs {
             (given.is_empty(), cacert, cert, tls_key)
         {
             let (ca, certificate, key) = (ca.clone(), certificate.clone(), key.clone());
-            return Ok(ClientFile { endpoints: given, ca, certificate, key, crl: None });
+            return Ok(ClientFile { endpoints: given, ca, certificate, key, crl: crl.clone() });
         }
         let default = Path::new(DEFAULT_FILE);
         let path = match client_file {
@@ -134,6 +133,8 @@ impl ConnectionArgs {
                 set.clone_from(flag);
             }
         }
+        file.crl = crl.clone().or(file.crl);
+        file.check_paths(path)?;
         Ok(file)
     }
 }

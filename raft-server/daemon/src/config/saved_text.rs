@@ -5,6 +5,9 @@ use std::path::Path;
 
 /// Reads a text file.
 pub fn read(path: &Path) -> io::Result<String> {
+    if path.is_dir() {
+        return Err(io::Error::new(io::ErrorKind::IsADirectory, "it is a directory: name a file"));
+    }
     let bytes = std::fs::read(path)?;
     decode(bytes).ok_or_else(|| {
         io::Error::new(io::ErrorKind::InvalidData, "the file is no text: save it as UTF-8")
@@ -46,5 +49,10 @@ mod tests {
         for other in [b"\xff".as_slice(), b"\xff\xfea", b"\xff\xfe\x00\xd8", b"a\xe9"] {
             assert_eq!(decode(other.to_vec()), None);
         }
+    }
+
+    #[test]
+    fn directory_is_refused_with_the_remedy() {
+        assert_eq!(read(Path::new(".")).unwrap_err().to_string(), "it is a directory: name a file");
     }
 }

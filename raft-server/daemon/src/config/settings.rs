@@ -397,15 +397,16 @@ fn help(key: &str) -> String {
 impl Settings {
     /// The same settings with paths relative to a directory.
     pub(crate) fn relative_to(mut self, directory: &Path) -> Self {
-        let paths = [
-            &mut self.data_dir,
+        self.data_dir = self.data_dir.map(|path| directory.join(path));
+        let files = [
             &mut self.tls_ca,
             &mut self.tls_client_ca,
             &mut self.tls_certificate,
             &mut self.tls_key,
             &mut self.tls_crl,
         ];
-        for path in paths.into_iter().flatten() {
+        // An empty path stays empty: joined, it would name the directory.
+        for path in files.into_iter().flatten().filter(|path| !path.as_os_str().is_empty()) {
             *path = directory.join(&path);
         }
         self

@@ -95,6 +95,12 @@ pub fn open_saved(file: &Path) -> Result<Box<dyn SnapshotReader>, Failure> {
     if !file.exists() {
         return Err(Failure::new(Exit::Failure, format!("there is no file {}", file.display())));
     }
+    if file.is_dir() {
+        return Err(unusable(
+            file,
+            &"it is a directory: name a file of `raft-server snapshot save`",
+        ));
+    }
     open_snapshot_file(file).map_err(|error| unusable(file, &error))
 }
 
@@ -262,5 +268,11 @@ mod tests {
         drop(first);
         assert!(claim(data_dir).is_err(), "the first one is complete");
         assert!(data_dir.join(LOG_DIRECTORY).exists());
+    }
+
+    #[test]
+    fn directory_in_place_of_a_saved_snapshot_is_refused_with_the_remedy() {
+        let error = open_saved(Path::new(".")).err().unwrap().to_string();
+        assert!(error.contains("it is a directory: name a file of"), "{error}");
     }
 }

@@ -38,6 +38,7 @@ pub(in crate::config) fn check(
     let requests = requests(&settings, &mut findings);
     let cluster = cluster(&settings, &mut findings);
     let access = access(settings.roles.take(), &mut findings);
+    optional_files(&settings, &mut findings);
     let mut file = |key, value, remedy| path(key, value, remedy, &mut findings);
     let data_dir =
         file("data_dir", settings.data_dir, "the directory for the log and the key-value store");
@@ -112,6 +113,17 @@ fn path(
     }
 }
 
+fn optional_files(settings: &Settings, findings: &mut Findings) {
+    for (key, path, content) in [
+        ("tls_crl", &settings.tls_crl, "the PEM file with the revocation lists"),
+        ("tls_client_ca", &settings.tls_client_ca, "the PEM file with the authorities of clients"),
+    ] {
+        if path.as_ref().is_some_and(|path| path.as_os_str().is_empty()) {
+            findings.problems.push(Problem::EmptyPath { key, content });
+        }
+    }
+}
+
 fn cluster(settings: &Settings, findings: &mut Findings) -> ClusterId {
     let Some(text) = &settings.cluster_id else {
         findings.missing("cluster_id", "32 hexadecimal digits, the same on every node");
@@ -175,6 +187,7 @@ fn log_filter(text: Option<String>, findings: &mut Findings) -> LogFilter {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
     use std::time::Duration;
 
     use super::*;
@@ -186,5 +199,18 @@ mod tests {
             assert_eq!(queues(Some(Span(delay)), &mut findings).batch_delay_max, delay);
             assert_eq!(findings.problems.len(), problems, "{delay:?}");
         }
+    }
+
+    /// Relative to the configuration file, it would be the directory of that file.
+    #[test]
+    fn empty_path_of_a_file_is_refused_with_its_key() {
+        let text = "tls_ca = ''\ntls_certificate = 'node.pem'\ntls_crl = ''\ntls_client_ca = ''";
+        let settings: Settings = toml::from_str(text).unwrap();
+        let problems = check(settings.relative_to(Path::new("/etc/node"))).err().unwrap();
+        let names = |start: &str| problems.iter().any(|it| it.to_string().starts_with(start));
+        for start in ["tls_ca is not set", "tls_crl is empty", "tls_client_ca is empty"] {
+            assert!(names(start), "{start}: {problems:?}");
+        }
+        assert!(!names("tls_certificate"), "{problems:?}");
     }
 }

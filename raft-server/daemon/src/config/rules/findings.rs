@@ -33,6 +33,8 @@ impl Findings {
 pub enum Problem {
     #[error("{key} is not set: {remedy}")]
     Missing { key: &'static str, remedy: &'static str },
+    #[error("{key} is empty: name {content}, or remove the setting")]
+    EmptyPath { key: &'static str, content: &'static str },
     #[error("cluster_id `{0}` is not 32 hexadecimal digits: write the same id on every node")]
     ClusterId(String),
     #[error("node_id 0 is not valid: number the nodes from 1")]
