@@ -256,6 +256,7 @@ pub mod ports;
 mod prng;
 mod progress;
 mod quorum;
+mod readable_bytes;
 mod recovery;
 mod role;
 mod state;
@@ -299,6 +300,7 @@ pub use node::{Node, ProgressKind, ProgressStatus, SnapshotProgress, SnapshotSta
 pub use ports::{BrokenMark, HardState, LogReset, Persist, Recovered};
 pub use prng::Prng;
 pub use quorum::{MEMBERS_MAX, majority_of};
+pub use readable_bytes::ReadableBytes;
 pub use recovery::RecoveryError;
 pub use types::{
     ClusterId, FetchId, ForwardingId, GroupId, Identity, Incarnation, LogId, LogIndex, NodeId,

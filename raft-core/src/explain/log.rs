@@ -7,6 +7,7 @@ use core::time::Duration;
 use serde::Serialize;
 
 use super::words::{Nodes, Span};
+use crate::readable_bytes::ReadableBytes;
 use crate::types::{LogIndex, NodeId};
 
 /// What the disk of the node waits for.
@@ -213,8 +214,9 @@ impl fmt::Display for CommitFinding {
             }
             Self::ProposalsAtLimit { unapplied_bytes, unapplied_bytes_max } => write!(
                 f,
-                "proposals are refused as busy: {unapplied_bytes} of {unapplied_bytes_max} bytes \
-                 are not applied"
+                "proposals are refused as busy: {} of {} are not applied",
+                ReadableBytes(*unapplied_bytes),
+                ReadableBytes(*unapplied_bytes_max)
             ),
         }
     }
@@ -284,8 +286,10 @@ impl fmt::Display for CompactionObstacle {
             ),
             Self::Follower { node, after, bytes, bytes_max } => write!(
                 f,
-                "node {node} needs those after {after}; they weigh {bytes} bytes, and beyond \
-                 {bytes_max} it gets a snapshot"
+                "node {node} needs those after {after}; they weigh {}, and beyond {} it gets a \
+                 snapshot",
+                ReadableBytes(*bytes),
+                ReadableBytes(*bytes_max)
             ),
             Self::NoMembership => f.write_str("the log has no earlier membership"),
         }

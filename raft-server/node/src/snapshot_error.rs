@@ -1,5 +1,6 @@
 //! Errors about snapshots.
 
+use raft_core::ReadableBytes;
 use raft_core::ports::{SnapshotError, StorageFailure};
 
 /// Why a state could not be captured, or the log not be compacted. A retry is safe.
@@ -41,8 +42,8 @@ pub enum RestoreError {
 /// There is too little free space.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "the disk has {free_bytes} bytes free, and {needed_bytes} are needed, a reserve of \
-     {reserve_bytes} included: free some space"
+    "the disk has {} free, and {} are needed, a reserve of {} included: free some space",
+    ReadableBytes(*free_bytes), ReadableBytes(*needed_bytes), ReadableBytes(*reserve_bytes)
 )]
 pub struct TooLittleSpace {
     pub(crate) free_bytes: u64,

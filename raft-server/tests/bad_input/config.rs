@@ -152,7 +152,7 @@ fn roles_name_clients_and_rights_that_exist() {
 fn check_warns_of_a_disk_with_less_space_than_the_reserve() {
     let reserve = format!("--storage-reserve-bytes={}", u64::MAX);
     check(&Cluster::new(3), &[&reserve])
-        .expect(0, &["MiB free, of which the log takes 141 MiB", "lower storage_reserve_bytes"]);
+        .expect(0, &["iB free, of which the log takes 141.0 MiB", "lower storage_reserve_bytes"]);
 }
 
 #[test]

@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use raft_core::NodeId;
 use raft_core::ports::SnapshotMetadata;
+use raft_core::{NodeId, ReadableBytes};
 use raft_server_daemon::terminal::printable::printable;
 use raft_server_node::{TransferDirection, TransferProgress};
 use raft_server_protocol::commands::{
@@ -168,12 +168,7 @@ fn transfer_line(node: NodeId, transfer: &TransferReport) -> String {
 
 /// A number of bytes in the largest unit of which there is at least one.
 pub(crate) fn size(bytes: u64) -> String {
-    const UNITS: [(&str, u64); 4] =
-        [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
-    match UNITS.iter().find(|(_, unit)| bytes >= *unit) {
-        Some((name, unit)) => format!("{}.{}{name}", bytes / unit, bytes % unit * 10 / unit),
-        None => format!("{bytes}B"),
-    }
+    format!("{:#}", ReadableBytes(bytes))
 }
 
 /// The version of a membership, and a line for each member.

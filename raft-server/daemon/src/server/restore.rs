@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use raft_core::ports::{HardState, LogReset, SnapshotReader, SnapshotSource};
-use raft_core::{Entries, LogId, Persist, PersistId};
+use raft_core::{Entries, LogId, Persist, PersistId, ReadableBytes};
 use raft_server_protocol::space;
 use raft_server_store::{CapturedSummary, KvOptions, KvStateMachine};
 use raft_storage::data_directory::{self, DirectoryLock, LOCK_FILE, Stage};
@@ -213,8 +213,10 @@ pub(super) fn check_space(config: &Config, size_bytes: u64) -> Result<(), Failur
         return Ok(());
     }
     let message = format!(
-        "the disk of {} has {free_bytes} bytes free, and the snapshot has {size_bytes}",
-        disk.display()
+        "the disk of {} has {} free, and the snapshot has {}",
+        disk.display(),
+        ReadableBytes(free_bytes),
+        ReadableBytes(size_bytes)
     );
     Err(Failure::new(Exit::Storage, message))
 }

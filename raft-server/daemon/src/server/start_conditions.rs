@@ -1,6 +1,7 @@
 //! What an operator can correct before a start, beside the settings themselves: the disk, the files on it, the
 //! list of members, and the limits of the process.
 
+use raft_core::ReadableBytes;
 use raft_server_protocol::space;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -38,19 +39,18 @@ pub fn little_space(config: &Config) -> Option<String> {
     let log_bytes = if reserves_log { FIRST_LOG_BYTES } else { 0 };
     let free_bytes = space::free_bytes(ownership::existing(&config.data_dir)?).ok()?;
     let reserve_bytes = config.storage_reserve_bytes;
-    let mib = |bytes| bytes / (1 << 20);
     (reserve_bytes > 0 && free_bytes < reserve_bytes.saturating_add(log_bytes)).then(|| {
         let log = if log_bytes > 0 {
-            format!(", of which the log takes {} MiB at once", mib(log_bytes))
+            format!(", of which the log takes {} at once", ReadableBytes(log_bytes))
         } else {
             String::new()
         };
         format!(
-            "the disk of {} has {} MiB free{log}, and the node refuses writes while less than \
-             storage_reserve_bytes ({} MiB) is free: add space or, on a small volume, lower storage_reserve_bytes",
+            "the disk of {} has {} free{log}, and the node refuses writes while less than \
+             storage_reserve_bytes ({}) is free: add space or, on a small volume, lower storage_reserve_bytes",
             config.data_dir.display(),
-            mib(free_bytes),
-            mib(reserve_bytes)
+            ReadableBytes(free_bytes),
+            ReadableBytes(reserve_bytes)
         )
     })
 }

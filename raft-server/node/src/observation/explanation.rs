@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use raft_core::NodeId;
+use raft_core::{NodeId, ReadableBytes};
 
 use super::exclusion::Exclusion;
 use super::transfers::{TransferDirection, TransferProgress};
@@ -108,8 +108,8 @@ impl fmt::Display for HostFinding {
             Self::Excluded(exclusion) => write!(f, "{exclusion}"),
             Self::LogWrite { elapsed, changes, bytes } => write!(
                 f,
-                "a write of {changes} changes with {bytes} bytes of entries to the log has taken {} \
-                 ms so far",
+                "a write of {changes} changes with {} of entries to the log has taken {} ms so far",
+                ReadableBytes(*bytes),
                 elapsed.as_millis()
             ),
             Self::QueueFills { queue, length, length_max } => {
@@ -132,8 +132,9 @@ impl fmt::Display for HostFinding {
             }
             Self::SpaceLow { free_bytes, reserve_bytes } => write!(
                 f,
-                "{free_bytes} bytes of disk space are free, less than the reserve of {reserve_bytes}: \
-                 commands that add data are refused"
+                "the disk has {} free, less than the reserve of {}: commands that add data are refused",
+                ReadableBytes(*free_bytes),
+                ReadableBytes(*reserve_bytes)
             ),
         }
     }
@@ -151,5 +152,19 @@ impl fmt::Display for NodeExplanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.raft)?;
         self.host.iter().try_for_each(|found| write!(f, "\n  {}: {found}", found.topic()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn findings_about_the_disk_have_sizes_with_units() {
+        let low = HostFinding::SpaceLow { free_bytes: 100 << 20, reserve_bytes: 1 << 30 };
+        let text = low.to_string();
+        assert!(text.contains("100.0 MiB free, less than the reserve of 1.0 GiB"), "{text}");
+        let write = HostFinding::LogWrite { elapsed: Duration::ZERO, changes: 2, bytes: 2 << 20 };
+        assert!(write.to_string().contains("2.0 MiB of entries"), "{write}");
     }
 }

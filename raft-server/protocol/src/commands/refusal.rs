@@ -1,5 +1,6 @@
 //! Why the store refuses a command or a query.
 
+use raft_core::ReadableBytes;
 use serde::{Deserialize, Serialize};
 
 use super::types::Revision;
@@ -36,7 +37,7 @@ pub enum StoreRefusal {
     #[error("the session is unknown or was evicted; open a new one")]
     SessionExpired,
     /// The command would change or return too many bytes.
-    #[error("more than {bytes_max} bytes are changed or returned at once; use smaller ranges")]
+    #[error("more than {} are changed or returned at once; use smaller ranges", ReadableBytes(*bytes_max))]
     TooLarge {
         /// The most that one command may change or return.
         bytes_max: u64,

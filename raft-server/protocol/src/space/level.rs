@@ -1,5 +1,6 @@
 //! The levels of free space, and what clients learn of them.
 
+use raft_core::ReadableBytes;
 use serde::{Deserialize, Serialize};
 
 /// What a command does to the disk.
@@ -61,10 +62,8 @@ impl SpaceReport {
             SpaceLevel::Low => "only commands that add no data are accepted",
             SpaceLevel::Exhausted => "only a few commands that add no data are accepted",
         };
-        let Self { free_bytes, reserve_bytes, .. } = self;
-        Some(format!(
-            "the disk has {free_bytes} bytes free and storage_reserve_bytes is {reserve_bytes}: {accepted}"
-        ))
+        let (free, reserve) = (ReadableBytes(self.free_bytes), ReadableBytes(self.reserve_bytes));
+        Some(format!("the disk has {free} free and storage_reserve_bytes is {reserve}: {accepted}"))
     }
 }
 
@@ -73,12 +72,31 @@ impl SpaceReport {
 /// What the message advises is accepted whenever a command that adds data is refused.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[error(
-    "the node's disk has {free_bytes} bytes free, less than the {needed_bytes} that this command \
-     needs: delete keys, compact, add space or, on a small volume, lower storage_reserve_bytes"
+    "the node's disk has {} free, less than the {} that this command needs: delete keys, compact, \
+     add space or, on a small volume, lower storage_reserve_bytes",
+    ReadableBytes(*free_bytes), ReadableBytes(*needed_bytes)
 )]
 pub struct NoSpace {
     /// Free bytes at the last sample.
     pub free_bytes: u64,
     /// Bytes that must be free for commands of this kind.
     pub needed_bytes: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shortage_is_described_with_units() {
+        let (free_bytes, reserve_bytes) = (100 << 20, 1 << 30);
+        let report = SpaceReport { free_bytes, reserve_bytes, level: SpaceLevel::Low, refused: 0 };
+        let problem = report.problem().unwrap();
+        assert!(
+            problem.contains("100.0 MiB free and storage_reserve_bytes is 1.0 GiB"),
+            "{problem}"
+        );
+        let refusal = NoSpace { free_bytes, needed_bytes: reserve_bytes }.to_string();
+        assert!(refusal.contains("100.0 MiB free, less than the 1.0 GiB"), "{refusal}");
+    }
 }
