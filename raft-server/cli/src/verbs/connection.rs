@@ -42,8 +42,8 @@ pub(crate) struct ConnectionValues {
     /// Revocation lists (PEM): a node whose certificate is on one is refused
     #[arg(long, value_name = "FILE", env = "RAFT_CRL")]
     crl: Option<PathBuf>,
-    /// Time limit of the command, in seconds [default: 5; 600 for `compact-log` and backups]
-    #[arg(long, value_name = "SECONDS", env = "RAFT_TIMEOUT", value_parser = seconds)]
+    /// Time limit of the command: seconds, or a time such as 500ms [default: 5; 600 for `compact-log` and backups]
+    #[arg(long, value_name = "TIME", env = "RAFT_TIMEOUT", value_parser = seconds)]
     timeout: Option<f64>,
 }
 
@@ -201,5 +201,15 @@ mod tests {
         let expected = ["a:1", "[::1]:2", "node-2.example:3", "[fe80::1%2]:4"].map(str::to_owned);
         let typed = "a:1, [::1]:2 ,node-2.example:3,[fe80::1%2]:4,\r\n";
         assert_eq!(checked(typed).unwrap(), expected);
+    }
+
+    #[test]
+    fn timeout_is_in_seconds_or_has_a_unit() {
+        for (text, expected) in
+            [("2", 2.0), ("0.5", 0.5), ("2s", 2.0), ("500ms", 0.5), ("1m", 60.0)]
+        {
+            assert_eq!(seconds(text), Ok(expected), "{text}");
+        }
+        assert!(seconds("soon").is_err());
     }
 }

@@ -59,7 +59,7 @@ pub(super) async fn run(args: ClusterArgs, interval: Duration) -> Result<Ended, 
 }
 
 /// A duration with a unit, or a number of seconds as for `--timeout`.
-fn interval(text: &str) -> Result<Duration, String> {
+pub(super) fn interval(text: &str) -> Result<Duration, String> {
     let span = text.parse().or_else(|error| format!("{text}s").parse().map_err(|_| error));
     match span {
         Ok(Span(interval)) if (INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) => Ok(interval),

@@ -7,15 +7,15 @@ use raft_server_daemon::overview::{ClusterOverview, Survey};
 use raft_server_daemon::process::signals::Signals;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
-use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{Ended, VerbError};
+use super::{clients, status_watch};
 use crate::output::{Format, Printer, Screen, top_frame};
 
 #[derive(Args, Debug)]
 pub(crate) struct TopArgs {
-    /// Time between two refreshes, which rates and percentiles cover, in seconds
-    #[arg(long, value_name = "SECONDS", default_value = "1", value_parser = refresh_interval)]
+    /// Time between two refreshes, which rates and percentiles cover: seconds, or a time such as 500ms
+    #[arg(long, value_name = "TIME", default_value = "1", value_parser = status_watch::interval)]
     interval: Duration,
     /// Measure for one interval, print the result and end; the default unless stdout is a terminal
     #[arg(long)]
@@ -77,7 +77,19 @@ fn failures(survey: &Survey, overview: &ClusterOverview) -> Vec<String> {
     failures.map(|(address, error)| format!("{address}: {error}")).collect()
 }
 
-fn refresh_interval(text: &str) -> Result<Duration, &'static str> {
-    let seconds = text.parse().ok().filter(|seconds| (0.1..=3600.0).contains(seconds));
-    seconds.map(Duration::from_secs_f64).ok_or("write a number of seconds from 0.1 to 3600")
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches};
+
+    use super::*;
+
+    #[test]
+    fn interval_is_in_seconds_or_has_a_unit() {
+        for (text, millis) in [("2", 2000), ("0.1", 100), ("2s", 2000), ("500ms", 500)] {
+            let command = TopArgs::augment_args(Command::new("top"));
+            let matches = command.try_get_matches_from(["top", "--interval", text]).unwrap();
+            let args = TopArgs::from_arg_matches(&matches).unwrap();
+            assert_eq!(args.interval, Duration::from_millis(millis), "{text}");
+        }
+    }
 }
