@@ -35,8 +35,9 @@ pub(super) fn how_to_continue(cluster: &DevCluster) -> String {
     )
 }
 
-/// Commands for another terminal, in the form in which a shell reads them.
-pub(super) fn next_commands(cluster: &DevCluster, leader: u64) -> String {
+/// Commands for another terminal, in the form in which a shell reads them. `restarts` tells whether killed nodes
+/// are restarted.
+pub(super) fn next_commands(cluster: &DevCluster, leader: u64, restarts: bool) -> String {
     let directory = cluster.directory();
     let program = quote(cluster.program());
     let client = quote(&directory.client_file());
@@ -48,6 +49,7 @@ pub(super) fn next_commands(cluster: &DevCluster, leader: u64) -> String {
     let endpoints: Vec<_> =
         directory.nodes().iter().map(|node| format!("http://{}", node.etcd())).collect();
     let endpoints = endpoints.join(",");
+    let after_kill = after_kill(restarts);
     format!(
         "Dashboard: http://{http_of_follower}/dashboard\n\n\
          In another terminal:\n\n  \
@@ -61,9 +63,13 @@ pub(super) fn next_commands(cluster: &DevCluster, leader: u64) -> String {
            {program} get greeting\n\n\
          For etcdctl and other programs that are written for etcd:\n\n  \
            export ETCDCTL_ENDPOINTS={endpoints}\n\n\
-         (The `kill` crashes the leader, node {leader}; it is restarted after a few seconds.)\n\
+         (The `kill` crashes the leader, node {leader}; {after_kill}.)\n\
          Ctrl-C stops all nodes; the same command starts them again with their data."
     )
+}
+
+const fn after_kill(restarts: bool) -> &'static str {
+    if restarts { "it is restarted after a few seconds" } else { "with --no-restart it stays down" }
 }
 
 /// A path as an argument for a POSIX shell.
@@ -86,5 +92,11 @@ mod tests {
         assert_eq!(quote(Path::new("/a/b-1.toml")), "/a/b-1.toml");
         assert_eq!(quote(Path::new("/a b/c")), "'/a b/c'");
         assert_eq!(quote(Path::new("/it's")), r"'/it'\''s'");
+    }
+
+    #[test]
+    fn restart_is_promised_only_if_killed_nodes_are_restarted() {
+        assert!(after_kill(true).contains("is restarted"));
+        assert!(!after_kill(false).contains("is restarted"));
     }
 }

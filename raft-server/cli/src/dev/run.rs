@@ -80,7 +80,7 @@ async fn supervise(cluster: &mut DevCluster, args: &DevArgs) -> Result<(), Failu
         show(&instructions::how_to_continue(cluster));
         return Ok(());
     }
-    show(&instructions::next_commands(cluster, leader));
+    show(&instructions::next_commands(cluster, leader, !args.no_restart));
     loop {
         let ended = cluster.next_end().await;
         on_end(cluster, &ended, args).await?;
