@@ -63,7 +63,10 @@ pub enum MembershipRefusal {
     #[error("node {0} is a voter: replace it to admit another incarnation, and promote it again")]
     IncarnationOfVoter(NodeId),
     /// A member is replaced only by a later incarnation.
-    #[error("node {node} is admitted as incarnation {admitted}; a replacement needs a later one")]
+    #[error(
+        "node {node} is admitted as incarnation {admitted}; a replacement needs a later one: if the \
+         node runs as an earlier one, check its clock, then remove the node and add it again"
+    )]
     IncarnationNotLater {
         /// The member.
         node: NodeId,
@@ -76,4 +79,18 @@ pub enum MembershipRefusal {
     /// The requested configuration is invalid.
     #[error(transparent)]
     Invalid(#[from] MembershipError),
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// After a wrong, too high incarnation was admitted, no replacement is accepted any more.
+    #[test]
+    fn refusal_of_an_early_incarnation_names_the_remedy() {
+        let admitted = Incarnation(9);
+        let refusal = MembershipRefusal::IncarnationNotLater { node: NodeId(3), admitted };
+        let text = alloc::format!("{refusal}");
+        assert!(text.contains("remove the node and add it again"), "{text}");
+    }
 }
