@@ -154,6 +154,14 @@ fn on_refusal(
         Refusal::NotLeader { leader } => {
             if nodes.redirected(node, Some(&leader)) {
                 progress.redirected(reason);
+            } else if let Some(address) = &leader.address
+                && !nodes.is_connected_to(leader.node)
+            {
+                // The attempts at that address have failed, and this reason replaces theirs.
+                progress.failed(format!(
+                    "{reason}, but there is no connection to its client address {address} (UDP): is \
+                     the node running, and can this client reach that address?"
+                ));
             } else {
                 progress.failed(reason);
             }
@@ -187,4 +195,29 @@ fn on_refusal(
         Refusal::NoSpace(no_space) => return Err(progress.error(Error::NoSpace(no_space))),
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::NodeId;
+    use raft_server_protocol::wire::LeaderHint;
+
+    use super::super::dial::tests::node_and_dialler;
+    use super::*;
+    use crate::progress::RetrySafety;
+
+    /// The last attempt of such a call is at a follower, whose refusal has only the id of the leader.
+    #[tokio::test]
+    async fn error_names_the_address_of_a_leader_that_is_not_reached() {
+        // Nothing listens there.
+        let addresses = ["127.0.0.1:1", "127.0.0.1:2"].map(str::to_owned);
+        let nodes = Nodes::new(node_and_dialler().1, &addresses, Duration::from_secs(5));
+        let follower = nodes.index_of(&addresses[0]);
+        nodes.avoid(nodes.index_of(&addresses[1]));
+        let leader = LeaderHint { node: NodeId(2), address: Some(addresses[1].clone()) };
+        let mut progress = Progress::new(RetrySafety::Idempotent);
+        on_refusal(&nodes, follower, Refusal::NotLeader { leader }, &mut progress).unwrap();
+        let error = progress.timed_out().to_string();
+        assert!(error.contains("node 2 leads") && error.contains("127.0.0.1:2"), "{error}");
+    }
 }

@@ -216,6 +216,12 @@ impl Nodes {
         state.entries[index.0].failed(now);
     }
 
+    /// Whether a connection to this node is established, at any of its addresses.
+    pub(crate) fn is_connected_to(&self, node: NodeId) -> bool {
+        let state = self.updated_state();
+        state.entries.iter().any(|entry| entry.node == Some(node) && entry.is_connected())
+    }
+
     /// Whether there is another node, and if so, whether a connection to one is established.
     pub(crate) fn other_than(&self, index: NodeIndex) -> Option<bool> {
         let state = self.updated_state();
