@@ -11,7 +11,7 @@ use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server::{LOG_DIRECTORY, open_failure};
 use serde_json::{Value, json};
 
-use crate::data_dir_args::DataDirArgs;
+use crate::data_dir_args::{DataDir, DataDirArgs};
 use crate::output::{Format, print_json, print_text};
 
 /// The commands on a log.
@@ -34,11 +34,12 @@ pub(crate) struct LogArgs {
 }
 
 impl LogArgs {
-    /// The log, and the owner that its files keep.
-    fn directory(&self) -> Result<(PathBuf, KeptOwner), Failure> {
-        let log = self.directory.resolve()?.join(LOG_DIRECTORY);
+    /// The data directory, its log, and the owner that the files of the log keep.
+    fn directory(&self) -> Result<(DataDir, PathBuf, KeptOwner), Failure> {
+        let data_dir = self.directory.resolve()?;
+        let log = data_dir.path.join(LOG_DIRECTORY);
         let kept = KeptOwner::of(&log);
-        Ok((log, kept))
+        Ok((data_dir, log, kept))
     }
 }
 
@@ -51,7 +52,7 @@ pub(crate) fn run(command: &LogCommand) -> Result<(), Failure> {
 }
 
 fn status(args: &LogArgs) -> Result<(), Failure> {
-    let (directory, _kept) = args.directory()?;
+    let (data_dir, directory, _kept) = args.directory()?;
     let identity = node_log::identity_of(&directory).map_err(|error| open_failure(&error))?;
     let Some(identity) = identity else {
         return Err(Failure::new(Exit::Config, format!("{} holds no log", directory.display())));
@@ -79,8 +80,8 @@ fn status(args: &LogArgs) -> Result<(), Failure> {
         |mark| format!("at entry {}: {}", mark.index, mark.reason.escape_debug()),
     );
     print_text(&format!(
-        "cluster      {}\nnode         {}\nincarnation  {}\nterm         {}\nfirst index  {}\n\
-         last entry   {}\nbroken       {broken}",
+        "{data_dir}\ncluster      {}\nnode         {}\nincarnation  {}\nterm         {}\n\
+         first index  {}\nlast entry   {}\nbroken       {broken}",
         identity.cluster,
         identity.node,
         identity.incarnation,
@@ -95,11 +96,12 @@ fn mark(mark: Option<&BrokenMark>) -> Value {
 }
 
 fn mark_fixed(args: &LogArgs) -> Result<(), Failure> {
-    let (directory, _kept) = args.directory()?;
+    let (data_dir, directory, _kept) = args.directory()?;
     let fixed = node_log::mark_fixed(&directory).map_err(|error| open_failure(&error))?;
     if args.output == Format::Json {
         return print_json(&json!({ "fixed": mark(fixed.as_ref()) }));
     }
+    print_text(&data_dir.to_string())?;
     match fixed {
         Some(mark) => print_text(&format!(
             "marked fixed; the node will apply entry {} again (the failure was: {})",

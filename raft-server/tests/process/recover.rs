@@ -173,3 +173,29 @@ fn recovery_is_refused_if_it_would_lose_what_is_left() {
     let (_, printed) = recover(&cluster, 1, &[]);
     assert!(printed.contains("epoch        0"), "nothing was written: {printed}");
 }
+
+/// A variable that is left in a shell overrides the configuration file, which may be that of another node.
+#[test]
+fn inspected_directory_is_named_with_its_source() {
+    let mut cluster = Cluster::started(1);
+    let (runtime, client) = (runtime(), cluster.client());
+    runtime.block_on(async {
+        cluster.leader(&client).await;
+    });
+    cluster.kill(1);
+    let (config, data_dir) = (cluster.config(1), cluster.data_dir(1));
+    let (file, directory) = (config.display(), data_dir.display());
+    expect(&recover(&cluster, 1, &["--force"]), 0, &[&format!("(from data_dir in {file})")]);
+    let flag = format!("--data-dir={directory}");
+    let by_flag = format!("{directory} (from the flag --data-dir, which overrides {file})");
+    expect(&recover(&cluster, 1, &["--force", &flag]), 0, &[&by_flag]);
+
+    let source = format!("the variable RAFT_SERVER_DATA_DIR, which overrides {file}");
+    for words in ["recover --force", "recover --output=json", "log status", "log mark-fixed"] {
+        let mut command = Command::new(BINARY);
+        command.args(words.split(' ')).arg("--config").arg(&config);
+        let output = command.env("RAFT_SERVER_DATA_DIR", &data_dir).output().unwrap();
+        let printed = (output.status.code(), String::from_utf8(output.stdout).unwrap());
+        expect(&printed, 0, &[&directory.to_string(), &source]);
+    }
+}

@@ -45,8 +45,8 @@ pub(crate) struct RecoverArgs {
 pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let data_dir = args.directory.resolve()?;
     // Dropped after the stores are closed.
-    let _kept = KeptOwner::of(&data_dir);
-    let mut inspected = Inspected::open(&data_dir)?;
+    let _kept = KeptOwner::of(&data_dir.path);
+    let mut inspected = Inspected::open(&data_dir.path)?;
     let others: Vec<Report> =
         args.report.iter().map(|path| Report::read(path)).collect::<Result<_, _>>()?;
     let members = members(args, &inspected)?;
@@ -61,11 +61,12 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     };
     let objection = plan.as_ref().err().map(ToString::to_string);
     if args.output != Format::Json {
-        output::print_text(&text::inspection(&inspected.report, plan.as_ref(), args.apply))?;
+        let inspection = text::inspection(&inspected.report, plan.as_ref(), args.apply);
+        output::print_text(&format!("{data_dir}\n{inspection}"))?;
     }
     let applied = match &plan {
         Ok(plan) if args.apply => {
-            apply::apply(&data_dir, &mut inspected, plan, &members, membership)?;
+            apply::apply(&data_dir.path, &mut inspected, plan, &members, membership)?;
             true
         }
         Ok(_) | Err(_) => false,
@@ -74,6 +75,8 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         Format::Json => {
             let (report, made) = (&inspected.report, plan.as_ref().ok());
             let mut printed = json!({ "report": report, "plan": made, "objection": objection, "applied": applied });
+            printed["data_dir"] = json!(data_dir.path.display().to_string());
+            printed["data_dir_source"] = json!(data_dir.source);
             if let Some(pending) = report.pending {
                 printed["pending"] = json!(pending);
             }
