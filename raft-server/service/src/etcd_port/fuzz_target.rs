@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::encoding::{Encoding, Message};
-use super::h2_authority_fix::{FRAME_BYTES_MAX, FRAME_HEAD_BYTES};
+use super::h2_authority_fix::{CONTINUATION, FRAME_HEAD_BYTES, HEADERS};
 use super::input::Input;
 use super::preface::{Begun, PREFACE};
 use crate::service::Budget;
@@ -31,23 +31,15 @@ pub const ALL: &[Target] = &[
     ("etcd_json_body", json_body, json_bodies),
 ];
 
-/// hyper gets the same bytes wherever the reads end. They differ from those of the client in one frame at most, and
-/// only if that is the first one with headers.
+/// hyper gets the same bytes wherever the reads end. They differ from those of the client only in frames with headers,
+/// and need no further repair.
 fn beginning(frames: &[u8]) {
     let sent = [PREFACE, frames].concat();
     let (early, late) = sent.split_at(frames.last().map_or(0, |it| usize::from(*it) % sent.len()));
     let received = pass(&sent[..]);
     assert_eq!(pass(early.chain(late)), received);
-    let (mut sent, mut received) = (frames, &received[PREFACE.len()..]);
-    while sent != received {
-        let (own, passed) = (take_frame(&mut sent), take_frame(&mut received));
-        if own[3] == 1 {
-            assert_eq!((&own[3..FRAME_HEAD_BYTES], sent), (&passed[3..FRAME_HEAD_BYTES], received));
-            assert!(passed.len() <= FRAME_HEAD_BYTES + FRAME_BYTES_MAX);
-        } else {
-            assert_eq!(own, passed);
-        }
-    }
+    assert_eq!(without_headers(&received[PREFACE.len()..]), without_headers(frames));
+    assert_eq!(pass(&received[..]), received);
 }
 
 fn pass(stream: impl AsyncRead + Unpin) -> Vec<u8> {
@@ -58,22 +50,44 @@ fn pass(stream: impl AsyncRead + Unpin) -> Vec<u8> {
     read.now_or_never().flatten().expect("a slice is always ready")
 }
 
-fn take_frame<'a>(bytes: &mut &'a [u8]) -> &'a [u8] {
-    let length = u32::from_be_bytes([0, bytes[0], bytes[1], bytes[2]]) as usize;
-    bytes.split_off(..FRAME_HEAD_BYTES + length).expect("only a complete frame is changed")
+/// The bytes without the complete frames of header blocks.
+fn without_headers(mut bytes: &[u8]) -> Vec<u8> {
+    let mut others = Vec::new();
+    while let Some(&[a, b, c, kind, ..]) = bytes.first_chunk::<FRAME_HEAD_BYTES>() {
+        let length = u32::from_be_bytes([0, a, b, c]) as usize;
+        let Some((frame, rest)) = bytes.split_at_checked(FRAME_HEAD_BYTES + length) else { break };
+        if kind != HEADERS && kind != CONTINUATION {
+            others.extend_from_slice(frame);
+        }
+        bytes = rest;
+    }
+    others.extend_from_slice(bytes);
+    others
 }
 
 fn beginnings() -> Vec<Vec<u8>> {
-    let settings = b"\0\0\0\x04\0\0\0\0\0";
-    let data = b"\0\0\x05\0\x01\0\0\0\x01\0\0\0\0\0";
-    let long = [&b"\x7f\x01https://"[..], &[b'a'; 120]].concat();
-    let coded = b"\x8a\x9d\x29\xae\xe3\x0c\x0e\xe0\x42\x10\xff";
-    let beginning = |authority: &[u8]| {
-        let block = [b"\x83\x86\x45\x02/a\x41", authority, b"\x5f\x01b"].concat();
-        let head = [0, 0, u8::try_from(block.len()).expect("short"), 1, 4, 0, 0, 0, 1];
-        [settings, &head[..], &block, data].concat()
+    let frame = |kind: u8, flags: u8, stream: u8, payload: &[u8]| {
+        let length = u8::try_from(payload.len()).expect("short");
+        [&[0, 0, length, kind, flags, 0, 0, 0, stream][..], payload].concat()
     };
-    [&b"\x0ahttp://a:1"[..], b"\x03a:1", &long, coded].map(beginning).to_vec()
+    let long = [&b"\x41\x7f\x01https://"[..], &[b'a'; 120]].concat();
+    let coded = b"\x41\x8a\x9d\x29\xae\xe3\x0c\x0e\xe0\x42\x10\xff";
+    let list = b"\x40\x0a:authority\x07a:1,b:2";
+    let beginning = |authority: &[u8]| {
+        let block = [b"\x83\x86\x45\x02/a", authority, b"\x5f\x01b"].concat();
+        let frames = [
+            frame(4, 0, 0, b""),
+            frame(HEADERS, 4, 1, &block),
+            frame(0, 1, 1, b"\0\0\0\0\0"),
+            // With padding and a priority. Its authority has the name of an entry of the dynamic table.
+            frame(HEADERS, 0x29, 3, b"\x01\0\0\0\0\x0f\x83\x86\x84\x0f\x30\x07c:1\0"),
+            frame(CONTINUATION, 4, 3, b",d:2"),
+        ];
+        frames.concat()
+    };
+    [&b"\x41\x0ahttp://a:1"[..], b"\x41\x03a:1", b"\x81", &long, coded, list]
+        .map(beginning)
+        .to_vec()
 }
 
 fn grpc_body(bytes: &[u8]) {

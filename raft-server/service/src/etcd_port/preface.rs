@@ -1,4 +1,4 @@
-//! The first bytes of a connection, which are read before hyper gets them.
+//! The bytes of a connection before hyper gets them: the first ones name the version, and HTTP/2 is repaired.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -7,8 +7,7 @@ use std::task::{Context, Poll, ready};
 use hyper::Version;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
-use super::h2_authority_fix;
-use super::h2_authority_fix::Frame;
+use super::h2_authority_fix::AuthorityFix;
 
 /// The first bytes of HTTP/2.
 pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -17,10 +16,10 @@ pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 pub(super) struct Begun<S> {
     stream: S,
     pub(super) version: Version,
-    /// Read from the stream, and not returned yet.
+    /// What hyper gets before anything further is read.
     buffered: Vec<u8>,
-    /// So many of them need no repair. `None` after the first request, and in HTTP/1.1.
-    checked: Option<usize>,
+    /// `None` in HTTP/1.1, and at the end of the stream.
+    fix: Option<AuthorityFix>,
 }
 
 impl<S: AsyncRead + Unpin> Begun<S> {
@@ -31,9 +30,14 @@ impl<S: AsyncRead + Unpin> Begun<S> {
         while buffered.len() < PREFACE.len() && PREFACE.starts_with(&buffered) {
             stream.read_buf(&mut buffered).await.ok().filter(|length| *length > 0)?;
         }
-        let checked = buffered.starts_with(PREFACE).then_some(PREFACE.len());
-        let version = if checked.is_some() { Version::HTTP_2 } else { Version::HTTP_11 };
-        Some(Self { stream, version, buffered, checked })
+        if !buffered.starts_with(PREFACE) {
+            return Some(Self { stream, version: Version::HTTP_11, buffered, fix: None });
+        }
+        let mut fix = AuthorityFix::new(PREFACE.len());
+        let (unchanged, following) = fix.filter(&buffered);
+        buffered.truncate(unchanged);
+        buffered.extend(following);
+        Some(Self { stream, version: Version::HTTP_2, buffered, fix: Some(fix) })
     }
 }
 
@@ -43,27 +47,28 @@ impl<S: AsyncRead + Unpin> AsyncRead for Begun<S> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { stream, buffered, checked, .. } = self.get_mut();
-        while *checked == Some(0) {
-            match h2_authority_fix::repair(buffered) {
-                Frame::Other(length) => *checked = Some(length),
-                Frame::Last => *checked = None,
-                Frame::Incomplete => {
-                    let mut bytes = [0; 1024];
-                    let mut more = ReadBuf::new(&mut bytes);
-                    ready!(Pin::new(&mut *stream).poll_read(cx, &mut more))?;
-                    buffered.extend_from_slice(more.filled());
-                    checked.take_if(|_| more.filled().is_empty());
-                }
+        let Self { stream, buffered, fix, .. } = self.get_mut();
+        // A read without bytes would mean the end of the stream.
+        while buffered.is_empty() && buffer.remaining() > 0 {
+            let start = buffer.filled().len();
+            ready!(Pin::new(&mut *stream).poll_read(cx, buffer))?;
+            let Some(active) = fix.as_mut() else { return Poll::Ready(Ok(())) };
+            if buffer.filled().len() == start {
+                *buffered = fix.take().map(AuthorityFix::into_incomplete).unwrap_or_default();
+                break;
+            }
+            let (unchanged, following) = active.filter(&buffer.filled()[start..]);
+            buffer.set_filled(start + unchanged);
+            *buffered = following;
+            if unchanged > 0 {
+                break;
             }
         }
-        if buffered.is_empty() && checked.is_none() {
-            return Pin::new(stream).poll_read(cx, buffer);
+        let length = buffered.len().min(buffer.remaining());
+        if length > 0 {
+            buffer.put_slice(&buffered[..length]);
+            *buffered = buffered.split_off(length);
         }
-        let length = checked.unwrap_or(buffered.len()).min(buffer.remaining());
-        buffer.put_slice(&buffered[..length]);
-        *buffered = buffered.split_off(length);
-        *checked = checked.map(|checked| checked - length);
         Poll::Ready(Ok(()))
     }
 }
