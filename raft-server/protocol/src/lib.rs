@@ -6,6 +6,7 @@
 //! | [`wire`] | the native protocol: the hello exchange, requests, responses and frames |
 //! | [`settings`] | the settings that a cluster replicates, by name |
 //! | [`space`] | the levels of free disk space, and the commands that each permits |
+//! | [`host_names`] | the hosts that a request to an HTTP port on loopback may name |
 //! | `certificates` | with the feature of that name: a certificate authority for development and tests |
 //!
 //! ```
@@ -23,6 +24,7 @@ pub mod certificates;
 pub mod commands;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz_targets;
+pub mod host_names;
 pub mod settings;
 pub mod space;
 pub mod wire;

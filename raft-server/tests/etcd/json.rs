@@ -134,6 +134,19 @@ fn web_pages_are_refused() {
     );
 }
 
+#[test]
+fn probes_may_name_any_host_and_other_requests_the_machine() {
+    let nodes = Nodes::started(1);
+    let status = |path: &str, host: &str| {
+        nodes.send(1, &format!("GET {path} HTTP/1.0\r\nHost: {host}"), "").status()
+    };
+    for path in ["/livez", "/readyz", "/health", "/version"] {
+        assert_eq!(status(path, "other.example"), 200, "{path}");
+    }
+    let machine = rustix::system::uname().nodename().to_string_lossy().into_owned();
+    assert_eq!([status("/metrics", "other.example"), status("/metrics", &machine)], [403, 200]);
+}
+
 /// The missing member may run a release that stops at the first new command.
 #[test]
 fn store_is_upgraded_only_once_every_member_has_responded() {

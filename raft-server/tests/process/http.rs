@@ -104,7 +104,9 @@ fn invalid_requests_are_refused() {
     let runtime = runtime();
     runtime.block_on(cluster.leader(&cluster.client()));
     let foreign = "GET /v1/status HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n";
-    assert!(send(&cluster, foreign).starts_with("HTTP/1.1 403"));
+    let refusal = send(&cluster, foreign);
+    assert!(refusal.starts_with("HTTP/1.1 403") && refusal.contains("use localhost"), "{refusal}");
+    assert!(send(&cluster, &foreign.replace("/v1/status", "/livez")).starts_with("HTTP/1.1 200"));
     let post = "POST /v1/status HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
                 Content-Length: 2\r\n\r\n{}";
     assert!(send(&cluster, post).starts_with("HTTP/1.1 405"));

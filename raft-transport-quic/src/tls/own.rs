@@ -3,7 +3,8 @@
 use std::time::SystemTime;
 
 use quinn::{Connection, Side};
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{ServerName, UnixTime};
+use webpki::EndEntityCert;
 
 use super::current::Current;
 use super::error::TlsError;
@@ -68,6 +69,16 @@ impl TlsIdentity {
     #[must_use]
     pub const fn identity(&self) -> &PeerIdentity {
         &self.identity
+    }
+
+    /// Whether the local certificate has this host name or IP address among its subject alternative names.
+    #[must_use]
+    pub fn is_valid_for_host(&self, host: &str) -> bool {
+        let Ok(name) = ServerName::try_from(host) else { return false };
+        let loaded = self.current.loaded();
+        let Some(der) = loaded.certified_key.cert.first() else { return false };
+        let Ok(certificate) = EndEntityCert::try_from(der) else { return false };
+        certificate.verify_is_valid_for_subject_name(&name).is_ok()
     }
 
     /// The end of the validity of the local certificate.

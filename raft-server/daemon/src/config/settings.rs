@@ -125,6 +125,9 @@ settings! {
             text("this member's client address, if that is numeric"), "differs from `listen_peer`";
         /// The address to bind for probes, metrics and status over HTTP (TCP), or `off`. The port
         /// has no authentication: use a loopback address or a firewall.
+        /// On a loopback address, the header `Host` must be `localhost`, an IP address, the host name of the
+        /// machine, or a name in this node's addresses or certificate. Other requests get 403, so that web
+        /// pages cannot read the port. `/livez` and `/readyz` are served for any host.
         listen_http: String, "RAFT_SERVER_LISTEN_HTTP", Address, value("off"), "an address or `off`";
         /// The address to bind for clients of etcd (TCP), or `off`. Once all members support it, the store is
         /// upgraded to a format that release 0.1.0 cannot read.

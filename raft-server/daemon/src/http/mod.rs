@@ -2,10 +2,11 @@
 //!
 //! No request changes state, and none is authenticated. The configuration therefore recommends a
 //! loopback address and warns of any other. Connections, header sizes and times are bounded. On a
-//! loopback address a request must name that address or `localhost` as its host: a web page of
+//! loopback address a request other than a probe must name this node as its host: a web page of
 //! another origin cannot read the status through a DNS name that resolves to this address.
 
 mod dashboard;
+mod host_guard;
 mod lasting_findings;
 mod metrics;
 mod node_overview;
@@ -18,6 +19,7 @@ mod started;
 mod status;
 mod watched;
 
+pub(crate) use host_guard::HostGuard;
 pub(crate) use metrics::{CONTENT_TYPE as METRICS_CONTENT_TYPE, page as metrics_page};
 pub(crate) use node_overview::node_overview;
 pub(crate) use serve::HttpPort;

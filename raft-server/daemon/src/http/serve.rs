@@ -4,15 +4,11 @@
 //! occupy all others, such as scrapers that hang, do not end a healthy node.
 
 use std::collections::VecDeque;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
-use axum::extract::{Request, State};
-use axum::http::{StatusCode, header};
-use axum::middleware::{self, Next};
-use axum::response::{IntoResponse, Response};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
@@ -21,6 +17,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use super::host_guard::HostGuard;
 use super::pages::{probes, router};
 use super::started::StartedNode;
 
@@ -85,10 +82,12 @@ impl HttpPort {
         self.address
     }
 
-    /// Serves until the task is dropped.
-    pub(crate) async fn serve(self, started: StartedNode) {
-        let (pages, probes) = (router(Arc::clone(&started)), probes(started));
-        let (pages, probes) = (self.for_local_hosts(pages), self.for_local_hosts(probes));
+    /// Serves until the task is dropped. Without a guard, a request may name any host.
+    pub(crate) async fn serve(self, started: StartedNode, guard: Option<HostGuard>) {
+        let (mut pages, probes) = (router(Arc::clone(&started)), probes(started));
+        if let Some(guard) = guard {
+            pages = guard.protect(pages);
+        }
         let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let mut probing = VecDeque::<JoinHandle<()>>::new();
         loop {
@@ -119,16 +118,6 @@ impl HttpPort {
             probing.push_back(tokio::spawn(async move { drop(served.await) }));
         }
     }
-
-    /// On a loopback address the pages are for local hosts only.
-    fn for_local_hosts(&self, pages: Router) -> Router {
-        let own = self.address.ip();
-        if own.is_loopback() {
-            pages.layer(middleware::from_fn_with_state(own, local_host_only))
-        } else {
-            pages
-        }
-    }
 }
 
 async fn connection(stream: TcpStream, pages: Router, keep_alive: bool) {
@@ -143,27 +132,6 @@ async fn connection(stream: TcpStream, pages: Router, keep_alive: bool) {
     if let Err(error) = served {
         tracing::debug!(target: TARGET, %error, "an HTTP connection ended early");
     }
-}
-
-/// Refuses requests to a loopback address whose host is another name.
-async fn local_host_only(State(own): State<IpAddr>, request: Request, next: Next) -> Response {
-    let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
-    if host.is_none_or(|host| is_local(host, own)) {
-        next.run(request).await
-    } else {
-        (StatusCode::FORBIDDEN, "use the address or localhost as the host\n").into_response()
-    }
-}
-
-/// Whether a `Host` header names a loopback address or `localhost`.
-fn is_local(host: &str, own: IpAddr) -> bool {
-    let name = match host.rsplit_once(':') {
-        Some((name, port)) if port.parse::<u16>().is_ok() => name,
-        Some(_) | None => host,
-    };
-    let name = name.trim_start_matches('[').trim_end_matches(']');
-    name.eq_ignore_ascii_case("localhost")
-        || name.parse::<IpAddr>().is_ok_and(|ip| ip == own || ip.is_loopback())
 }
 
 #[cfg(test)]
@@ -188,7 +156,7 @@ mod tests {
     async fn probes_succeed_while_clients_occupy_all_connections() {
         let port = HttpPort::bind((Ipv4Addr::LOCALHOST, 0).into()).await.unwrap();
         let address = port.address();
-        let serving = tokio::spawn(port.serve(StartedNode::default()));
+        let serving = tokio::spawn(port.serve(StartedNode::default(), None));
         // These send nothing.
         let mut clients = Vec::new();
         for _ in 0..CONNECTIONS_MAX + 2 * PROBES_MAX {
@@ -202,17 +170,5 @@ mod tests {
         drop(clients);
         while get(address, "/metrics").await.contains("serves only") {}
         serving.abort();
-    }
-
-    #[test]
-    fn only_loopback_addresses_and_localhost_are_local() {
-        let own = IpAddr::from([127, 0, 0, 1]);
-        for local in ["localhost", "LOCALHOST:8080", "127.0.0.1:80", "127.0.0.1", "[::1]:80"] {
-            assert!(is_local(local, own), "{local}");
-        }
-        for foreign in ["evil.example", "evil.example:80", "localhost.evil.example", "10.0.0.1", ""]
-        {
-            assert!(!is_local(foreign, own), "{foreign}");
-        }
     }
 }

@@ -24,7 +24,7 @@ use super::{etcd_port, insights};
 use crate::certificates::trust::TrustFiles;
 use crate::certificates::{identity, renewal};
 use crate::config::Config;
-use crate::http::{About, HttpPort, Watched};
+use crate::http::{About, HostGuard, HttpPort, Watched};
 use crate::overview::EventRing;
 use crate::process::exit::{Exit, Failure};
 use crate::process::signals::Signals;
@@ -44,7 +44,7 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
     let (config, mut tasks) = (&config, JoinSet::new());
     let tls = tls.map_or_else(|| load_certificate(config, &mut tasks), Ok)?;
     let watched = Arc::<OnceLock<Watched>>::default();
-    let http = serve_http(config, &watched).await?;
+    let http = serve_http(config, &tls, &watched).await?;
     let (Data { identity, builder, reader }, directory) = match data {
         Some(data) => (data, None),
         None => Directory::open(config).await.map(|(data, found)| (data, Some(found)))?,
@@ -136,12 +136,14 @@ fn load_certificate(config: &Config, tasks: &mut JoinSet<()>) -> Result<TlsIdent
 /// Serves the HTTP port, if the configuration has one.
 async fn serve_http(
     config: &Config,
+    tls: &TlsIdentity,
     watched: &Arc<OnceLock<Watched>>,
 ) -> Result<Option<Http>, Failure> {
     let Some(address) = config.listen.http else { return Ok(None) };
     let port = HttpPort::bind(address).await.map_err(|error| Failure::new(Exit::Port, error))?;
     let (address, mut task) = (port.address(), JoinSet::new());
-    task.spawn(port.serve(Arc::clone(watched)));
+    let guard = address.ip().is_loopback().then(|| HostGuard::new(config, tls.clone()));
+    task.spawn(port.serve(Arc::clone(watched), guard));
     Ok(Some(Http { address, _task: task }))
 }
 

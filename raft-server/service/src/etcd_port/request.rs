@@ -1,6 +1,5 @@
 //! Tells gRPC, JSON and pages apart, and refuses web pages.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use hyper::body::Incoming;
@@ -8,6 +7,7 @@ use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, 
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
 use hyper::{Request, StatusCode};
+use raft_server_protocol::host_names;
 use raft_server_store::etcd_types::{Code, Error};
 
 use super::call::Call;
@@ -101,14 +101,16 @@ fn sign_of_a_web_page(peer: &Peer, head: &Parts) -> Option<&'static str> {
     if content_type.starts_with(b"text/plain") || content_type.starts_with(b"multipart/") {
         return Some("send the content type application/json");
     }
+    // Probes send any host, and these pages say only whether the node works.
+    if matches!(head.uri.path(), "/livez" | "/readyz" | "/health" | "/version") {
+        return None;
+    }
     let named = Authority::try_from(header(head, &HOST)).ok();
     let host = head.uri.host().or_else(|| named.as_ref().map(Authority::host))?;
-    let is_advertised =
-        |url: &String| url.parse::<hyper::Uri>().is_ok_and(|url| url.host() == Some(host));
-    let is_own = host.eq_ignore_ascii_case("localhost")
-        || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-        || peer.port.config.clients.services.client_urls.iter().any(is_advertised);
-    (!is_own).then_some("the host must be localhost, an IP address, or the one in etcd_url")
+    let clients = &peer.port.config.clients;
+    let own = clients.members.get(&clients.node).map(|own| [&own.peer, &own.client]);
+    let addresses = clients.services.client_urls.iter().chain(own.into_iter().flatten());
+    (!host_names::names_this_node(host, addresses, &clients.tls)).then_some(host_names::REMEDY)
 }
 
 fn header<'a>(head: &'a Parts, name: &HeaderName) -> &'a [u8] {
