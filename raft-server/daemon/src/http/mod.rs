@@ -12,6 +12,7 @@ mod metrics;
 mod node_overview;
 mod pages;
 mod probe;
+mod recorder;
 #[cfg(test)]
 mod sample;
 mod serve;
@@ -22,5 +23,6 @@ mod watched;
 pub(crate) use host_guard::HostGuard;
 pub(crate) use metrics::{CONTENT_TYPE as METRICS_CONTENT_TYPE, page as metrics_page};
 pub(crate) use node_overview::node_overview;
+pub(crate) use recorder::record_history;
 pub(crate) use serve::HttpPort;
 pub(crate) use watched::{About, Watched};

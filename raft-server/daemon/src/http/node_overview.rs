@@ -64,6 +64,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
         certificate_expires_soon: about.certificate.expiry_warning(now).is_some(),
         findings: explanation.lines().map(finding).collect(),
         events: watched.events.events(),
+        history: watched.history.points(),
     }
 }
 

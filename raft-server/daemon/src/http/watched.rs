@@ -12,7 +12,7 @@ use raft_transport_quic::tls::TlsIdentity;
 use raft_transport_quic::{AcceptCounts, PeerStatus, QuicTransport};
 
 use crate::config::Member;
-use crate::overview::EventRing;
+use crate::overview::{EventRing, History};
 
 /// The parts of a running node that the pages describe.
 #[derive(Debug)]
@@ -29,6 +29,8 @@ pub(crate) struct Watched {
     pub services: ServicesMonitor,
     /// The last events of the node.
     pub events: EventRing,
+    /// Its figures of the last hour.
+    pub(crate) history: History,
     /// The constant facts.
     pub about: About,
 }

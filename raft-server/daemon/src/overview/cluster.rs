@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::chart_point::ChartPoint;
 use super::figures::Percentiles;
 use super::member::MemberOverview;
 use super::node::ProtocolEvent;
@@ -38,6 +39,9 @@ pub struct ClusterOverview {
     pub members: Vec<MemberOverview>,
     /// The last events of all members, the oldest first, by the clock of the one who asked.
     pub events: Vec<ProtocolEvent>,
+    /// The figures of the last hour, the oldest first, if a node has asked.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) history: Vec<ChartPoint>,
 }
 
 impl ClusterOverview {
@@ -83,6 +87,7 @@ impl ClusterOverview {
                 .reduce(u64::saturating_add),
             members,
             events,
+            history: Vec::new(),
         }
     }
 }

@@ -10,7 +10,7 @@ use super::node::{ListedMember, NodeOverview, Transfer};
 pub struct MemberOverview {
     #[serde(flatten)]
     pub listed: ListedMember,
-    /// What it reports, without its events; absent if it does not respond.
+    /// What it reports, without its events and its history; absent if it does not respond.
     pub overview: Option<NodeOverview>,
     /// Whether it has sent only its status, as nodes of release 0.1.0 do.
     pub is_status_only: bool,

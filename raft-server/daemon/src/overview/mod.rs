@@ -3,9 +3,11 @@
 //! Each node describes itself in a [`NodeOverview`] and sends it through its client port. A [`Survey`] requests
 //! those of all members and derives a [`ClusterOverview`]. Neither contains keys or values of the store.
 
+mod chart_point;
 mod cluster;
 mod event_ring;
 mod figures;
+mod history;
 mod member;
 mod node;
 mod request;
@@ -17,6 +19,7 @@ mod verdict;
 pub use cluster::ClusterOverview;
 pub(crate) use event_ring::EventRing;
 pub use figures::{Figures, Percentiles};
+pub(crate) use history::History;
 pub use member::MemberOverview;
 pub use node::{
     Disk, Finding, Follower, Histogram, ListedMember, Log, NodeOverview, ProtocolEvent, Services,

@@ -7,6 +7,8 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
+use super::chart_point::ChartPoint;
+
 /// The state of one node at one moment.
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -49,6 +51,9 @@ pub struct NodeOverview {
     /// The last events, the oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<ProtocolEvent>,
+    /// The figures of the last hour, the oldest first; empty without an HTTP port.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) history: Vec<ChartPoint>,
 }
 
 /// A member in the membership of a node.

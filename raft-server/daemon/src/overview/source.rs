@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::chart_point::{ChartPoint, nearest_point_seconds};
 use super::event_ring::EVENTS_MAX;
 use super::figures::Figures;
 use super::member::MemberOverview;
@@ -17,7 +18,7 @@ const CHANGES_MAX: usize = 8;
 /// The responses from one address so far.
 #[derive(Debug, Default)]
 pub(super) struct Source {
-    /// The last overview, without its events, and when it arrived.
+    /// The last overview, without its events and its history, and when it arrived.
     last: Option<(NodeOverview, Instant)>,
     is_status_only: bool,
     /// When the last overview arrived, in microseconds since 1970.
@@ -29,6 +30,8 @@ pub(super) struct Source {
     clock_offset: i64,
     /// The events of the node by its own clock, also those from before a restart.
     events: Vec<ProtocolEvent>,
+    /// The history in the last overview, by the clock of the node.
+    history: Vec<ChartPoint>,
     /// When it stopped to respond, and when it responded again.
     changes: VecDeque<ProtocolEvent>,
 }
@@ -69,6 +72,7 @@ impl Source {
             self.clock_offset = self.clock_offset.max(least).min(most);
         }
         self.merge(std::mem::take(&mut overview.events));
+        self.history = std::mem::take(&mut overview.history);
         if self.error.take().is_some() {
             self.note(ended, "recovery", "responds again", &overview.role, overview.term);
         } else if let Some((earlier, at)) = &self.last
@@ -109,6 +113,16 @@ impl Source {
             ProtocolEvent { unix_microseconds, ..event.clone() }
         });
         own.chain(self.changes.iter().map(move |event| ProtocolEvent { node, ..event.clone() }))
+    }
+
+    /// The history of this member by the clock of this process, even if it does not respond now.
+    pub(super) fn history(&self, node: u64) -> impl Iterator<Item = ChartPoint> {
+        let is_member = self.last().is_some_and(|overview| overview.node == node);
+        let offset = nearest_point_seconds(self.clock_offset);
+        self.history.iter().filter(move |_| is_member).map(move |point| ChartPoint {
+            unix_seconds: point.unix_seconds.saturating_add(offset),
+            ..*point
+        })
     }
 
     /// Keeps the known events that precede those of an overview.
@@ -165,6 +179,16 @@ mod tests {
     fn events_are_there_once_and_outlast_a_restart() {
         let responses = [&[1, 2][..], &[1, 2, 3], &[7]].map(|events| response(1000, events));
         assert_eq!(times(responses), [1, 2, 3, 7]);
+    }
+
+    #[test]
+    fn history_is_moved_to_the_clock_of_this_process() {
+        let (mut source, mut ahead) = (Source::default(), response(61_000_000, &[]));
+        let point = ChartPoint { unix_seconds: 100, ..ChartPoint::default() };
+        ahead.overview.as_mut().unwrap().history = vec![point];
+        source.on_response(ahead, Duration::MAX);
+        assert_eq!(source.history(2).map(|point| point.unix_seconds).collect::<Vec<_>>(), [40]);
+        assert_eq!(source.history(3).count(), 0);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use raft_server_client::Client;
 use tokio::task::JoinHandle;
 
+use super::chart_point::ChartPoint;
 use super::cluster::ClusterOverview;
 use super::node::{ListedMember, NodeOverview, unix_microseconds};
 use super::request::{Response, request};
@@ -63,12 +64,19 @@ impl Survey {
         self.requests.retain(|address, _| wanted.contains(address));
 
         let (mut members, mut events, unknown) = (Vec::new(), Vec::new(), Source::default());
+        let mut points = Vec::new();
         for listed in &self.members {
             let source = self.sources.get(self.address_of(listed)).unwrap_or(&unknown);
             members.push(source.member(listed.clone()));
             events.extend(source.events(listed.node));
+            // Only the dashboard has charts.
+            if seen_from.is_some() {
+                points.extend(source.history(listed.node));
+            }
         }
-        ClusterOverview::new(seen_from, unix_microseconds(SystemTime::now()), members, events)
+        let now = unix_microseconds(SystemTime::now());
+        let overview = ClusterOverview::new(seen_from, now, members, events);
+        ClusterOverview { history: ChartPoint::of_cluster(points), ..overview }
     }
 
     /// The addresses at which the last request failed, and why.

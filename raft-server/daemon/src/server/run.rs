@@ -40,7 +40,7 @@ pub struct Server {
     pub(super) grace: Duration,
 }
 
-/// The HTTP port and the task that serves it.
+/// The HTTP port and the tasks that serve it.
 #[derive(Debug)]
 pub(super) struct Http {
     pub(super) address: SocketAddr,

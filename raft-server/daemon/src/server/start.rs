@@ -24,8 +24,8 @@ use super::{etcd_port, insights};
 use crate::certificates::trust::TrustFiles;
 use crate::certificates::{identity, renewal};
 use crate::config::Config;
-use crate::http::{About, HostGuard, HttpPort, Watched};
-use crate::overview::EventRing;
+use crate::http::{About, HostGuard, HttpPort, Watched, record_history};
+use crate::overview::{EventRing, History};
 use crate::process::exit::{Exit, Failure};
 use crate::process::signals::Signals;
 use crate::telemetry::RequestReports;
@@ -96,6 +96,7 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
         clients: clients.monitor(),
         services: clients.services().monitor(),
         events,
+        history: History::default(),
         about: about(config, identity, tls),
     });
     let grace = config.shutdown_grace;
@@ -144,6 +145,7 @@ async fn serve_http(
     let (address, mut task) = (port.address(), JoinSet::new());
     let guard = address.ip().is_loopback().then(|| HostGuard::new(config, tls.clone()));
     task.spawn(port.serve(Arc::clone(watched), guard));
+    task.spawn(record_history(Arc::clone(watched)));
     Ok(Some(Http { address, _task: task }))
 }
 

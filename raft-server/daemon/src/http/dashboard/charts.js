@@ -1,9 +1,12 @@
-// The charts of the last two minutes. The page keeps their points: nodes keep none.
-const chartSeconds = 120;
-// A longer time between two points is drawn as a gap.
-const gapSeconds = 6;
+// The charts. They show the history that the nodes keep, and for the last two minutes what the page has seen.
+const recentSeconds = 120;
+// A chart has the first of these widths that holds its points.
+const widthsSeconds = [30, 60, recentSeconds, 300, 600, 1200, 1800, 3600];
+// A longer time between two points is drawn as a gap. The history has a point every ten seconds.
+const gapSeconds = { seen: 6, history: 25 };
 const chartHeight = 100;
-const points = [];
+const seen = [];
+let showsRecentOnly = false;
 
 const timeSeries = (field) => [
   { name: "p99", of: (cluster) => cluster[field]?.p99_milliseconds },
@@ -37,24 +40,34 @@ const charts = [
 function showCharts(cluster) {
   const at = cluster.unix_microseconds / 1e6;
   // The clock of the node was set back.
-  if (at < points.at(-1)?.at) points.length = 0;
-  if (at !== points.at(-1)?.at) {
-    points.push({ at, values: charts.map((chart) => chart.series.map((series) => series.of(cluster))) });
+  if (at < seen.at(-1)?.at) seen.length = 0;
+  if (at !== seen.at(-1)?.at) {
+    const values = charts.map((chart) => chart.series.map((series) => series.of(cluster)));
+    seen.push({ at, gap: gapSeconds.seen, values });
   }
-  while (points[0].at < at - chartSeconds) points.shift();
-  fill(byId("charts"), charts.map((chart, place) => chartPanel(chart, place, at)));
+  while (seen[0].at < at - recentSeconds) seen.shift();
+  const secondsMax = showsRecentOnly ? recentSeconds : widthsSeconds.at(-1);
+  const isMissed = (point) => point.at < at && !seen.some((other) => Math.abs(other.at - point.at) <= 1);
+  const points = [...(cluster.history ?? []).map(historyPoint).filter(isMissed), ...seen]
+    .filter((point) => at - point.at <= secondsMax).sort((a, b) => a.at - b.at);
+  const seconds = widthsSeconds.find((width) => at - points[0].at <= width);
+  fill(byId("charts"), charts.map((chart, place) => chartPanel(chart, place, points, seconds)));
 }
 
-function chartPanel({ title, absent, format, scaleMin, series }, place, now) {
+// The values are in the order of the charts and of their series.
+function historyPoint([at, , writes, reads, ...pairs]) {
+  return { at, gap: gapSeconds.history, values: [[writes, reads], ...pairs.map((pair) => pair ?? [])] };
+}
+
+function chartPanel({ title, absent, format, scaleMin, series }, place, points, seconds) {
+  const now = points.at(-1).at;
   const highest = Math.max(0, ...points.flatMap((point) => point.values[place]).filter(known));
   const scale = roundScale(Math.max(scaleMin, highest));
-  // The chart begins with half a minute, and widens with what the page has seen.
-  const seconds = [30, 60].find((width) => now - points[0].at <= width) ?? chartSeconds;
-  const [first, second] = series.map((_, which) => runs((point) => point.values[place][which]).map((run) =>
+  const [first, second] = series.map((_, which) => runs(points, (point) => point.values[place][which]).map((run) =>
     run.map(([at, value]) => [100 - (now - at) / seconds * 100, chartHeight * (1 - value / scale)])));
   const line = (run) => `M${run.map(([x, y]) => `${x.toFixed(2)} ${y.toFixed(2)}`).join("L")}h0`;
   const area = (run) => `${line(run)}V${chartHeight}H${run[0][0].toFixed(2)}Z`;
-  const label = `${title}: at most ${format(highest)} in the last ${seconds} seconds`;
+  const label = `${title}: at most ${format(highest)} in the last ${duration(seconds)}`;
   const picture = shape("svg", { viewBox: `0 0 100 ${chartHeight}`, preserveAspectRatio: "none", role: "img", "aria-label": label },
     shape("path", { class: "grid", d: `M0 0H100M0 ${chartHeight}H100` }),
     shape("path", { class: "area", d: first.map(area).join("") }),
@@ -71,16 +84,16 @@ function chartPanel({ title, absent, format, scaleMin, series }, place, now) {
 }
 
 // The points with a value, as runs without a gap.
-function runs(valueOf) {
+function runs(points, valueOf) {
   const found = [];
   let last = null;
   for (const point of points) {
     const value = valueOf(point);
     if (known(value)) {
-      if (last === null || point.at - last > gapSeconds) found.push([]);
+      if (last === null || point.at - last.at > Math.max(point.gap, last.gap)) found.push([]);
       found.at(-1).push([point.at, value]);
     }
-    last = known(value) ? point.at : null;
+    last = known(value) ? point : null;
   }
   return found;
 }

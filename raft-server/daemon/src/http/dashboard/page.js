@@ -92,6 +92,12 @@ function togglePause() {
   refresh();
 }
 
+function toggleZoom() {
+  showsRecentOnly = !showsRecentOnly;
+  setText(byId("zoom"), showsRecentOnly ? "Zoom out" : "Zoom in");
+  if (shown) showCharts(shown.cluster);
+}
+
 function setTheme(isDark) {
   document.documentElement.dataset.theme = isDark ? "dark" : "light";
   setText(byId("theme"), isDark ? "Light" : "Dark");
@@ -101,12 +107,14 @@ const toggleTheme = () => setTheme(document.documentElement.dataset.theme !== "d
 const prefersDark = matchMedia("(prefers-color-scheme: dark)");
 prefersDark.addEventListener("change", () => setTheme(prefersDark.matches));
 byId("pause").addEventListener("click", togglePause);
+byId("zoom").addEventListener("click", toggleZoom);
 byId("theme").addEventListener("click", toggleTheme);
 document.addEventListener("visibilitychange", refresh);
 document.addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || event.repeat) return;
   if (event.key.toLowerCase() === "p") togglePause();
   if (event.key.toLowerCase() === "t") toggleTheme();
+  if (event.key.toLowerCase() === "z") toggleZoom();
 });
 addEventListener("resize", () => shown && showDiagram(shown.cluster));
 setTheme(prefersDark.matches);
