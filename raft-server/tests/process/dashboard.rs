@@ -114,6 +114,57 @@ const SHOW_MARKUP: &str = r#"{
   [document.querySelectorAll("img").length, document.body.innerText.split(markup).length - 1];
 }"#;
 
+/// A paused page of a single node, on a screen of 1280 by 800 pixels.
+fn paused_page(cluster: &Cluster) -> Option<Browser> {
+    let Some(mut browser) = Browser::start() else {
+        tidy::skip("chromium is not installed");
+        return None;
+    };
+    overview_with(cluster, 1, |overview| overview["verdict"]["level"] == "healthy");
+    let screen = json!({ "width": 1280, "height": 800, "deviceScaleFactor": 1, "mobile": false });
+    browser.call("Emulation.setDeviceMetricsOverride", &screen);
+    browser.call("Page.navigate", &json!({ "url": format!("http://{}/", cluster.ports(1).http) }));
+    browser.wait_for("Healthy Node 1 leads");
+    browser.press("p");
+    browser.wait_for("Paused");
+    Some(browser)
+}
+
+/// Adds a member that is down and lacks no entry, and returns its text and the number of its bars.
+const SHOW_SILENT_MEMBER: &str = r#"{
+  const cluster = structuredClone(shown.cluster);
+  cluster.members.push({ ...cluster.members[0], node: 2, overview: null, lag_entries: 0 });
+  show(cluster);
+  const cell = document.querySelector(".silent .column-progress");
+  [cell.innerText, cell.querySelectorAll(".meter").length];
+}"#;
+
+/// Shows nine members with many events, and returns whether the last row of the diagram is on the screen.
+const SHOW_MANY_EVENTS: &str = r#"{
+  const cluster = structuredClone(shown.cluster);
+  cluster.members = Array.from({ length: 9 }, (_, at) => ({ ...cluster.members[0], node: at + 1 }));
+  cluster.events = Array(120).fill(cluster.events[0]);
+  show(cluster);
+  byId("events").lastChild.getBoundingClientRect().bottom <= innerHeight;
+}"#;
+
+/// Adds 50 minutes of history, and returns the label of the first chart.
+const SHOW_HISTORY: &str = r#"{
+  const cluster = structuredClone(shown.cluster), now = cluster.unix_microseconds / 1e6;
+  cluster.history = [3000, 2990].map((age) => [now - age, true, 70000, 1, null, [2, 1], null]);
+  show(cluster);
+  document.querySelector(".chart svg").getAttribute("aria-label");
+}"#;
+
+#[test]
+fn first_screen_has_the_history_the_newest_event_and_no_bar_of_a_member_that_is_down() {
+    let cluster = Cluster::started(1);
+    let Some(mut browser) = paused_page(&cluster) else { return };
+    assert_eq!(browser.evaluate(SHOW_HISTORY), "Throughput: at most 70,000 in the last 60 min");
+    assert_eq!(browser.evaluate(SHOW_SILENT_MEMBER), json!(["not responding", 0]));
+    assert_eq!(browser.evaluate(SHOW_MANY_EVENTS), true);
+}
+
 #[test]
 fn page_shows_a_node_in_a_browser_until_the_node_ends() {
     let mut cluster = Cluster::started(1);

@@ -65,13 +65,15 @@ function progressCell(member, cluster) {
     element("div", `meter ${kind}`, styled(element("i"), { width: `${(100 * Math.min(1, Math.max(0, part))).toFixed(1)}%` }));
   const { transfer, lag_entries: lag } = member;
   const leader = cluster.members.find((other) => other.node === cluster.leader)?.overview;
+  // In an idle cluster a member that is down lacks no entry.
+  if (!member.overview) return ["not responding", note(lag ? `${counted(lag, "entry", "entries")} behind` : "")];
   if (transfer) {
     const part = transfer.size_bytes ? transfer.bytes / transfer.size_bytes : 1;
     return [`snapshot: ${Math.floor(100 * part)} % of ${bytes(transfer.size_bytes)}`, meter("snapshot", part)];
   }
   if (leader && member.node === cluster.leader) return [`last entry ${count(leader.log.last_index)}`, meter("leader", 1)];
   if (member.needs_snapshot) return ["needs a snapshot", meter("snapshot", 0)];
-  if (!known(lag)) return [member.overview ? `last entry ${count(member.overview.log.last_index)}` : "–"];
+  if (!known(lag)) return [`last entry ${count(member.overview.log.last_index)}`];
   const entries = Math.max(1, leader.log.last_index - leader.log.first_index + 1);
   return [lag ? `${counted(lag, "entry", "entries")} behind` : "up to date", meter("", 1 - lag / entries)];
 }
