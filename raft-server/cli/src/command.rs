@@ -29,7 +29,8 @@ enum Command {
     Serve(Box<serve::ServeArgs>),
     /// Run a cluster of nodes on this machine, for development
     Dev(dev::DevArgs),
-    /// Write the configurations, certificates and units of a new cluster, one directory for each machine
+    /// Write the configurations, certificates and units of a new cluster or of a further node, one directory for each
+    /// machine
     Init(init::InitArgs),
     /// Validate a configuration and the files that it names, or compare those of several nodes
     Check(Box<check::CheckArgs>),

@@ -66,7 +66,7 @@ impl Authority {
     }
 
     /// Reads an authority. Its `ca.pem` may contain further certificates.
-    pub(super) fn open(directory: &Path) -> Result<Self, Failure> {
+    pub(crate) fn open(directory: &Path) -> Result<Self, Failure> {
         let (path, key_path) = (directory.join(AUTHORITY_FILE), directory.join(KEY_FILE));
         if matches!(key_path.try_exists(), Ok(false)) {
             let remedy = "name the directory with ca.pem and ca.key with --authority";
@@ -103,7 +103,7 @@ impl Authority {
         })
     }
 
-    pub(super) const fn certificate(&self) -> &Certificate {
+    pub(crate) const fn certificate(&self) -> &Certificate {
         &self.certificate
     }
 
@@ -131,7 +131,7 @@ impl Authority {
     }
 
     /// The other authorities of its cluster, and the nodes and clients beside it.
-    pub(super) fn surroundings(&self) -> ClusterDirectory {
+    pub(crate) fn surroundings(&self) -> ClusterDirectory {
         ClusterDirectory::around(&self.directory, self.certificate.cluster())
     }
 
@@ -182,7 +182,7 @@ impl Authority {
     }
 
     /// Warns if the authority expires before a certificate of it.
-    pub(super) fn warn_if_outlasted(&self, certificate: &Certificate) {
+    pub(crate) fn warn_if_outlasted(&self, certificate: &Certificate) {
         if self.certificate.expires() < certificate.expires() {
             let end = lifetime::expiry(self.certificate.expires());
             lines(format_args!("warning: the authority is valid only until {end}: replace it"));

@@ -1,13 +1,25 @@
 //! The flags of `init`.
 
 use std::net::{IpAddr, SocketAddr};
-use std::num::NonZeroU16;
+use std::num::{NonZeroU16, NonZeroU64};
 use std::path::PathBuf;
 use std::str::FromStr;
 
 use clap::Args;
 use raft_server_daemon::certificates::host::Host;
 use raft_server_daemon::certificates::lifetime::Lifetime;
+
+/// The flags that describe a new cluster. A further node has these settings from a member.
+const OF_NEW_CLUSTER: [&str; 8] = [
+    "nodes",
+    "out",
+    "http",
+    "etcd_port",
+    "peer_port",
+    "client_port",
+    "data_dir",
+    "client_authority",
+];
 
 /// The flags of `init`.
 #[derive(Args, Debug)]
@@ -43,6 +55,35 @@ pub(crate) struct InitArgs {
     /// How long the certificates of the nodes and of the administrator are valid
     #[arg(long, value_name = "TIME", default_value = "365d")]
     pub(super) valid_for: Lifetime,
+    /// Write only the directory of a further node of a cluster that exists, such as 4=10.0.0.4. It is node-ID,
+    /// beside the authority
+    #[arg(long, value_name = "ID=HOST", requires = "like", conflicts_with_all = OF_NEW_CLUSTER)]
+    pub(super) add: Option<NewNode>,
+    /// The directory or the configuration file of a member, whose settings and ports the further node gets
+    #[arg(long, value_name = "PATH", requires = "add", conflicts_with_all = OF_NEW_CLUSTER)]
+    pub(super) like: Option<PathBuf>,
+    /// The authority that issues the certificate of the further node [default: `authority`, beside the directory
+    /// of that member]
+    #[arg(long, value_name = "DIRECTORY", requires = "add", conflicts_with_all = OF_NEW_CLUSTER)]
+    pub(super) authority: Option<PathBuf>,
+}
+
+/// A node that is to join a cluster.
+#[derive(Clone, Debug)]
+pub(super) struct NewNode {
+    pub(super) id: u64,
+    pub(super) host: Host,
+}
+
+impl FromStr for NewNode {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let form = "write ID=HOST with an id from 1, such as 4=10.0.0.4";
+        let (id, host) = text.split_once('=').ok_or(form)?;
+        let id = id.parse::<NonZeroU64>().map_err(|_| form)?;
+        Ok(Self { id: id.get(), host: host.parse()? })
+    }
 }
 
 /// Where the HTTP port is.

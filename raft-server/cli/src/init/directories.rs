@@ -15,20 +15,21 @@ use raft_server_daemon::terminal::stderr::lines;
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::args::InitArgs;
+use super::further_node;
 use super::instructions::instructions;
 use super::plan::check_out;
 use super::questions::Questions;
+use super::service_files::add_service_files;
 use crate::cert::{Authority, Request, new_cluster_id};
 use crate::client_file::ClientFile;
-use crate::new_files::{EXECUTABLE, NewFiles, PUBLIC};
+use crate::new_files::{NewFiles, PUBLIC};
 use crate::output::print_text;
 
-// Links to the files in `raft-server/packaging`: a published crate contains only what is below its own directory.
-const UNIT: &str = include_str!("raft-server.service");
-const INSTALL_SCRIPT: &str = include_str!("install-node.sh");
-
-/// Writes the files of a new cluster, and prints the next steps.
+/// Writes the files of a new cluster or of a further node, and prints the next steps.
 pub(crate) fn run(mut args: InitArgs) -> Result<(), Failure> {
+    if let (Some(node), Some(like)) = (&args.add, &args.like) {
+        return further_node::add(node, like, &args);
+    }
     let invalid = |reason: &str| Failure::with_code(2, reason, Cause::Other);
     if args.nodes.is_empty() {
         if !stdin().is_terminal() {
@@ -80,8 +81,7 @@ fn files(args: &InitArgs, cluster: ClusterId) -> Result<NewFiles, Failure> {
             files.add(directory.join(CLIENT_AUTHORITY_FILE), of_clients.certificate_pem(), PUBLIC);
         }
         files.add(directory.join(REVOKED_FILE), revoked.as_str(), PUBLIC);
-        files.add(directory.join("raft-server.service"), UNIT, PUBLIC);
-        files.add(directory.join("install.sh"), INSTALL_SCRIPT, EXECUTABLE);
+        add_service_files(&directory, &mut files);
     }
     let directory = args.out.join("admin");
     let holder = PeerIdentity::Client { cluster, name: "admin".to_owned() };

@@ -5,8 +5,10 @@ use std::path::Path;
 
 use raft_core::ClusterId;
 use raft_server_daemon::certificates::host::Host;
+use raft_server_daemon::config::{Config, Member};
 
 use super::args::{Http, InitArgs};
+use super::plan::member_table;
 
 /// The text that `init` prints.
 pub(super) fn instructions(args: &InitArgs, cluster: ClusterId) -> String {
@@ -27,15 +29,8 @@ pub(super) fn instructions(args: &InitArgs, cluster: ClusterId) -> String {
     text.extend(args.etcd_port.map(|port| format!(", and TCP {port}")));
     text += ".\n\n2. Copy each directory to its machine and start the node. The first leader needs all of them.\n";
     for (id, host) in args.members() {
-        let directory = quoted(&args.out.join(format!("node-{id}")));
-        let target = if matches!(host, Host::Address(IpAddr::V6(_))) {
-            format!("'[{host}]:'")
-        } else {
-            format!("{host}:")
-        };
-        text += &format!(
-            "     scp -rp {directory} {target} && ssh -t {host} sudo node-{id}/install.sh --bootstrap\n"
-        );
+        let command = install_command(&args.out.join(format!("node-{id}")), (id, host));
+        text += &format!("     {command} --bootstrap\n");
     }
     if args.listen.is_some() {
         text +=
@@ -48,6 +43,51 @@ pub(super) fn instructions(args: &InitArgs, cluster: ClusterId) -> String {
     );
     text.extend(args.nodes.first().and_then(|host| dashboard(args.http, host)));
     text
+}
+
+/// The text that `init --add` prints. `config` is that of the new node.
+pub(super) fn further_instructions(
+    directory: &Path,
+    (member, host): (&Member, &Host),
+    config: &Config,
+) -> String {
+    let mut text = format!(
+        "Node {} of cluster {} is in {}.\n\n1. Install raft-server on {host}, and open UDP {} and {}",
+        member.id,
+        config.cluster,
+        directory.display(),
+        config.listen.peer.port(),
+        config.listen.client.port()
+    );
+    text.extend(config.etcd.map(|port| format!(", and TCP {}", port.listen.port())));
+    text += &format!(
+        ".\n\n2. Copy the directory to that machine and start the node. It waits until it is added.\n     {}\n",
+        install_command(directory, (member.id, host))
+    );
+    if config.listen.peer.ip().is_unspecified() {
+        text +=
+            "   Add --behind-nat if the machine does not itself have the address of the node.\n";
+    }
+    // A shell would expand the brackets of an IPv6 address.
+    let quote = if member.peer.contains('[') { "'" } else { "" };
+    text += &format!(
+        "\n3. Add it to the cluster.\n     raft-server members add {quote}{member}{quote} --promote\n\n\
+         4. Add \"{}\" to `endpoints` in the client files, and this to the configurations of the other nodes.\n   \
+         They need no restart.{}",
+        member.client,
+        member_table(member).trim_end().replace('\n', "\n     ")
+    );
+    text
+}
+
+/// Copies the directory of a node to its machine, and installs it there.
+fn install_command(directory: &Path, (id, host): (u64, &Host)) -> String {
+    let target = if matches!(host, Host::Address(IpAddr::V6(_))) {
+        format!("'[{host}]:'")
+    } else {
+        format!("{host}:")
+    };
+    format!("scp -rp {} {target} && ssh -t {host} sudo node-{id}/install.sh", quoted(directory))
 }
 
 /// The step that opens the HTTP port of a node.

@@ -1,10 +1,13 @@
-//! `raft-server init`: writes everything that a new cluster needs, one directory for each machine.
+//! `raft-server init`: writes everything that a new cluster or a further node needs, one directory for each machine.
 
 mod args;
 mod directories;
+mod further_node;
 mod instructions;
 mod plan;
 mod questions;
+mod service_files;
+mod template;
 
 pub(crate) use args::InitArgs;
 pub(crate) use directories::run;

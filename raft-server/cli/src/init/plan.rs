@@ -7,6 +7,7 @@ use raft_core::{ClusterId, MEMBERS_MAX};
 use raft_server_daemon::certificates::cluster_directory::CLIENT_AUTHORITY_FILE;
 use raft_server_daemon::certificates::host::Host;
 use raft_server_daemon::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
+use raft_server_daemon::config::Member;
 
 use super::args::{Http, InitArgs};
 
@@ -29,6 +30,22 @@ pub(super) fn check_out(out: &Path) -> Result<(), String> {
         return Ok(());
     }
     Err(format!("{} exists and is no empty directory: name another one", out.display()))
+}
+
+/// The address that one of these machines binds without `--listen`. Only `::` reaches members of both families.
+pub(super) fn usual_address(hosts: &[Host], host: &Host) -> IpAddr {
+    let is_six = |host: &Host| matches!(host, Host::Address(IpAddr::V6(_)));
+    let is_mixed = hosts.iter().any(is_six) && !hosts.iter().all(is_six);
+    match host {
+        Host::Address(_) | Host::Name(_) if is_mixed => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
+        Host::Address(address) => *address,
+        Host::Name(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+    }
+}
+
+/// A member as a configuration has it, after a line break.
+pub(super) fn member_table(Member { id, peer, client }: &Member) -> String {
+    format!("\n[[members]]\nid = {id}\npeer = \"{peer}\"\nclient = \"{client}\"\n")
 }
 
 impl InitArgs {
@@ -61,15 +78,9 @@ impl InitArgs {
         (1..).zip(&self.nodes)
     }
 
-    /// The address that a node binds. Only `::` reaches members of both families.
+    /// The address that a node binds.
     fn bound(&self, host: &Host) -> IpAddr {
-        let is_six = |host: &Host| matches!(host, Host::Address(IpAddr::V6(_)));
-        let is_mixed = self.nodes.iter().any(is_six) && !self.nodes.iter().all(is_six);
-        self.listen.unwrap_or(match host {
-            Host::Address(_) | Host::Name(_) if is_mixed => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
-            Host::Address(address) => *address,
-            Host::Name(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
-        })
+        self.listen.unwrap_or_else(|| usual_address(&self.nodes, host))
     }
 
     /// The text of a node's configuration.
@@ -105,8 +116,7 @@ impl InitArgs {
         for (id, host) in self.members() {
             let (peer, client) =
                 (host.with_port(self.peer_port.get()), host.with_port(self.client_port.get()));
-            text +=
-                &format!("\n[[members]]\nid = {id}\npeer = \"{peer}\"\nclient = \"{client}\"\n");
+            text += &member_table(&Member { id, peer, client });
         }
         text
     }

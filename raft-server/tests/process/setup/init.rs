@@ -34,6 +34,44 @@ fn init_keeps_keys_private_and_overwrites_nothing() {
 }
 
 #[test]
+fn further_node_joins_with_the_command_that_init_prints() {
+    let mut directory = Directory::init("--nodes 127.0.0.1 --client-authority");
+    let steps = directory.succeed("init --add 2=127.0.0.2 --like node-1");
+    assert!(steps.contains("sudo node-2/install.sh\n"), "{steps}");
+    for file in ["ca.pem", "client-ca.pem", "revoked.pem", "install.sh", "raft-server.service"] {
+        let [first, second] = [1, 2].map(|node| directory.read(&format!("node-{node}/{file}")));
+        assert_eq!(first, second, "{file}");
+    }
+    directory.start(1);
+    directory.serve(2, "");
+    directory.succeed("put greeting hello --timeout 20");
+    directory.until_logged(2, "started");
+    let add = steps.lines().find_map(|line| line.trim().strip_prefix("raft-server ")).unwrap();
+    directory.succeed(add);
+    assert_eq!(directory.succeed("members list").matches("127.0.0.2:").count(), 2);
+}
+
+#[test]
+fn further_node_overwrites_nothing_and_needs_the_authority_of_the_nodes() {
+    let directory = Directory::init("--nodes a,b --client-authority");
+    directory.succeed("init --add 3=c --like node-1/node.toml");
+    let key = directory.read("node-3/node.key");
+    for (flags, reason) in [
+        ("--add 3=d --like node-1", "is no empty directory"),
+        ("--add 2=d --like node-1", "has the member 2="),
+        ("--add 4=b --like node-1", "has the member 2="),
+        ("--add 4=d --like node-1 --authority client-authority", "lacks this authority"),
+        ("--add 4=d --like node-1 --peer-port 1", "cannot be used with"),
+        ("--add 4=d", "--like"),
+        ("--add 0=d --like node-1", "write ID=HOST"),
+    ] {
+        directory.fail(&format!("init {flags}"), reason);
+    }
+    assert_eq!(directory.read("node-3/node.key"), key);
+    assert!(!directory.path("node-4").exists());
+}
+
+#[test]
 fn init_can_be_repeated_after_a_failed_write() {
     let directory = Directory::init("--nodes a");
     // The certificates fit into this limit, and the script does not.

@@ -1,0 +1,183 @@
+//! The configuration of a further node, made from that of a member.
+
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use raft_server_daemon::certificates::cluster_directory::CLIENT_AUTHORITY_FILE;
+use raft_server_daemon::certificates::host::Host;
+use raft_server_daemon::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
+use raft_server_daemon::certificates::pem;
+use raft_server_daemon::config;
+use raft_server_daemon::config::{Config, Member, Settings, saved_text};
+use raft_server_daemon::process::exit::{Exit, Failure};
+use toml::{Table, Value};
+
+use super::args::NewNode;
+use super::plan::{member_table, usual_address};
+
+/// The valid configuration file of a member.
+pub(super) struct Template {
+    pub(super) path: PathBuf,
+    pub(super) config: Config,
+    /// The settings as the file has them.
+    settings: Table,
+}
+
+impl Template {
+    /// Reads a file, or `node.toml` in a directory.
+    pub(super) fn read(like: &Path) -> Result<Self, Failure> {
+        let path = if like.is_dir() { like.join("node.toml") } else { like.to_owned() };
+        let (config, _) = config::load(Settings::default(), Some(&path))
+            .map_err(|error| Failure::new(Exit::Config, error))?;
+        let text = saved_text::read(&path).map_err(|error| unreadable(&path, &error))?;
+        let settings: Table = toml::from_str(&text).map_err(|error| unreadable(&path, &error))?;
+        Ok(Self { path, config, settings })
+    }
+
+    /// A new node with the ports of this member. Refuses the id and the addresses of another member.
+    pub(super) fn member(&self, node: &NewNode) -> Result<Member, Failure> {
+        let members = &self.config.members;
+        let own = members.iter().find(|member| member.id == self.config.node.get());
+        let own = own.expect("a valid configuration lists its node");
+        let (peer, client) = (at_host(&own.peer, &node.host), at_host(&own.client, &node.host));
+        if let Some(other) = members.iter().find(|it| it.id == node.id || it.peer == peer) {
+            let remedy = "a further node needs an id and a host of its own";
+            let text = format!("{} has the member {other} already: {remedy}", self.path.display());
+            return Err(Failure::new(Exit::Failure, text));
+        }
+        Ok(Member { id: node.id, peer, client })
+    }
+
+    /// The configuration of a new member. It has every setting of this one that does not name the node.
+    pub(super) fn configuration(
+        &self,
+        (member, host): (&Member, &Host),
+        listen: Option<IpAddr>,
+    ) -> String {
+        let mut settings = self.settings.clone();
+        for key in ["node_id", "members", "bootstrap", "etcd_name"] {
+            settings.remove(key);
+        }
+        for (key, file) in [
+            ("tls_ca", AUTHORITY_FILE),
+            ("tls_client_ca", CLIENT_AUTHORITY_FILE),
+            ("tls_certificate", "node.pem"),
+            ("tls_key", "node.key"),
+            ("tls_crl", REVOKED_FILE),
+        ] {
+            if let Some(value) = settings.get_mut(key) {
+                *value = Value::from(file);
+            }
+        }
+        if let Some(Value::String(url)) = settings.get_mut("etcd_url")
+            && let Some((scheme, address)) = url.split_once("://")
+        {
+            *url = format!("{scheme}://{}", at_host(address, host));
+        }
+        self.bind(&mut settings, (member, host), listen);
+        let members = self.config.members.iter().chain([member]);
+        let members: String = members.map(member_table).collect();
+        format!(
+            "# Node {id}, at {host}. `raft-server config reference` describes all settings.\n\
+             node_id = {id}\n{settings}\n\
+             # Addresses to try; `raft-server members` changes the members. Other settings go above.{members}",
+            id = member.id
+        )
+    }
+
+    /// Replaces the addresses to bind that belong to the machine of this member.
+    fn bind(&self, settings: &mut Table, (member, host): (&Member, &Host), listen: Option<IpAddr>) {
+        let earlier = &self.config.listen;
+        let bound = listen.unwrap_or_else(|| self.address_for_peers(host));
+        for (key, port, advertised) in [
+            ("listen_peer", earlier.peer.port(), &member.peer),
+            ("listen_client", earlier.client.port(), &member.client),
+        ] {
+            let address = SocketAddr::new(bound, port).to_string();
+            settings.remove(key);
+            if address != *advertised {
+                settings.insert(key.to_owned(), Value::String(address));
+            }
+        }
+        // A port that was bound to one address is not opened at all of them without need.
+        let own =
+            if let (None, Host::Address(address)) = (listen, host) { *address } else { bound };
+        let etcd = self.config.etcd.map(|port| port.listen);
+        for (key, address) in [("listen_http", earlier.http), ("listen_etcd", etcd)] {
+            let Some(address) = address.filter(|it| !it.ip().is_unspecified()) else { continue };
+            if !address.ip().is_loopback() || address.ip() == earlier.peer.ip() {
+                let address = SocketAddr::new(own, address.port());
+                settings.insert(key.to_owned(), Value::String(address.to_string()));
+            }
+        }
+    }
+
+    /// A member that binds all its addresses may be behind NAT, and so may the new one.
+    fn address_for_peers(&self, host: &Host) -> IpAddr {
+        let host_of = |member: &Member| member.peer.rsplit_once(':')?.0.parse::<Host>().ok();
+        let hosts: Vec<Host> =
+            self.config.members.iter().filter_map(host_of).chain([host.clone()]).collect();
+        let (usual, earlier) = (usual_address(&hosts, host), self.config.listen.peer.ip());
+        let needs_both_families = usual == IpAddr::V6(Ipv6Addr::UNSPECIFIED);
+        if earlier.is_unspecified() && !needs_both_families { earlier } else { usual }
+    }
+}
+
+/// The port of a valid `HOST:PORT` at another host.
+fn at_host(address: &str, host: &Host) -> String {
+    let digits = address.rsplit(':').next().unwrap_or_default().split(['/', '?', '#']).next();
+    host.with_port(digits.and_then(|digits| digits.parse().ok()).unwrap_or_default())
+}
+
+fn unreadable(path: &Path, error: &dyn std::error::Error) -> Failure {
+    pem::unusable(path, format_args!("cannot be read: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const REQUIRED: &str = "cluster_id = '4ed186a69619eca318c2d61ba4f659c1'\nnode_id = 1\ndata_dir = '/data'\n\
+                            tls_ca = '/a.pem'\ntls_certificate = '/b.pem'\ntls_key = '/b.key'\n\
+                            members = [{id = 1, peer = '10.0.0.1:70', client = '10.0.0.1:71'}]\n";
+
+    /// The file of a node that is added like one with these further settings.
+    fn added(settings: &str, node: &str) -> Table {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("node.toml"), format!("{REQUIRED}{settings}"))
+            .unwrap();
+        let template = Template::read(directory.path()).unwrap();
+        let node: NewNode = node.parse().unwrap();
+        let text = template.configuration((&template.member(&node).unwrap(), &node.host), None);
+        config::load(toml::from_str(&text).unwrap(), None).unwrap();
+        toml::from_str(&text).unwrap()
+    }
+
+    #[test]
+    fn further_node_has_the_settings_of_the_member_except_those_that_name_it() {
+        let shared = "election_timeout = '2s'\nlisten_http = '127.0.0.1:80'\n\
+                      roles = [{clients = ['web'], read = ['a/']}]\n";
+        let own = "bootstrap = true\netcd_name = 'first'\nlisten_etcd = '10.0.0.1:2379'\n\
+                   etcd_url = 'https://first.example:443/'\n";
+        let expected = "cluster_id = '4ed186a69619eca318c2d61ba4f659c1'\nnode_id = 4\ndata_dir = '/data'\n\
+                        tls_ca = 'ca.pem'\ntls_certificate = 'node.pem'\ntls_key = 'node.key'\n\
+                        listen_etcd = '10.0.0.4:2379'\netcd_url = 'https://10.0.0.4:443'\n\
+                        members = [{id = 1, peer = '10.0.0.1:70', client = '10.0.0.1:71'},\n\
+                                   {id = 4, peer = '10.0.0.4:70', client = '10.0.0.4:71'}]\n";
+        let expected: Table = toml::from_str(&format!("{expected}{shared}")).unwrap();
+        assert_eq!(added(&format!("{shared}{own}"), "4=10.0.0.4"), expected);
+    }
+
+    #[test]
+    fn further_node_binds_an_address_from_which_it_reaches_all_members() {
+        for (settings, node, bound) in [
+            ("", "4=10.0.0.4", None),
+            ("", "4=d.example", Some("0.0.0.0:70")),
+            ("", "4=fd00::4", Some("[::]:70")),
+            ("listen_peer = '0.0.0.0:7'", "4=10.0.0.4", Some("0.0.0.0:7")),
+        ] {
+            let file = added(settings, node);
+            assert_eq!(file.get("listen_peer").and_then(Value::as_str), bound, "{node}");
+        }
+    }
+}
