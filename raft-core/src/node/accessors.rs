@@ -9,7 +9,7 @@ use crate::event::RoleKind;
 use crate::explain::{Explanation, LeaderFinding};
 use crate::membership::Membership;
 use crate::state::insight;
-use crate::types::{LogId, LogIndex, NodeId, Term, Timestamp};
+use crate::types::{LogId, LogIndex, NodeId, Round, Term, Timestamp};
 
 impl Node {
     /// A snapshot of the node's state. Costs a few allocations: not for every step.
@@ -65,6 +65,15 @@ impl Node {
     #[must_use]
     pub fn leader_in_contact(&self) -> Option<NodeId> {
         self.state.leader().filter(|_| self.role.has_leader_contact(&self.state))
+    }
+
+    /// At a leader: the last round of heartbeats that it has begun, and the last one to which a quorum has
+    /// responded. Once the second exceeds an earlier value of the first, no later leader was elected before that
+    /// value was read. Each linearizable read begins a round. Unlike the read, this does not wait for the state
+    /// machine.
+    #[must_use]
+    pub fn heartbeat_rounds(&self) -> Option<(Round, Round)> {
+        self.role.as_leader().map(|leader| leader.heartbeat_rounds(&self.state))
     }
 
     /// The shortest election timeout in force, which may be a setting of the cluster; cheap.

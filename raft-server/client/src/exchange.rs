@@ -86,6 +86,7 @@ impl Exchange for Call {
             | Reply::Written { .. }
             | Reply::Overview(_)
             | Reply::LogLevel(_)
+            | Reply::MembershipChanged(_)
             | Reply::NoSuchLease(_) => {
                 nodes.responded(node);
                 return Ok(Some((reply, stream, node)));

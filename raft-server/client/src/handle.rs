@@ -10,13 +10,14 @@ use raft_server_protocol::commands::{
     QueryResultBody, RangeRequest, RangeResult, Revision, Txn, TxnResult,
 };
 use raft_server_protocol::wire::{
-    Consistency, ExplanationReport, MemberChange, MemberReport, MembershipReport, RequestBody,
-    ResponseBody, StatusReport,
+    Call, Consistency, ExplanationReport, MemberChange, MemberReport, MembershipReport,
+    QUORUM_AT_RISK, Reply, RequestBody, ResponseBody, StatusReport,
 };
 
 use crate::call::Caller;
 use crate::config::{ClientConfig, Retry};
 use crate::error::Error;
+use crate::exchange::other_reply;
 use crate::nodes::Target;
 use crate::outputs::{mismatch, output, unexpected};
 use crate::progress::RetrySafety;
@@ -317,6 +318,26 @@ impl Client {
         let ResponseBody::MembershipChanged { version } = response else {
             return Err(unexpected(&response));
         };
+        Ok(version)
+    }
+
+    /// As [`change_membership`](Self::change_membership), even if the voters that respond are no quorum afterwards.
+    /// The cluster then stops until enough of them are back.
+    ///
+    /// # Errors
+    /// The same, except for that refusal.
+    pub async fn force_membership_change(
+        &self,
+        change: MemberChange,
+        if_version: Option<LogIndex>,
+    ) -> Result<LogIndex, Error> {
+        match self.change_membership(change.clone(), if_version).await {
+            Err(Error::MembershipNotChanged { reason }) if reason.contains(QUORUM_AT_RISK) => {}
+            ended => return ended,
+        }
+        let call = Call::ForceMembershipChange { change, if_version };
+        let (reply, _) = self.reply(call, RetrySafety::Unsafe).await?;
+        let Reply::MembershipChanged(version) = reply else { return Err(other_reply(&reply)) };
         Ok(version)
     }
 

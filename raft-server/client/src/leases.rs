@@ -107,7 +107,11 @@ impl Client {
         Ok(Lease { id, time_to_live: Duration::from_secs(seconds), since })
     }
 
-    async fn reply(&self, call: Call, safety: RetrySafety) -> Result<(Reply, Attempts), Error> {
+    pub(crate) async fn reply(
+        &self,
+        call: Call,
+        safety: RetrySafety,
+    ) -> Result<(Reply, Attempts), Error> {
         let called = self.caller.call(Target::Leader, call, safety, self.caller.deadline());
         called.await.map(|((reply, ..), attempts)| (reply, attempts))
     }

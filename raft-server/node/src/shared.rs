@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
 use raft_core::ports::SnapshotMetadata;
-use raft_core::{Contradiction, Explanation, Identity, NodeId, Timestamp};
+use raft_core::{Contradiction, Explanation, Identity, NodeId, Round, Timestamp};
 use tokio::sync::watch;
 
 use crate::error::StopReason;
@@ -63,6 +63,7 @@ pub(crate) struct PublishedStatus {
     pub(crate) raft: raft_core::Status,
     pub(crate) explanation: Explanation,
     pub(crate) leader_in_contact: Option<NodeId>,
+    pub(crate) heartbeat_rounds: Option<(Round, Round)>,
     pub(crate) at: Instant,
 }
 
@@ -156,6 +157,7 @@ impl PublishedStatus {
             raft: core.status(),
             explanation: core.explain(now),
             leader_in_contact: core.leader_in_contact(),
+            heartbeat_rounds: core.heartbeat_rounds(),
             at: Instant::now(),
         }
     }

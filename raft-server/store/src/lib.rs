@@ -60,12 +60,14 @@ mod tables;
 #[cfg(test)]
 mod test_store;
 
+pub use apply::skip::skip_command;
 pub use error::{CallError, OpenError, ReadError};
 pub use machine::KvStateMachine;
 pub use options::KvOptions;
 pub use read::cost::has_ranges;
+pub use read::etcd_cost::CommandReads;
 pub use read::history::{EventFilter, HeldStore, History, HistoryBytes};
-pub use read::long_range::{LongRange, RangeTurn};
+pub use read::long_range::{ListedRevision, LongRange, RangeTurn};
 pub use read::range_read::{RangeRead, RangeRest};
 pub use read::reader::KvReader;
 pub use read::work::{Waiting, Work};

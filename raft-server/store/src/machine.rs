@@ -17,7 +17,7 @@ use raft_server_protocol::commands::{
 use crate::access::Grants;
 use crate::apply::session::Lookup;
 use crate::apply::store::Store;
-use crate::apply::{etcd, operation};
+use crate::apply::{etcd, operation, skip};
 use crate::error::{OpenError, ReadError};
 use crate::etcd_types;
 use crate::etcd_types::store::command::Op;
@@ -139,6 +139,10 @@ impl KvStateMachine {
     fn apply_bytes(&mut self, id: LogId, bytes: &Bytes) -> Result<Bytes, ApplyError> {
         if bytes.first() == Some(&etcd_types::VERSION) {
             return self.apply_version3(id, bytes).map_err(ApplyError::Storage);
+        }
+        if let Some(revisions) = skip::decode(bytes) {
+            self.store.skip(revisions);
+            return Ok(Bytes::new());
         }
         let (rules, command) = match Command::decode_shared(bytes) {
             Ok(decoded) => decoded,

@@ -39,7 +39,7 @@ fn each_turn_of_a_read_is_bounded_and_the_result_is_complete() {
                 let (turn, steps) = steps(|| reader.range_turn(range, &work()).unwrap());
                 assert!(steps <= STEPS_MAX, "{steps} steps in a turn of {request:?}");
                 match turn {
-                    RangeTurn::Ended(result) => break result,
+                    RangeTurn::Ended(result, _) => break result,
                     RangeTurn::Interrupted(rest) => range = rest,
                 }
                 assert!(steps >= WORK_KEYS, "a turn of {request:?} ends after {steps} steps");

@@ -148,6 +148,49 @@ fn rights_are_checked_when_a_command_is_applied() {
     assert_eq!(log.run_as(Some(&root), put("a", 0)), Err(Error::INVALID_TOKEN));
 }
 
+/// The check skips the keys of each interval that the user may write.
+#[test]
+fn key_of_a_lease_between_the_intervals_of_a_user_is_found() {
+    let mut log = Log::new();
+    let (_, web) = (log.add_user("root", "root"), log.add_user("web", "app"));
+    for (key, range_end) in [("b", "c"), ("d", ""), ("f", "\0")] {
+        let perm = Some(Permission { perm_type: 2, key: key.into(), range_end: range_end.into() });
+        log.run(auth(Change::GrantPermission(RoleGrantPermissionRequest {
+            name: "app".into(),
+            perm,
+        })))
+        .unwrap();
+    }
+    let extra = ["bz", "a", "c", "d\0", "e"];
+    for (lease, extra) in (1..).zip(extra) {
+        log.grant(lease);
+        for key in [&format!("b{lease}"), &format!("z{lease}"), extra] {
+            log.run(put(key, lease)).unwrap();
+        }
+    }
+    log.run(put("d", 1)).unwrap();
+    log.run(auth(Change::SetEnabled(true))).unwrap();
+    let may_attach = [1, 2, 3, 4, 5].map(|lease| log.run_as(Some(&web), put("f", lease)).is_ok());
+    assert_eq!(may_attach, [true, false, false, false, false]);
+}
+
+/// After a power failure the log may not show that the change is committed.
+#[test]
+fn change_of_rights_is_durable_when_it_is_in_force_and_an_ordinary_write_is_not() {
+    let mut log = Log::new();
+    let root = log.add_user("root", "root");
+    log.run(auth(Change::SetEnabled(true))).unwrap();
+    let enabled_at = LogIndex(log.1);
+    let image = super::crash_image::take(log.0.dir.path(), &Default::default());
+    log.run_as(Some(&root), put("a", 0)).unwrap();
+    log.keys();
+    assert_eq!(log.0.machine().durable_applied().unwrap(), enabled_at);
+    log.0.close();
+    log.0.dir = image;
+    log.0.open();
+    assert!(log.0.machine().reader().tables(|tables| tables.users.is_enabled));
+}
+
 /// Release 0.1.0 must read the store until then, and must refuse it afterwards: it would misread leases.
 #[test]
 fn formats_change_with_the_first_command_of_version_3() {

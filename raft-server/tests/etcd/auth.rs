@@ -7,7 +7,7 @@ use super::nodes::{Nodes, bytes};
 use crate::runtime::runtime;
 
 /// `root`, and `test`, which has the name of the client certificate and may use the keys `app/`.
-fn enable(nodes: &Nodes) -> [String; 2] {
+pub(super) fn enable(nodes: &Nodes) -> [String; 2] {
     let perm = json!({ "permType": "READWRITE", "key": bytes("app/"), "range_end": bytes("app0") });
     nodes.ok(1, "auth/role/add", &json!({ "name": "app" }));
     nodes.ok(1, "auth/role/grant", &json!({ "name": "app", "perm": perm }));

@@ -22,6 +22,7 @@ use tonic::{Code, Status};
 use super::nodes::Nodes;
 use crate::process::poll::PATIENCE;
 
+#[derive(Clone)]
 pub(super) struct Connection(SendRequest<Full<Bytes>>);
 
 /// The responses of a stream.

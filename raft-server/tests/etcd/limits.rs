@@ -1,8 +1,10 @@
 //! What one client may hold, and how large a response of a watch is.
 
+use raft_server::kv::state_machine::{DeleteRange, KeyRange, Put};
 use serde_json::{Value, json};
 
 use super::nodes::{Nodes, PLAIN, bytes};
+use crate::runtime::runtime;
 
 #[test]
 fn client_has_no_more_leases_and_watches_than_its_limits() {
@@ -40,4 +42,21 @@ fn large_revision_arrives_in_fragments_if_the_watch_requests_them() {
     };
     assert_eq!(next(), (2, true));
     assert_eq!(next(), (1, false));
+}
+
+#[test]
+fn alarm_stops_the_writes_of_both_ports_and_leaves_deletions() {
+    let nodes = Nodes::started(1);
+    let alarm = |action| json!({ "action": action, "memberID": 1, "alarm": "NOSPACE" });
+    nodes.ok(1, "maintenance/alarm", &alarm("ACTIVATE"));
+    assert_eq!(nodes.post(1, "kv/put", &json!({ "key": bytes("a") })).0, 429);
+    runtime().block_on(async {
+        let client = nodes.cluster.client();
+        let put = Put { key: "a".into(), value: "v".into(), prev_kv: false };
+        let refused = client.put(put.clone()).await.unwrap_err().to_string();
+        assert!(refused.contains("alarm NOSPACE"), "{refused}");
+        client.delete(DeleteRange { range: KeyRange::all(), prev_kv: false }).await.unwrap();
+        nodes.ok(1, "maintenance/alarm", &alarm("DEACTIVATE"));
+        client.put(put).await.unwrap();
+    });
 }

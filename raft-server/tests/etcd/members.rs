@@ -1,9 +1,14 @@
 //! The service Cluster.
 
+use raft_core::NodeId;
+use raft_server::kv::protocol::MemberChange;
 use serde_json::json;
+use tokio::net::TcpStream;
 
-use super::nodes::{Nodes, PLAIN};
+use super::connection::Connection;
+use super::nodes::{Nodes, PLAIN, bytes};
 use crate::process::poll::until_blocking;
+use crate::runtime::runtime;
 
 #[test]
 fn added_member_votes_once_it_has_caught_up_and_its_id_is_not_used_again() {
@@ -29,4 +34,44 @@ fn added_member_votes_once_it_has_caught_up_and_its_id_is_not_used_again() {
     until_blocking(|| (remove().0 == 200).then_some(()), || remove().1.to_string());
     assert_eq!(remove().1["error"], "etcdserver: member not found");
     assert_eq!(nodes.ok(1, "cluster/member/add", &urls)["member"]["ID"], "3");
+}
+
+#[test]
+fn change_that_would_cost_the_quorum_is_refused_at_both_ports_unless_it_is_forced() {
+    let (mut nodes, runtime) = (Nodes::started(3), runtime());
+    let leader = nodes.leader();
+    let (down, live) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    nodes.cluster.kill(down);
+    let refused = nodes.post(live, "cluster/member/remove", &json!({ "ID": leader })).1;
+    assert_eq!(refused["error"], "etcdserver: unhealthy cluster");
+    runtime.block_on(async {
+        let (client, demote) =
+            (nodes.cluster.client(), MemberChange::Demote { node: NodeId(live) });
+        let refused = client.change_membership(demote.clone(), None).await.unwrap_err().to_string();
+        assert!(refused.contains(&format!("no response from node {down}")), "{refused}");
+        nodes.ok(live, "kv/put", &json!({ "key": bytes("a") }));
+        // It cannot be committed.
+        let forced = client.force_membership_change(demote, None).await.unwrap_err().to_string();
+        assert!(!forced.contains("would stop"), "{forced}");
+    });
+    let members = nodes.ok(leader, "cluster/member/list", &json!({}))["members"].to_string();
+    assert!(members.contains("\"isLearner\":true"), "{members}");
+}
+
+#[test]
+fn removed_member_ends_its_streams_and_takes_no_client_of_grpc() {
+    let nodes = Nodes::started(3);
+    let leader = nodes.leader();
+    let removed = leader % 3 + 1;
+    let mut watch =
+        nodes.call(removed, "", "watch", &json!({ "create_request": { "key": bytes("a") } }));
+    let _created = (watch.status(), watch.next());
+    nodes.ok(leader, "cluster/member/remove", &json!({ "ID": removed }));
+    assert_eq!(watch.next()["error"]["grpc_code"], 14);
+    runtime().block_on(async {
+        let stream = TcpStream::connect(nodes.address(removed)).await.unwrap();
+        let Some(mut connection) = Connection::over(stream).await else { return };
+        connection.call::<()>("Maintenance/Status", &()).await.unwrap_err();
+    });
+    assert_eq!(nodes.send(removed, "GET /health HTTP/1.0", "").status(), 503);
 }

@@ -55,6 +55,18 @@ impl Nodes {
         until_blocking(read, || self.cluster.log(node));
     }
 
+    /// The node that leads, as the first one knows it.
+    pub(crate) fn leader(&self) -> u64 {
+        let leader =
+            || self.ok(1, "maintenance/status", &json!({}))["leader"].as_str()?.parse().ok();
+        until_blocking(leader, || self.cluster.log(1))
+    }
+
+    /// Waits until the port of a node is open.
+    pub(crate) fn wait_until_open(&self, node: u64) {
+        until_blocking(|| TcpStream::connect(self.address(node)).ok(), || self.cluster.log(node));
+    }
+
     pub(crate) fn address(&self, node: u64) -> SocketAddr {
         self.addresses[usize::try_from(node).unwrap() - 1]
     }
@@ -117,7 +129,7 @@ impl Reply {
         serde_json::from_str(&line).unwrap_or(Value::String(line))
     }
 
-    fn line(&mut self) -> String {
+    pub(crate) fn line(&mut self) -> String {
         let mut line = String::new();
         assert!(self.0.read_line(&mut line).unwrap() > 0, "the response has ended");
         line

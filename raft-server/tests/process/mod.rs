@@ -28,7 +28,7 @@ pub(crate) mod membership;
 mod mistaken_changes;
 pub(crate) mod operations;
 pub(crate) mod poll;
-mod recover;
+pub(crate) mod recover;
 mod removed_node;
 mod repeated_recovery;
 mod running;

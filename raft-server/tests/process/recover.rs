@@ -13,7 +13,7 @@ use super::poll::until_blocking;
 use crate::runtime::runtime;
 
 /// Runs the command on the data directory of a node; returns its exit code and what it printed.
-pub(super) fn recover(cluster: &Cluster, node: u64, flags: &[&str]) -> (Option<i32>, String) {
+pub(crate) fn recover(cluster: &Cluster, node: u64, flags: &[&str]) -> (Option<i32>, String) {
     let mut command = Command::new(BINARY);
     let command = command.arg("recover").arg("--config").arg(cluster.config(node)).args(flags);
     let output = command.output().unwrap();
@@ -22,7 +22,7 @@ pub(super) fn recover(cluster: &Cluster, node: u64, flags: &[&str]) -> (Option<i
 }
 
 #[track_caller]
-pub(super) fn expect(finished: &(Option<i32>, String), code: i32, parts: &[&str]) {
+pub(crate) fn expect(finished: &(Option<i32>, String), code: i32, parts: &[&str]) {
     let (found, printed) = finished;
     assert_eq!(*found, Some(code), "{printed}");
     for part in parts {

@@ -171,7 +171,7 @@ impl Machine {
     }
 
     /// Calls of the port of this thread do not return before this time has passed, or the process has ended.
-    pub(super) fn hang(&self, thread: NodeThread, time: Duration) {
+    pub fn hang(&self, thread: NodeThread, time: Duration) {
         let until = self.shared.elapsed() + time;
         self.state().hangs.insert(thread, until);
     }

@@ -12,11 +12,13 @@ use raft_server_daemon::data::node_record::fingerprint_of;
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server::open_failure;
 
+use raft_server_store::skip_command;
+
 use super::inspect::Inspected;
 use super::plan::{Part, Plan};
 use super::report::Report;
 
-/// Writes the epoch and, if this node is the one that leads, the membership.
+/// Writes the epoch and, if this node is the one that leads, the skip of revisions and the membership.
 ///
 /// The epoch comes first: after a crash between the two writes the node refuses the old members and
 /// still needs their votes, so that it does nothing until the command is repeated. In the other order
@@ -29,7 +31,7 @@ pub(super) fn apply(
     inspected: &mut Inspected,
     plan: &Plan,
     members: &[Member],
-    membership: Membership,
+    (membership, skipped_revisions): (Membership, u64),
 ) -> Result<(), Failure> {
     let last = inspected.recovered.terms.last();
     let record = &mut inspected.record;
@@ -43,6 +45,9 @@ pub(super) fn apply(
     match plan.part {
         Part::Leads { index, term } if LogIndex(index) > last.index => {
             let entry = Entry::membership(LogId::new(Term(term), LogIndex(index)), membership);
+            let has_skip = LogIndex(index) > last.index.next();
+            let at = LogId::new(Term(term), last.index.next());
+            let skip = has_skip.then(|| Entry::command(at, skip_command(skipped_revisions)));
             // One atomic batch.
             let change = Persist {
                 id: PersistId(1),
@@ -53,7 +58,7 @@ pub(super) fn apply(
                 }),
                 reset: None,
                 truncate_from: None,
-                entries: vec![entry].into(),
+                entries: Vec::from_iter(skip.into_iter().chain([entry])).into(),
                 broken: None,
             };
             let persisted = inspected.log.persist(&[change]);

@@ -36,6 +36,10 @@ pub(crate) struct RecoverArgs {
     /// Recover although a majority has its data, or another node has a more up-to-date log
     #[arg(long)]
     force: bool,
+    /// Revisions to skip: clients may have seen some that only the lost members had. With 0 the survivors may run
+    /// release 0.1.1
+    #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
+    bump_revision: u64,
     /// Output format
     #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     output: Format,
@@ -56,6 +60,8 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let plan = Plan::make(&inspected.report, &others, &survivors, force);
     let plan = if inspected.is_recovered_with(&membership) {
         plan.map(|plan| plan.with_membership_in(&inspected.report))
+    } else if args.bump_revision > 0 {
+        plan.map(|plan| plan.with_skip(&inspected.report))
     } else {
         plan
     };
@@ -66,7 +72,13 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     }
     let applied = match &plan {
         Ok(plan) if args.apply => {
-            apply::apply(&data_dir.path, &mut inspected, plan, &members, membership)?;
+            apply::apply(
+                &data_dir.path,
+                &mut inspected,
+                plan,
+                &members,
+                (membership, args.bump_revision),
+            )?;
             true
         }
         Ok(_) | Err(_) => false,

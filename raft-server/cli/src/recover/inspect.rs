@@ -105,7 +105,7 @@ fn report(
 }
 
 /// The recovery that was begun in this directory, if the log holds nothing of the recovered cluster but
-/// its membership.
+/// its membership, and the skip of revisions before it.
 ///
 /// The first entry of a leader is no membership, so that a log is never the same again once that cluster
 /// has had one.
@@ -120,6 +120,15 @@ fn pending(record: &NodeRecord, recovered: &Recovered) -> Option<PendingRecovery
     };
     let appended = last.index.distance_from(before.index);
     let memberships = recovered.memberships.iter().filter(|(index, _)| *index > before.index);
-    (recovered.terms.contains(before) && memberships.count() as u64 == appended)
+    // The first entry of a leader is in a later term than the membership that has let it be elected.
+    let has_skip = memberships.clone().next().is_some_and(|(index, _)| {
+        let skip = recovered.terms.term_at(before.index.next());
+        *index == before.index.next().next()
+            && skip == recovered.terms.term_at(*index)
+            && skip
+                .is_some_and(|term| term.get() >= before.term.get().saturating_add(TERMS_SKIPPED))
+    });
+    let of_recovery = memberships.count() as u64 + u64::from(has_skip);
+    (recovered.terms.contains(before) && of_recovery == appended)
         .then_some(PendingRecovery { epoch_before, has_membership: appended > 0 })
 }

@@ -165,6 +165,17 @@ impl Plan {
         Ok(Self { part, epoch, members: members.into_iter().collect(), uncertain, not_inspected })
     }
 
+    /// The plan with a command before the membership that skips revisions, unless an earlier attempt has appended
+    /// to the log.
+    pub(super) fn with_skip(self, own: &Report) -> Self {
+        match self.part {
+            Part::Leads { index, term } if !own.pending.is_some_and(|it| it.has_membership) => {
+                Self { part: Part::Leads { index: index + 1, term }, ..self }
+            }
+            Part::Leads { .. } | Part::Follows { .. } => self,
+        }
+    }
+
     /// The plan if the log of `own` ends in the membership that it appends: an earlier attempt has
     /// carried it out.
     pub(super) fn with_membership_in(self, own: &Report) -> Self {

@@ -73,7 +73,8 @@ async fn led_members(
     timeout(config.timeout, first).await.map_err(no_leader)?.map(|(members, _)| members)
 }
 
-/// Whether the voters that the leader is connected to are no quorum once `leaving` does not vote.
+/// Whether the voters that the leader is connected to are no quorum once `leaving` does not vote. A leader of release
+/// 0.1.1 does not check that itself.
 fn lost_quorum(
     members: &[MembershipMember],
     leaving: NodeId,

@@ -10,6 +10,7 @@ use raft_server_daemon::terminal::printable::one_line;
 use raft_server_daemon::terminal::progress::{Progress, Reached};
 use raft_server_daemon::terminal::stderr::{lines, note};
 use raft_server_protocol::wire::MemberChange;
+use raft_server_protocol::wire::QUORUM_AT_RISK;
 use tokio::time::Instant;
 
 use super::cluster_args::ClusterArgs;
@@ -69,8 +70,8 @@ struct CheckedArgs {
 /// Whether a learner becomes a voter, and how long to wait for it.
 #[derive(Args, Debug)]
 struct WaitArgs {
-    /// How long to wait until the learner has caught up, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    /// How long to wait until the learner has caught up, in seconds or with a unit
+    #[arg(long, value_name = "TIME", default_value = "600", value_parser = |text: &str| super::leases::seconds_or_time(text).map(|time| time.as_secs()))]
     wait: u64,
 }
 
@@ -201,12 +202,25 @@ async fn checked_change(args: &CheckedArgs, wanted: MemberChange) -> Result<Ende
         && let Some(reason) =
             objection(&client, &args.change.cluster.connection.client_config()?, &wanted).await?
     {
-        let reason = format!("{reason}; --force makes the change anyway");
-        return Err(Error::MembershipNotChanged { reason }.into());
+        return Err(refusal(&reason).into());
     }
-    let version = client.change_membership(wanted, args.change.if_version.map(LogIndex)).await?;
+    let if_version = args.change.if_version.map(LogIndex);
+    let changed = match args.force {
+        true => client.force_membership_change(wanted, if_version).await,
+        false => client.change_membership(wanted, if_version).await,
+    };
+    if let Err(Error::MembershipNotChanged { reason }) = &changed
+        && reason.contains(QUORUM_AT_RISK)
+    {
+        return Err(refusal(reason).into());
+    }
+    let version = changed?;
     printer.membership_changed(version).map_err(VerbError::Print)?;
     Ok(Ended::Done)
+}
+
+fn refusal(reason: &str) -> Error {
+    Error::MembershipNotChanged { reason: format!("{reason}; --force makes the change anyway") }
 }
 
 async fn add(args: AddArgs) -> Result<Ended, VerbError> {

@@ -35,6 +35,7 @@ mod coverage;
 mod effects;
 mod faults;
 mod forwarding;
+mod growth;
 mod large_revisions;
 mod large_values;
 mod moved_nodes;

@@ -13,9 +13,9 @@ use raft_server_daemon::config::{Config, Member, with_defaults};
 use raft_server_daemon::{Data, Environment, Server, start};
 use raft_server_fixtures::tls::{CLUSTER, Issuer};
 use raft_server_node::{
-    BoxError, EventStream, Node, NodeHandle, SnapshotOptions, StopReason, StreamedEvent,
+    BoxError, EventStream, Node, NodeHandle, NodeThread, SnapshotOptions, StopReason, StreamedEvent,
 };
-use raft_server_protocol::commands::{HashResult, QueryResultBody};
+use raft_server_protocol::commands::{HashResult, QueryResultBody, Revision};
 use raft_server_protocol::space::SpaceMonitor;
 use raft_server_service::service::{ServiceOptions, Services};
 use raft_server_store::{KvOptions, KvReader, KvStateMachine};
@@ -73,6 +73,7 @@ struct Place {
 struct Process {
     reader: KvReader,
     server: Server,
+    revision_at_start: Revision,
     /// Closed when the process ends.
     runs: tokio::sync::watch::Sender<()>,
 }
@@ -196,6 +197,8 @@ impl Nodes {
         // The requests of an earlier process would hold its database open.
         let store = KvStateMachine::open(&place.store, identity, &KV)?;
         let reader = store.reader();
+        let readers = self.ids().into_iter().filter_map(|node| self.reader(node));
+        let revision_at_start = readers.map(|it| it.revision()).fold(reader.revision(), Ord::max);
         let (log, shared) = (Arc::clone(&self.log), Arc::clone(&self.shared));
         let store = RecordedStore { store, log, shared };
         let builder = Node::builder()
@@ -217,7 +220,7 @@ impl Nodes {
         let server = start(config, environment).await?;
         tokio::spawn(watch(Arc::clone(&self.shared), node, server.node.clone()));
         tokio::spawn(count_snapshots(Arc::clone(&self.shared), server.node.events()));
-        Ok(Process { reader, server, runs: tokio::sync::watch::Sender::new(()) })
+        Ok(Process { reader, server, revision_at_start, runs: tokio::sync::watch::Sender::new(()) })
     }
 
     /// Kills the process of a node. Returns false if none runs.
@@ -245,6 +248,17 @@ impl Nodes {
         self.places[&node].machine.pause();
         pass(time).await;
         self.places[&node].machine.resume();
+    }
+
+    /// The state machine of a node applies nothing further for a while.
+    pub(super) fn slow_down_apply(&self, node: NodeId, time: Duration) {
+        self.shared.log(format_args!("node {node} applies nothing for {time:?}"));
+        self.places[&node].machine.hang(NodeThread::Apply, time);
+    }
+
+    /// The highest revision that any node had when the process of this one started.
+    pub(super) fn revision_at_start(&self, node: NodeId) -> Option<Revision> {
+        self.places[&node].process().as_ref().map(|process| process.revision_at_start)
     }
 
     /// Has a leader hand over to another node. Returns whether it has.

@@ -1,15 +1,20 @@
 //! What only the services of the key-value server use: their messages to other nodes, a clock, counters.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use raft_core::ports::NotSent;
-use raft_core::{NodeId, ReadConsistency};
+use raft_core::{NodeId, ReadConsistency, Term};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::NodeHandle;
 use crate::consistency::Freshness;
 use crate::error::ReadError;
 use crate::mailbox::request::QueuedRead;
+
+/// How often a confirmation looks at the responses of the followers.
+const CONFIRMATION_INTERVAL: Duration = Duration::from_millis(5);
 
 impl NodeHandle {
     /// Sends a message to the services of a peer. It arrives at most once.
@@ -43,6 +48,32 @@ impl NodeHandle {
         counters.reads.add(others);
         let outcome = receiver.await.unwrap_or(Err(ReadError::Stopped));
         outcome.inspect_err(|_| counters.reads_failed.add(others))
+    }
+
+    /// Whether this node still leads in `term` after this call began. Unlike a barrier it does not wait for the
+    /// state machine.
+    #[doc(hidden)]
+    pub async fn confirm_leadership(&self, term: Term) -> bool {
+        let rounds = async || {
+            // A status that is older than the call would show an earlier round.
+            let asked = std::time::Instant::now();
+            self.status().await;
+            let status = self.shared().status.borrow();
+            status.heartbeat_rounds.filter(|_| status.raft.term == term && status.at >= asked)
+        };
+        let Some((begun, _)) = rounds().await else { return false };
+        let (outcome, _receiver) = oneshot::channel();
+        let read = QueuedRead::Barrier { consistency: ReadConsistency::Linearizable, outcome };
+        if self.shared().mailbox.read(read).is_err() {
+            return false;
+        }
+        loop {
+            match rounds().await {
+                Some((_, confirmed)) if confirmed > begun => return true,
+                Some(_) => sleep(CONFIRMATION_INTERVAL).await,
+                None => return false,
+            }
+        }
     }
 
     /// Receives the messages for the services of this node from now on. A sender may be no member any more.

@@ -183,7 +183,9 @@ impl SpaceMonitor {
         }
     }
 
-    fn level(&self) -> SpaceLevel {
+    /// The level of the last sample.
+    #[must_use]
+    pub fn level(&self) -> SpaceLevel {
         *self.level.borrow()
     }
 }

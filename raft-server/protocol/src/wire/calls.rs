@@ -5,14 +5,20 @@ use std::fmt;
 use std::num::ParseIntError;
 use std::str::FromStr;
 
+use raft_core::LogIndex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::frame::read_extensible;
+use super::membership::MemberChange;
 use crate::commands::{KeyRange, KeyValue, Put, Revision};
 
 /// The first bytes on the stream of a call: an empty frame, which is not a ping.
 pub const CALL_MARK: [u8; 4] = [0; 4];
+
+/// These words are in the reason for which a change of the members is refused if the voters that respond would be no
+/// quorum after it.
+pub const QUORUM_AT_RISK: &str = "the cluster would stop";
 
 /// What a side supports in addition to its version. It follows the hello in the same frame; a node sends it only
 /// to a client that has.
@@ -55,6 +61,14 @@ pub enum Call {
     Overview,
     /// Requests the filter of the node's log, after a change if there is one.
     LogLevel(Option<LogLevelChange>),
+    /// Changes the members although the cluster may stop. Only for a cluster that has refused the change with
+    /// [`QUORUM_AT_RISK`]: a node of an earlier release closes the connection.
+    ForceMembershipChange {
+        /// A demotion, a removal or a replacement.
+        change: MemberChange,
+        /// The version that the membership must have.
+        if_version: Option<LogIndex>,
+    },
 }
 
 /// A change of the filter of a node's log.
@@ -142,6 +156,8 @@ pub enum Reply {
     Overview(String),
     /// The filter of its log.
     LogLevel(LogLevelReport),
+    /// The version of the membership after a change.
+    MembershipChanged(LogIndex),
 }
 
 /// A change of a key.

@@ -22,8 +22,8 @@ mod settings;
 mod tests;
 
 pub use calls::{
-    CALL_MARK, Call, Event, EventKind, Extensions, LeaseId, LogLevelChange, LogLevelReport, Reply,
-    WatchRequest,
+    CALL_MARK, Call, Event, EventKind, Extensions, LeaseId, LogLevelChange, LogLevelReport,
+    QUORUM_AT_RISK, Reply, WatchRequest,
 };
 pub use frame::{
     FRAME_BYTES_MAX, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, read_extensible,

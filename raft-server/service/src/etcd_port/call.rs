@@ -12,6 +12,7 @@ use super::encoding::{Encoding, Message, StreamItem};
 use super::input::Input;
 use super::output::{self, Response};
 use super::peer::Peer;
+use super::read_ahead::ReadAhead;
 use crate::service::{Caller, Services, Share};
 
 /// Responses of a stream that are ready together are written together, up to this length.
@@ -43,8 +44,9 @@ impl Call {
         &self,
         input: Input,
     ) -> BoxStream<'static, Result<M, Error>> {
-        let encoding = self.encoding;
-        let next = move |mut input: Input| async move {
+        let (encoding, (input, reading)) = (self.encoding, input.read_ahead());
+        self.peer.executor.execute_first(reading);
+        let next = move |mut input: Input<ReadAhead>| async move {
             let Some(bytes) = input.next().await? else { return Ok(None) };
             Ok(Some((encoding.decode(bytes)?, input)))
         };
@@ -66,6 +68,11 @@ impl Call {
         // The set polls it only after it has woken, and not for every response.
         let (mut interruption, mut failure) =
             (FuturesUnordered::from_iter([self.interruption()]), None);
+        let chunk_bytes_max = match encoding {
+            Encoding::Grpc => CHUNK_BYTES_MAX,
+            // Clients decode each chunk of HTTP as one message.
+            Encoding::Json => 1,
+        };
         let chunks = stream::poll_fn(move |cx| {
             let (mut chunk, mut has_ended) = (Vec::new(), false);
             let mut shares = Vec::new();
@@ -74,12 +81,12 @@ impl Call {
             {
                 failure = error;
             }
-            while failure.is_none() && !has_ended && chunk.len() < CHUNK_BYTES_MAX {
+            while failure.is_none() && !has_ended && chunk.len() < chunk_bytes_max {
                 let Poll::Ready(next) = responses.poll_next_unpin(cx) else { break };
                 has_ended = next.is_none();
                 failure = next.and_then(|next| {
                     let encoded = next.and_then(|it| it.encode_in(encoding, &mut chunk));
-                    encoded.map(|share| shares.extend(share)).err()
+                    encoded.map(|kept| shares.extend(kept)).err()
                 });
             }
             if !chunk.is_empty() {
@@ -109,6 +116,7 @@ impl Call {
                 biased;
                 () = stopping.wait_for(|stops| *stops).map(drop) => Error::STOPPED,
                 _ = services.node().stopped() => Error::STOPPED,
+                () = services.until_excluded() => Error::STOPPED,
                 () = services.without_leader(time_max), if requires_leader => Error::NO_LEADER,
             }
         }

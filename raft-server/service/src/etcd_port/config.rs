@@ -42,7 +42,7 @@ pub struct EtcdApiConfig {
 }
 
 impl EtcdApiConfig {
-    /// A port with the certificate, the roles and the limits of the client port. Each port has its own budgets.
+    /// A port with the certificate, the roles and the limits of the client port. The ports share the budgets of an identity.
     #[must_use]
     pub const fn new(clients: ClientApiConfig) -> Self {
         Self {

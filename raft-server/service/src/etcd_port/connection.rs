@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use hyper::Version;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -17,9 +18,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 
 use super::cork::Corked;
-use super::executor::Executor;
 use super::peer::{Peer, Port};
 use super::preface::Begun;
 use super::request;
@@ -28,6 +29,7 @@ use crate::service::Caller;
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::etcd_api::connection";
 
+const EXCLUDED: &str = "this node takes no part in its cluster: `raft-server status` shows why";
 /// The time limit of the handshake, and of the first bytes of HTTP.
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
 /// The time limit of the head of an HTTP/1.1 request, and of an idle connection between two of them.
@@ -45,10 +47,29 @@ const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 const PING_TIME_MAX: Duration = Duration::from_secs(30);
 
+/// A node that is excluded from its cluster speaks no HTTP/2. Clients of gRPC send no call to a member to which they
+/// cannot connect, and they repeat no write that was refused. Probes and metrics are served with HTTP/1.1.
+#[derive(Clone)]
+pub(super) struct Acceptors {
+    usual: TlsAcceptor,
+    excluded: TlsAcceptor,
+}
+
+impl Acceptors {
+    pub(super) fn new(config: &ServerConfig) -> Self {
+        let with = |protocols: &[&str]| {
+            let mut config = config.clone();
+            config.alpn_protocols = protocols.iter().map(|it| it.as_bytes().to_vec()).collect();
+            TlsAcceptor::from(Arc::new(config))
+        };
+        Self { usual: with(&["h2", "http/1.1"]), excluded: with(&["http/1.1"]) }
+    }
+}
+
 pub(super) async fn serve(
     stream: TcpStream,
     from: SocketAddr,
-    tls: Option<TlsAcceptor>,
+    tls: Option<Acceptors>,
     port: Arc<Port>,
 ) {
     // Without it a response may wait for an acknowledgement.
@@ -63,8 +84,11 @@ pub(super) async fn serve(
         let caller = Caller::new(access.grants_without_certificate(), from.ip(), false);
         return serve_http(stream, Peer::new(Arc::clone(&port), caller, is_local)).await;
     };
+    let is_excluded = port.services.is_excluded();
+    let tls = if is_excluded { tls.excluded } else { tls.usual };
     let stream = match timeout(HANDSHAKE_TIME_MAX, tls.accept(stream)).await {
         Ok(Ok(stream)) => stream,
+        Ok(Err(_)) if is_excluded => return log_refusal(&port, from, &EXCLUDED),
         // A probe of a load balancer.
         Ok(Err(error)) if error.kind() == std::io::ErrorKind::UnexpectedEof => return,
         Ok(Err(error)) => {
@@ -104,7 +128,7 @@ pub(super) fn log_refusal(port: &Port, from: SocketAddr, reason: &dyn Display) {
 }
 
 async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, peer: Peer) {
-    let executor = Executor::default();
+    let executor = peer.executor.clone();
     let mut builder = Builder::new(executor.clone());
     builder
         .http1()
@@ -125,6 +149,10 @@ async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static
         .keep_alive_timeout(PING_TIME_MAX);
     let mut stopping = peer.port.stopping.subscribe();
     let Ok(Some(stream)) = timeout(HANDSHAKE_TIME_MAX, Begun::read(stream)).await else { return };
+    let (services, is_http2) = (peer.port.services.clone(), stream.version == Version::HTTP_2);
+    if is_http2 && services.is_excluded() {
+        return;
+    }
     let peer = Arc::new(peer);
     let service =
         service_fn(|request| request::respond(Arc::clone(&peer), request).map(Ok::<_, Infallible>));
@@ -136,6 +164,7 @@ async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static
             biased;
             _ = connection.as_mut() => return,
             _ = stopping.wait_for(|stops| *stops).map(drop) => {}
+            () = services.until_excluded(), if is_http2 => {}
         }
         connection.as_mut().graceful_shutdown();
         // The client has left, or has broken the protocol.

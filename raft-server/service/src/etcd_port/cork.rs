@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// The most bytes that wait. A longer write is not copied.
 const GATHERED_BYTES_MAX: usize = 32 << 10;
 /// After so many bytes the calls read theirs. HTTP/2 closes a connection with too many short frames that wait.
-const READ_BYTES_MAX: usize = 64 << 10;
+const READ_BYTES_MAX: usize = 32 << 10;
 /// The memory that the first write takes.
 const FIRST_BYTES: usize = 4 << 10;
 

@@ -26,23 +26,23 @@ impl<M: prost::Message + Default + Serialize + DeserializeOwned + 'static> Messa
 /// A response of a stream.
 pub(super) trait StreamItem: 'static {
     /// Appends it. Returns what must be kept until it is sent.
-    fn encode_in(self, encoding: Encoding, out: &mut Vec<u8>) -> Result<Option<Share>, Error>;
+    fn encode_in(self, encoding: Encoding, out: &mut Vec<u8>) -> Result<Vec<Share>, Error>;
 }
 
 impl<M: Message> StreamItem for M {
-    fn encode_in(self, encoding: Encoding, out: &mut Vec<u8>) -> Result<Option<Share>, Error> {
-        encoding.encode_item(&self, out).map(|()| None)
+    fn encode_in(self, encoding: Encoding, out: &mut Vec<u8>) -> Result<Vec<Share>, Error> {
+        encoding.encode_item(&self, out).map(|()| Vec::new())
     }
 }
 
 impl StreamItem for SharedResponse {
-    fn encode_in(mut self, encoding: Encoding, out: &mut Vec<u8>) -> Result<Option<Share>, Error> {
-        let place = self.place.take();
+    fn encode_in(mut self, encoding: Encoding, out: &mut Vec<u8>) -> Result<Vec<Share>, Error> {
+        let shares = std::mem::take(&mut self.shares);
         match encoding {
             Encoding::Grpc => append(&self.own, &self.encoded_events(), out)?,
             Encoding::Json => encoding.encode_item(&self.into_message(), out)?,
         }
-        Ok(place)
+        Ok(shares)
     }
 }
 

@@ -49,6 +49,11 @@ impl Executor {
         self.accepted().clear();
     }
 
+    /// Runs short work of a call in each round in which it is ready, also when the calls have had their polls.
+    pub(super) fn execute_first(&self, work: impl Future<Output = ()> + Send + 'static) {
+        self.accepted().push(until_panic(unconstrained(work)).map(ControlFlow::Continue).boxed());
+    }
+
     /// Runs what is ready. The socket is read only within the budget of the task.
     fn round(
         &self,

@@ -1,6 +1,5 @@
 //! Any bytes as the beginning of a connection, and as the body of a request.
 
-use std::convert::Infallible;
 use std::fmt::Debug;
 
 use bytes::Bytes;
@@ -116,7 +115,7 @@ fn body(encoding: Encoding, bytes: &[u8]) {
 }
 
 fn split(encoding: Encoding, bytes: &[u8], chunk_bytes: usize) -> (Vec<Bytes>, Result<(), Error>) {
-    let frame = |chunk| Ok::<_, Infallible>(Frame::data(Bytes::copy_from_slice(chunk)));
+    let frame = |chunk| Ok::<_, Error>(Frame::data(Bytes::copy_from_slice(chunk)));
     let body = StreamBody::new(stream::iter(bytes.chunks(chunk_bytes).map(frame)));
     let (mut input, mut messages) = (Input::new(body, encoding, Budget::new(usize::MAX)), vec![]);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();

@@ -10,8 +10,8 @@ use raft_server_store::etcd_types::{Code, Error};
 use tokio::time::{Instant, timeout_at};
 
 use super::encoding::{Encoding, PREFIX_BYTES, RECEIVED_BYTES_MAX};
-use super::peer::SMALL_BYTES;
-use crate::service::{Budget, Share};
+use super::read_ahead::ReadAhead;
+use crate::service::{Budget, SMALL_BYTES, Share};
 
 /// The longest message in JSON: base64 makes bytes a third longer.
 const JSON_BYTES_MAX: usize = 3 << 20;
@@ -36,7 +36,32 @@ pub(super) struct Input<B = Incoming> {
     json: JsonScan,
 }
 
-impl<B: Body<Data = Bytes, Error: ToString> + Unpin> Input<B> {
+/// Why a body has ended early.
+pub(super) trait BodyError {
+    fn into_error(self) -> Error;
+}
+
+impl BodyError for hyper::Error {
+    fn into_error(self) -> Error {
+        Error::new(Code::Cancelled, self.to_string())
+    }
+}
+
+impl BodyError for Error {
+    fn into_error(self) -> Error {
+        self
+    }
+}
+
+impl Input {
+    /// For a stream of requests, before the first one is read. The future must run whatever the call does.
+    pub(super) fn read_ahead(self) -> (Input<ReadAhead>, impl Future<Output = ()> + Send) {
+        let (body, reading) = ReadAhead::new(self.body, Arc::clone(&self.budget));
+        (Input::new(body, self.encoding, self.budget), reading)
+    }
+}
+
+impl<B: Body<Data = Bytes, Error: BodyError> + Unpin> Input<B> {
     pub(super) fn new(body: B, encoding: Encoding, budget: Arc<Budget>) -> Self {
         let (chunk, message, json) = Default::default();
         Self { body, encoding, budget, chunk, message, shares: Vec::new(), deadline: None, json }
@@ -73,7 +98,7 @@ impl<B: Body<Data = Bytes, Error: ToString> + Unpin> Input<B> {
             };
             match frame {
                 Some(Ok(frame)) => self.chunk = frame.into_data().unwrap_or_default(),
-                Some(Err(error)) => return Err(Error::new(Code::Cancelled, error.to_string())),
+                Some(Err(error)) => return Err(error.into_error()),
                 None if self.message.is_empty() => return Ok(None),
                 None => return Err(invalid("the request ends within a message")),
             }

@@ -11,10 +11,9 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsAcceptor;
 
 use super::config::{EtcdApiConfig, Security};
-use super::connection;
+use super::connection::{self, Acceptors};
 use super::peer::Port;
 use crate::service::{ByIdentity, ServiceTasks, Services};
 
@@ -55,10 +54,9 @@ impl EtcdApi {
         let tls = match config.security {
             Security::Plain => None,
             Security::Tls(certificates) => {
-                let mut tls =
+                let tls =
                     tcp_server_config(config.tls(), certificates).map_err(io::Error::other)?;
-                tls.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-                Some(TlsAcceptor::from(Arc::new(tls)))
+                Some(Acceptors::new(&tls))
             }
         };
         let address = socket.local_addr()?;
@@ -76,8 +74,6 @@ impl EtcdApi {
         let (services, tasks) = services.for_runtime(&handle);
         let port = Arc::new(Port {
             calls: ByIdentity::new(CALLS_MAX),
-            request_bytes: ByIdentity::new(config.clients.identity_request_bytes_max),
-            response_bytes: ByIdentity::new(config.clients.identity_response_bytes_max),
             refusal_log: LogLimit::default(),
             stopping: watch::Sender::new(false),
             config,
@@ -112,7 +108,7 @@ impl Drop for EtcdApi {
     }
 }
 
-async fn accept(socket: TcpListener, tls: Option<TlsAcceptor>, port: Arc<Port>) {
+async fn accept(socket: TcpListener, tls: Option<Acceptors>, port: Arc<Port>) {
     let socket = match tokio::net::TcpListener::from_std(socket) {
         Ok(socket) => socket,
         Err(error) => {

@@ -19,6 +19,7 @@ mod pages;
 mod peer;
 mod preface;
 mod ranges;
+mod read_ahead;
 mod request;
 mod routes;
 mod timing;

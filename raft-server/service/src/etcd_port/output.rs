@@ -14,8 +14,8 @@ use raft_server_store::etcd_types::Error;
 use tonic::Status;
 
 use super::encoding::{Encoding, http_status, json_error, json_stream_error};
-use super::peer::{Peer, SMALL_BYTES};
-use crate::service::Share;
+use super::peer::Peer;
+use crate::service::{Charge, SMALL_BYTES, Share};
 
 pub(super) type Response = hyper::Response<Body>;
 pub(super) type Chunks = BoxStream<'static, Result<Bytes, Error>>;
@@ -63,16 +63,20 @@ pub(super) fn page(
 }
 
 /// A chunk that counts for the budgets of its client until it is written to the connection. It keeps `shares` as long.
-pub(super) fn charged(peer: &Peer, bytes: Vec<u8>, mut shares: Vec<Share>) -> Bytes {
+pub(super) fn charged(peer: &Peer, bytes: Vec<u8>, shares: Vec<Share>) -> Bytes {
     if bytes.len() <= SMALL_BYTES {
         return bytes.into();
     }
-    shares.extend(peer.charge_response(bytes.len()));
-    Bytes::from_owner(Charged { bytes, _shares: shares })
+    Bytes::from_owner(Charged {
+        _charge: peer.budget.overdraw(bytes.len()),
+        bytes,
+        _shares: shares,
+    })
 }
 
 struct Charged {
     bytes: Vec<u8>,
+    _charge: Charge,
     _shares: Vec<Share>,
 }
 

@@ -1,4 +1,4 @@
-//! Responds to ranges, within the budgets of responses. A large one is written part by part.
+//! Responds to ranges. A large one is written part by part.
 
 use std::time::Duration;
 
@@ -8,50 +8,19 @@ use prost::Message;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::{KeyValue, RangeRequest, RangeResponse};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 use super::call::Call;
 use super::encoding::{Encoding, prefix};
 use super::output::{self, Response};
-use super::peer::SMALL_BYTES;
 use crate::service::RangeParts;
 
-/// How often a read looks whether the client has received earlier responses.
-const ROOM_INTERVAL: Duration = Duration::from_millis(5);
 /// How long a client may take for one part. Meanwhile no compaction frees space.
 const PART_TIME_MAX: Duration = Duration::from_secs(30);
 
 impl Call {
-    /// Reads again while the result is large and there is no room for it: many reads pass a check at the same time.
-    pub(super) async fn read_within_budget<T, F>(
-        &self,
-        read: impl Fn() -> F,
-        bytes: impl Fn(&T) -> usize,
-    ) -> Result<T, Error>
-    where
-        F: Future<Output = Result<T, Error>>,
-    {
-        let mut deadline = None;
-        loop {
-            let result = read().await?;
-            if self.peer.has_room_for_responses() || bytes(&result) <= SMALL_BYTES {
-                return Ok(result);
-            }
-            drop(result);
-            let deadline = *deadline.get_or_insert_with(|| Instant::now() + PART_TIME_MAX);
-            while !self.peer.has_room_for_responses() {
-                if Instant::now() >= deadline {
-                    return Err(Error::TOO_MANY_REQUESTS);
-                }
-                sleep(ROOM_INTERVAL).await;
-            }
-        }
-    }
-
     pub(super) async fn range(self, request: RangeRequest) -> Result<Response, Error> {
-        let read = || self.services().range(&self.caller, request.clone());
-        let (response, parts) =
-            self.read_within_budget(read, |(first, _)| first.encoded_len()).await?;
+        let (response, parts) = self.services().range(&self.caller, request).await?;
         let Some(parts) = parts else { return self.respond(&response) };
         let (encoding, mut first) = (self.encoding, Vec::new());
         if encoding == Encoding::Grpc {

@@ -47,7 +47,7 @@ pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Resp
         };
     match method {
         Some(method) if head.method == hyper::Method::POST => {
-            let input = Input::new(body, encoding, Arc::clone(&peer.request_bytes));
+            let input = Input::new(body, encoding, peer.budget.requests().space);
             let counted = peer.port.services.count_request();
             let serve = || async { method(call(Arc::clone(&peer), &head, encoding)?, input).await };
             let (services, client) = (&peer.port.services, || peer.caller.identity(None));

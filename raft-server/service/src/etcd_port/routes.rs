@@ -2,11 +2,9 @@
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
-use prost::Message;
 use raft_server_store::etcd_types::etcd::health_check_response::ServingStatus;
-use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
-    Empty, HealthCheckRequest, HealthCheckResponse, TxnRequest, TxnResponse,
+    Empty, HealthCheckRequest, HealthCheckResponse, TxnRequest,
 };
 use raft_server_store::etcd_types::store::auth_change::Change;
 use raft_server_store::etcd_types::{Code, Error, check_nesting};
@@ -130,11 +128,7 @@ async fn txn(call: Call, mut input: Input) -> Result<Response, Error> {
         check_nesting(&bytes)?;
     }
     let request: TxnRequest = call.encoding.decode(bytes)?;
-    if !request.ops().all(|op| matches!(op, Request::RequestRange(_))) {
-        return call.respond(&call.services().txn(&call.caller, request).await?);
-    }
-    let read = || call.services().txn(&call.caller, request.clone());
-    call.respond(&call.read_within_budget(read, TxnResponse::encoded_len).await?)
+    call.respond(&call.services().txn(&call.caller, request).await?)
 }
 
 async fn watch(call: Call, input: Input) -> Result<Response, Error> {

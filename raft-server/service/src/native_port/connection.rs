@@ -21,7 +21,6 @@ use raft_transport_quic::tls::PeerIdentity;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::budget::Charge;
 use super::buffers::BufferSizes;
 use super::calls::Calls;
 use super::client::Client;
@@ -32,6 +31,7 @@ use super::incoming::Incoming;
 use super::service::Service;
 use super::streams;
 use crate::service::Caller;
+use crate::service::Charge;
 
 /// The most time that a write of responses may take.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -62,11 +62,11 @@ pub(super) async fn serve(
     };
     let grants = context.config.access.grants(&identity);
     let name = identity.to_string();
-    let budget = context.budgets.connection(identity);
     let caller = Caller::new(grants.clone(), connection.remote_address().ip(), true);
+    let budget = context.service.services().message_budgets().connection(&caller.identity(None));
     let calls = Calls::new(context, caller, &budget, context.reply_bytes.of(&name));
     let stream_budget = context.streams.of(&name);
-    let client = context.service.client(&grants, &budget);
+    let client = context.service.client(&identity, &grants, &budget);
     let mut requests = RequestStream {
         service: &context.service,
         client: &client,
@@ -135,7 +135,7 @@ struct RequestStream<'a> {
     send: SendStream,
     out: Vec<u8>,
     /// The charges of the responses in `out`.
-    charges: Vec<Charge<'a>>,
+    charges: Vec<Charge>,
 }
 
 impl<'a> RequestStream<'a> {
@@ -188,7 +188,7 @@ impl<'a> RequestStream<'a> {
     }
 
     /// Adds a response to the next write.
-    fn respond(&mut self, served: Served<'a>) -> Result<(), FrameError> {
+    fn respond(&mut self, served: Served) -> Result<(), FrameError> {
         let Served { id, response: (body, charge), .. } = served;
         self.charges.extend(charge);
         let leader = self.service.other_leader();

@@ -9,7 +9,6 @@ use raft_transport_quic::LogLimit;
 use tokio::runtime::Handle;
 use tracing::warn;
 
-use super::budget::Budgets;
 use super::buffers::Buffers;
 use super::config::ClientApiConfig;
 use super::service::Service;
@@ -28,7 +27,6 @@ const IDENTITY_REPLY_BYTES_MAX: usize = 256 << 20;
 pub(super) struct Context {
     pub(super) config: ClientApiConfig,
     pub(super) service: Service,
-    pub(super) budgets: Budgets,
     /// What the calls of each identity may hold.
     pub(super) streams: ByIdentity,
     pub(super) reply_bytes: ByIdentity,
@@ -51,11 +49,6 @@ impl Context {
     pub(super) fn new(config: ClientApiConfig, buffers: Buffers, services: Services) -> Self {
         Self {
             service: Service::new(&config, services),
-            budgets: Budgets::new(
-                config.connection_response_bytes_max,
-                config.identity_response_bytes_max,
-                config.identity_request_bytes_max,
-            ),
             streams: ByIdentity::new(IDENTITY_STREAMS_MAX),
             reply_bytes: ByIdentity::new(IDENTITY_REPLY_BYTES_MAX),
             buffers,

@@ -6,13 +6,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use raft_server_protocol::commands::{
-    KeyRange, Op, QueryResult, RangeRequest, SessionLimits, StoreRefusal,
+    KeyRange, Op, QueryResult, QueryResultBody, RangeRequest, SessionLimits, StoreRefusal,
 };
 use raft_server_protocol::wire::Refusal;
 use raft_server_store::{KvReader, LongRange, RangeTurn, ReadError, Waiting, Work};
 use tokio::time::Instant;
 
-use super::interrupted::InterruptedRanges;
+use super::interrupted::{InterruptedRanges, Rest};
 use crate::service::{ReadKind, ReadThreads};
 
 /// The bounds of the default number of concurrent disk reads.
@@ -58,14 +58,24 @@ impl DiskReads {
             return self.run(ReadKind::Key, move |reader, _| reader.range(&request)).await;
         }
         let began = Instant::now();
-        let range = match self.interrupted.take(&request) {
-            Some(range) => range,
-            None => match self.begin(request.clone()).await? {
-                RangeTurn::Ended(result) => return Ok(result),
+        let mut range =
+            self.interrupted.take(&request).unwrap_or_else(|| LongRange::new(request.clone()));
+        loop {
+            range = match self.turn(range).await? {
+                RangeTurn::Ended(result, listed) => {
+                    if let Some((next, listed)) = next_page(&request, &result).zip(listed) {
+                        self.interrupted.keep(next, Rest::OfListing(listed));
+                    }
+                    return Ok(result);
+                }
                 RangeTurn::Interrupted(range) => range,
-            },
-        };
-        self.read_on(request, range, began).await
+            };
+            if request.revision.is_some() && began.elapsed() >= LONG_RANGE_TIME_MAX {
+                let reason = range.progress();
+                self.interrupted.keep(request, Rest::OfPage(range));
+                return Err(Refusal::Busy { retry_after_ms: RETRY_AFTER_MS, reason });
+            }
+        }
     }
 
     /// The bounds of the sessions in force.
@@ -79,35 +89,14 @@ impl DiskReads {
             .await
     }
 
-    /// The first turn of a range: most of them end with it.
-    async fn begin(&self, request: RangeRequest) -> Result<RangeTurn, Refusal> {
-        self.run(ReadKind::Range, move |reader, waiting| {
-            reader.range_turn(LongRange::new(request), &Work::of_short_range(waiting))
-        })
-        .await
-    }
-
-    /// Reads the rest of a range in turns.
-    async fn read_on(
-        &self,
-        request: RangeRequest,
-        mut range: LongRange,
-        began: Instant,
-    ) -> Result<QueryResult, Refusal> {
-        loop {
-            let turn = self.run(ReadKind::LongRange, move |reader, waiting| {
-                reader.range_turn(range, &Work::of_one_turn(waiting))
-            });
-            range = match turn.await? {
-                RangeTurn::Ended(result) => return Ok(result),
-                RangeTurn::Interrupted(range) => range,
-            };
-            if request.revision.is_some() && began.elapsed() >= LONG_RANGE_TIME_MAX {
-                let reason = range.progress();
-                self.interrupted.keep(request, range);
-                return Err(Refusal::Busy { retry_after_ms: RETRY_AFTER_MS, reason });
-            }
-        }
+    /// Most ranges end with their first turn.
+    async fn turn(&self, range: LongRange) -> Result<RangeTurn, Refusal> {
+        let (kind, work): (_, fn(&Waiting) -> Work) = if range.has_begun() {
+            (ReadKind::LongRange, Work::of_one_turn)
+        } else {
+            (ReadKind::Range, Work::of_short_range)
+        };
+        self.run(kind, move |reader, waiting| reader.range_turn(range, &work(waiting))).await
     }
 
     /// Runs a read once there is a permit for it.
@@ -119,6 +108,13 @@ impl DiskReads {
         let read = self.threads.run(kind, read).await;
         read.ok_or(Refusal::Stopped)?.map_err(|error| unreadable(&error))
     }
+}
+
+/// The request with which a client continues a listing.
+fn next_page(request: &RangeRequest, result: &QueryResult) -> Option<RangeRequest> {
+    let QueryResultBody::Range(page) = &result.body else { return None };
+    let range = request.range.after(&page.kvs.last()?.key);
+    Some(RangeRequest { range, revision: request.revision.or(Some(result.revision)), ..*request })
 }
 
 /// The refusal when the store cannot be read.

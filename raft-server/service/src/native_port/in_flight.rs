@@ -8,10 +8,10 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use raft_server_protocol::wire::{Consistency, Request, RequestBody};
 
-use super::budget::ReservedSpace;
 use super::client::{ChargedResponse, Client};
 use super::reads::{PassedBarrier, ReadGroup, WaitingRead};
 use super::service::Service;
+use crate::service::Share;
 
 /// The requests that a client waits for. `Serve` calls [`serve`].
 pub(super) struct InFlight<'a, Serve, Serving> {
@@ -21,7 +21,7 @@ pub(super) struct InFlight<'a, Serve, Serving> {
     /// The reads that have arrived since the last [`Self::begin`].
     arrived: Vec<WaitingRead>,
     groups: FuturesUnordered<BoxFuture<'a, (ReadGroup<'a>, PassedBarrier)>>,
-    served: VecDeque<Served<'a>>,
+    served: VecDeque<Served>,
     /// Of all requests above.
     count: usize,
     /// Of those that have no space of their own.
@@ -33,25 +33,21 @@ pub(super) struct Arrival {
     request: Request,
     /// Its size, unless it has space of its own.
     bytes: usize,
-    space: Option<ReservedSpace>,
+    space: Option<Share>,
     /// That of its group, if it is a read that had one.
     barrier: Option<Box<PassedBarrier>>,
 }
 
 /// A served request.
-pub(super) struct Served<'a> {
+pub(super) struct Served {
     pub(super) id: u64,
-    pub(super) response: ChargedResponse<'a>,
+    pub(super) response: ChargedResponse,
     /// The size of the request, unless it had space of its own.
     bytes: usize,
 }
 
 /// Serves a request.
-pub(super) async fn serve<'a>(
-    service: &Service,
-    client: &Client<'a>,
-    arrival: Arrival,
-) -> Served<'a> {
+pub(super) async fn serve<'a>(service: &Service, client: &Client<'a>, arrival: Arrival) -> Served {
     let Arrival { request, bytes, space: _space, barrier } = &arrival;
     let response = service.serve(client, &request.body, barrier.as_deref()).await;
     Served { id: request.id, response, bytes: *bytes }
@@ -60,7 +56,7 @@ pub(super) async fn serve<'a>(
 impl<'a, Serve, Serving> InFlight<'a, Serve, Serving>
 where
     Serve: Fn(Arrival) -> Serving,
-    Serving: Future<Output = Served<'a>>,
+    Serving: Future<Output = Served>,
 {
     pub(super) fn new(client: &'a Client<'a>, serve: Serve) -> Self {
         let (serving, arrived, groups, served) = Default::default();
@@ -77,7 +73,7 @@ where
     }
 
     /// Adds a request of this size. Call [`Self::begin`] after the last one that has arrived.
-    pub(super) fn add(&mut self, request: Request, bytes: usize, space: Option<ReservedSpace>) {
+    pub(super) fn add(&mut self, request: Request, bytes: usize, space: Option<Share>) {
         let bytes = if space.is_some() { 0 } else { bytes };
         self.count += 1;
         self.bytes += bytes;
@@ -101,7 +97,7 @@ where
     }
 
     /// The next request that is served. Loses nothing if it is dropped.
-    pub(super) async fn next(&mut self) -> Served<'a> {
+    pub(super) async fn next(&mut self) -> Served {
         loop {
             if let Some(served) = self.served.pop_front() {
                 self.count -= 1;

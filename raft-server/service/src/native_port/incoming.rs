@@ -15,8 +15,8 @@ use quinn::RecvStream;
 use raft_server_protocol::wire::{FrameError, FrameReader};
 use tokio::time::{Instant, timeout_at};
 
-use super::budget::{RequestBudget, ReservedSpace};
 use super::error::{ConnectionError, REQUEST_TIMEOUT};
+use crate::service::{RequestBudget, Share};
 
 /// The largest request that is not reserved, in bytes.
 const UNRESERVED_BYTES_MAX: usize = 16 << 10;
@@ -24,7 +24,7 @@ const UNRESERVED_BYTES_MAX: usize = 16 << 10;
 /// connection would keep.
 const READ_CHUNKS_MAX: usize = 32;
 
-type Reserving = Pin<Box<dyn Future<Output = Option<ReservedSpace>> + Send>>;
+type Reserving = Pin<Box<dyn Future<Output = Share> + Send>>;
 
 /// The requests that arrive on the stream of a connection.
 pub(super) struct Incoming {
@@ -40,7 +40,7 @@ enum Space {
     NotReserved,
     Reserving(Reserving),
     Reserved {
-        space: Option<ReservedSpace>,
+        space: Option<Share>,
         /// When the request has to be complete; `None` while the node does not read.
         deadline: Option<Instant>,
     },
@@ -57,7 +57,7 @@ impl Incoming {
     }
 
     /// The next request that has arrived, with its space if it is large.
-    pub(super) fn next(&mut self) -> Result<Option<(Bytes, Option<ReservedSpace>)>, FrameError> {
+    pub(super) fn next(&mut self) -> Result<Option<(Bytes, Option<Share>)>, FrameError> {
         let Some(frame) = self.reader.next_frame()? else { return Ok(None) };
         let space = match std::mem::replace(&mut self.space, Space::NotReserved) {
             Space::Reserved { space, .. } => space,
@@ -109,7 +109,7 @@ impl Incoming {
                     }
                 }
                 Space::Reserving(reserving) => {
-                    self.space = Space::Reserved { space: reserving.await, deadline: None };
+                    self.space = Space::Reserved { space: Some(reserving.await), deadline: None };
                 }
                 Space::Reserved { deadline, .. } => {
                     return *deadline.get_or_insert_with(|| Instant::now() + REQUEST_TIMEOUT);

@@ -22,7 +22,7 @@ use super::config::{ClientApiConfig, MemberAddresses};
 use super::context::Context;
 use super::error::ClientApiError;
 use super::monitor::ClientApiMonitor;
-use crate::service::{ServiceTasks, Services, ServicesConfig};
+use crate::service::{MessageBudgets, ServiceTasks, Services, ServicesConfig};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::client_api::listener";
@@ -112,7 +112,7 @@ impl ClientApi {
     #[must_use]
     pub fn monitor(&self) -> ClientApiMonitor {
         let disk_reads = Arc::clone(self.context.service.disk_reads().count());
-        ClientApiMonitor::new(Arc::clone(self.context.budgets.usage()), disk_reads)
+        ClientApiMonitor::new(Arc::clone(self.services().message_budgets().usage()), disk_reads)
     }
 
     /// Replaces the addresses of members to which the membership in force gives none.
@@ -156,6 +156,11 @@ fn services_config(config: &ClientApiConfig) -> ServicesConfig {
         network: config.network.clone(),
         space: config.space.clone(),
         disk_reads_max: config.disk_reads_max,
+        message_budgets: MessageBudgets::new(
+            config.connection_response_bytes_max,
+            config.identity_response_bytes_max,
+            config.identity_request_bytes_max,
+        ),
         options: config.services.clone(),
     }
 }

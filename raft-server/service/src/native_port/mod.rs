@@ -4,7 +4,7 @@
 //! concurrently and writes the responses.
 
 mod accept;
-mod budget;
+mod admission;
 mod buffers;
 mod calls;
 mod client;
@@ -14,7 +14,6 @@ mod connection;
 mod console;
 mod context;
 mod disk_reads;
-mod disk_space;
 mod error;
 mod explain;
 mod in_flight;

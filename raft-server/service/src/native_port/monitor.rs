@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::budget::Usage;
+use crate::service::Usage;
 
 /// Reads the counters of a client port. Does not keep the port open.
 #[derive(Clone, Debug)]

@@ -61,7 +61,7 @@ impl<'a> ReadGroup<'a> {
     pub(super) fn read_in_memory(
         mut self,
         barrier: &PassedBarrier,
-    ) -> impl Iterator<Item = (WaitingRead, Option<ChargedResponse<'a>>)> + use<'a> {
+    ) -> impl Iterator<Item = (WaitingRead, Option<ChargedResponse>)> + use<'a> {
         let (client, services) = (self.client, self.client.services);
         let is_reported = services.reporter().is_some_and(|it| it.may_report(self.arrived));
         let mut staleness = barrier.outcome.as_ref().ok().copied().filter(|_| !is_reported);
@@ -114,7 +114,7 @@ impl<'a> Client<'a> {
         request: &RangeRequest,
         consistency: Consistency,
         barrier: Option<&PassedBarrier>,
-    ) -> ChargedResponse<'a> {
+    ) -> ChargedResponse {
         timing::note_range(&request.range);
         if let Err(exceeded) = self.limits.check_range(request) {
             return (invalid(&exceeded), None);
@@ -132,11 +132,8 @@ impl<'a> Client<'a> {
             Err(refusal) => return (ResponseBody::Refused(refusal), None),
         };
         enter(Stage::Read);
-        // The node may have applied a revocation meanwhile.
-        if let Some((grants, _)) = self.services.user_of_certificate(self.grants)
-            && let Err(denied) = grants.permit_range(request)
-        {
-            return (invalid(&denied), None);
+        if let Some(denied) = self.denial(request) {
+            return (denied, None);
         }
         // This thread also drives Raft, so it reads from memory only. That is faster than waking
         // another thread.
@@ -153,12 +150,14 @@ impl<'a> Client<'a> {
         Box::pin(self.range_from_disk(request, staleness_ms)).await
     }
 
+    /// The node may have applied a revocation while a read has waited.
+    fn denial(&self, request: &RangeRequest) -> Option<ResponseBody> {
+        let (grants, _) = self.services.user_of_certificate(self.grants)?;
+        grants.permit_range(request).err().map(|denied| invalid(&denied))
+    }
+
     /// The response with this result, if the budget has space for it.
-    fn charged(
-        &self,
-        result: QueryResult,
-        staleness_ms: Option<u64>,
-    ) -> Option<ChargedResponse<'a>> {
+    fn charged(&self, result: QueryResult, staleness_ms: Option<u64>) -> Option<ChargedResponse> {
         let response = ResponseBody::Range { result, staleness_ms };
         self.budget.try_charge(response_bytes(&response)).ok().map(|charge| (response, charge))
     }
@@ -167,11 +166,14 @@ impl<'a> Client<'a> {
         &self,
         request: &RangeRequest,
         staleness_ms: Option<u64>,
-    ) -> ChargedResponse<'a> {
+    ) -> ChargedResponse {
         enter(Stage::Admit);
         let charge = self.budget.charge(range_bytes_max(request, self.limits)).await;
         enter(Stage::Read);
         let read = self.disk_reads.read(request.clone()).await;
+        if let Some(denied) = self.denial(request) {
+            return (denied, None);
+        }
         let read = read.map(|result| ResponseBody::Range { result, staleness_ms });
         corrected(read.unwrap_or_else(ResponseBody::Refused), charge)
     }

@@ -1,6 +1,7 @@
 //! Serves one request.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::{ClusterId, LogIndex, NodeId, RoleKind};
@@ -9,6 +10,7 @@ use raft_server_protocol::commands::{
     Command, Limits, Op, Outcome, Output, Revision, StoreRefusal,
 };
 use raft_server_protocol::settings::SettingChange;
+use raft_server_protocol::space::SpaceMonitor;
 use raft_server_protocol::wire::{
     Consistency, LeaderHint, MemberChange, Refusal, RequestBody, ResponseBody, SnapshotRequest,
     SnapshotResponse,
@@ -16,13 +18,12 @@ use raft_server_protocol::wire::{
 use raft_server_store::KvReader;
 use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::store::Account;
+use raft_transport_quic::tls::PeerIdentity;
 
-use super::budget::ConnectionBudget;
 use super::client::{ChargedResponse, Client, corrected};
 use super::commands::{CommandError, Commands};
 use super::config::{ClientApiConfig, MemberAddresses};
 use super::disk_reads::DiskReads;
-use super::disk_space::DiskSpace;
 use super::explain::explain;
 use super::members::{Members, change_of};
 use super::reads::PassedBarrier;
@@ -30,7 +31,8 @@ use super::refusals::{for_client, invalid};
 use super::response_size::output_bytes_max;
 use super::saves::{PART_BYTES, Saves};
 use super::status::status;
-use super::{settings, timing};
+use super::{admission, settings, timing};
+use crate::service::ConnectionBudget;
 use crate::service::Services;
 use crate::timing::{Stage, enter};
 
@@ -41,7 +43,7 @@ pub(super) struct Service {
     node_id: NodeId,
     members: Members,
     limits: Limits,
-    disk_space: DiskSpace,
+    space: Option<Arc<SpaceMonitor>>,
     node: NodeHandle,
     commands: Commands,
     reader: KvReader,
@@ -58,7 +60,7 @@ impl Service {
             node_id: config.node,
             members: Members::new(&node, config.members.clone()),
             limits: config.limits,
-            disk_space: DiskSpace::new(config.space.clone()),
+            space: config.space.clone(),
             commands: Commands::new(services.clone(), config.retries_commands),
             node,
             disk_reads: DiskReads::new(services.read_threads().clone()),
@@ -87,11 +89,12 @@ impl Service {
     /// A client with these rights and this budget.
     pub(super) const fn client<'a>(
         &'a self,
+        identity: &'a PeerIdentity,
         grants: &'a Grants,
-        budget: &'a ConnectionBudget<'a>,
+        budget: &'a ConnectionBudget,
     ) -> Client<'a> {
         let Self { services, limits, members, disk_reads, .. } = self;
-        Client { grants, budget, services, limits, members, disk_reads }
+        Client { identity, grants, budget, services, limits, members, disk_reads }
     }
 
     pub(super) const fn saves(&self) -> &Saves {
@@ -107,21 +110,29 @@ impl Service {
     /// until the charge is dropped. `barrier` is the one that a read has waited for already.
     ///
     /// Its parts borrow the request. The future of each would otherwise have a copy of it.
-    pub(super) async fn serve<'b>(
+    pub(super) async fn serve(
         &self,
-        client: &Client<'b>,
+        client: &Client<'_>,
         body: &RequestBody,
         barrier: Option<&PassedBarrier>,
-    ) -> ChargedResponse<'b> {
+    ) -> ChargedResponse {
         client.timed(timing::method(body), || self.respond(client, body, barrier)).await
     }
 
-    async fn respond<'b>(
+    async fn respond(
         &self,
-        client: &Client<'b>,
+        client: &Client<'_>,
         body: &RequestBody,
         barrier: Option<&PassedBarrier>,
-    ) -> ChargedResponse<'b> {
+    ) -> ChargedResponse {
+        if !is_about_the_node(body)
+            && let Err(error) = self.services.until_replayed().await
+        {
+            return (
+                ResponseBody::Refused(Refusal::Unreadable { reason: error.to_string() }),
+                None,
+            );
+        }
         let user = self.services.user_of_certificate(client.grants);
         let (grants, account) =
             user.as_ref().map_or((client.grants, None), |(it, user)| (it, Some(user)));
@@ -147,7 +158,7 @@ impl Service {
             // Futures that few requests need are boxed: every request would take their memory, and the time to
             // move it.
             RequestBody::Status => {
-                let status = status(self.cluster, &self.node, &self.reader, &self.disk_space);
+                let status = status(self.cluster, &self.node, &self.reader, self.space.as_deref());
                 (ResponseBody::Status(Box::new(Box::pin(status).await)), None)
             }
             RequestBody::Members => {
@@ -172,16 +183,16 @@ impl Service {
             RequestBody::Explain => {
                 (ResponseBody::Explanation(Box::new(Box::pin(explain(&self.node)).await)), None)
             }
-            RequestBody::Snapshot(request) => Box::pin(self.snapshot(request, client.budget)).await,
+            RequestBody::Snapshot(request) => Box::pin(self.snapshot(request, client)).await,
         }
     }
 
-    async fn command<'b>(
+    async fn command(
         &self,
-        client: &Client<'b>,
+        client: &Client<'_>,
         command: &Command,
         account: Option<&Account>,
-    ) -> ChargedResponse<'b> {
+    ) -> ChargedResponse {
         timing::note_op(&command.op);
         let encoded = command.encode();
         if let Err(exceeded) = self.limits.check(command, encoded.len()) {
@@ -194,19 +205,15 @@ impl Service {
         }
         enter(Stage::Admit);
         let charge = client.budget.charge(output_bytes_max(command, &self.limits)).await;
-        if let Err(refusal) = self.disk_space.admit(&self.node, command, encoded.len()) {
+        if let Err(refusal) = admission::admit(&self.services, command, encoded.len()) {
             return (ResponseBody::Refused(refusal), None);
         }
         let response = self.propose(command, encoded, account).await;
-        self.disk_space.completed(&response);
+        admission::completed(&self.services, &response);
         corrected(response, charge)
     }
 
-    async fn snapshot<'b>(
-        &self,
-        request: &SnapshotRequest,
-        budget: &'b ConnectionBudget<'_>,
-    ) -> ChargedResponse<'b> {
+    async fn snapshot(&self, request: &SnapshotRequest, client: &Client<'_>) -> ChargedResponse {
         let (response, charge) = match *request {
             SnapshotRequest::CompactLog => {
                 let response = match self.node.compact().await {
@@ -215,10 +222,10 @@ impl Service {
                 };
                 (response, None)
             }
-            SnapshotRequest::Begin => (self.saves.begin(budget.identity(), &self.node).await, None),
+            SnapshotRequest::Begin => (self.saves.begin(client.identity, &self.node).await, None),
             SnapshotRequest::Read { id, offset } => {
-                let charge = budget.charge(PART_BYTES as u64).await;
-                (self.saves.read(budget.identity(), id, offset).await, charge)
+                let charge = client.budget.charge(PART_BYTES as u64).await;
+                (self.saves.read(client.identity, id, offset).await, charge)
             }
         };
         corrected(ResponseBody::Snapshot(response), charge)
@@ -331,7 +338,13 @@ impl Service {
             let reason = shared.to_string();
             return ResponseBody::Refused(Refusal::MembershipNotChanged { reason });
         }
-        let changed = self.node.change_membership(change_of(change), if_version).await;
+        let change = change_of(change);
+        if self.node.leadership().role == RoleKind::Leader
+            && let Err(reason) = self.services.check_quorum_after(&change).await
+        {
+            return ResponseBody::Refused(Refusal::MembershipNotChanged { reason });
+        }
+        let changed = self.node.change_membership(change, if_version).await;
         self.membership_changed(changed)
     }
 
@@ -369,4 +382,10 @@ impl Service {
     fn refusal(&self, refusal: raft_core::Refusal) -> Refusal {
         for_client(refusal, |leader| self.members.hint(leader))
     }
+}
+
+/// Whether a request needs neither the keys nor the rights. Operators make these while a node starts.
+const fn is_about_the_node(body: &RequestBody) -> bool {
+    use RequestBody::{Explain, Members, Membership, Ping, Settings, Status};
+    matches!(body, Ping | Status | Members | Membership | Explain | Settings)
 }

@@ -2,21 +2,19 @@
 
 use raft_core::ClusterId;
 use raft_server_node::{NodeHandle, TransferDirection, TransferProgress};
-use raft_server_protocol::space::SpaceReport;
+use raft_server_protocol::space::{SpaceMonitor, SpaceReport};
 use raft_server_protocol::wire::{FollowerReport, StatusReport, TransferReport};
 use raft_server_store::KvReader;
-
-use super::disk_space::DiskSpace;
 
 /// The state of a node, and what is wrong with it.
 pub(super) async fn status(
     cluster: ClusterId,
     node: &NodeHandle,
     reader: &KvReader,
-    disk_space: &DiskSpace,
+    space: Option<&SpaceMonitor>,
 ) -> StatusReport {
     let status = node.status().await;
-    let space = disk_space.report();
+    let space = space.map(SpaceMonitor::report);
     let problem = match (&status.stopped, status.raft.apply_failed_at) {
         (Some(reason), _) => Some(format!("the node has stopped: {reason}")),
         (None, Some(index)) => Some(format!("the state machine failed at entry {index}")),

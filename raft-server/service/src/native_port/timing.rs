@@ -47,7 +47,8 @@ pub(super) const fn method_of_call(call: &Call) -> Option<&'static str> {
         | Call::TimeLeft(_)
         | Call::Leases
         | Call::Overview
-        | Call::LogLevel(_) => None,
+        | Call::LogLevel(_)
+        | Call::ForceMembershipChange { .. } => None,
         _ => None,
     }
 }

@@ -14,6 +14,7 @@ use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::{AuthChange, Login, User};
 use raft_server_store::etcd_types::{Code, Error};
 use ring::rand::{SystemRandom, generate};
+use tokio::time::Instant;
 
 use super::caller::{Caller, digest_of, unix_seconds};
 use super::passwords::provided_hash;
@@ -30,7 +31,9 @@ impl Services {
         caller: &Caller,
         AuthenticateRequest { name, password }: AuthenticateRequest,
     ) -> Result<AuthenticateResponse, Error> {
+        let began = Instant::now();
         self.prepare_read(false).await?;
+        self.note_up_to_date(began);
         let (account, hash) = self.0.reader.tables(|tables| {
             let users = Some(&tables.users)
                 .filter(|users| users.is_enabled)

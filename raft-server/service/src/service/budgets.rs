@@ -1,8 +1,11 @@
-//! Amounts that an identity or a connection may hold.
+//! Amounts that an identity or a connection may hold, at both ports together.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use tokio::sync::Notify;
 
 use super::options::ServiceLimits;
 
@@ -16,6 +19,10 @@ const LARGE_REVISIONS_MAX: usize = 3;
 pub(crate) struct Budget {
     used: AtomicUsize,
     max: usize,
+    /// The callers of [`Budget::wait`]. The one that has `turn` waits for `freed`.
+    waiting: AtomicUsize,
+    turn: tokio::sync::Mutex<()>,
+    freed: Notify,
 }
 
 /// A part of a budget, which is returned when this is dropped.
@@ -25,36 +32,104 @@ pub(crate) struct Share {
     amount: usize,
 }
 
+/// When a budget has room for an amount. No amount is too large for either rule.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Fit {
+    /// When the whole amount is free. One above the budget needs, and gets, the whole budget.
+    Whole,
+    /// When anything is free: the last share may exceed the budget. For budgets that others overdraw.
+    Any,
+}
+
+/// Counts a caller of [`Budget::wait`].
+struct Waiter<'a>(&'a Budget);
+
 impl Budget {
     pub(crate) fn new(max: usize) -> Arc<Self> {
-        Arc::new(Self { used: AtomicUsize::new(0), max })
+        let (used, waiting, turn, freed) = Default::default();
+        Arc::new(Self { used, max, waiting, turn, freed })
     }
 
-    /// `None` if the budget is used up. The last share may exceed it, so that no amount is too large.
+    /// `None` if the budget is used up. The last share may exceed it.
     pub(crate) fn take(self: &Arc<Self>, amount: usize) -> Option<Share> {
-        let before = self.used.fetch_add(amount, Ordering::Relaxed);
-        Some(Share { budget: Arc::clone(self), amount }).filter(|_| before < self.max)
+        self.try_take(amount, Fit::Any)
+    }
+
+    /// `None` if there is no room, or others wait for it.
+    pub(crate) fn try_take(self: &Arc<Self>, amount: usize, fit: Fit) -> Option<Share> {
+        (self.waiting.load(SeqCst) == 0).then(|| self.take_if_free(amount, fit))?
+    }
+
+    /// Waits for room, in the order of the calls. The future must be polled whatever a client does.
+    pub(crate) async fn wait(self: Arc<Self>, amount: usize, fit: Fit) -> Share {
+        self.waiting.fetch_add(1, SeqCst);
+        let _waiter = Waiter(&self);
+        let _turn = self.turn.lock().await;
+        loop {
+            if let Some(share) = self.take_if_free(amount, fit) {
+                return share;
+            }
+            self.freed.notified().await;
+        }
     }
 
     /// Takes an amount that is in use already.
     pub(crate) fn overdraw(self: &Arc<Self>, amount: usize) -> Share {
-        self.used.fetch_add(amount, Ordering::Relaxed);
+        self.used.fetch_add(amount, SeqCst);
         Share { budget: Arc::clone(self), amount }
     }
 
     /// The sum of its shares.
     pub(crate) fn used(&self) -> usize {
-        self.used.load(Ordering::Relaxed)
+        self.used.load(SeqCst)
+    }
+
+    pub(crate) const fn max(&self) -> usize {
+        self.max
     }
 
     pub(crate) fn is_used_up(&self) -> bool {
-        self.used.load(Ordering::Relaxed) >= self.max
+        self.used() >= self.max
+    }
+
+    fn take_if_free(self: &Arc<Self>, amount: usize, fit: Fit) -> Option<Share> {
+        let (amount, needed) = match fit {
+            Fit::Whole => (amount.min(self.max), amount.min(self.max)),
+            Fit::Any => (amount, 1),
+        };
+        let add = |used: usize| (self.max.saturating_sub(used) >= needed).then(|| used + amount);
+        self.used.fetch_update(SeqCst, SeqCst, add).ok()?;
+        Some(Share { budget: Arc::clone(self), amount })
+    }
+
+    fn free(&self, amount: usize) {
+        self.used.fetch_sub(amount, SeqCst);
+        if self.waiting.load(SeqCst) > 0 {
+            self.freed.notify_one();
+        }
+    }
+}
+
+impl Share {
+    /// Returns a part, or overdraws the budget.
+    pub(crate) fn resize(&mut self, amount: usize) {
+        let before = std::mem::replace(&mut self.amount, amount);
+        match before.checked_sub(amount) {
+            Some(excess) => self.budget.free(excess),
+            None => drop(self.budget.used.fetch_add(amount - before, SeqCst)),
+        }
     }
 }
 
 impl Drop for Share {
     fn drop(&mut self) {
-        self.budget.used.fetch_sub(self.amount, Ordering::Relaxed);
+        self.budget.free(self.amount);
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.0.waiting.fetch_sub(1, SeqCst);
     }
 }
 

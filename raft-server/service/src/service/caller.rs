@@ -6,11 +6,12 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use raft_server_store::access::{Denied, Grants};
-use raft_server_store::etcd_types::store::command::Op;
-use raft_server_store::etcd_types::store::{Account, Output};
+use raft_server_store::etcd_types::store::Account;
 use raft_server_store::etcd_types::{Code, Error};
 use ring::digest::{SHA256, digest};
+use tokio::time::Instant;
 
+use super::message_budgets::ConnectionBudget;
 use super::read_threads::ReadKind;
 use super::state::Services;
 
@@ -23,11 +24,15 @@ pub struct Caller {
     is_confidential: bool,
     /// SHA-256 of its token.
     token: Option<Bytes>,
+    /// The account that the token has proved earlier in the same call.
+    login: Option<Account>,
+    /// Of its connection.
+    budget: Option<Arc<ConnectionBudget>>,
 }
 
 /// A caller with the user that it has proved to be.
 #[derive(Clone, Debug)]
-pub(super) struct Authorized {
+pub(crate) struct Authorized {
     pub(super) grants: Grants,
     /// `None` while authentication is disabled.
     pub(super) account: Option<Account>,
@@ -38,13 +43,28 @@ impl Caller {
     #[must_use]
     pub const fn new(grants: Grants, address: IpAddr, has_tls: bool) -> Self {
         let is_confidential = has_tls || address.to_canonical().is_loopback();
-        Self { grants, address, is_confidential, token: None }
+        Self { grants, address, is_confidential, token: None, login: None, budget: None }
     }
 
     /// The same client with a token of [`Services::authenticate`].
     #[must_use]
     pub fn with_token(&self, token: &[u8]) -> Self {
-        Self { token: Some(digest_of(token)), ..self.clone() }
+        Self { token: Some(digest_of(token)), login: None, ..self.clone() }
+    }
+
+    /// The same client with calls that wait for room for their responses.
+    pub(crate) fn with_budget(self, budget: Arc<ConnectionBudget>) -> Self {
+        Self { budget: Some(budget), ..self }
+    }
+
+    pub(super) const fn budget(&self) -> Option<&Arc<ConnectionBudget>> {
+        self.budget.as_ref()
+    }
+
+    /// The same client for the rest of a call that waits or streams. It outlasts the idle time of its token, but not
+    /// the password of its user.
+    pub(super) fn logged_in(&self, authorized: &Authorized) -> Self {
+        Self { login: authorized.account.clone(), ..self.clone() }
     }
 
     /// The rights of its certificate.
@@ -77,6 +97,7 @@ impl Services {
         caller: &Caller,
         check: impl Fn(&Grants) -> Result<(), Denied>,
     ) -> Result<Authorized, Error> {
+        self.until_replayed().await?;
         let attempt = || {
             let authorized = self.authorize(caller)?;
             check(&authorized.grants)?;
@@ -91,8 +112,21 @@ impl Services {
         }
     }
 
+    /// Reads, and checks the rights again: the read may have waited until after a revocation.
+    pub(super) async fn read_if_permitted<T>(
+        &self,
+        caller: &Caller,
+        check: impl Fn(&Grants) -> Result<(), Denied>,
+        read: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let authorized = self.permit(caller, &check).await?;
+        let result = read.await?;
+        check(&self.authorize_again(caller, &authorized)?.grants)?;
+        Ok(result)
+    }
+
     /// Checks that a caller may administer the cluster. `purpose` completes "needed to ...".
-    pub(super) async fn permit_administration(
+    pub(crate) async fn permit_administration(
         &self,
         caller: &Caller,
         purpose: &'static str,
@@ -109,33 +143,17 @@ impl Services {
         self.read(ReadKind::Range, move |reader, _| reader.permit_lease(lease, &grants)).await
     }
 
-    /// Proposes an operation of a caller that has the rights for it.
-    pub(super) async fn execute(&self, caller: &Caller, op: Op) -> Result<Output, Error> {
-        self.prepare_store().await?;
-        let Authorized { grants, account } =
-            self.permit(caller, |grants| grants.permit_command(&op)).await?;
-        if !grants.is_unrestricted() {
-            for lease in op.leases() {
-                self.permit_lease(&grants, lease).await?;
-            }
-        }
-        self.propose(account, op).await
-    }
-
     /// The user of a token, or else the one with the name in the certificate.
     pub(super) fn authorize(&self, caller: &Caller) -> Result<Authorized, Error> {
         self.0.reader.tables(|tables| {
             let account = match (&caller.token, caller.grants.certificate()) {
                 _ if !tables.users.is_enabled => None,
+                (Some(_), _) if caller.login.is_some() => caller.login.clone(),
                 (Some(token), _) => {
                     caller.check_confidential()?;
-                    let idle_max = self.0.config.options.token_idle_time_max.as_secs();
-                    Some(
-                        tables
-                            .tokens
-                            .use_at(token, unix_seconds(), idle_max)
-                            .ok_or(Error::INVALID_TOKEN)?,
-                    )
+                    let idle_max = self.0.config.options.token_idle_time_max;
+                    let account = tables.tokens.use_at(token, Instant::now(), idle_max);
+                    Some(account.ok_or(Error::INVALID_TOKEN)?)
                 }
                 (None, Some(name)) => {
                     Some(tables.users.account(name).ok_or(Error::PERMISSION_DENIED)?)
@@ -147,19 +165,13 @@ impl Services {
         })
     }
 
-    /// The present rights of a caller that was authorized before. A stream outlasts the idle time of its token, but
-    /// not the password of its user.
+    /// The present rights of a caller that was authorized before.
     pub(super) fn authorize_again(
         &self,
         caller: &Caller,
         before: &Authorized,
     ) -> Result<Authorized, Error> {
-        if before.account.is_none() || caller.token.is_none() {
-            return self.authorize(caller);
-        }
-        let rights = self.0.reader.tables(|tables| tables.users.rights(before.account.as_ref()))?;
-        let account = before.account.clone().filter(|_| rights.is_some());
-        Ok(Authorized { grants: caller.grants.with_user(rights), account })
+        self.authorize(&caller.logged_in(before))
     }
 
     /// The rights and the account of a client that has only a certificate; `None` while authentication is disabled.

@@ -3,9 +3,14 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use raft_core::{LogIndex, Term};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::state::Services;
+
+/// A node that was up to date counts as that for so many election timeouts, in which it looks again.
+const TIMEOUTS_UP_TO_DATE: u32 = 4;
 
 impl Services {
     /// Whether this node leads, or has heard from its leader recently.
@@ -23,16 +28,38 @@ impl Services {
         }
     }
 
-    /// A node that does not campaign, such as a learner, names a failed leader until there is another.
+    /// Looks whether the leader is silent, this node is excluded, and it is up to date. A node that does not campaign,
+    /// such as a learner, names a failed leader until there is another.
     pub(super) async fn follow_contact(self) {
+        let set = |flag: &watch::Sender<bool>, now: bool| {
+            flag.send_if_modified(|it| std::mem::replace(it, now) != now);
+        };
+        // This node is up to date as of the instant once it has applied the index.
+        let mut goal: Option<(Term, LogIndex, Instant)> = None;
         loop {
-            let names_leader = self.0.node.status().await.raft.leader.is_some();
-            let is_silent = names_leader && self.0.node.leader_in_contact().is_none();
-            self.0
-                .is_leader_silent
-                .send_if_modified(|it| std::mem::replace(it, is_silent) != is_silent);
-            sleep(self.election_timeout() / if is_silent { 10 } else { 1 }).await;
+            let (node, now) = (&self.0.node, Instant::now());
+            let raft = node.status().await.raft;
+            let is_in_contact = node.leader_in_contact().is_some();
+            let is_excluded = node.exclusion().is_some() || node.contradiction().is_some();
+            set(&self.0.is_leader_silent, is_excluded || (raft.leader.is_some() && !is_in_contact));
+            set(&self.0.readiness.is_excluded, is_excluded);
+            let newest = (raft.term, raft.commit_index_seen.max(raft.last_log.index), now);
+            let earlier = goal.filter(|(term, ..)| *term == raft.term);
+            let goals = [is_in_contact.then_some(newest), earlier];
+            let reached = goals.into_iter().flatten().find(|it| raft.applied_index >= it.1);
+            if let Some((.., since)) = reached {
+                self.note_up_to_date(since);
+            }
+            goal = earlier.filter(|_| reached.is_none()).or(goals[0]);
+            let is_steady = is_in_contact && !is_excluded && reached.is_some();
+            sleep(self.election_timeout() / if is_steady { 1 } else { 10 }).await;
         }
+    }
+
+    /// This node has applied all that was committed before an instant.
+    pub(super) fn note_up_to_date(&self, since: Instant) {
+        let until = since + TIMEOUTS_UP_TO_DATE * self.election_timeout();
+        self.0.reader.tables(|tables| tables.tokens.set_current_until(until));
     }
 
     async fn until_leader_is(&self, is_present: bool) {

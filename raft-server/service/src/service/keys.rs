@@ -4,6 +4,8 @@ use std::fmt;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use prost::Message;
+use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, KeyValue,
@@ -18,6 +20,7 @@ use tokio::time::{sleep, timeout, timeout_at};
 
 use super::caller::Caller;
 use super::read_threads::ReadKind;
+use super::room::Room;
 use super::state::Services;
 use crate::timing;
 use crate::timing::Stage;
@@ -31,6 +34,7 @@ pub struct RangeParts {
     services: Services,
     rest: Option<RangeRest>,
     bytes: usize,
+    room: Room,
 }
 
 impl Services {
@@ -43,19 +47,25 @@ impl Services {
         timing::note_key(&request.key);
         check_range(&request)?;
         self.prepare_read(request.serializable).await?;
-        self.permit(caller, |grants| grants.permit_read(&request.key, &request.range_end)).await?;
+        let may_read = |grants: &Grants| grants.permit_read(&request.key, &request.range_end);
+        let authorized = self.permit(caller, may_read).await?;
+        let mut room = Room::of(caller);
         let in_memory = self.0.reader.etcd_range_in_memory(&request).map_err(CallError::from)?;
-        let (mut response, rest) = match in_memory {
+        let (mut response, rest) = match in_memory.filter(|it| room.keep(it.encoded_len())) {
             Some(response) => (response, None),
-            // The future is large, and most reads do not need it.
-            None => Box::pin(self.range_on_disk(request)).await?,
+            None => {
+                // The future is large, and most reads do not need it.
+                let read = Box::pin(self.range_on_disk(&request, &mut room)).await?;
+                // It may have waited until after a revocation.
+                may_read(&self.authorize_again(caller, &authorized)?.grants)?;
+                read
+            }
         };
         self.count_read();
         response.header = self.header_at(response.header.unwrap_or_default().revision);
-        let parts = |rest: RangeRest| RangeParts {
-            services: self.clone(),
-            bytes: rest.bytes(),
-            rest: Some(rest),
+        let parts = |rest: RangeRest| {
+            room.keep(rest.kept_bytes());
+            RangeParts { services: self.clone(), bytes: rest.bytes(), rest: Some(rest), room }
         };
         Ok((response, rest.map(parts)))
     }
@@ -94,9 +104,14 @@ impl Services {
         let is_serializable = request.ops().next().is_some()
             && request.ops().all(|op| matches!(op, Request::RequestRange(it) if it.serializable));
         self.prepare_read(is_serializable).await?;
-        self.permit(caller, |grants| grants.permit_txn(&request)).await?;
+        let read = || {
+            let request = request.clone();
+            self.read(ReadKind::Range, move |reader, _| reader.read_only_txn(&request))
+        };
+        let mut room = Room::of(caller);
+        let read = room.read(read, TxnResponse::encoded_len);
         let txn =
-            self.read(ReadKind::Range, move |reader, _| reader.read_only_txn(&request)).await?;
+            self.read_if_permitted(caller, |grants| grants.permit_txn(&request), read).await?;
         self.count_read();
         Ok(TxnResponse { header: self.header_at(txn.header.unwrap_or_default().revision), ..txn })
     }
@@ -131,18 +146,33 @@ impl Services {
         self.0.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))
     }
 
+    /// What it has read counts for the budgets after each turn. Without room it begins again once there is some.
     async fn range_on_disk(
         &self,
-        request: RangeRequest,
+        request: &RangeRequest,
+        room: &mut Room,
     ) -> Result<(RangeResponse, Option<RangeRest>), Error> {
         let kind = if request.range_end.is_empty() { ReadKind::Key } else { ReadKind::Range };
-        let mut turn = self
-            .read(kind, move |reader, waiting| {
-                let read = reader.begin_range(request)?;
-                read.turn(&Work::of_short_range(waiting))
+        let first_turn = || {
+            let request = request.clone();
+            self.read(kind, move |reader, waiting| {
+                reader.begin_range(request)?.turn(&Work::of_short_range(waiting))
             })
-            .await?;
+        };
+        let mut turn = first_turn().await?;
         loop {
+            let bytes = match &turn {
+                ControlFlow::Break((first, rest)) => {
+                    first.encoded_len() + rest.as_ref().map_or(0, RangeRest::kept_bytes)
+                }
+                ControlFlow::Continue(read) => read.kept_bytes(),
+            };
+            if !room.keep(bytes) {
+                drop(turn);
+                room.wait(bytes).await?;
+                turn = first_turn().await?;
+                continue;
+            }
             turn = match turn {
                 ControlFlow::Break(ended) => return Ok(ended),
                 ControlFlow::Continue(read) => {
@@ -168,6 +198,7 @@ impl RangeParts {
                 rest.next_part(&Work::of_short_range(waiting)).map(|kvs| (kvs, rest))
             });
             let (kvs, rest) = read.await?;
+            self.room.keep(rest.kept_bytes());
             self.rest = Some(rest).filter(|rest| !rest.has_ended());
             if !kvs.is_empty() {
                 return Ok(Some(kvs));

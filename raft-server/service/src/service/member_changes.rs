@@ -19,6 +19,9 @@ use tokio::time::{Instant, sleep};
 use super::caller::Caller;
 use super::state::Services;
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::services::member_changes";
+
 /// How often the leader tries to promote a member that was added as a voter.
 const PROMOTION_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -141,6 +144,11 @@ impl Services {
         change: MembershipChange,
         version: LogIndex,
     ) -> Result<MembersResponse, Error> {
+        if let Err(reason) = self.check_quorum_after(&change).await {
+            // Clients compare the text of the error.
+            tracing::warn!(target: TARGET, "refused a change of the members: {reason}");
+            return Err(Error::UNHEALTHY);
+        }
         let is_removed = change == MembershipChange::Remove { node: self.0.config.node };
         let time_max = self.deadline() - Instant::now();
         match self.0.node.change_membership_within(change, Some(version), time_max).await {

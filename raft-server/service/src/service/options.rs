@@ -7,6 +7,7 @@ use raft_core::{ClusterId, NodeId, Settings};
 use raft_server_protocol::space::SpaceMonitor;
 use raft_transport_quic::UdpNetwork;
 
+use super::message_budgets::MessageBudgets;
 use crate::timing::RequestReporter;
 
 /// How a node serves watches, leases and users.
@@ -78,5 +79,6 @@ pub(crate) struct ServicesConfig {
     pub(crate) network: UdpNetwork,
     pub(crate) space: Option<Arc<SpaceMonitor>>,
     pub(crate) disk_reads_max: usize,
+    pub(crate) message_budgets: MessageBudgets,
     pub(crate) options: ServiceOptions,
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use raft_core::ports::NotSent;
 use raft_core::{NodeId, ReadConsistency, Refusal};
 use raft_server_node::{AppliedCommand, Leadership, ProposeError, ReadError};
-use raft_server_protocol::space::{SpaceLevel, SpaceUse};
+use raft_server_protocol::space::SpaceUse;
 use raft_server_store::etcd_types::store::call::Call;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::reply::Reply;
@@ -53,7 +53,10 @@ impl Services {
     pub(crate) async fn read_barrier(&self) -> Result<(), Error> {
         self.attempts(|| async {
             match self.0.node.read_barrier(ReadConsistency::Linearizable).await {
-                Ok(_) => Ok(()),
+                Ok(_) => {
+                    self.0.readiness.note_caught_up();
+                    Ok(())
+                }
                 Err(ReadError::Refused(refusal)) => Err(refused(refusal)),
                 Err(ReadError::Stopped) => Err(Failed::Finally(Error::STOPPED)),
                 Err(ReadError::TimedOut) => Err(Failed::Finally(Error::TIMED_OUT)),
@@ -142,14 +145,10 @@ impl Services {
         // Another attempt could still wait at the deadline of the call, whose outcome would then be unknown.
         let busy = |_| Failed::Finally(Error::TOO_MANY_REQUESTS);
         let _admitted = self.admit(command).await.map_err(busy)?;
-        let space = self.0.config.space.as_ref().filter(|_| self.leads());
-        if let Some(space) = space {
-            space.admit(space_use).map_err(|_| match space_use {
-                SpaceUse::Writes => Failed::Finally(Error::NO_SPACE),
-                SpaceUse::Deletes | SpaceUse::Compacts => Failed::ForNow(Error::TOO_MANY_REQUESTS),
-            })?;
-            space.charge(command.len() as u64, 0);
-        }
+        self.admit_to_disk(space_use, command.len()).map_err(|_| match space_use {
+            SpaceUse::Writes => Failed::Finally(Error::NO_SPACE),
+            SpaceUse::Deletes | SpaceUse::Compacts => Failed::ForNow(Error::TOO_MANY_REQUESTS),
+        })?;
         let AppliedCommand { index, output, .. } =
             self.1.proposals.propose(command.clone()).await.map_err(|error| match error {
                 ProposeError::Refused(Refusal::NotLeader { leader }) => Failed::Redirected(leader),
@@ -162,17 +161,8 @@ impl Services {
                 _ => Failed::Finally(Error::unavailable(&error)),
             })?;
         timing::note_entry(index);
-        if let Some(space) =
-            space.filter(|_| space_use == SpaceUse::Deletes && self.is_short_of_space())
-        {
-            space.charge(0, Output::from_bytes(&output).map_or(0, |output| output.deleted_keys()));
-        }
+        self.charge_deletion(|| Output::from_bytes(&output).map_or(0, |it| it.deleted_keys()));
         Ok(output)
-    }
-
-    pub(super) fn is_short_of_space(&self) -> bool {
-        let space = self.0.config.space.as_ref();
-        space.is_some_and(|space| *space.levels().borrow() != SpaceLevel::Ample)
     }
 
     async fn attempts<T, F>(&self, attempt: impl Fn() -> F) -> Result<T, Error>

@@ -19,11 +19,13 @@ use super::counters::Counters;
 use super::large_commands::LargeCommands;
 use super::lease_time::clock::LeaseClock;
 use super::lease_time::renewals::Renewals;
+use super::message_budgets::MessageBudgets;
 use super::options::ServicesConfig;
 use super::passwords::Passwords;
 use super::peer_calls::PeerCalls;
 use super::proposal_batches::ProposalBatches;
 use super::read_threads::{ReadKind, ReadThreads};
+use super::readiness::Readiness;
 use super::watchers::hub::Hub;
 use crate::timing::RequestReporter;
 
@@ -48,12 +50,13 @@ pub(super) struct State {
     pub(super) node: NodeHandle,
     pub(super) reader: KvReader,
     pub(super) threads: ReadThreads,
+    pub(super) readiness: Readiness,
     pub(super) budgets: Budgets,
     pub(super) large_commands: LargeCommands,
     pub(super) counters: Counters,
     pub(super) peers: PeerCalls,
     pub(super) hub: Hub,
-    /// Whether the node names a leader that it no longer hears from.
+    /// Whether the node names a leader that it no longer hears from, or may not follow.
     pub(super) is_leader_silent: watch::Sender<bool>,
     pub(super) clock: LeaseClock,
     pub(super) renewals: Renewals,
@@ -73,6 +76,7 @@ impl Services {
             ReadThreads::new(reader.clone(), config.network.clone(), config.disk_reads_max);
         let state = State {
             budgets: Budgets::new(&config.options.limits),
+            readiness: Readiness::default(),
             large_commands: LargeCommands::new(),
             counters: Counters::new(),
             peers: PeerCalls::new(node.clone()),
@@ -104,6 +108,10 @@ impl Services {
 
     pub(crate) fn reporter(&self) -> Option<&RequestReporter> {
         self.0.config.options.reporter.as_deref()
+    }
+
+    pub(crate) fn message_budgets(&self) -> &MessageBudgets {
+        &self.0.config.message_budgets
     }
 
     pub(crate) fn read_threads(&self) -> &ReadThreads {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use raft_core::NodeId;
 use raft_server_node::NodeHandle;
 use raft_server_store::KvReader;
@@ -55,7 +56,9 @@ impl Services {
         let services = Self::new(config, node.clone(), reader, renewals, proposals);
         let mut tasks = services.serve_batches(queued);
         tasks.spawn(&node, services.clone().serve_peers(node.service_messages()));
-        tasks.spawn(&node, services.clone().dispatch_events());
+        tasks.spawn(&node, services.clone().dispatch_events().map(drop));
+        tasks.spawn(&node, services.clone().drop_unused_history());
+        tasks.spawn(&node, services.clone().follow_replay());
         tasks.spawn(&node, services.clone().follow_contact());
         tasks.spawn(&node, services.clone().expire_leases());
         tasks.spawn(&node, services.clone().forward_renewals(requested));

@@ -21,10 +21,13 @@ const TARGET: &str = "raft_server::kv::services::upgrade";
 /// The pauses between the attempts of a member to announce itself double from the first to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// How long a new member waits for its record.
+const RECORD_TIME_MAX: Duration = Duration::from_secs(10);
 
 impl Services {
     /// Waits until the store of this node is upgraded, and at revision 1 or later.
     pub(crate) async fn prepare_store(&self) -> Result<(), Error> {
+        self.until_replayed().await?;
         let is_prepared =
             || self.0.reader.is_upgraded() && self.0.reader.revision() > Revision::ZERO;
         if is_prepared() {
@@ -49,8 +52,23 @@ impl Services {
         timeout_at(self.deadline(), prepare).await.map_err(|_| Error::TIMED_OUT)?
     }
 
-    /// Writes the name and the URLs of this member to the store, if they are not there.
+    /// Keeps the name and the URLs of this member in the store. A command writes the whole record, so a member that
+    /// adds or promotes this one may erase them.
     pub(super) async fn publish_member(self) {
+        let (node, urls) = (self.0.config.node.get(), &self.0.config.options.client_urls);
+        loop {
+            self.publish_until_done().await;
+            if urls.is_empty() {
+                return;
+            }
+            sleep(PAUSE_MIN).await;
+            let is_erased = |it: &Member| it.client_urls != *urls;
+            self.until(|reader| reader.tables(|it| it.members.get(&node).is_some_and(is_erased)))
+                .await;
+        }
+    }
+
+    async fn publish_until_done(&self) {
         let (mut pause, mut reported) = (PAUSE_MIN, None);
         while let Err(error) = self.try_publish().await {
             if pause == PAUSE_MAX && reported.replace(error.clone()).as_ref() != Some(&error) {
@@ -72,6 +90,11 @@ impl Services {
         }
         self.check_members().await?;
         self.read_barrier().await?;
+        if self.is_being_added() {
+            // The member that adds it writes whether it is to vote, which must not be overwritten.
+            let recorded = self.until(|_| published().is_some());
+            let _ = timeout(RECORD_TIME_MAX, recorded).await;
+        }
         let before = published().unwrap_or_default();
         let (name, client_urls) = (self.name(), options.client_urls.clone());
         let member = Member { node, name, client_urls, ..before.clone() };
@@ -79,6 +102,14 @@ impl Services {
             self.propose(None, Op::Publish(member)).await?;
         }
         Ok(())
+    }
+
+    /// Only etcd's API adds a learner without an address for clients.
+    fn is_being_added(&self) -> bool {
+        let (membership, node) = (&self.0.membership.borrow().membership, self.0.config.node);
+        let lacks_address =
+            membership.nodes.get(&node).is_some_and(|it| it.client_address.is_empty());
+        membership.learners.contains(&node) && lacks_address
     }
 
     pub(super) fn name(&self) -> String {

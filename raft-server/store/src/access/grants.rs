@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use raft_server_protocol::commands::{
     KeyRange, KeyValue, Op, Outcome, Output, Projection, RangeRequest, TxnOp, TxnOpResult,
 };
@@ -193,6 +194,18 @@ impl Grants {
     /// When the client may not administer the cluster.
     pub fn permit_administration(&self, purpose: &'static str) -> Result<(), Denied> {
         self.require(Right::Administer(purpose))
+    }
+
+    /// Checks a write of a key. Returns a later key up to which all may be written; `None` if all later ones may.
+    pub(crate) fn writable_from(&self, key: &Bytes) -> Result<Option<Bytes>, Denied> {
+        self.require(Right::Write(KeyRange::Key(key.clone())))?;
+        let of_user = self.user.as_ref().and_then(|user| user.end_of_writable(key));
+        let prefixes =
+            self.roles.iter().flat_map(|roles| roles.iter()).flat_map(|role| &role.write);
+        let shortest =
+            prefixes.filter(|it| key.starts_with(it.as_bytes())).min_by_key(|it| it.len());
+        let of_roles = shortest.and_then(|prefix| KeyRange::Prefix(prefix.clone().into()).end());
+        Ok(of_user.into_iter().chain(of_roles).min())
     }
 
     /// An output with the previous version of a key reads it.

@@ -1,5 +1,7 @@
 //! The rights of a user of the store.
 
+use bytes::Bytes;
+
 use super::denied::Right;
 use crate::etcd_types::etcd::Permission;
 use crate::etcd_types::etcd::permission::Type;
@@ -37,6 +39,12 @@ impl UserRights {
 
     pub(super) const fn is_root(&self) -> bool {
         self.is_root
+    }
+
+    /// The end of the interval in which a key that may be written lies; `None` if it has none.
+    pub(super) fn end_of_writable(&self, key: &[u8]) -> Option<Bytes> {
+        let before = self.write.partition_point(|interval| interval.start <= key);
+        self.write[..before].last().filter(|_| !self.is_root)?.end.clone()
     }
 
     pub(super) fn has(&self, right: &Right) -> bool {

@@ -16,7 +16,7 @@ use crate::etcd_types::{Error, Interval, key_range};
 pub const ROOT: &str = "root";
 
 /// The users and roles of the store.
-#[derive(Default, Debug)]
+#[derive(Clone, Default, Debug)]
 #[doc(hidden)]
 pub struct Users {
     pub is_enabled: bool,

@@ -4,5 +4,6 @@ pub(crate) mod changes;
 pub(crate) mod etcd;
 pub(crate) mod operation;
 pub(crate) mod session;
+pub(crate) mod skip;
 pub(crate) mod store;
 pub(crate) mod txn;

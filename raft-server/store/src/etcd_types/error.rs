@@ -102,6 +102,7 @@ errors! {
     PERMISSION_DENIED: PermissionDenied, "permission denied";
     NO_SPACE: ResourceExhausted, "mvcc: database space exceeded";
     NO_LEADER: Unavailable, "no leader";
+    UNHEALTHY: Unavailable, "unhealthy cluster";
     STOPPED: Unavailable, "server stopped";
     TIMED_OUT: Unavailable, "request timed out";
     LEADER_FAILED: Unavailable, "request timed out, possibly due to previous leader failure";

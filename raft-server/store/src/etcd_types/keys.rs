@@ -2,6 +2,9 @@
 
 use std::num::NonZeroI64;
 
+use std::cmp::Ordering;
+use std::ops::Range;
+
 use bytes::Bytes;
 use raft_server_protocol::commands::{KeyRange, Revision};
 
@@ -12,7 +15,7 @@ use super::generated::etcd::ResponseHeader;
 pub type LeaseId = NonZeroI64;
 
 /// The keys from `start`, included, to `end`, excluded: a [`KeyRange`] whose end is computed.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 #[doc(hidden)]
 pub struct Interval {
     pub start: Bytes,
@@ -22,6 +25,17 @@ pub struct Interval {
 impl Interval {
     pub fn of(range: &KeyRange) -> Self {
         Self { start: range.start().clone(), end: range.end() }
+    }
+
+    /// The places of the items whose keys it contains, among items in the order of their keys.
+    pub fn within<'a, T>(&self, sorted: &'a [T], key: impl Fn(&'a T) -> &'a Bytes) -> Range<usize> {
+        let below = |bound: &Bytes| {
+            let found =
+                sorted.binary_search_by(|item| key(item).cmp(bound).then(Ordering::Greater));
+            found.unwrap_or_else(|place| place)
+        };
+        let start = below(&self.start);
+        start..self.end.as_ref().map_or(sorted.len(), below).max(start)
     }
 
     pub fn contains(&self, key: &[u8]) -> bool {

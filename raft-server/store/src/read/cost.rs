@@ -19,7 +19,8 @@ use crate::error::ReadError;
 use crate::format::layout::State;
 
 /// What the ranges of a command have cost so far.
-struct Cost<'a> {
+pub(super) struct Cost<'a> {
+    rules: &'static Rules,
     view: View<'a>,
     state: State,
     work: &'a Work,
@@ -27,6 +28,8 @@ struct Cost<'a> {
     bytes: u64,
     /// Keys that exist: the rules bound these.
     live_keys: u64,
+    /// The size of the keys that it returns.
+    output_bytes: u64,
     /// The ranges that earlier operations have deleted or written. Their keys may not fill a page.
     changed: Vec<(Bytes, Option<Bytes>)>,
 }
@@ -65,8 +68,7 @@ impl KvReader {
         let snapshot = database.db().snapshot();
         let state = database.state(Some(&snapshot))?;
         let view = reader::view(&database, Some(&snapshot), state.compact_revision);
-        let cost =
-            || Cost { view, state, work, keys: 0, bytes: 0, live_keys: 0, changed: Vec::new() };
+        let cost = || Cost::new(&Rules::CURRENT, view, state, work);
         let refused = match op {
             Op::DeleteRange(delete) => cost().add(Scan::of_all(&delete.range)),
             // The comparisons may have another result when it is applied.
@@ -88,7 +90,21 @@ impl KvReader {
     }
 }
 
-impl Cost<'_> {
+impl<'a> Cost<'a> {
+    pub(super) const fn new(
+        rules: &'static Rules,
+        view: View<'a>,
+        state: State,
+        work: &'a Work,
+    ) -> Self {
+        let changed = Vec::new();
+        Self { rules, view, state, work, keys: 0, bytes: 0, live_keys: 0, output_bytes: 0, changed }
+    }
+
+    pub(super) const fn output_bytes(&self) -> u64 {
+        self.output_bytes
+    }
+
     /// Adds a list of a transaction.
     fn add_all(&mut self, ops: &[TxnOp]) -> Result<ControlFlow<StoreRefusal>, ReadError> {
         for op in ops {
@@ -108,8 +124,8 @@ impl Cost<'_> {
     }
 
     /// Adds a range, or the part of it that fills a page.
-    fn add(&mut self, scan: Scan<'_>) -> Result<ControlFlow<StoreRefusal>, ReadError> {
-        let Scan { range, revision, mut page } = scan;
+    pub(super) fn add(&mut self, scan: Scan<'_>) -> Result<ControlFlow<StoreRefusal>, ReadError> {
+        let Scan { range, revision, mut page, mut returned } = scan;
         let (start, end) = (range.start(), range.end());
         let at = revision.unwrap_or(self.state.revision);
         // The log refuses a compacted revision before it reads anything.
@@ -126,6 +142,10 @@ impl Cost<'_> {
             {
                 self.live_keys += 1;
                 let value = record.version()?.value;
+                if returned.keys > 0 {
+                    returned.keys -= 1;
+                    self.output_bytes += returned.bytes_of(newest.key, value);
+                }
                 if page.as_mut().is_some_and(|page| page.is_full_with(newest.key, value)) {
                     break;
                 }
@@ -146,7 +166,7 @@ impl Cost<'_> {
     }
 
     fn refusal(&self) -> Option<StoreRefusal> {
-        let keys_max = Rules::CURRENT.visited_keys_max;
+        let keys_max = self.rules.visited_keys_max;
         if self.bytes >= self.work.bytes {
             return Some(StoreRefusal::TooLarge { bytes_max: self.work.bytes });
         }
@@ -179,11 +199,25 @@ impl Page {
 }
 
 /// The keys that an operation reads in their order.
-struct Scan<'a> {
+pub(super) struct Scan<'a> {
     range: &'a KeyRange,
     revision: Option<Revision>,
     /// `None` if it reads the whole range.
     page: Option<Page>,
+    returned: Returned,
+}
+
+/// The keys of a range that count for the estimate of the output.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Returned {
+    pub(super) keys: u64,
+    pub(super) has_values: bool,
+}
+
+impl Returned {
+    pub(super) const fn bytes_of(self, key: &[u8], value: &[u8]) -> u64 {
+        Rules::weight(key, if self.has_values { value } else { &[] })
+    }
 }
 
 impl<'a> Scan<'a> {
@@ -200,14 +234,23 @@ impl<'a> Scan<'a> {
                     has_values: *projection == Projection::KeysAndValues,
                     is_empty: true,
                 });
-                Self { range, revision: *revision, page }
+                Self { range, revision: *revision, page, returned: Returned::default() }
             }
         };
         (!matches!(scan.range, KeyRange::Key(_))).then_some(scan)
     }
 
-    const fn of_all(range: &'a KeyRange) -> Self {
-        Self { range, revision: None, page: None }
+    fn of_all(range: &'a KeyRange) -> Self {
+        Self::returning(range, None, Returned::default())
+    }
+
+    /// It reads the whole range.
+    pub(super) const fn returning(
+        range: &'a KeyRange,
+        revision: Option<Revision>,
+        returned: Returned,
+    ) -> Self {
+        Self { range, revision, page: None, returned }
     }
 }
 

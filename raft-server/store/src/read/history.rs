@@ -20,7 +20,7 @@ use crate::format::layout::Version;
 use crate::storage::database::Database;
 use crate::storage::holds::Hold;
 
-/// What one read of the history looks at, unless a single revision has more.
+/// What one read of the history before the index returns, unless a single revision has more.
 const CHANGES_MAX: usize = 20_000;
 
 /// The memory of the events in one read of the history.
@@ -34,7 +34,7 @@ pub struct HistoryBytes {
 }
 
 /// The events that a watch receives.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 #[doc(hidden)]
 pub struct EventFilter {
     pub keys: Interval,
@@ -80,6 +80,18 @@ impl KvReader {
         HeldStore::new(self.database(), oldest)
     }
 
+    /// Frees the memory with which watches catch up, if none has done so since the last call.
+    #[doc(hidden)]
+    pub fn drop_unused_history(&self) {
+        self.database().change_blocks().drop_if_unused();
+    }
+
+    /// The changes that were read from the database for watches that catch up.
+    #[doc(hidden)]
+    pub fn history_changes_read(&self) -> u64 {
+        self.database().change_blocks().changes_read()
+    }
+
     /// Reads events from the revision `from` on, at most up to `up_to`, which is written. May wait for the disk.
     #[doc(hidden)]
     pub fn history(
@@ -107,7 +119,7 @@ impl KvReader {
         let (changes, up_to) = if from <= indexed_after {
             held.changes_before_index(filter, (from, up_to.min(indexed_after)), waiting)?
         } else {
-            held.changes(from.previous(), up_to, CHANGES_MAX, |change| filter.selects(change))?
+            held.changes_in_block(filter, (from, up_to))?
         };
         let (mut events, mut bytes) = (Vec::new(), 0);
         for of_revision in changes.chunk_by(|a, b| a.0 == b.0) {
@@ -143,23 +155,23 @@ impl HeldStore {
         self.database.revision()
     }
 
-    /// Selects among the changes after a revision. Ends with the revision in which `examined_max` is reached.
+    /// The last revision that a recovery has skipped while this store was open.
+    pub fn skipped_to(&self) -> Revision {
+        self.database.skipped_to()
+    }
+
+    /// The changes after a revision. They end with the revision in which `changes_max` is reached.
     pub fn changes(
         &self,
         after: Revision,
         up_to: Revision,
-        examined_max: usize,
-        selects: impl Fn(&Change) -> bool,
+        changes_max: usize,
     ) -> Result<Selected, ReadError> {
-        let (mut changes, mut examined) = (Vec::new(), 0);
+        let mut changes = Vec::new();
         let last = self.database.visit_changes(after, up_to, |at, change| {
-            changes.extend(selects(&change).then_some((at, change)));
-            examined += 1;
-            Ok(if examined < examined_max {
-                ControlFlow::Continue(())
-            } else {
-                ControlFlow::Break(())
-            })
+            changes.push((at, change));
+            let is_full = changes.len() >= changes_max;
+            Ok(if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
         })?;
         Ok((changes, last))
     }
@@ -195,6 +207,23 @@ impl HeldStore {
     fn version(&self, key: &Bytes, at: Revision) -> Result<Option<KeyValue>, ReadError> {
         let record = reader::view(&self.database, None, self.oldest).get_on_disk(key, Some(at))?;
         record.map(|record| Ok(record.version()?.message(key.clone()))).transpose()
+    }
+
+    /// The changes of a watch in the block of its next revision.
+    fn changes_in_block(
+        &self,
+        filter: &EventFilter,
+        (from, up_to): (Revision, Revision),
+    ) -> Result<Selected, ReadError> {
+        if from > up_to {
+            return Ok((Vec::new(), up_to));
+        }
+        let block = self.database.change_block(from, up_to)?;
+        let is_selected = |(at, change): &&(Revision, Change)| {
+            (from..=up_to).contains(at) && filter.selects(change)
+        };
+        let changes = block.changes_of(&filter.keys).filter(is_selected).cloned().collect();
+        Ok((changes, block.last.min(up_to)))
     }
 
     /// The first changes of revisions that were written before the store was upgraded. It reads all versions of

@@ -16,6 +16,7 @@ use super::view::{Collector, RangeVisitor, View};
 use super::work::Work;
 use crate::error::{OperationError, ReadError};
 use crate::format::layout::State;
+use crate::storage::holds::Hold;
 
 /// A range that is read in part.
 #[derive(Debug)]
@@ -30,22 +31,39 @@ pub struct LongRange {
     collector: Box<Collector<'static>>,
     /// The keys before it, deleted ones included.
     passed: u64,
+    /// Keeps the revision readable from the first turn on, even if it is compacted.
+    hold: Option<Hold>,
 }
 
 /// How far a range is read.
 #[derive(Debug)]
 #[doc(hidden)]
 pub enum RangeTurn {
-    Ended(QueryResult),
+    /// With the hold of its revision, if the bounds of a response have cut it short.
+    Ended(QueryResult, Option<ListedRevision>),
     Interrupted(LongRange),
 }
 
+/// Keeps the revision of a listing readable for its next page. It does not keep the store open.
+#[derive(Debug)]
+#[doc(hidden)]
+pub struct ListedRevision(Hold);
+
 impl LongRange {
+    /// The next page of a listing. The request names the revision that is held.
+    pub fn next_page(request: RangeRequest, ListedRevision(hold): ListedRevision) -> Self {
+        Self { hold: Some(hold), ..Self::new(request) }
+    }
+
     pub fn new(request: RangeRequest) -> Self {
         let position = request.range.start().clone();
         let revision = request.revision;
         let collector = Box::new(Collector::new(&request, None));
-        Self { request, revision, position, collector, passed: 0 }
+        Self { request, revision, position, collector, passed: 0, hold: None }
+    }
+
+    pub const fn has_begun(&self) -> bool {
+        self.passed > 0
     }
 
     /// How far the range is read.
@@ -76,25 +94,30 @@ impl KvReader {
         if is_count_of_all(&range.request) {
             let result = RangeResult { count: Some(state.keys), ..RangeResult::default() };
             let body = QueryResultBody::Range(result);
-            return Ok(RangeTurn::Ended(QueryResult { revision: state.revision, body }));
+            return Ok(RangeTurn::Ended(QueryResult { revision: state.revision, body }, None));
         }
         let revision = *range.revision.get_or_insert(state.revision);
-        if let Err(refused) = state.check_revision(revision) {
-            return Ok(range.refused(&state, refused));
+        // A restore replaces the database.
+        if range.hold.as_ref().is_none_or(|hold| !database.holds().has(hold, revision)) {
+            if let Err(refused) = state.check_revision(revision) {
+                return Ok(range.refused(&state, refused));
+            }
+            range.hold = database.holds().hold(revision);
+            if range.hold.is_none() {
+                // It was compacted after the snapshot.
+                return Ok(RangeTurn::Interrupted(range));
+            }
         }
-        let view = reader::view(&database, Some(&snapshot), state.compact_revision);
-        let read = range.read_on(&view, revision, work);
-        // A sweep removes versions in spite of snapshots. It raises this number before.
-        let swept = database.swept();
-        if revision < swept {
-            let refused = StoreRefusal::Compacted { compact_revision: swept };
-            return Ok(range.refused(&state, refused));
-        }
-        match read {
+        let view = reader::view(&database, Some(&snapshot), state.compact_revision.min(revision));
+        match range.read_on(&view, revision, work) {
             Ok(ControlFlow::Continue(())) => {
                 let revision = range.request.revision.map_or(revision, |_| state.revision);
-                let body = QueryResultBody::Range(range.collector.finish());
-                Ok(RangeTurn::Ended(QueryResult { revision, body }))
+                let result = range.collector.finish();
+                let is_cut = result.more
+                    && range.request.limit.is_none_or(|it| it > result.kvs.len() as u64);
+                let listed = range.hold.filter(|_| is_cut).map(ListedRevision);
+                let body = QueryResultBody::Range(result);
+                Ok(RangeTurn::Ended(QueryResult { revision, body }, listed))
             }
             Ok(ControlFlow::Break(())) => Ok(RangeTurn::Interrupted(range)),
             Err(OperationError::Refused(refused)) => Ok(range.refused(&state, refused)),
@@ -145,7 +168,7 @@ impl LongRange {
             return RangeTurn::Interrupted(Self::new(self.request));
         }
         let body = QueryResultBody::Refused(refused);
-        RangeTurn::Ended(QueryResult { revision: state.revision, body })
+        RangeTurn::Ended(QueryResult { revision: state.revision, body }, None)
     }
 }
 
@@ -186,7 +209,7 @@ mod tests {
         let mut range = LongRange::new(request.clone());
         for turns in 1.. {
             match reader.range_turn(range, work).unwrap() {
-                RangeTurn::Ended(result) => return (result, turns),
+                RangeTurn::Ended(result, _) => return (result, turns),
                 RangeTurn::Interrupted(rest) => range = rest,
             }
         }
@@ -242,33 +265,42 @@ mod tests {
         assert_eq!(range.passed, 1);
     }
 
+    fn to_end(reader: &KvReader, mut range: LongRange) -> (RangeResult, Option<ListedRevision>) {
+        loop {
+            match reader.range_turn(range, &work(400)).unwrap() {
+                RangeTurn::Ended(
+                    QueryResult { body: QueryResultBody::Range(page), .. },
+                    listed,
+                ) => {
+                    return (page, listed);
+                }
+                RangeTurn::Ended(refused, _) => panic!("{refused:?}"),
+                RangeTurn::Interrupted(rest) => range = rest,
+            }
+        }
+    }
+
+    /// Others may compact more often than a listing could begin again.
     #[test]
-    fn range_at_no_revision_begins_again_after_a_compaction() {
-        let mut store = store();
-        let of = |revision| RangeRequest {
-            revision,
-            projection: Projection::CountOnly,
-            ..RangeRequest::new(KeyRange::Prefix("k".into()))
+    fn listing_keeps_its_revision_through_compactions_between_its_turns_and_its_pages() {
+        let mut store = TestStore::new();
+        store.put_all((0..1_500).map(|number| format!("k{number:04}")), "old");
+        let (reader, revision) = (store.reader(), Some(store.reader().revision()));
+        let mut overwrite = |key| {
+            store.put(key, "new");
+            store.compact(reader.revision());
         };
-        let begin = |store: &TestStore, revision| {
-            let range = LongRange::new(of(revision));
-            let RangeTurn::Interrupted(range) = store.reader().range_turn(range, &work(4)).unwrap()
-            else {
-                panic!()
-            };
-            range
-        };
-        let (newest, past) = (begin(&store, None), begin(&store, Some(Revision(25))));
-        store.put("k1", "3");
-        store.compact(Revision(26));
-        let RangeTurn::Interrupted(again) = store.reader().range_turn(newest, &work(4)).unwrap()
-        else {
-            panic!()
-        };
-        assert_eq!((again.passed, again.collector.count()), (0, 0));
-        let RangeTurn::Ended(refused) = store.reader().range_turn(past, &work(4)).unwrap() else {
-            panic!()
-        };
-        assert!(matches!(refused.body, QueryResultBody::Refused(StoreRefusal::Compacted { .. })));
+        let first = RangeRequest { revision, ..RangeRequest::new(KeyRange::all()) };
+        let turn = reader.range_turn(LongRange::new(first.clone()), &work(4)).unwrap();
+        let RangeTurn::Interrupted(range) = turn else { panic!("{turn:?}") };
+        overwrite("k0500");
+        let (page, listed) = to_end(&reader, range);
+        overwrite("k1200");
+        let next = RangeRequest { range: first.range.after(&page.kvs[999].key), ..first };
+        let (last, held) = to_end(&reader, LongRange::next_page(next.clone(), listed.unwrap()));
+        assert_eq!(page.kvs.iter().chain(&last.kvs).filter(|kv| kv.value == "old").count(), 1_500);
+        assert!(held.is_none());
+        let (unheld, _) = in_turns(&reader, &next, &work(4));
+        assert!(matches!(unheld.body, QueryResultBody::Refused(StoreRefusal::Compacted { .. })));
     }
 }

@@ -4,6 +4,7 @@ pub(crate) mod budget;
 pub(crate) mod cached;
 pub(crate) mod cost;
 pub(crate) mod counted;
+pub(crate) mod etcd_cost;
 pub(crate) mod hash;
 pub(crate) mod history;
 pub(crate) mod long_range;

@@ -52,6 +52,7 @@ pub struct RangeRest {
     request: RangeRequest,
     scan: Scan,
     selected: VecDeque<Selected>,
+    kept_bytes: usize,
     tail_keys: usize,
     bytes: usize,
 }
@@ -103,6 +104,11 @@ impl KvReader {
 }
 
 impl RangeRead {
+    /// The memory of the keys that it has selected so far.
+    pub const fn kept_bytes(&self) -> usize {
+        self.selection.kept_bytes()
+    }
+
     /// Reads on until the work is done. At the end of the range it returns the response with its first keys, and
     /// the others if there are any. May wait for the disk.
     pub fn turn(mut self, work: &Work) -> Result<ControlFlow<Ended, Self>, CallError> {
@@ -162,7 +168,9 @@ impl RangeRead {
             scan.rest = Some(Interval { start: first, end });
             (tail_keys, bytes) = (keys, bytes + tail_bytes);
         }
-        let mut rest = RangeRest { request, scan, selected: keys.into(), tail_keys, bytes };
+        let kept_bytes = keys.iter().map(Selected::memory).sum();
+        let mut rest =
+            RangeRest { request, scan, selected: keys.into(), kept_bytes, tail_keys, bytes };
         let kvs = rest.next_selected()?;
         rest.bytes -= prost::encoding::message::encoded_len_repeated(2, &kvs);
         let count = i64::try_from(count).unwrap_or(i64::MAX);
@@ -175,6 +183,11 @@ impl RangeRest {
     /// The length of all its keys as fields of a response.
     pub const fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// The memory of the keys that it keeps. A sorted range keeps all.
+    pub const fn kept_bytes(&self) -> usize {
+        self.kept_bytes
     }
 
     pub fn has_ended(&self) -> bool {
@@ -209,8 +222,10 @@ impl RangeRest {
     fn next_selected(&mut self) -> Result<Vec<KeyValue>, ReadError> {
         let (mut kvs, mut bytes) = (Vec::new(), 0);
         while bytes < PART_BYTES
-            && let Some(Selected { mut kv, lacks_value, bytes: length }) = self.selected.pop_front()
+            && let Some(selected) = self.selected.pop_front()
         {
+            self.kept_bytes -= selected.memory();
+            let Selected { mut kv, lacks_value, bytes: length } = selected;
             if lacks_value {
                 self.scan.look_up(&kv.key, |it| kv.value = Bytes::copy_from_slice(it.value))?;
             }

@@ -146,7 +146,7 @@ impl Selection {
 
 impl Selected {
     /// Not by the size of the type: it decides commands, so it is the same on every machine.
-    fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         KEY_OVERHEAD_BYTES + self.kv.key.len() + self.kv.value.len()
     }
 }

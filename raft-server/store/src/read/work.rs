@@ -35,6 +35,12 @@ impl Work {
         Self { keys: 200_000, bytes: 256 << 20, waiting: waiting.clone() }
     }
 
+    /// What a command of version 3 may do. Its rules permit ten times the keys of earlier ones.
+    pub(crate) fn of_version3(waiting: &Waiting) -> Self {
+        let Self { keys, bytes, waiting } = Self::of_one_turn(waiting);
+        Self { keys: 10 * keys, bytes: 10 * bytes, waiting }
+    }
+
     /// What a range may do before it counts as long.
     pub fn of_short_range(waiting: &Waiting) -> Self {
         Self { keys: 20_000, bytes: 64 << 20, waiting: waiting.clone() }

@@ -15,8 +15,9 @@ use rocksdb::{
     FlushOptions, LiveFile, Options, ReadOptions, ReadTier, WriteBatch, WriteOptions,
 };
 
+use super::change_blocks::ChangeBlocks;
 use super::directory::OwnedDirectory;
-use super::holds::Holds;
+use super::holds::{Hold, Holds};
 use super::recent::RecentVersions;
 use super::staged::Newest;
 use super::tally::Tallies;
@@ -92,11 +93,13 @@ pub(crate) struct Database {
     written_applied: AtomicU64,
     /// The applied index that survives a crash. Never falls.
     durable_applied: AtomicU64,
+    skipped_to: AtomicU64,
     /// Whether a command of version 3 is written.
     is_upgraded: AtomicBool,
     recent: RecentVersions,
     tables: RwLock<Tables>,
     holds: Holds,
+    change_blocks: ChangeBlocks,
     tallies: Tallies,
     /// Fields drop in the order of their declaration: the directory is removed, if it is replaced,
     /// and its lock released after the database is closed.
@@ -134,10 +137,12 @@ impl Database {
             written: AtomicU64::new(0),
             written_applied: AtomicU64::new(0),
             durable_applied: AtomicU64::new(0),
+            skipped_to: AtomicU64::new(0),
             is_upgraded: AtomicBool::new(false),
             recent: RecentVersions::new(options.block_cache_bytes / 2),
             tables: RwLock::default(),
             holds: Holds::default(),
+            change_blocks: ChangeBlocks::default(),
             tallies: Tallies::default(),
             directory,
         };
@@ -231,6 +236,19 @@ impl Database {
         &self.holds
     }
 
+    pub(crate) const fn change_blocks(&self) -> &ChangeBlocks {
+        &self.change_blocks
+    }
+
+    /// The last revision that a command has skipped since the database was opened.
+    pub(crate) fn skipped_to(&self) -> Revision {
+        Revision(self.skipped_to.load(Ordering::Acquire))
+    }
+
+    pub(crate) fn set_skipped_to(&self, revision: Revision) {
+        self.skipped_to.store(revision.get(), Ordering::Release);
+    }
+
     pub(crate) const fn tallies(&self) -> &Tallies {
         &self.tallies
     }
@@ -276,6 +294,17 @@ impl Database {
         match record.map_err(|source| ReadError::io("reading the state record", source))? {
             Some(record) => Ok(State::decode(&record)?),
             None => Ok(State::default()),
+        }
+    }
+
+    /// A snapshot with its state. No sweep removes what it can read while the hold exists.
+    pub(crate) fn held_snapshot(&self) -> Result<(rocksdb::Snapshot<'_>, State, Hold), ReadError> {
+        loop {
+            let snapshot = self.db.snapshot();
+            let state = self.state(Some(&snapshot))?;
+            if let Some(hold) = self.holds.hold(state.compact_revision) {
+                return Ok((snapshot, state, hold));
+            }
         }
     }
 

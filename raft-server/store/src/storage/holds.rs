@@ -34,6 +34,11 @@ impl Holds {
         Some(Hold { state: Arc::clone(&self.0), revision })
     }
 
+    /// Whether a hold is one of these, and keeps a revision readable.
+    pub(crate) fn has(&self, hold: &Hold, revision: Revision) -> bool {
+        Arc::ptr_eq(&self.0, &hold.state) && hold.revision <= revision
+    }
+
     /// Releases the revisions before this one for a sweep, unless one of them is held.
     pub(crate) fn release_before(&self, revision: Revision) -> bool {
         let mut state = lock(&self.0);

@@ -1,5 +1,6 @@
 //! The RocksDB database, its directories, and what stands between it and a read: staged changes, caches, cursors.
 
+pub(crate) mod change_blocks;
 pub(crate) mod cursor;
 pub(crate) mod database;
 pub(crate) mod directory;

@@ -99,7 +99,7 @@ impl Tables {
         self.alarms.iter().map(|&(alarm, member_id)| AlarmMember { member_id, alarm })
     }
 
-    pub(crate) fn has_alarm(&self, kind: AlarmType) -> bool {
+    pub fn has_alarm(&self, kind: AlarmType) -> bool {
         self.alarms().any(|alarm| alarm.alarm() == kind)
     }
 }

@@ -10,7 +10,7 @@ use crate::progress::{Progress, ReplicationMode, Stage};
 use crate::role::leader::membership_change::PROMOTION_ROUNDS_MAX;
 use crate::role::leader::{commit, snapshots};
 use crate::state::{NodeState, insight};
-use crate::types::{NodeId, Timestamp};
+use crate::types::{NodeId, Round, Timestamp};
 
 impl Leader {
     /// What the leader, its followers and its callers wait for.
@@ -66,6 +66,15 @@ impl Leader {
             let finding = CommitFinding::ProposalsAtLimit { unapplied_bytes, unapplied_bytes_max };
             findings.push(finding.into());
         }
+    }
+
+    /// The last round that was begun, and the last one that a quorum has acknowledged.
+    pub(crate) fn heartbeat_rounds(&self, state: &NodeState) -> (Round, Round) {
+        let begun = self.replication.round();
+        let rounds = self.progress().values().map(|progress| progress.round_acknowledged);
+        let is_confirmed =
+            |round: &Round| self.replication.is_acknowledged_by_quorum(state, *round);
+        (begun, rounds.chain([begun]).filter(is_confirmed).max().unwrap_or_default())
     }
 
     fn explain_reads(&self, state: &NodeState, now: Timestamp, findings: &mut Vec<Finding>) {

@@ -56,6 +56,38 @@ impl Run {
         }
     }
 
+    /// Each keep-alive must succeed soon: a client gives its lease up when it has no response for its time.
+    pub(super) async fn renew_beside_slow_apply(&self) {
+        let Some(lease) = self.grant().await else { return };
+        self.nodes.agree().await;
+        let Some((term, leader)) = self.nodes.leader() else { return };
+        let (time, began) = (self.shared.millis(2_500..4_000), self.shared.elapsed());
+        self.nodes.slow_down_apply(leader, time);
+        let renew = async {
+            while self.shared.elapsed() < began + time {
+                let ttl = self.renew_once(&lease, TTL / 2).await;
+                if ttl.is_none_or(|ttl| ttl == 0) && self.nodes.leader() == Some((term, leader)) {
+                    self.shared
+                        .violate("a lease that is renewed in time lasts", &format!("{ttl:?}"));
+                }
+                pass(self.shared.millis(100..500)).await;
+            }
+        };
+        tokio::join!(self.write(), renew);
+        self.count("renewals beside a slow apply");
+        self.deletion(&lease).await;
+    }
+
+    /// The time in the response, if one arrives.
+    async fn renew_once(&self, lease: &Lease, time_max: Duration) -> Option<i64> {
+        let renewal = self.at_any_node(async |services| {
+            let requests = stream::iter([Ok(LeaseRequest { id: lease.id })]);
+            let mut responses = pin!(services.lease_keep_alive(self.caller.clone(), requests));
+            Some(timeout(time_max, responses.next()).await.ok()??.ok()?.ttl)
+        });
+        renewal.await.flatten()
+    }
+
     fn require_time(&self, renewed: Duration, ended: Duration) {
         if ended < renewed + TTL {
             let observed = format!("renewed at {renewed:?}, ended at {ended:?}");
@@ -87,13 +119,8 @@ impl Run {
             let time_max =
                 self.shared.millis(if self.shared.one_in(4) { 1_000..6_000 } else { 200..600 });
             let sent = self.shared.elapsed();
-            let renewal = self.at_any_node(async |services| {
-                let requests = stream::iter([Ok(LeaseRequest { id: lease.id })]);
-                let mut responses = pin!(services.lease_keep_alive(self.caller.clone(), requests));
-                timeout(time_max, responses.next()).await.ok()??.ok()
-            });
-            match renewal.await.flatten() {
-                Some(response) if response.ttl > 0 => {
+            match self.renew_once(lease, time_max).await {
+                Some(1..) => {
                     renewed = sent;
                     self.count("renewal");
                 }

@@ -1,6 +1,6 @@
 //! Watches and leases under the faults of a run. Each call goes to a random node.
 //!
-//! In addition to the planned faults, leaders are paused and hand over. The services of a paused node keep running,
+//! In addition to the planned faults, leaders are paused and hand over, and state machines are slow. The services of a paused node keep running,
 //! and take it for the leader still.
 //!
 //! - Every revision has events, so a watch of all keys must see consecutive revisions, whichever node it continues
@@ -8,9 +8,12 @@
 //! - Every other watch sees exactly its part of these events, and progress skips none of them.
 //! - No key is deleted before the time of its lease has passed since its last renewal was sent. Without renewals it
 //!   is deleted, and without faults in the stated time.
+//! - After the faults, a lease that is renewed in time lasts however slowly the leader applies, and a contender whose
+//!   calls have all failed does not keep a lock from others.
 
 mod history;
 mod leases;
+mod locks;
 mod watchers;
 mod writers;
 
@@ -33,7 +36,7 @@ use super::nodes::{Certificates, NODES, Nodes, client_ip};
 use super::virtual_time::pass;
 
 /// What the runs must reach together.
-pub(super) const SITUATIONS: [&str; 11] = [
+pub(super) const SITUATIONS: [&str; 14] = [
     "event",
     "progress",
     "compacted watch",
@@ -43,11 +46,14 @@ pub(super) const SITUATIONS: [&str; 11] = [
     "expiry",
     "expiry without faults",
     "paused leader",
+    "slow apply",
+    "renewals beside a slow apply",
+    "lock after an abandoned retry",
     "transfer",
     "snapshot",
 ];
 /// After the faults, all is done in this time.
-const END_MAX: Duration = Duration::from_secs(30);
+const END_MAX: Duration = Duration::from_secs(60);
 
 struct Run {
     shared: Arc<Shared>,
@@ -105,6 +111,8 @@ pub(super) async fn run_in(
         join(shared, &mut writers).await;
         nodes.agree().await;
         run.hold_lease_without_faults().await;
+        run.renew_beside_slow_apply().await;
+        run.abandon_locks().await;
         nodes.agree().await;
         let last = nodes.reader(NodeId(1)).unwrap().revision().get();
         run.history().last_revision = Some(last.try_into().unwrap());
@@ -148,6 +156,9 @@ impl Run {
             if self.shared.one_in(3) {
                 self.count("paused leader");
                 self.nodes.pause(leader, self.shared.millis(100..4_000)).await;
+            } else if self.shared.one_in(3) {
+                self.count("slow apply");
+                self.nodes.slow_down_apply(self.any_node(), self.shared.millis(100..3_000));
             } else if self.nodes.transfer(leader).await {
                 self.count("transfer");
             }

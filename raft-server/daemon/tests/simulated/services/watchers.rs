@@ -58,10 +58,12 @@ impl Run {
             }
             // A node that is cut off sends nothing.
             let time_max = self.shared.millis(500..6_000);
-            self.at_any_node(async |services| {
-                timeout(time_max, self.watch(&services, &mut watches)).await
-            })
-            .await;
+            let node = self.any_node();
+            let started_at = self.nodes.revision_at_start(node).unwrap_or_default().field();
+            let watch = async |services| {
+                timeout(time_max, self.watch(&services, &mut watches, started_at)).await
+            };
+            self.nodes.call(node, watch).await;
             pass(self.shared.millis(1..300)).await;
         }
     }
@@ -71,7 +73,7 @@ impl Run {
         last.is_some() && watches.iter().all(|watch| watch.next > last)
     }
 
-    async fn watch(&self, services: &Services, watches: &mut [Watch]) {
+    async fn watch(&self, services: &Services, watches: &mut [Watch], started_at: i64) {
         let creations: Vec<_> = watches.iter().map(Watch::request).collect();
         let progress = stream::repeat(())
             .then(|()| pass(self.shared.millis(1..800)))
@@ -98,6 +100,13 @@ impl Run {
                     || response.watch_id == ALL_WATCHES && watch.is_created
             };
             for watch in watches.iter_mut().filter(is_for) {
+                let is_late =
+                    watch.next.is_some() || response.header.unwrap().revision >= started_at;
+                self.require(
+                    is_late,
+                    "a watch from now has no event from before the start",
+                    &response,
+                );
                 self.on_response(watch, &response);
             }
             if response.canceled {

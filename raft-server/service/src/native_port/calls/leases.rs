@@ -27,7 +27,11 @@ pub(super) async fn serve(
         Call::Grant { .. } => (None, true),
         Call::Revoke(lease) | Call::Put(_, lease) => (Some(lease), true),
         Call::Renew(lease) | Call::TimeLeft(lease) => (Some(lease), false),
-        Call::Leases | Call::Watch(_) | Call::Overview | Call::LogLevel(_) => (None, false),
+        Call::Leases
+        | Call::Watch(_)
+        | Call::Overview
+        | Call::LogLevel(_)
+        | Call::ForceMembershipChange { .. } => (None, false),
         _ => (None, false),
     };
     let served = match call {
@@ -40,9 +44,10 @@ pub(super) async fn serve(
         Call::Leases => while_led(services, list(services, caller)).await,
         // A client cannot repeat it, so its outcome is worth the wait for an election.
         Call::Put(put, lease) => put_with(services, caller, limits, put, lease).await,
-        Call::Watch(_) | Call::Overview | Call::LogLevel(_) => {
-            Ok(invalid(&"the call is not about a lease"))
-        }
+        Call::Watch(_)
+        | Call::Overview
+        | Call::LogLevel(_)
+        | Call::ForceMembershipChange { .. } => Ok(invalid(&"the call is not about a lease")),
         _ => Ok(invalid(&"this node does not serve the call")),
     };
     served.unwrap_or_else(|error| match lease {

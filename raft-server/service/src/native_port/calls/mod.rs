@@ -4,6 +4,7 @@
 mod console;
 mod leader;
 mod leases;
+mod members;
 mod replies;
 mod stream;
 mod watch;

@@ -11,12 +11,12 @@ use raft_transport_quic::FrameTooLarge;
 use tokio::time::timeout;
 
 use super::replies::Replies;
-use super::{console, leases, watch};
-use crate::native_port::budget::{ConnectionBudget, ReservedSpace};
+use super::{console, leases, members, watch};
 use crate::native_port::context::Context;
 use crate::native_port::error::{ConnectionError, REQUEST_TIMEOUT};
 use crate::native_port::timing;
 use crate::service::{Budget, Caller};
+use crate::service::{ConnectionBudget, Share};
 use crate::timing::{TimedRequest, timed};
 
 /// The space that a call takes at least while it is served.
@@ -28,7 +28,7 @@ const SHORT_CALL_BYTES_MAX: usize = 16;
 pub(in super::super) struct Calls<'a> {
     context: &'a Context,
     caller: Caller,
-    budget: &'a ConnectionBudget<'a>,
+    budget: &'a ConnectionBudget,
     reply_bytes: Arc<Budget>,
     watches: AtomicUsize,
     /// Below the limit of streams, so that watches cannot keep the client from renewing its leases.
@@ -39,7 +39,7 @@ impl<'a> Calls<'a> {
     pub(in super::super) const fn new(
         context: &'a Context,
         caller: Caller,
-        budget: &'a ConnectionBudget<'a>,
+        budget: &'a ConnectionBudget,
         reply_bytes: Arc<Budget>,
     ) -> Self {
         Self {
@@ -87,6 +87,8 @@ impl<'a> Calls<'a> {
             console::overview(context).await
         } else if let Call::LogLevel(change) = call {
             console::log_level(context, caller, change)
+        } else if let Call::ForceMembershipChange { change, if_version } = call {
+            members::force(context.service.services(), caller, change, if_version).await
         } else {
             let (services, client) = (context.service.services(), || caller.identity(None));
             let request = |method| TimedRequest { method, client: &client, parent: None };
@@ -100,7 +102,7 @@ impl<'a> Calls<'a> {
     async fn read(
         &self,
         mut receive: RecvStream,
-    ) -> Result<Option<(Call, Option<ReservedSpace>)>, ConnectionError> {
+    ) -> Result<Option<(Call, Option<Share>)>, ConnectionError> {
         let mut header = [0; 4];
         if !read_exact(&mut receive, &mut header).await? {
             return Ok(None);
@@ -125,11 +127,11 @@ impl<'a> Calls<'a> {
         Ok(Some((call, space)))
     }
 
-    async fn reserve(&self, bytes: usize) -> Option<ReservedSpace> {
+    async fn reserve(&self, bytes: usize) -> Option<Share> {
         let (budget, bytes) = (self.budget.requests(), bytes.max(CALL_BYTES_MIN));
         match budget.try_reserve(bytes) {
             Some(space) => Some(space),
-            None => budget.reserve(bytes).await,
+            None => Some(budget.reserve(bytes).await),
         }
     }
 

@@ -1,7 +1,9 @@
 //! The methods of the service Lease.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use raft_server_store::access::Right;
 use raft_server_store::etcd_types::etcd::{
@@ -24,6 +26,7 @@ use crate::service::keys::other_outcome;
 use crate::service::lease_time::clock::TTL_MAX;
 use crate::service::lease_time::renewals::Renewal;
 use crate::service::read_threads::ReadKind;
+use crate::service::room::Room;
 use crate::service::state::Services;
 
 /// The shortest time of a lease, in seconds.
@@ -31,6 +34,8 @@ const TTL_MIN: u64 = 2;
 /// The keep-alives of one stream that are in progress at a time, and those in one call to the leader.
 const STREAM_RENEWALS_MAX: usize = 1024;
 const CALL_RENEWALS_MAX: usize = 8192;
+/// The length of a lease in a list.
+const LISTED_LEASE_BYTES: usize = 12;
 /// How long a call waits for the end of a lease with many keys.
 const ENDING_TIME_MAX: Duration = Duration::from_secs(120);
 
@@ -91,10 +96,13 @@ impl Services {
     where
         R: Stream<Item = Result<LeaseRequest, Error>> + Send,
     {
-        let services = self.clone();
+        let stream = Arc::new((self.clone(), caller, OnceLock::new()));
         let renew = move |request: Result<LeaseRequest, Error>| {
-            let (services, caller) = (services.clone(), caller.clone());
-            async move { services.renew(&caller, request?.id).await }
+            let stream = Arc::clone(&stream);
+            async move {
+                let (services, caller, logged_in) = &*stream;
+                services.renew(caller, logged_in, request?.id).await
+            }
         };
         requests.map(renew).buffered(STREAM_RENEWALS_MAX)
     }
@@ -111,9 +119,12 @@ impl Services {
             LeaseTimeToLiveResponse { header: self.header(), id, ttl: -1, ..Default::default() };
         let granted = self.0.reader.tables(|tables| tables.leases.get(id).map(|lease| lease.ttl));
         let Some(granted_ttl) = granted else { return Ok(response) };
+        let mut room = Room::of(caller);
         if keys {
-            response.keys =
-                self.read(ReadKind::Range, move |reader, _| reader.attached_keys(id)).await?;
+            let read = || self.read(ReadKind::Range, move |reader, _| reader.attached_keys(id));
+            let bytes =
+                |keys: &Vec<Bytes>| keys.iter().map(|it| size_of::<Bytes>() + it.len()).sum();
+            response.keys = room.read(read, bytes).await?;
             let all = &response.keys;
             self.permit(caller, |it| {
                 all.iter().try_for_each(|key| it.permit_read(key, &Default::default()))
@@ -136,6 +147,9 @@ impl Services {
     ) -> Result<LeaseLeasesResponse, Error> {
         self.prepare_read(false).await?;
         self.permit(caller, |_| Ok(())).await?;
+        let count = self.0.reader.tables(|tables| tables.leases.len());
+        let mut room = Room::of(caller);
+        room.wait(count * LISTED_LEASE_BYTES).await?;
         let leases = self.0.reader.tables(|tables| {
             tables.leases.granted_from(0).map(|lease| LeaseStatus { id: lease.id }).collect()
         });
@@ -160,12 +174,28 @@ impl Services {
         }
     }
 
-    async fn renew(&self, caller: &Caller, id: i64) -> Result<LeaseKeepAliveResponse, Error> {
+    async fn renew(
+        &self,
+        caller: &Caller,
+        logged_in: &OnceLock<Caller>,
+        id: i64,
+    ) -> Result<LeaseKeepAliveResponse, Error> {
         self.prepare_store().await?;
+        let caller = logged_in.get().unwrap_or(caller);
         let authorized = self.permit(caller, |grants| grants.require(Right::WriteSome)).await?;
+        logged_in.get_or_init(|| caller.logged_in(&authorized));
         let budget = self.0.budgets.keep_alives.of(&caller.identity(authorized.account.as_ref()));
         // With another code, clients would give the lease up.
         let _share = budget.take(1).ok_or_else(|| Error::unavailable(&Error::TOO_MANY_REQUESTS))?;
+        // The leader would have to apply all it has committed before it knows that there is no such lease, and the
+        // other keep-alives of its call would wait for that.
+        let exists = || self.0.reader.tables(|tables| tables.leases.get(id).is_some());
+        if !exists() {
+            self.prepare_read(false).await.map_err(|error| Error::unavailable(&error))?;
+            if !exists() {
+                return Ok(LeaseKeepAliveResponse { header: self.header(), id, ttl: 0 });
+            }
+        }
         self.permit_lease(&authorized.grants, id).await?;
         // The lease exists at this revision, if it is renewed.
         let header = self.header();

@@ -7,6 +7,7 @@ use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::{Expire, Lease, Time, Times};
 use raft_server_store::{KvReader, LeaseTable};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
 use crate::service::lease_time::clock::Deadlines;
@@ -20,8 +21,22 @@ const EXPIRED_MAX: usize = 256;
 const LATER_STEP_KEYS: u32 = 250;
 
 impl Services {
+    /// A keep-alive counts when it arrives, and its response does not wait long for the state machine.
     pub(in super::super) async fn renew_as_leader(&self, ids: &[i64]) -> Result<Times, Error> {
-        self.times(ids, Deadlines::renew).await
+        let term = self.0.node.leadership().term;
+        let renew = || self.times_in(term, ids, Deadlines::renew);
+        let knows_all = |times: Times| times.times.iter().all(|time| time.seconds.is_some());
+        // A lease that lasts longer is safe, also if another node leads by now.
+        let are_known = self.0.clock.counts_in(term) && renew().is_ok_and(knows_all);
+        let without_state_machine = async {
+            sleep(self.election_timeout() / 2).await;
+            self.0.node.confirm_leadership(term).await
+        };
+        tokio::select! {
+            biased;
+            times = self.times(ids, Deadlines::renew) => times,
+            true = without_state_machine, if are_known => renew(),
+        }
     }
 
     pub(in super::super) async fn time_left_as_leader(&self, ids: &[i64]) -> Result<Times, Error> {
@@ -49,6 +64,9 @@ impl Services {
     async fn expire_some(&self, term: Term) -> Result<bool, Error> {
         if !self.0.clock.counts_in(term) && self.confirmed_term().await? != term {
             return Ok(false);
+        }
+        while !self.with_deadlines(term, |deadlines, leases, _| deadlines.has_seen_all(leases))? {
+            yield_now().await;
         }
         let granted_at = self.with_deadlines(term, |deadlines, leases, _| {
             // Leases with many keys come last: they take many commands.
@@ -80,7 +98,15 @@ impl Services {
         ids: &[i64],
         time: impl Fn(&mut Deadlines, &Lease, Instant) -> Time,
     ) -> Result<Times, Error> {
-        let term = self.confirmed_term().await?;
+        self.times_in(self.confirmed_term().await?, ids, time)
+    }
+
+    fn times_in(
+        &self,
+        term: Term,
+        ids: &[i64],
+        time: impl Fn(&mut Deadlines, &Lease, Instant) -> Time,
+    ) -> Result<Times, Error> {
         self.with_deadlines(term, |deadlines, leases, now| {
             let of_id = |id: &i64| leases.get(*id).map(|lease| time(deadlines, lease, now));
             Times { times: ids.iter().map(of_id).map(Option::unwrap_or_default).collect() }

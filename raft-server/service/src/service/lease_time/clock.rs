@@ -13,6 +13,8 @@ use tokio::time::Instant;
 pub(crate) const TTL_MAX: i64 = 9_000_000_000;
 /// Revoked leases that are remembered until their time is over, beyond as many as exist.
 const REVOKED_MAX: usize = 1024;
+/// The leases that one look adds or finds expired. It runs on the runtime of the node.
+const STEP_LEASES: usize = 4096;
 
 /// The deadlines of the term in which this node leads or last led.
 #[derive(Default, Debug)]
@@ -26,6 +28,8 @@ pub(crate) struct Deadlines {
     term_min: Term,
     /// Leases from this index on have no deadline yet.
     unseen_from: u64,
+    /// No lease is counted from before this.
+    grace_end: Option<Instant>,
     by_grant: HashMap<u64, Instant>,
     by_time: BTreeSet<(Instant, u64)>,
     /// Their time is over. They are never renewed in this term.
@@ -50,8 +54,9 @@ impl LeaseClock {
             return None;
         }
         if deadlines.term < Some(term) {
-            *deadlines = Deadlines { term: Some(term), term_min: term, ..Deadlines::default() };
-            deadlines.add_new(leases, now + grace);
+            let (term_min, grace_end) = (term, Some(now + grace));
+            *deadlines =
+                Deadlines { term: Some(term), term_min, grace_end, ..Deadlines::default() };
         }
         deadlines.add_new(leases, now);
         deadlines.advance(leases, now);
@@ -74,10 +79,12 @@ impl LeaseClock {
 impl Deadlines {
     /// Gives a lease its whole time again, unless that is over.
     pub(crate) fn renew(&mut self, lease: &Lease, now: Instant) -> Time {
-        let Some(before) = self.by_grant.get(&lease.granted_at).copied() else { return EXPIRED };
         if lease.ending_from.is_some() {
             return EXPIRED;
         }
+        let Some(before) = self.by_grant.get(&lease.granted_at).copied() else {
+            return self.without_deadline(lease);
+        };
         self.by_time.remove(&(before, lease.granted_at));
         self.set(lease, now);
         Time { seconds: Some(lease.ttl), is_expired: false }
@@ -85,10 +92,13 @@ impl Deadlines {
 
     pub(crate) fn time_left(&self, lease: &Lease, now: Instant) -> Time {
         let deadline = self.by_grant.get(&lease.granted_at).filter(|_| lease.ending_from.is_none());
-        deadline.map_or(EXPIRED, |deadline| {
-            let seconds = deadline.saturating_duration_since(now).as_secs();
-            Time { seconds: i64::try_from(seconds).ok(), is_expired: false }
-        })
+        deadline.map_or_else(
+            || self.without_deadline(lease),
+            |deadline| {
+                let seconds = deadline.saturating_duration_since(now).as_secs();
+                Time { seconds: i64::try_from(seconds).ok(), is_expired: false }
+            },
+        )
     }
 
     /// The first leases whose time is over, and that have not begun to end.
@@ -108,8 +118,19 @@ impl Deadlines {
         first
     }
 
-    fn add_new(&mut self, leases: &LeaseTable, begin: Instant) {
-        for lease in leases.granted_from(self.unseen_from) {
+    pub(crate) fn has_seen_all(&self, leases: &LeaseTable) -> bool {
+        leases.granted_from(self.unseen_from).next().is_none()
+    }
+
+    /// Its time is over, or is not counted yet.
+    const fn without_deadline(&self, lease: &Lease) -> Time {
+        let is_unseen = lease.granted_at >= self.unseen_from && lease.ending_from.is_none();
+        if is_unseen { Time { seconds: Some(lease.ttl), is_expired: false } } else { EXPIRED }
+    }
+
+    fn add_new(&mut self, leases: &LeaseTable, now: Instant) {
+        let begin = self.grace_end.map_or(now, |end| end.max(now));
+        for lease in leases.granted_from(self.unseen_from).take(STEP_LEASES) {
             self.set(lease, begin);
             self.unseen_from = lease.granted_at + 1;
         }
@@ -122,8 +143,10 @@ impl Deadlines {
     }
 
     fn advance(&mut self, leases: &LeaseTable, now: Instant) {
+        let mut steps = 0..STEP_LEASES;
         while let Some(&(deadline, granted_at)) = self.by_time.first()
             && deadline <= now
+            && steps.next().is_some()
         {
             self.by_time.pop_first();
             self.by_grant.remove(&granted_at);

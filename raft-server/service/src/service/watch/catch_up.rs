@@ -1,18 +1,22 @@
 //! Reads the history for watches that are behind.
 
+use std::sync::Arc;
+
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::WatchResponse;
-use raft_server_store::{History, HistoryBytes, KvReader};
+use raft_server_store::{History, HistoryBytes, KvReader, ReadError};
 
 use super::watches::Watches;
-use crate::service::budgets::Share;
+use crate::service::budgets::{Budget, Share};
 use crate::service::read_threads::ReadKind;
 use crate::service::watchers::queue::Serial;
+use crate::service::watchers::response::memory_of;
 
 /// Bytes of events that one turn reads; fewer while the budget of the identity is used up.
 const PART_BYTES_MAX: usize = 1 << 20;
 const PART_BYTES_MIN: usize = 16 << 10;
-/// A revision is read whole. One with more bytes of events needs a place in the budget of large revisions.
+/// A revision is read whole. One with more bytes of events needs a place in the budget of large revisions, and so
+/// does one above the smaller part while the budget of the identity is used up.
 const SMALL_REVISION_BYTES_MAX: usize = 16 << 20;
 /// The most bytes of events that one revision may have for one watch.
 const REVISION_BYTES_MAX: usize = 512 << 20;
@@ -35,16 +39,18 @@ impl Watches {
         let joined_at = watch.watcher.as_ref().map(|watcher| watcher.from.previous());
         let last = joined_at.unwrap_or_else(|| self.services.0.reader.revision());
         let (filter, from) = (watch.filter.clone(), watch.next);
-        let part =
-            if self.queue.of_identity.is_used_up() { PART_BYTES_MIN } else { PART_BYTES_MAX };
-        let history = loop {
-            let revision_max =
-                if place.is_some() { REVISION_BYTES_MAX } else { SMALL_REVISION_BYTES_MAX };
-            let (filter, bytes) = (filter.clone(), HistoryBytes { part, revision_max });
+        let (history, share) = loop {
+            let (filter, budget) = (filter.clone(), Arc::clone(&self.queue.of_identity));
+            let has_place = place.is_some();
+            // The budget is read and charged on the thread: many streams wait for it together.
             let read = move |reader: &KvReader, waiting: &_| {
-                reader.history(&filter, (from, last), bytes, waiting)
+                let history =
+                    reader.history(&filter, (from, last), limits(&budget, has_place), waiting)?;
+                let share = share_of(&history, &budget).filter(|_| !has_place);
+                Ok::<_, ReadError>((history, share))
             };
-            match self.services.read(ReadKind::History, read).await? {
+            let (history, share) = self.services.read(ReadKind::History, read).await?;
+            match history {
                 // All other watches of the stream wait for one that joins. It seldom meets a large revision.
                 History::TooLarge(_) if place.is_none() && joined_at.is_some() => {
                     place = Some(self.large_revisions.overdraw(1));
@@ -53,9 +59,9 @@ impl Watches {
                     self.awaiting_place.push_back(serial);
                     return Ok(());
                 }
-                history @ (History::Events { .. }
-                | History::Compacted(_)
-                | History::TooLarge(_)) => break history,
+                History::Events { .. } | History::Compacted(_) | History::TooLarge(_) => {
+                    break (history, share);
+                }
             }
         };
         self.check_rights();
@@ -76,9 +82,7 @@ impl Watches {
             }
             History::Events { events, up_to } => {
                 self.send(serial, up_to.max(from.previous()), events.into_iter());
-                if let Some(response) = self.responses.back_mut().filter(|_| place.is_some()) {
-                    response.place = place;
-                }
+                self.keep_until_sent(place.into_iter().chain(share));
                 match (up_to >= last, joined_at) {
                     (true, None) => self.join(serial),
                     (true, Some(_)) => drop(self.joining.remove(&serial)),
@@ -89,4 +93,19 @@ impl Watches {
         }
         Ok(())
     }
+}
+
+fn limits(budget: &Budget, has_place: bool) -> HistoryBytes {
+    let (part, small) = if budget.is_used_up() {
+        (PART_BYTES_MIN, PART_BYTES_MIN)
+    } else {
+        (PART_BYTES_MAX, SMALL_REVISION_BYTES_MAX)
+    };
+    HistoryBytes { part, revision_max: if has_place { REVISION_BYTES_MAX } else { small } }
+}
+
+fn share_of(history: &History, budget: &Arc<Budget>) -> Option<Share> {
+    let History::Events { events, .. } = history else { return None };
+    let bytes = events.iter().map(memory_of).sum();
+    (bytes > PART_BYTES_MIN).then(|| budget.overdraw(bytes))
 }

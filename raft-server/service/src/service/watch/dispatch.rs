@@ -1,176 +1,128 @@
 //! Reads each new revision once, and passes its events to the current watches.
+//!
+//! All work that grows with the number of watches or changes runs on a thread of its own, and holds no lock.
 
-use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 
-use prost::Message;
 use raft_server_protocol::commands::Revision;
-use raft_server_store::etcd_types::etcd::Event;
-use raft_server_store::etcd_types::store::Change;
-use raft_server_store::{HeldStore, KvReader, ReadError};
+use raft_server_store::{HeldStore, KvReader};
+use tokio::time::sleep;
 
 use crate::service::read_threads::ReadKind;
 use crate::service::state::Services;
-use crate::service::watchers::hub::{Hub, Watcher};
-use crate::service::watchers::response::SharedEvents;
+use crate::service::watchers::hub::Hub;
+use crate::service::watchers::index::Index;
+use crate::service::watchers::queue::Queue;
+use crate::service::watchers::revision_events::RevisionEvents;
 
 /// The changes that one round reads, unless a single revision has more.
 const CHANGES_MAX: usize = 1024;
-/// The watches of a revision with more bytes of events read them from the history, one after the other.
-const REVISION_BYTES_MAX: usize = 16 << 20;
-
-/// A watcher with the places of its changes among those of one revision.
-struct Match {
-    watcher: Arc<Watcher>,
-    first: usize,
-    further: Vec<usize>,
-}
-
-/// The events of a revision by the places of their changes: without the previous version, and with it if any watcher
-/// needs that.
-type Events = BTreeMap<usize, [Arc<Event>; 2]>;
+/// The memory with which watches catch up is freed when none has used it for so long.
+const HISTORY_IDLE_TIME: Duration = Duration::from_secs(10);
 
 impl Services {
     /// Runs the dispatcher. It holds the revision that it has reached, so a compaction cancels no current watch and
     /// takes no previous version from it.
-    pub(in super::super) async fn dispatch_events(self) {
+    pub(in super::super) async fn dispatch_events(self) -> Option<()> {
         self.until(KvReader::is_upgraded).await;
         let (hub, reader) = (&self.0.hub, &self.0.reader);
         let (mut flushes, mut before) = (reader.subscribe(), None::<Arc<HeldStore>>);
+        let (mut index, mut reached) = (Index::default(), Revision::ZERO);
         loop {
             flushes.mark_unchanged();
-            let (held, after) = {
-                let (mut index, newest) = (hub.index(), reader.revision());
-                // A restored store may lack the revisions since the last round.
-                let continued = before.take().filter(|_| !index.is_empty());
-                let held = continued.and_then(|_before| reader.hold(index.matched));
-                if held.is_none() {
-                    index.skip_to(newest);
+            let newest = reader.revision();
+            let is_idle = index.is_empty() && hub.claim_if_unchanged(newest);
+            // A restored store may lack the revisions since the last round.
+            let continued = before.take().filter(|_| !is_idle).and_then(|_it| reader.hold(reached));
+            if continued.is_none() {
+                if !is_idle {
+                    let (all, last) = (std::mem::take(&mut index), reached);
+                    self.on_thread(move |hub| put_behind(hub, all, (last, newest))).await?;
                 }
-                (held.or_else(|| reader.hold(newest)).map(Arc::new), index.matched)
+                reached = newest;
+            }
+            let Some(held) = continued.or_else(|| reader.hold(newest)).map(Arc::new) else {
+                continue;
             };
-            before.clone_from(&held);
-            let Some(held) = held else { continue };
-            let mut reached = after;
-            if held.revision() > after {
-                let (services, store) = (self.clone(), Arc::clone(&held));
-                let round = move |_: &_, _: &_| dispatch(&services.0.hub, &store, after);
-                match self.0.threads.run(ReadKind::Events, round).await {
-                    Some(Ok(last)) => reached = last,
-                    // The watches meet the failure themselves.
-                    Some(Err(_)) => before = None,
-                    None => return,
-                }
-                before =
-                    before.and_then(|before| reader.hold(reached).map(Arc::new).or(Some(before)));
+            before = Some(Arc::clone(&held));
+            if held.revision() > reached {
+                let (store, after) = (Arc::clone(&held), reached);
+                let round = move |hub: &Hub| (dispatch(hub, &mut index, &store, after), index);
+                let last;
+                (last, index) = self.on_thread(round).await?;
+                reached = last.unwrap_or(reached);
+                before = last.and_then(|last| reader.hold(last).map(Arc::new).or(before));
             }
             hub.set_delivered(reached);
             let is_current = held.revision() <= reached;
             drop(held);
-            if is_current && flushes.changed().await.is_err() {
-                return;
+            if is_current {
+                flushes.changed().await.ok()?;
             }
         }
     }
+
+    pub(in super::super) async fn drop_unused_history(self) {
+        self.until(KvReader::is_upgraded).await;
+        loop {
+            sleep(HISTORY_IDLE_TIME).await;
+            self.0.threads.run(ReadKind::History, |reader, _| reader.drop_unused_history()).await;
+        }
+    }
+
+    /// `None` if the runtime shuts down.
+    async fn on_thread<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Hub) -> T + Send + 'static,
+    ) -> Option<T> {
+        let services = self.clone();
+        self.0.threads.run(ReadKind::Events, move |_, _| work(&services.0.hub)).await
+    }
 }
 
-/// Delivers the next revisions. Returns the last one.
-fn dispatch(hub: &Hub, store: &HeldStore, after: Revision) -> Result<Revision, ReadError> {
-    let (changes, last) = store.changes(after, store.revision(), CHANGES_MAX, |_| true)?;
+/// Has all watches read the history after the first revision. The dispatcher continues after the second.
+fn put_behind(hub: &Hub, mut index: Index, (reached, newest): (Revision, Revision)) {
+    index.update(hub.claim(newest));
+    for watcher in index.into_watchers() {
+        hub.leave(&watcher);
+        watcher.queue.push_behind(watcher.serial, reached.next());
+        watcher.queue.wake();
+    }
+}
+
+/// Delivers the next revisions, and returns the last one. `None` if they cannot be read, or a recovery has skipped
+/// some: the watches find that in the history.
+fn dispatch(hub: &Hub, index: &mut Index, store: &HeldStore, after: Revision) -> Option<Revision> {
+    let (changes, last) = store.changes(after, store.revision(), CHANGES_MAX).ok()?;
+    if store.skipped_to() > after {
+        return None;
+    }
+    index.update(hub.claim(last));
     let mut to_wake = Vec::new();
     for changes in changes.chunk_by(|a, b| a.0 == b.0) {
-        let at = changes[0].0;
-        let matches = match_revision(hub, changes);
-        // After a failure the watches read the history, and meet it themselves.
-        let events = read_events(store, changes, &matches).unwrap_or_default();
-        let mut last_lists = [None, None];
-        for matched in matches.iter().filter(|it| !it.watcher.has_left()) {
-            let watcher = &matched.watcher;
-            let events = events.as_ref().map(|events| matched.events(events, &mut last_lists));
-            if !events.is_some_and(|events| watcher.queue.push(watcher.serial, at, events)) {
-                hub.leave(watcher);
-                watcher.queue.push_behind(watcher.serial, at);
-            }
-            watcher.queue.list_in(&mut to_wake);
-        }
+        deliver(hub, index, (changes[0].0, RevisionEvents::new(store, changes)), &mut to_wake);
     }
-    hub.index().matched = last;
     to_wake.iter().for_each(|queue| queue.wake());
-    Ok(last)
+    Some(last)
 }
 
-fn match_revision(hub: &Hub, changes: &[(Revision, Change)]) -> Vec<Match> {
-    let (mut index, mut matches, mut by_number) = (hub.index(), Vec::new(), HashMap::new());
-    for (place, (at, change)) in changes.iter().enumerate() {
-        for watcher in index.watchers_of(*at, change) {
-            // Most revisions have one change, which has each watcher once.
-            let new = matches.len();
-            let known = if changes.len() == 1 {
-                new
-            } else {
-                *by_number.entry(watcher.number).or_insert(new)
-            };
-            match matches.get_mut(known) {
-                Some(Match { further, .. }) => further.push(place),
-                None => {
-                    matches.push(Match {
-                        watcher: Arc::clone(watcher),
-                        first: place,
-                        further: Vec::new(),
-                    });
-                }
+fn deliver(
+    hub: &Hub,
+    index: &Index,
+    (at, mut events): (Revision, RevisionEvents<'_>),
+    to_wake: &mut Vec<Arc<Queue>>,
+) {
+    for group in index.groups_of(events.keys()) {
+        let Some(selection) = events.select(group.filter()) else { continue };
+        for watcher in group.watchers().filter(|it| it.from <= at && !it.has_left()) {
+            let queue = &watcher.queue;
+            let list = queue.has_room().then(|| events.list(selection)).flatten();
+            if !list.is_some_and(|list| queue.push(watcher.serial, at, list)) {
+                hub.leave(watcher);
+                queue.push_behind(watcher.serial, at);
             }
+            queue.list_in(to_wake);
         }
-        index.matched = *at;
-    }
-    matches
-}
-
-/// The events that any watcher needs. `None` if they are too large.
-fn read_events(
-    store: &HeldStore,
-    changes: &[(Revision, Change)],
-    matches: &[Match],
-) -> Result<Option<Events>, ReadError> {
-    let mut has_previous = BTreeMap::<usize, bool>::new();
-    for matched in matches {
-        for place in matched.places() {
-            *has_previous.entry(place).or_default() |= matched.watcher.filter.has_previous;
-        }
-    }
-    let (mut events, mut bytes) = (BTreeMap::new(), 0);
-    for (place, has_previous) in has_previous {
-        let (at, change) = &changes[place];
-        let whole = Arc::new(store.event(*at, change, has_previous)?);
-        bytes += size_of::<Event>() + whole.encoded_len();
-        if bytes > REVISION_BYTES_MAX {
-            return Ok(None);
-        }
-        let short = match whole.prev_kv {
-            Some(_) => {
-                Arc::new(Event { r#type: whole.r#type, kv: whole.kv.clone(), prev_kv: None })
-            }
-            None => Arc::clone(&whole),
-        };
-        events.insert(place, [short, whole]);
-    }
-    Ok(Some(events))
-}
-
-impl Match {
-    fn places(&self) -> impl Iterator<Item = usize> {
-        std::iter::once(self.first).chain(self.further.iter().copied())
-    }
-
-    /// Its events. It shares them with the last match that has the same form of events, if their places are equal.
-    fn events<'a>(
-        &'a self,
-        events: &Events,
-        last_lists: &mut [Option<(&'a Self, Arc<SharedEvents>)>; 2],
-    ) -> Arc<SharedEvents> {
-        let form = usize::from(self.watcher.filter.has_previous);
-        last_lists[form].take_if(|(last, _)| !last.places().eq(self.places()));
-        let list = || self.places().map(|place| Arc::clone(&events[&place][form])).collect();
-        Arc::clone(&last_lists[form].get_or_insert_with(|| (self, SharedEvents::new(list()))).1)
     }
 }

@@ -17,8 +17,12 @@ const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const KEY_BYTES_PER_WATCH: usize = 1024;
 
 impl Watches {
-    /// Responds that a watch is created, or why not.
-    pub(super) async fn create(&mut self, request: WatchCreateRequest) {
+    /// Responds that a watch is created, or why not. After an error the client must turn to another member.
+    pub(super) async fn create(&mut self, request: WatchCreateRequest) -> Result<(), Error> {
+        if request.start_revision == 0 {
+            // A node that has started would take earlier writes for new ones.
+            self.services.until_caught_up().await.map_err(|error| Error::unavailable(&error))?;
+        }
         if let Err(cancel_reason) = self.try_create(request).await {
             let header = self.services.header();
             let refusal = WatchResponse {
@@ -31,6 +35,7 @@ impl Watches {
             };
             self.responses.push_back(refusal.into());
         }
+        Ok(())
     }
 
     pub(super) fn cancel_by_id(&mut self, id: i64) {

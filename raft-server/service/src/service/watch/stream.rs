@@ -19,6 +19,7 @@ use super::requests::too_many_watches;
 use super::watches::{NO_WATCH, Watch, Watches};
 use crate::service::budgets::Share;
 use crate::service::caller::{Authorized, Caller};
+use crate::service::room::SMALL_BYTES;
 use crate::service::state::Services;
 use crate::service::watchers::queue::{Item, Queue};
 use crate::service::watchers::response::SharedResponse;
@@ -138,7 +139,9 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
                 self.wait().await
             };
             match request.transpose()?.and_then(|request| request.request) {
-                Some(Request::CreateRequest(create)) => Box::pin(self.watches.create(create)).await,
+                Some(Request::CreateRequest(create)) => {
+                    Box::pin(self.watches.create(create)).await?
+                }
                 Some(Request::CancelRequest(cancel)) => self.watches.cancel_by_id(cancel.watch_id),
                 Some(Request::ProgressRequest(_)) => {
                     self.progress_request = Some(self.watches.services.0.reader.revision());
@@ -186,9 +189,14 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
                 has_reported = true;
                 self.report_progress();
             }
-            let Some(Item { watch, at, events, .. }) = self.items.pop_front() else { break };
+            let Some(Item { watch, at, events, shares }) = self.items.pop_front() else { break };
             if let Some(events) = events {
+                let is_large = events.bytes > SMALL_BYTES;
                 self.watches.send_shared(watch, at, events);
+                if is_large {
+                    self.watches.keep_until_sent(shares.into_iter().flatten());
+                    break;
+                }
             } else if let Some(behind) = self.watches.by_serial.get_mut(&watch) {
                 (behind.next, behind.watcher) = (behind.next.max(at), None);
                 self.watches.behind.push_back(watch);

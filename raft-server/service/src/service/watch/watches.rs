@@ -86,13 +86,20 @@ impl Watches {
     /// Responds with the events that a watch has at a revision.
     pub(super) fn send_shared(&mut self, serial: Serial, at: Revision, events: Arc<SharedEvents>) {
         let Some(watch) = self.by_serial.get_mut(&serial) else { return };
-        if events.bytes > FRAGMENT_BYTES_MAX {
+        if watch.has_fragments && events.bytes > FRAGMENT_BYTES_MAX {
             return self.send(serial, at, events.list.iter().map(|event| Event::clone(event)));
         }
         (watch.next, watch.is_quiet) = (at.next(), false);
         let header = self.services.header_at(at.field());
         let own = WatchResponse { header, watch_id: watch.id, ..WatchResponse::default() };
         self.responses.push_back(SharedResponse::new(own, events));
+    }
+
+    /// Keeps shares until the responses so far are sent.
+    pub(super) fn keep_until_sent(&mut self, shares: impl IntoIterator<Item = Share>) {
+        if let Some(last) = self.responses.back_mut() {
+            last.shares.extend(shares);
+        }
     }
 
     /// Responds with the events of a watch, which are all up to a revision.

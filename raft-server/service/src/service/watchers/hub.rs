@@ -1,14 +1,12 @@
-//! The current watches of a node, by their keys.
+//! Where watches become current and cease to be. The dispatcher takes these changes to its own
+//! [`Index`](super::index::Index), so no lock is held while it matches.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bytes::Bytes;
 use raft_server_protocol::commands::Revision;
 use raft_server_store::EventFilter;
-use raft_server_store::etcd_types::Interval;
-use raft_server_store::etcd_types::store::Change;
 use tokio::sync::watch;
 
 use super::queue::{Queue, Serial};
@@ -32,30 +30,35 @@ impl Watcher {
     }
 }
 
-/// The current watches, and how far the dispatcher is.
+/// How far the dispatcher is, and what it has not seen yet.
 #[derive(Debug)]
 pub(crate) struct Hub {
-    index: Mutex<Index>,
+    arrivals: Mutex<Arrivals>,
+    current: AtomicUsize,
     /// Every current watch has all its events up to this revision in its queue, or before.
     delivered: watch::Sender<Revision>,
 }
 
-/// Watchers by the longest prefix that all their keys have. A key is looked up once for each length of a prefix.
 #[derive(Default, Debug)]
-pub(crate) struct Index {
+struct Arrivals {
     /// The dispatcher has chosen the watchers of the changes up to here.
-    pub(crate) matched: Revision,
-    by_prefix: HashMap<Bytes, BTreeMap<u64, Arc<Watcher>>>,
-    /// The number of prefixes with each length.
-    lengths: BTreeMap<usize, usize>,
-    joined: u64,
-    /// The number of watchers in `by_prefix`.
-    current: usize,
+    claimed: Revision,
+    last_number: u64,
+    moves: Moves,
+}
+
+/// The changes of the watchers since the dispatcher has last taken them.
+#[derive(Default, Debug)]
+pub(crate) struct Moves {
+    pub(crate) joined: BTreeMap<u64, Arc<Watcher>>,
+    /// Those that were taken earlier.
+    pub(crate) left: Vec<Arc<Watcher>>,
 }
 
 impl Default for Hub {
     fn default() -> Self {
-        Self { index: Mutex::default(), delivered: watch::Sender::new(Revision::ZERO) }
+        let (arrivals, current) = Default::default();
+        Self { arrivals, current, delivered: watch::Sender::new(Revision::ZERO) }
     }
 }
 
@@ -67,43 +70,51 @@ impl Hub {
         filter: &EventFilter,
         next: Revision,
     ) -> Arc<Watcher> {
-        let mut index = self.index();
-        index.joined += 1;
-        index.current += 1;
+        self.current.fetch_add(1, Ordering::Relaxed);
+        let mut arrivals = self.arrivals();
+        arrivals.last_number += 1;
         let watcher = Arc::new(Watcher {
-            number: index.joined,
+            number: arrivals.last_number,
             serial,
             filter: filter.clone(),
-            from: next.max(index.matched.next()),
+            from: next.max(arrivals.claimed.next()),
             queue: Arc::clone(queue),
             has_left: AtomicBool::new(false),
         });
-        let prefix = common_prefix(&filter.keys);
-        if !index.by_prefix.contains_key(&prefix) {
-            *index.lengths.entry(prefix.len()).or_default() += 1;
-        }
-        index.by_prefix.entry(prefix).or_default().insert(watcher.number, Arc::clone(&watcher));
+        arrivals.moves.joined.insert(watcher.number, Arc::clone(&watcher));
         watcher
     }
 
-    pub(crate) fn leave(&self, watcher: &Watcher) {
-        watcher.has_left.store(true, Ordering::Relaxed);
-        let (mut index, prefix) = (self.index(), common_prefix(&watcher.filter.keys));
-        let Some(watchers) = index.by_prefix.get_mut(&prefix) else { return };
-        let (was_current, is_last) =
-            (watchers.remove(&watcher.number).is_some(), watchers.is_empty());
-        index.current -= usize::from(was_current);
-        if is_last {
-            index.by_prefix.remove(&prefix);
-            match index.lengths.get_mut(&prefix.len()) {
-                Some(prefixes @ 2..) => *prefixes -= 1,
-                Some(_) | None => drop(index.lengths.remove(&prefix.len())),
-            }
+    pub(crate) fn leave(&self, watcher: &Arc<Watcher>) {
+        if watcher.has_left.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        self.current.fetch_sub(1, Ordering::Relaxed);
+        let moves = &mut self.arrivals().moves;
+        if moves.joined.remove(&watcher.number).is_none() {
+            moves.left.push(Arc::clone(watcher));
         }
     }
 
+    /// Watches that join from now on begin after a revision. Returns what has changed before.
+    pub(crate) fn claim(&self, revision: Revision) -> Moves {
+        let mut arrivals = self.arrivals();
+        arrivals.claimed = revision;
+        std::mem::take(&mut arrivals.moves)
+    }
+
+    /// The same if nothing has changed. Returns whether that is so.
+    pub(crate) fn claim_if_unchanged(&self, revision: Revision) -> bool {
+        let mut arrivals = self.arrivals();
+        let is_unchanged = arrivals.moves.joined.is_empty() && arrivals.moves.left.is_empty();
+        if is_unchanged {
+            arrivals.claimed = revision;
+        }
+        is_unchanged
+    }
+
     pub(crate) fn current_watches(&self) -> usize {
-        self.index().current
+        self.current.load(Ordering::Relaxed)
     }
 
     pub(crate) fn delivered(&self) -> watch::Receiver<Revision> {
@@ -114,71 +125,7 @@ impl Hub {
         self.delivered.send_replace(revision);
     }
 
-    pub(crate) fn index(&self) -> MutexGuard<'_, Index> {
-        self.index.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Index {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.by_prefix.is_empty()
-    }
-
-    pub(crate) fn watchers_of<'a>(
-        &'a self,
-        at: Revision,
-        change: &'a Change,
-    ) -> impl Iterator<Item = &'a Arc<Watcher>> {
-        let lengths = self.lengths.range(..=change.key.len());
-        let groups = lengths.filter_map(|(length, _)| self.by_prefix.get(&change.key[..*length]));
-        let watchers = groups.flat_map(BTreeMap::values);
-        watchers.filter(move |watcher| watcher.from <= at && watcher.filter.selects(change))
-    }
-
-    /// Puts all watches behind, and continues after a revision.
-    pub(crate) fn skip_to(&mut self, revision: Revision) {
-        let watchers: BTreeMap<_, _> =
-            std::mem::take(&mut self.by_prefix).into_values().flatten().collect();
-        for watcher in watchers.values() {
-            watcher.queue.push_behind(watcher.serial, self.matched.next());
-            watcher.queue.wake();
-        }
-        self.lengths.clear();
-        self.current = 0;
-        self.matched = revision;
-    }
-}
-
-/// What all keys of an interval begin with.
-fn common_prefix(Interval { start, end }: &Interval) -> Bytes {
-    let Some(end) = end else { return Bytes::new() };
-    let common = start.iter().zip(end).take_while(|(a, b)| a == b).count();
-    // The end of a prefix differs from it by one in its last byte.
-    let is_prefix = end.len() == common + 1
-        && start.get(common).is_some_and(|byte| byte.checked_add(1) == Some(end[common]));
-    start.slice(..common + usize::from(is_prefix))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// A watch would miss the events of a key that lacks its prefix.
-    #[test]
-    fn every_key_of_an_interval_has_its_prefix() {
-        let mut keys = vec![Bytes::new()];
-        for length in 0..3 {
-            let shorter: Vec<_> = keys.iter().filter(|key| key.len() == length).cloned().collect();
-            let longer =
-                |key: Bytes| [0, 1, 2, 255].map(|byte| Bytes::from([&key[..], &[byte]].concat()));
-            keys.extend(shorter.into_iter().flat_map(longer));
-        }
-        for (start, end) in keys.iter().flat_map(|start| keys.iter().map(move |end| (start, end))) {
-            let interval = Interval { start: start.clone(), end: Some(end.clone()) };
-            let prefix = common_prefix(&interval);
-            let lacks = keys.iter().find(|key| interval.contains(key) && !key.starts_with(&prefix));
-            assert_eq!(lacks, None, "{interval:?}");
-        }
-        assert_eq!(common_prefix(&Interval { start: "a/".into(), end: Some("a0".into()) }), "a/");
+    fn arrivals(&self) -> MutexGuard<'_, Arrivals> {
+        self.arrivals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

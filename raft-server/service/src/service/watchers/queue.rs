@@ -3,9 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use prost::Message;
 use raft_server_protocol::commands::Revision;
-use raft_server_store::etcd_types::etcd::Event;
 use tokio::sync::Notify;
 
 use super::response::SharedEvents;
@@ -24,7 +22,7 @@ pub(crate) struct Item {
     pub(crate) at: Revision,
     /// All its events of that revision. `None`: it is behind from that revision on.
     pub(crate) events: Option<Arc<SharedEvents>>,
-    _shares: Option<[Share; 2]>,
+    pub(crate) shares: Option<[Share; 2]>,
 }
 
 /// Items in the order of their revisions.
@@ -45,20 +43,26 @@ impl Queue {
         Self { items, pushed, is_listed, of_stream, of_identity }
     }
 
+    pub(crate) fn has_room(&self) -> bool {
+        !self.of_stream.is_used_up() && !self.of_identity.is_used_up()
+    }
+
     /// Returns false if there is no room.
     pub(crate) fn push(&self, watch: Serial, at: Revision, events: Arc<SharedEvents>) -> bool {
         let mut items = self.items();
         let last = items.last().and_then(|item| item.events.as_ref());
-        let bytes = size_of::<Item>() + added_bytes(&events, last);
+        // Many watches of one stream may have the same events, which are in memory once.
+        let is_shared = last.is_some_and(|last| Arc::ptr_eq(last, &events));
+        let bytes = size_of::<Item>() + if is_shared { 0 } else { events.memory };
         let Some(shares) = self.of_stream.take(bytes).zip(self.of_identity.take(bytes)) else {
             return false;
         };
-        items.push(Item { watch, at, events: Some(events), _shares: Some(shares.into()) });
+        items.push(Item { watch, at, events: Some(events), shares: Some(shares.into()) });
         true
     }
 
     pub(crate) fn push_behind(&self, watch: Serial, from: Revision) {
-        self.items().push(Item { watch, at: from, events: None, _shares: None });
+        self.items().push(Item { watch, at: from, events: None, shares: None });
     }
 
     /// Adds this to the queues that the dispatcher wakes after all its items, unless it is among them.
@@ -87,16 +91,4 @@ impl Queue {
     fn items(&self) -> MutexGuard<'_, Vec<Item>> {
         self.items.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Many watches of one stream may have the same events, which are in memory once.
-fn added_bytes(events: &Arc<SharedEvents>, last: Option<&Arc<SharedEvents>>) -> usize {
-    if last.is_some_and(|last| Arc::ptr_eq(last, events)) {
-        return 0;
-    }
-    let last = last.map(|last| &last.list[..]).unwrap_or_default();
-    let is_shared = |place: usize, event| last.get(place).is_some_and(|it| Arc::ptr_eq(it, event));
-    let own = events.list.iter().enumerate().filter(|(place, event)| !is_shared(*place, *event));
-    let own: usize = own.map(|(_, event)| size_of::<Event>() + event.encoded_len()).sum();
-    size_of::<SharedEvents>() + size_of_val(&events.list[..]) + own
 }

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
+use prost::Message;
 use prost::encoding::message;
 use raft_server_store::etcd_types::etcd::{Event, WatchResponse};
 
@@ -19,6 +20,7 @@ pub(crate) struct SharedEvents {
     pub(crate) list: Vec<Arc<Event>>,
     /// Their length as fields of a response.
     pub(crate) bytes: usize,
+    pub(crate) memory: usize,
     encoded: OnceLock<Vec<u8>>,
 }
 
@@ -28,14 +30,15 @@ pub(crate) struct SharedResponse {
     /// All but the shared events.
     pub(crate) own: WatchResponse,
     shared: Option<Arc<SharedEvents>>,
-    /// Set in the last response of a large revision. It is kept until the response is sent.
-    pub(crate) place: Option<Share>,
+    /// Set in the last response of large events. They count for these budgets until it is sent.
+    pub(crate) shares: Vec<Share>,
 }
 
 impl SharedEvents {
     pub(crate) fn new(list: Vec<Arc<Event>>) -> Arc<Self> {
         let bytes = list.iter().map(|event| message::encoded_len(EVENTS_FIELD, &**event)).sum();
-        Arc::new(Self { list, bytes, encoded: OnceLock::new() })
+        let memory = size_of::<Self>() + list.len() * size_of::<(Event, [usize; 3])>() + bytes;
+        Arc::new(Self { list, bytes, memory, encoded: OnceLock::new() })
     }
 
     fn encoded(&self) -> Cow<'_, [u8]> {
@@ -56,7 +59,7 @@ impl SharedEvents {
 
 impl SharedResponse {
     pub(crate) const fn new(own: WatchResponse, events: Arc<SharedEvents>) -> Self {
-        Self { own, shared: Some(events), place: None }
+        Self { own, shared: Some(events), shares: Vec::new() }
     }
 
     pub(crate) fn events(&self) -> usize {
@@ -75,9 +78,14 @@ impl SharedResponse {
     }
 }
 
+/// The memory of an event, approximately.
+pub(crate) fn memory_of(event: &Event) -> usize {
+    size_of::<Event>() + event.encoded_len()
+}
+
 impl From<WatchResponse> for SharedResponse {
     fn from(own: WatchResponse) -> Self {
-        Self { own, shared: None, place: None }
+        Self { own, shared: None, shares: Vec::new() }
     }
 }
 

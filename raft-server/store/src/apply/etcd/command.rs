@@ -94,7 +94,7 @@ fn apply_op(
         Op::Alarm(request) => return Ok(Some(Outcome::Alarm(store.change_alarm(&request)))),
         Op::Login(login) => store.log_in(&login)?,
         Op::Auth(auth) => {
-            store.change_users(auth.change.ok_or(Error::INVALID_AUTH_MANAGEMENT)?, id.index)?;
+            store.change_users(auth.change.ok_or(Error::INVALID_AUTH_MANAGEMENT)?, id)?;
         }
     }
     Ok(None)

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use raft_server_protocol::commands::{KeyRange, Revision, Rules, StoreRefusal};
+use raft_server_protocol::commands::{Revision, Rules, StoreRefusal};
 
 use crate::access::Grants;
 use crate::error::{CallError, ReadError};
@@ -14,7 +14,7 @@ use crate::etcd_types::etcd::response_op::Response;
 use crate::etcd_types::etcd::{
     Compare, RangeRequest, RangeResponse, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
-use crate::etcd_types::{Error, key_range, revision_of, successor};
+use crate::etcd_types::{Error, key_range, revision_of};
 use crate::format::layout::{State, Version};
 use crate::read::budget::Budget;
 use crate::read::reader;
@@ -22,10 +22,6 @@ use crate::read::reader::KvReader;
 use crate::read::selection::Selection;
 use crate::read::view::View;
 use crate::storage::database::Database;
-
-/// The keys of a lease that are read at a time.
-const KEYS_MAX: usize = 4096;
-const KEY_BYTES_MAX: u64 = 4 << 20;
 
 /// The operations that a transaction runs. All comparisons, nested ones too, see the state before it.
 pub(super) struct Path<'a> {
@@ -151,13 +147,7 @@ impl KvReader {
     #[doc(hidden)]
     pub fn read_only_txn(&self, txn: &TxnRequest) -> Result<TxnResponse, CallError> {
         let database = self.database();
-        let (snapshot, state, _hold) = loop {
-            let snapshot = database.db().snapshot();
-            let state = database.state(Some(&snapshot))?;
-            if let Some(hold) = database.holds().hold(state.compact_revision) {
-                break (snapshot, state, hold);
-            }
-        };
+        let (snapshot, state, _hold) = database.held_snapshot()?;
         let view = reader::view(&database, Some(&snapshot), state.compact_revision);
         let (mut budget, mut responses) = (Budget::new(&Rules::V3), Vec::new());
         let path = Path::of(&view, txn, &mut budget)?;
@@ -186,15 +176,14 @@ impl KvReader {
 }
 
 impl Database {
+    /// Reads one key for each interval of keys that the client may write.
     pub(super) fn permit_lease(&self, lease: i64, grants: &Grants) -> Result<(), CallError> {
-        let mut from = Bytes::new();
-        loop {
-            let keys = self.attached_keys(lease, &from, KEYS_MAX, KEY_BYTES_MAX)?;
-            let Some(last) = keys.last() else { return Ok(()) };
-            from = successor(last);
-            for key in keys {
-                grants.permit_write(&KeyRange::Key(key), false).map_err(Error::from)?;
-            }
+        let mut rest = Some(Bytes::new());
+        while let Some(from) = &rest
+            && let Some(key) = self.attached_keys(lease, from, 1, 0)?.pop()
+        {
+            rest = grants.writable_from(&key).map_err(Error::from)?;
         }
+        Ok(())
     }
 }

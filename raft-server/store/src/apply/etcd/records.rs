@@ -1,18 +1,19 @@
 //! Changes the tables of members, alarms and users, in memory and in their records.
 
 use bytes::Bytes;
-use raft_core::LogIndex;
+use raft_core::LogId;
+use tokio::time::Instant;
 
 use crate::apply::store::Store;
+use crate::error::CallError;
 use crate::etcd_types::Error;
 use crate::etcd_types::etcd::alarm_request::AlarmAction;
 use crate::etcd_types::etcd::{AlarmMember, AlarmRequest, AlarmResponse, AlarmType};
 use crate::etcd_types::store::auth_change::Change;
-use crate::etcd_types::store::{Login, Member};
+use crate::etcd_types::store::{Login, Member, Status};
 use crate::format::record_keys;
 use crate::format::record_keys::{MEMBER, ROLE, STATUS, USER};
 use crate::maintenance::counter::CHANGES_PER_TALLY;
-use crate::tables::tokens::Tokens;
 
 impl Store {
     /// Begins the index of changes.
@@ -55,11 +56,13 @@ impl Store {
         let mut tables = self.database.tables_mut();
         let rights = tables.users.rights(login.account.as_ref()).map_err(|_| Error::AUTH_FAILED)?;
         rights.ok_or(Error::AUTH_NOT_ENABLED)?;
-        tables.tokens.insert(login);
+        tables.tokens.insert(login, Instant::now());
         Ok(())
     }
 
-    pub(super) fn change_users(&mut self, mut change: Change, at: LogIndex) -> Result<(), Error> {
+    /// A change of rights is durable before it is in force. The log does not suffice: after a crash without a
+    /// quorum, the node may not know that the entry is committed.
+    pub(super) fn change_users(&mut self, mut change: Change, id: LogId) -> Result<(), CallError> {
         // A slice of the command would keep a whole message of the leader in memory.
         if let Change::GrantPermission(grant) = &mut change
             && let Some(permission) = &mut grant.perm
@@ -67,20 +70,32 @@ impl Store {
             permission.key = Bytes::copy_from_slice(&permission.key);
             permission.range_end = Bytes::copy_from_slice(&permission.range_end);
         }
-        let mut tables = self.database.tables_mut();
-        let changed = tables.users.change(change, at)?;
+        let (mut users, before) = {
+            let tables = self.database.tables();
+            (tables.users.clone(), tables.status())
+        };
+        let changed = users.change(change, id.index)?;
         for name in &changed.users {
             let key = record_keys::table(USER, name.as_bytes());
-            self.staged.set_record(key, tables.users.users.get(name));
+            self.staged.set_record(key, users.users.get(name));
         }
         if let Some(name) = &changed.role {
             let key = record_keys::table(ROLE, name.as_bytes());
-            self.staged.set_record(key, tables.users.roles.get(name));
+            self.staged.set_record(key, users.roles.get(name));
         }
+        let status =
+            Status { is_auth_enabled: users.is_enabled, auth_revision: users.revision, ..before };
+        self.staged.set_record(record_keys::table(STATUS, &[]), Some(&status));
+        if before.is_auth_enabled || users.is_enabled {
+            self.state.applied = id;
+            self.write_for_reads()?;
+            self.database.flush()?;
+        }
+        let mut tables = self.database.tables_mut();
+        std::mem::swap(&mut tables.users, &mut users);
         if !tables.users.is_enabled {
-            tables.tokens = Tokens::default();
+            tables.tokens.clear();
         }
-        self.staged.set_record(record_keys::table(STATUS, &[]), Some(&tables.status()));
         Ok(())
     }
 }

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
+use raft_core::ReadableBytes;
+
 use crate::ReadError;
 
 /// Why a snapshot of etcd cannot be read or written.
@@ -31,8 +33,10 @@ pub enum EtcdSnapshotError {
     },
     /// A temporary file would fill the disk, or take its reserve.
     #[error(
-        "the temporary file {path} does not fit on its disk, which has {free_bytes} bytes free and a \
-         reserve of {reserve_bytes}: free up to twice the size of the data"
+        "the temporary file {path} does not fit on its disk, which has {} free and a \
+         reserve of {}: free up to twice the size of the data",
+        ReadableBytes(*.free_bytes),
+        ReadableBytes(*.reserve_bytes)
     )]
     NoSpace {
         /// The file.

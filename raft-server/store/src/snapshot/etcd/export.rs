@@ -193,8 +193,7 @@ impl Export<'_> {
     /// Writes the versions after a revision, in the order of their operations.
     fn write_changes(&mut self, mut after: Revision, held: &HeldStore) -> Result<(), Error> {
         while after < self.state.revision {
-            let (changes, last) =
-                held.changes(after, self.state.revision, CHANGES_MAX, |_| true)?;
+            let (changes, last) = held.changes(after, self.state.revision, CHANGES_MAX)?;
             for (at, change) in changes {
                 let is_deletion = change.kind() == Kind::Deleted;
                 let version = if is_deletion {

@@ -1,0 +1,108 @@
+//! Takes the frames of a stream of requests from HTTP/2 as they arrive.
+//!
+//! h2 closes a connection on which about 8,000 short frames wait, long before flow control would stop the client. A
+//! call reads no requests while it has too many in progress or its client receives nothing. So they wait here, without
+//! their frames, and only the call of a client that sends too much ends.
+
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+
+use bytes::{Bytes, BytesMut};
+use http_body_util::BodyExt;
+use hyper::body::{Body, Frame, Incoming};
+use raft_server_store::etcd_types::Error;
+use tokio::sync::oneshot;
+
+use super::input::BodyError;
+use crate::service::{Budget, SMALL_BYTES, Share};
+
+/// The bytes that may wait for one call. They also count for the budget of large requests.
+const WAITING_BYTES_MAX: usize = 32 << 20;
+
+/// A body whose frames are joined.
+pub(super) struct ReadAhead {
+    waiting: Arc<Mutex<Waiting>>,
+    /// For the last frame.
+    share: Option<Share>,
+    /// Ends the reading when it is dropped.
+    _is_open: oneshot::Sender<()>,
+}
+
+#[derive(Default)]
+struct Waiting {
+    bytes: BytesMut,
+    share: Option<Share>,
+    end: Option<Result<(), Error>>,
+    call: Option<Waker>,
+}
+
+impl ReadAhead {
+    pub(super) fn new(
+        body: Incoming,
+        budget: Arc<Budget>,
+    ) -> (Self, impl Future<Output = ()> + Send) {
+        let (waiting, (_is_open, closed)) = (Arc::default(), oneshot::channel());
+        let filled = Arc::clone(&waiting);
+        let reading = async move {
+            tokio::select! {
+                biased;
+                end = read(body, &filled, &budget) => {
+                    let mut waiting = lock(&filled);
+                    waiting.end = Some(end);
+                    waiting.call.take().into_iter().for_each(Waker::wake);
+                }
+                _ = closed => {}
+            }
+        };
+        (Self { waiting, share: None, _is_open }, reading)
+    }
+}
+
+impl Body for ReadAhead {
+    type Data = Bytes;
+    type Error = Error;
+
+    fn poll_frame(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Error>>> {
+        let this = self.get_mut();
+        let mut waiting = lock(&this.waiting);
+        this.share = waiting.share.take();
+        if !waiting.bytes.is_empty() {
+            return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut waiting.bytes).freeze()))));
+        }
+        if let Some(end) = &waiting.end {
+            return Poll::Ready(end.clone().err().map(Err));
+        }
+        waiting.call = Some(cx.waker().clone());
+        Poll::Pending
+    }
+}
+
+async fn read(
+    mut body: Incoming,
+    waiting: &Mutex<Waiting>,
+    budget: &Arc<Budget>,
+) -> Result<(), Error> {
+    while let Some(frame) = body.frame().await {
+        let data = frame.map_err(BodyError::into_error)?.into_data().unwrap_or_default();
+        let mut waiting = lock(waiting);
+        let length = waiting.bytes.len() + data.len();
+        if length > SMALL_BYTES {
+            if length > WAITING_BYTES_MAX || budget.is_used_up() {
+                // With another code, clients would give their watches and leases up.
+                return Err(Error::unavailable(&Error::TOO_MANY_REQUESTS));
+            }
+            waiting.share.get_or_insert_with(|| budget.overdraw(0)).resize(length);
+        }
+        waiting.bytes.extend_from_slice(&data);
+        waiting.call.take().into_iter().for_each(Waker::wake);
+    }
+    Ok(())
+}
+
+fn lock(waiting: &Mutex<Waiting>) -> MutexGuard<'_, Waiting> {
+    waiting.lock().unwrap_or_else(PoisonError::into_inner)
+}

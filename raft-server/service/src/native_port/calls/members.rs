@@ -1,0 +1,33 @@
+//! Serves the call that changes the members without the check of the quorum.
+
+use raft_core::{LogIndex, Refusal};
+use raft_server_node::ChangeMembershipError;
+use raft_server_protocol::wire::{MemberChange, Reply};
+use tokio::time::Instant;
+
+use super::replies::{failure, invalid};
+use crate::native_port::members::change_of;
+use crate::service::{Caller, Services};
+
+pub(super) async fn force(
+    services: &Services,
+    caller: &Caller,
+    change: MemberChange,
+    if_version: Option<LogIndex>,
+) -> Reply {
+    if let MemberChange::Add { .. } | MemberChange::Update { .. } = change {
+        return invalid(&"a change of addresses cannot be forced: request it as usual");
+    }
+    if let Err(error) = services.permit_administration(caller, "change the members").await {
+        return failure(&error, false);
+    }
+    let time_max = services.deadline() - Instant::now();
+    match services.node().change_membership_within(change_of(change), if_version, time_max).await {
+        Ok(version) => Reply::MembershipChanged(version),
+        Err(ChangeMembershipError::Refused(Refusal::Membership(refusal))) => invalid(&refusal),
+        Err(error @ (ChangeMembershipError::Refused(_) | ChangeMembershipError::Stopped)) => {
+            Reply::Unavailable(error.to_string())
+        }
+        Err(error) => Reply::Unknown(error.to_string()),
+    }
+}

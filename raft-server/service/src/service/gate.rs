@@ -1,0 +1,79 @@
+//! What a command passes before it is proposed, at either port: readiness, rights, its cost, alarms, disk space.
+//!
+//! The store checks rights and alarms again when it applies a command of version 3.
+
+use raft_server_protocol::space::{NoSpace, SpaceLevel, SpaceUse};
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::AlarmType;
+use raft_server_store::etcd_types::store::Output;
+use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::{CallError, CommandReads};
+
+use super::caller::{Authorized, Caller};
+use super::read_threads::ReadKind;
+use super::room::Room;
+use super::state::Services;
+use crate::timing::{self, Stage};
+
+impl Services {
+    /// Proposes an operation of a caller that has the rights for it, once there is room for its output.
+    pub(super) async fn execute(&self, caller: &Caller, op: Op) -> Result<Output, Error> {
+        self.prepare_store().await?;
+        let Authorized { grants, account } =
+            self.permit(caller, |grants| grants.permit_command(&op)).await?;
+        if !grants.is_unrestricted() {
+            for lease in op.leases() {
+                self.permit_lease(&grants, lease).await?;
+            }
+        }
+        let reads = CommandReads::of(&op);
+        let bytes = match self.0.reader.output_bytes_in_memory(&reads).map_err(CallError::from)? {
+            Some(bytes) => bytes,
+            // The future is large, and most commands do not need it.
+            None => Box::pin(self.output_bytes(reads)).await?,
+        };
+        let mut room = Room::of(caller);
+        room.wait(usize::try_from(bytes).unwrap_or(usize::MAX)).await?;
+        self.propose(account, op).await
+    }
+
+    /// The alarm that forbids a command of the native protocol. The rules of those commands know no alarms.
+    pub(crate) fn alarm_against(&self, space_use: SpaceUse) -> Option<AlarmType> {
+        let nospace = (space_use == SpaceUse::Writes).then_some(AlarmType::Nospace);
+        let mut alarms = [AlarmType::Corrupt].into_iter().chain(nospace);
+        self.0.reader.tables(|tables| alarms.find(|alarm| tables.has_alarm(*alarm)))
+    }
+
+    /// Refuses a command for which the disk of a leader has too little space. A leader accepts no
+    /// forwarded commands then, so that it decides about each one.
+    pub(crate) fn admit_to_disk(&self, space_use: SpaceUse, bytes: usize) -> Result<(), NoSpace> {
+        let Some(space) = self.0.config.space.as_ref().filter(|_| self.leads()) else {
+            return Ok(());
+        };
+        space.admit(space_use)?;
+        space.charge(bytes as u64, 0);
+        Ok(())
+    }
+
+    /// Takes note of the keys that a command has deleted, if the disk is short of space.
+    pub(crate) fn charge_deletion(&self, keys: impl FnOnce() -> u64) {
+        if let Some(space) = self.0.config.space.as_ref().filter(|_| self.is_short_of_space()) {
+            space.charge(0, keys());
+        }
+    }
+
+    pub(super) fn is_short_of_space(&self) -> bool {
+        self.0.config.space.as_ref().is_some_and(|space| space.level() != SpaceLevel::Ample)
+    }
+
+    /// Estimates the output, and refuses a command that is too much work: every other one would wait for it.
+    async fn output_bytes(&self, reads: CommandReads) -> Result<u64, Error> {
+        let kind = if reads.has_ranges() { ReadKind::Range } else { ReadKind::Key };
+        if reads.has_ranges() && !self.leads() {
+            // A follower that lags may lack the keys that make it expensive.
+            self.prepare_read(false).await?;
+        }
+        timing::enter(Stage::Read);
+        self.read(kind, move |reader, waiting| reader.output_bytes(&reads, waiting)).await
+    }
+}

@@ -1,0 +1,71 @@
+//! The room of one response of etcd's API in the budgets of its connection.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_server_store::etcd_types::Error;
+use tokio::time::timeout;
+
+use super::budgets::Fit;
+use super::caller::Caller;
+use super::message_budgets::{Charge, ConnectionBudget};
+
+/// Requests and responses up to this length count for no budget: the number of streams bounds them.
+pub(crate) const SMALL_BYTES: usize = 16 << 10;
+/// How long a call waits until its client has received earlier responses.
+const WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// Holds room until it is dropped. The port charges the encoded response at once after that.
+#[derive(Debug)]
+pub(super) struct Room {
+    /// `None` for a caller without a connection.
+    budget: Option<Arc<ConnectionBudget>>,
+    charge: Option<Charge>,
+}
+
+impl Room {
+    pub(super) fn of(caller: &Caller) -> Self {
+        Self { budget: caller.budget().cloned(), charge: None }
+    }
+
+    /// Holds so many bytes from now on. Returns false if it has no room yet, and there is none.
+    pub(super) fn keep(&mut self, bytes: usize) -> bool {
+        match (&mut self.charge, &self.budget) {
+            (Some(charge), _) => charge.resize(bytes),
+            (None, Some(budget)) if bytes > SMALL_BYTES => {
+                self.charge = budget.try_take(bytes, Fit::Any);
+                return self.charge.is_some();
+            }
+            (None, _) => {}
+        }
+        true
+    }
+
+    /// Waits until it holds so many bytes.
+    pub(super) async fn wait(&mut self, bytes: usize) -> Result<(), Error> {
+        if !self.keep(bytes)
+            && let Some(budget) = &self.budget
+        {
+            let charge = Box::pin(timeout(WAIT_MAX, budget.wait(bytes, Fit::Any))).await;
+            self.charge = Some(charge.map_err(|_| Error::TOO_MANY_REQUESTS)?);
+        }
+        Ok(())
+    }
+
+    /// Reads once more, in its turn, if there is no room for the result.
+    pub(super) async fn read<T, F: Future<Output = Result<T, Error>>>(
+        &mut self,
+        read: impl Fn() -> F,
+        bytes_of: impl Fn(&T) -> usize,
+    ) -> Result<T, Error> {
+        loop {
+            let result = read().await?;
+            let bytes = bytes_of(&result);
+            if self.keep(bytes) {
+                return Ok(result);
+            }
+            drop(result);
+            self.wait(bytes).await?;
+        }
+    }
+}

@@ -1,0 +1,185 @@
+//! The [cost](super::cost) of a command of version 3, and the size of its output.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use raft_server_protocol::commands::{KeyRange, Revision, Rules};
+
+use super::cost::{Cost, Returned, Scan};
+use super::reader::{self, KvReader};
+use super::work::{Waiting, Work};
+use crate::error::{CallError, ReadError};
+use crate::etcd_types::etcd::request_op::Request;
+use crate::etcd_types::etcd::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
+use crate::etcd_types::store::command::Op;
+use crate::etcd_types::{key_range, revision_of};
+
+/// What a command reads: ranges, and single keys that it returns. Most commands have none.
+#[derive(Default)]
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the service uses it")]
+pub struct CommandReads {
+    /// Of each list of a transaction, with its comparisons. They may have another result when it is applied.
+    branches: [Vec<Read>; 2],
+}
+
+struct Read {
+    range: KeyRange,
+    revision: Option<Revision>,
+    returned: Returned,
+}
+
+impl CommandReads {
+    pub fn of(op: &Op) -> Self {
+        let mut branches = [Vec::new(), Vec::new()];
+        if let Op::Put(put) = op {
+            branches[0].extend(Read::of_put(put));
+        } else if let Op::DeleteRange(delete) = op {
+            branches[0].extend(Read::of_delete(delete));
+        } else if let Op::Txn(txn) = op {
+            for (reads, ops) in branches.iter_mut().zip([&txn.success, &txn.failure]) {
+                add_comparisons(txn, reads);
+                add_list(ops, reads);
+            }
+        }
+        Self { branches }
+    }
+
+    /// Whether its work depends on the content of the store.
+    pub fn has_ranges(&self) -> bool {
+        self.branches.iter().flatten().any(|read| !matches!(read.range, KeyRange::Key(_)))
+    }
+}
+
+impl KvReader {
+    /// The size of the output of a command at present, if it has no ranges and its keys are in memory.
+    #[doc(hidden)]
+    pub fn output_bytes_in_memory(&self, reads: &CommandReads) -> Result<Option<u64>, ReadError> {
+        let mut bytes_max = 0;
+        for branch in &reads.branches {
+            let mut bytes = 0;
+            for Read { range, revision, returned } in branch {
+                let (KeyRange::Key(key), None) = (range, revision) else { return Ok(None) };
+                let found = self.newest_in_memory(key, |record| {
+                    record.map_or(Ok(0), |it| Ok(returned.bytes_of(key, it.version()?.value)))
+                })?;
+                let Some((_, of_key)) = found else { return Ok(None) };
+                bytes += of_key;
+            }
+            bytes_max = bytes.max(bytes_max);
+        }
+        Ok(Some(bytes_max))
+    }
+
+    /// The size of the output of a command at present. It is refused if it is too much work for the log. May wait
+    /// for the disk.
+    #[doc(hidden)]
+    pub fn output_bytes(&self, reads: &CommandReads, waiting: &Waiting) -> Result<u64, CallError> {
+        self.output_bytes_within(reads, &Work::of_version3(waiting))
+    }
+
+    pub(crate) fn output_bytes_within(
+        &self,
+        reads: &CommandReads,
+        work: &Work,
+    ) -> Result<u64, CallError> {
+        let database = self.database();
+        let (snapshot, state, _hold) = database.held_snapshot()?;
+        let view = reader::view(&database, Some(&snapshot), state.compact_revision);
+        let mut bytes_max = 0;
+        for branch in &reads.branches {
+            let mut cost = Cost::new(&Rules::V3, view, state, work);
+            for Read { range, revision, returned } in branch {
+                let scan = Scan::returning(range, *revision, *returned);
+                if let ControlFlow::Break(refusal) = cost.add(scan)? {
+                    return Err(refusal.into());
+                }
+            }
+            bytes_max = cost.output_bytes().max(bytes_max);
+        }
+        Ok(bytes_max.min(Rules::V3.output_bytes_max))
+    }
+}
+
+impl Read {
+    /// `None` if it has one key, and does not return it.
+    fn new(key: &Bytes, range_end: &Bytes, returned: Returned) -> Option<Self> {
+        let counts = returned.keys > 0 || !range_end.is_empty();
+        counts.then(|| Self { range: key_range(key, range_end), revision: None, returned })
+    }
+
+    fn of_put(put: &PutRequest) -> Option<Self> {
+        Self::new(&put.key, &Bytes::new(), previous(put.prev_kv))
+    }
+
+    fn of_delete(delete: &DeleteRangeRequest) -> Option<Self> {
+        Self::new(&delete.key, &delete.range_end, previous(delete.prev_kv))
+    }
+}
+
+const fn previous(prev_kv: bool) -> Returned {
+    Returned { keys: if prev_kv { u64::MAX } else { 0 }, has_values: true }
+}
+
+fn add_comparisons(txn: &TxnRequest, reads: &mut Vec<Read>) {
+    let read = |it: &Compare| Read::new(&it.key, &it.range_end, Returned::default());
+    reads.extend(txn.compare.iter().filter_map(read));
+}
+
+/// Both lists of a nested transaction count.
+fn add_list(ops: &[RequestOp], reads: &mut Vec<Read>) {
+    for request in ops.iter().filter_map(|op| op.request.as_ref()) {
+        match request {
+            Request::RequestPut(put) => reads.extend(Read::of_put(put)),
+            Request::RequestDeleteRange(delete) => reads.extend(Read::of_delete(delete)),
+            Request::RequestRange(range) => {
+                let limit = u64::try_from(range.limit).ok().filter(|limit| *limit > 0);
+                let keys = if range.count_only { 0 } else { limit.unwrap_or(u64::MAX) };
+                let returned = Returned { keys, has_values: !range.keys_only };
+                let read = Read::new(&range.key, &range.range_end, returned);
+                reads.extend(
+                    read.map(|read| Read { revision: revision_of(range.revision), ..read }),
+                );
+            }
+            Request::RequestTxn(nested) => {
+                add_comparisons(nested, reads);
+                add_list(&nested.success, reads);
+                add_list(&nested.failure, reads);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::etcd_types::etcd::RangeRequest;
+    use crate::test_store::TestStore;
+
+    fn txn(success: Request, failure: Request) -> CommandReads {
+        let [success, failure] = [success, failure].map(|it| vec![RequestOp { request: Some(it) }]);
+        CommandReads::of(&Op::Txn(TxnRequest { compare: Vec::new(), success, failure }))
+    }
+
+    fn range(range_end: &'static str, limit: i64) -> Request {
+        let (key, range_end) = ("k0".into(), range_end.into());
+        Request::RequestRange(RangeRequest { key, range_end, limit, ..Default::default() })
+    }
+
+    #[test]
+    fn output_is_that_of_the_larger_branch_and_deleted_keys_count_as_work() {
+        let mut store = TestStore::new();
+        store.put_all((0..10).map(|number| format!("k{number}")), "value");
+        let (reader, each) = (store.reader(), Rules::weight(b"k0", b"value"));
+        let within = |reads: &CommandReads, keys| {
+            let work = Work { keys, bytes: u64::MAX, waiting: Waiting::default() };
+            reader.output_bytes_within(reads, &work).ok()
+        };
+        let (one, ranges) = (txn(range("", 0), range("", 0)), txn(range("l", 3), range("k5", 0)));
+        assert_eq!(reader.output_bytes_in_memory(&one).unwrap(), Some(each));
+        assert_eq!(reader.output_bytes_in_memory(&ranges).unwrap(), None);
+        assert_eq!(within(&ranges, 11), Some(5 * each));
+        store.delete(KeyRange::all());
+        assert_eq!([11, 9].map(|keys| within(&ranges, keys)), [Some(0), None]);
+    }
+}

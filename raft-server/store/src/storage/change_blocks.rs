@@ -1,0 +1,153 @@
+//! Parts of the index of changes in memory, sorted by key, for watches that catch up.
+//!
+//! After a failover many watches continue at about the same revision, and most of them have few events. The first one
+//! reads a block, and each further one searches it for its keys.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use raft_server_protocol::commands::Revision;
+
+use super::database::Database;
+use crate::error::ReadError;
+use crate::etcd_types::Interval;
+use crate::etcd_types::store::Change;
+
+/// A block ends with the revision in which it reaches one of these.
+const BLOCK_CHANGES: usize = if cfg!(test) { 16 } else { 20_000 };
+const BLOCK_BYTES: usize = 8 << 20;
+/// The memory of all blocks but the one that was read last.
+const KEPT_BYTES_MAX: usize = if cfg!(test) { 64 << 10 } else { 64 << 20 };
+
+/// The blocks of one database.
+#[derive(Default, Debug)]
+pub(crate) struct ChangeBlocks(Mutex<Kept>);
+
+#[derive(Default, Debug)]
+struct Kept {
+    /// By their first revisions, with the value of `uses` at their last use. They may overlap.
+    blocks: BTreeMap<Revision, (Arc<ChangeBlock>, u64)>,
+    /// The first revisions by those values.
+    by_use: BTreeMap<u64, Revision>,
+    bytes: usize,
+    uses: u64,
+    /// The value of `uses` at the last [`ChangeBlocks::drop_if_unused`].
+    uses_before: u64,
+    changes_read: u64,
+}
+
+/// All changes of consecutive revisions.
+#[derive(Debug)]
+pub(crate) struct ChangeBlock {
+    pub(crate) last: Revision,
+    changes: Vec<(Revision, Change)>,
+    /// The places of the changes, in the order of their keys.
+    by_key: Vec<usize>,
+    bytes: usize,
+}
+
+impl Database {
+    /// A block with the revision `from`, which the caller holds. A new one ends at `up_to` at the latest.
+    pub(crate) fn change_block(
+        &self,
+        from: Revision,
+        up_to: Revision,
+    ) -> Result<Arc<ChangeBlock>, ReadError> {
+        let next = {
+            let mut kept = self.change_blocks().kept();
+            if let Some(block) = kept.find(from) {
+                return Ok(block);
+            }
+            kept.blocks.range(from..).next().map(|(first, _)| first.previous())
+        };
+        let block =
+            Arc::new(ChangeBlock::read(self, from, next.map_or(up_to, |it| it.min(up_to)))?);
+        let evicted = self.change_blocks().kept().insert(from, &block);
+        drop(evicted);
+        Ok(block)
+    }
+}
+
+impl ChangeBlocks {
+    /// Frees the memory if no block was used since the last call.
+    pub(crate) fn drop_if_unused(&self) {
+        let mut kept = self.kept();
+        if std::mem::replace(&mut kept.uses_before, 0) != kept.uses {
+            kept.uses_before = kept.uses;
+            return;
+        }
+        let emptied = Kept { changes_read: kept.changes_read, ..Kept::default() };
+        let unused = std::mem::replace(&mut *kept, emptied);
+        drop(kept);
+        drop(unused);
+    }
+
+    /// The changes that were read from the database so far.
+    pub(crate) fn changes_read(&self) -> u64 {
+        self.kept().changes_read
+    }
+
+    fn kept(&self) -> MutexGuard<'_, Kept> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Kept {
+    fn find(&mut self, revision: Revision) -> Option<Arc<ChangeBlock>> {
+        let found = self.blocks.range_mut(..=revision).next_back();
+        let (first, (block, used)) = found.filter(|(_, (block, _))| block.last >= revision)?;
+        self.uses += 1;
+        self.by_use.remove(&std::mem::replace(used, self.uses));
+        self.by_use.insert(self.uses, *first);
+        Some(Arc::clone(block))
+    }
+
+    /// Returns the blocks that it has replaced.
+    fn insert(&mut self, first: Revision, block: &Arc<ChangeBlock>) -> Vec<Arc<ChangeBlock>> {
+        let mut evicted = Vec::from_iter(self.remove(first));
+        while self.bytes > KEPT_BYTES_MAX
+            && let Some((_, &oldest)) = self.by_use.first_key_value()
+        {
+            evicted.extend(self.remove(oldest));
+        }
+        self.uses += 1;
+        self.bytes += block.bytes;
+        self.changes_read += block.changes.len() as u64;
+        self.by_use.insert(self.uses, first);
+        self.blocks.insert(first, (Arc::clone(block), self.uses));
+        evicted
+    }
+
+    fn remove(&mut self, first: Revision) -> Option<Arc<ChangeBlock>> {
+        let (block, used) = self.blocks.remove(&first)?;
+        self.by_use.remove(&used);
+        self.bytes -= block.bytes;
+        Some(block)
+    }
+}
+
+impl ChangeBlock {
+    fn read(database: &Database, from: Revision, up_to: Revision) -> Result<Self, ReadError> {
+        let (mut changes, mut bytes) = (Vec::new(), 2 * size_of::<Self>());
+        let last = database.visit_changes(from.previous(), up_to, |at, change| {
+            bytes +=
+                size_of::<(usize, Revision, Change)>() + change.key.len() + change.version.len();
+            changes.push((at, change));
+            let is_full = changes.len() >= BLOCK_CHANGES || bytes >= BLOCK_BYTES;
+            Ok(if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })?;
+        changes.shrink_to_fit();
+        let mut by_key: Vec<_> = (0..changes.len()).collect();
+        by_key.sort_unstable_by_key(|place| &changes[*place].1.key);
+        Ok(Self { last, changes, by_key, bytes })
+    }
+
+    /// The changes of some keys, in the order in which they were made.
+    pub(crate) fn changes_of(&self, keys: &Interval) -> impl Iterator<Item = &(Revision, Change)> {
+        let mut places =
+            self.by_key[keys.within(&self.by_key, |it| &self.changes[*it].1.key)].to_vec();
+        places.sort_unstable();
+        places.into_iter().map(|place| &self.changes[place])
+    }
+}

@@ -1,0 +1,69 @@
+//! Calls that wait for a lock, and end without it.
+
+use serde_json::{Value, json};
+
+use super::auth::enable;
+use super::nodes::{Nodes, PLAIN, Reply, bytes};
+use crate::process::poll::until_blocking;
+
+fn lock(nodes: &Nodes, (node, token): (u64, &str), lease: u64) -> Reply {
+    nodes.call(node, token, "lock/lock", &json!({ "name": bytes("app/lock"), "lease": lease }))
+}
+
+/// Waits until the key of a contender has a version; `null` if it does not exist.
+fn until_version(nodes: &Nodes, (node, token): (u64, &str), lease: u64, version: &Value) {
+    let request = json!({ "key": bytes(&format!("app/lock/{lease}")) });
+    let read = || nodes.call(node, token, "kv/range", &request).whole();
+    let has =
+        |(status, range): (u16, Value)| status == 200 && range["kvs"][0]["version"] == *version;
+    until_blocking(|| has(read()).then_some(()), || read().1.to_string());
+}
+
+fn grant(nodes: &Nodes) {
+    for id in 1..=3 {
+        nodes.ok(1, "lease/grant", &json!({ "ID": id, "TTL": 600 }));
+    }
+}
+
+#[test]
+fn retry_that_is_given_up_withdraws_the_key_of_a_call_that_was_lost() {
+    let mut nodes = Nodes::started(3);
+    let leader = (nodes.leader(), "");
+    let follower = leader.0 % 3 + 1;
+    grant(&nodes);
+    assert_eq!(lock(&nodes, leader, 1).status(), 200);
+    let _lost = lock(&nodes, (follower, ""), 2);
+    until_version(&nodes, leader, 2, &json!("1"));
+    nodes.cluster.kill(follower);
+    let retry = lock(&nodes, leader, 2);
+    until_version(&nodes, leader, 2, &json!("2"));
+    drop(retry);
+    until_version(&nodes, leader, 2, &Value::Null);
+}
+
+#[test]
+fn waiter_outlasts_its_token_and_leaves_no_key_when_it_loses_its_rights() {
+    let mut nodes = Nodes::new(1, &format!("{PLAIN}etcd_token_idle_time = \"2s\"\n"));
+    nodes.cluster.start(1);
+    nodes.wait_until_ready(1);
+    grant(&nodes);
+    let [root, test] = enable(&nodes);
+    let root = (1, &root[..]);
+    assert_eq!(lock(&nodes, root, 1).status(), 200);
+    let [mut second, mut third] = [2, 3].map(|lease| {
+        let waiter = lock(&nodes, (1, &test), lease);
+        until_version(&nodes, root, lease, &json!("1"));
+        waiter
+    });
+    // The end of this lease shows that the idle time is over. The reads keep the token of root alive.
+    let as_root = |path, body| nodes.call(1, root.1, path, &body).whole().0;
+    as_root("lease/grant", json!({ "ID": 4, "TTL": 3 }));
+    assert_eq!(as_root("kv/put", json!({ "key": bytes("app/lock/4"), "lease": 4 })), 200);
+    until_version(&nodes, root, 4, &Value::Null);
+    assert_eq!(nodes.call(1, &test, "kv/range", &json!({ "key": bytes("app/a") })).status(), 401);
+    as_root("lease/revoke", json!({ "ID": 1 }));
+    assert_eq!(second.status(), 200);
+    as_root("auth/user/revoke", json!({ "name": "test", "role": "app" }));
+    assert_eq!(third.status(), 500);
+    until_version(&nodes, root, 3, &Value::Null);
+}

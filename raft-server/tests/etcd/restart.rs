@@ -1,0 +1,93 @@
+//! What a member serves right after a crash, and after a recovery.
+
+use raft_server::kv::client::Error;
+use raft_server::kv::protocol::WatchRequest;
+use raft_server::kv::state_machine::{KeyRange, Put, Revision, StoreRefusal};
+use serde_json::{Value, json};
+
+use super::auth::enable;
+use super::nodes::{Nodes, bytes};
+use crate::process::membership::run;
+use crate::process::poll::until_blocking;
+use crate::process::recover::{expect, recover};
+use crate::runtime::runtime;
+
+fn revision(response: &Value) -> u64 {
+    response["header"]["revision"].as_str().unwrap().parse().unwrap()
+}
+
+/// The log shows no entry to be committed that the node has received last, and without a quorum nobody tells it.
+#[test]
+fn member_without_a_quorum_keeps_its_last_rights() {
+    let mut nodes = Nodes::started(3);
+    let follower = nodes.leader() % 3 + 1;
+    nodes.ok(1, "kv/put", &json!({ "key": bytes("app/secret") }));
+    let [root, _] = enable(&nodes);
+    let revoke = json!({ "name": "test", "role": "app" });
+    assert_eq!(nodes.call(1, &root, "auth/user/revoke", &revoke).whole().0, 200);
+    let endpoint = nodes.cluster.ports(follower).client.to_string();
+    let read = |nodes: &Nodes| {
+        let arguments =
+            ["get", "app/secret", "--consistency", "serializable", "--endpoints", &endpoint];
+        let output = run(&nodes.cluster, &arguments);
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    until_blocking(|| read(&nodes).contains("permission denied").then_some(()), || read(&nodes));
+    nodes.cluster.ids().for_each(|node| nodes.cluster.kill(node));
+    nodes.cluster.start(follower);
+    nodes.wait_until_open(follower);
+    let refusal = read(&nodes);
+    assert!(refusal.contains("permission denied"), "{refusal}");
+}
+
+#[test]
+fn first_read_and_first_watch_after_a_crash_have_all_that_the_member_had() {
+    let mut nodes = Nodes::started(3);
+    let follower = nodes.leader() % 3 + 1;
+    let put = |number| json!({ "request_put": { "key": bytes(&format!("k{number}")) } });
+    let txn = json!({ "success": (0..128).map(put).collect::<Vec<_>>() });
+    let served = (0..60).map(|_| revision(&nodes.ok(follower, "kv/txn", &txn))).max().unwrap();
+    nodes.cluster.kill(follower);
+    nodes.cluster.start(follower);
+    nodes.wait_until_open(follower);
+    let create = json!({ "create_request": { "key": bytes("k0") } });
+    let watch = nodes.call(follower, "", "watch", &create);
+    let (status, read) =
+        nodes.post(follower, "kv/range", &json!({ "key": bytes("k0"), "serializable": true }));
+    let (_, created) = watch.whole();
+    // A member that takes long sends its clients to another one.
+    assert!(status == 503 || revision(&read) == served, "{read}");
+    assert!(
+        created["error"]["grpc_code"] == 14 || revision(&created["result"]) == served,
+        "{created}"
+    );
+}
+
+#[test]
+fn recovered_cluster_uses_no_revision_again_and_ends_the_watches_of_the_lost_one() {
+    let (mut nodes, runtime) = (Nodes::started(3), runtime());
+    let survivor = nodes.leader() % 3 + 1;
+    let other = survivor % 3 + 1;
+    nodes.cluster.kill(survivor);
+    let put = json!({ "key": bytes("a") });
+    let lost = (0..3).map(|_| revision(&nodes.ok(other, "kv/put", &put))).max().unwrap();
+    nodes.cluster.ids().filter(|it| *it != survivor).for_each(|node| nodes.cluster.kill(node));
+    for _ in 0..2 {
+        expect(&recover(&nodes.cluster, survivor, &["--apply"]), 0, &["epoch 1", "applied."]);
+    }
+    nodes.cluster.start(survivor);
+    nodes.wait_until_ready(survivor);
+    runtime.block_on(async {
+        let client = nodes.cluster.client();
+        let put = Put { key: "a".into(), value: "new".into(), prev_kv: false };
+        let written = client.put(put).await.unwrap().revision.get();
+        assert!((1_000_000_000..1_000_000_010).contains(&written), "{written}: skipped once");
+        let from = Some(Revision(lost + 1));
+        let mut watch = client
+            .watch(WatchRequest { from, ..WatchRequest::new(KeyRange::all()) })
+            .await
+            .unwrap();
+        let ended = watch.next().await;
+        assert!(matches!(ended, Err(Error::Refused(StoreRefusal::Compacted { .. }))), "{ended:?}");
+    });
+}

@@ -1,0 +1,113 @@
+//! Clients that send more than they read.
+
+use std::convert::Infallible;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use futures_util::stream;
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::Frame;
+use hyper::client::conn::http2::handshake;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use raft_server::kv::messages::etcd::request_op::Request;
+use raft_server::kv::messages::etcd::{
+    PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse,
+};
+use serde_json::json;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::connection::Connection;
+use super::nodes::{Nodes, PLAIN, bytes};
+use crate::process::poll::{PATIENCE, until_blocking};
+use crate::runtime::runtime;
+
+/// Each message has a frame of its own, as with etcd's client for Go.
+#[test]
+fn burst_of_keep_alives_is_answered_on_the_same_connection() {
+    const LEASES: usize = 30_000;
+    let nodes = Nodes::started(1);
+    nodes.ok(1, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
+    runtime().block_on(async {
+        let stream = TokioIo::new(TcpStream::connect(nodes.address(1)).await.unwrap());
+        let (mut sender, connection) = handshake(TokioExecutor::new(), stream).await.unwrap();
+        tokio::spawn(connection);
+        let frame =
+            |_| Ok::<_, Infallible>(Frame::data(Bytes::from_static(b"\0\0\0\0\x02\x08\x07")));
+        let request = hyper::Request::post("http://localhost/etcdserverpb.Lease/LeaseKeepAlive");
+        let body = StreamBody::new(stream::iter((0..LEASES).map(frame)));
+        let request = request.header("content-type", "application/grpc").body(body).unwrap();
+        let response = sender.send_request(request).await.unwrap().into_body();
+        let all = timeout(PATIENCE, response.collect()).await.unwrap().unwrap().to_bytes();
+        assert_eq!(all.len(), LEASES * (5 + usize::from(all[4])));
+    });
+}
+
+#[test]
+fn writes_with_large_responses_wait_until_their_client_has_read_earlier_ones() {
+    const WRITES: usize = 12;
+    let mut nodes = Nodes::new(1, &format!("{PLAIN}limit_connection_response_bytes = \"4MiB\"\n"));
+    nodes.cluster.start(1);
+    nodes.wait_until_ready(1);
+    let runtime = runtime();
+    let connection = runtime.block_on(async {
+        let stream = TcpStream::connect(nodes.address(1)).await.unwrap();
+        let mut connection = Connection::over(stream).await.unwrap();
+        for number in 0..3 {
+            connection.put(format!("k{number}"), 1_000_000).await.unwrap();
+        }
+        connection
+    });
+    let put = Request::RequestPut(PutRequest { key: "seen".into(), ..Default::default() });
+    let all = RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
+    let success =
+        [put, Request::RequestRange(all)].map(|it| RequestOp { request: Some(it) }).into();
+    let txn = TxnRequest { success, ..Default::default() };
+    let (may_read, allowed) = tokio::sync::watch::channel(false);
+    let write = |_| {
+        let (mut connection, txn, mut allowed) = (connection.clone(), txn.clone(), allowed.clone());
+        runtime.spawn(async move {
+            let mut response = connection.stream("KV/Txn", &[txn]).await.unwrap();
+            allowed.wait_for(|it| *it).await.unwrap();
+            response.next::<TxnResponse>().await.responses.len()
+        })
+    };
+    let writes: Vec<_> = (0..WRITES).map(write).collect();
+    let applied = || {
+        let range = nodes.ok(1, "kv/range", &json!({ "key": bytes("seen") }));
+        range["kvs"][0]["version"].as_str()?.parse::<usize>().ok()
+    };
+    let observe = || {
+        until_blocking(applied, || nodes.cluster.log(1));
+        // These are behind every write that does not wait.
+        (0..30).for_each(|_| drop(nodes.ok(1, "kv/put", &json!({ "key": bytes("other") }))));
+        let unread = applied();
+        may_read.send_replace(true);
+        unread
+    };
+    let (unread, responses) = std::thread::scope(|scope| {
+        let observer = scope.spawn(observe);
+        let responses = runtime.block_on(async { timeout(PATIENCE, join_all(writes)).await });
+        (observer.join().unwrap(), responses.unwrap())
+    });
+    assert!(unread < Some(WRITES / 2), "{unread:?} writes are applied");
+    assert!(responses.into_iter().all(|it| it.unwrap() == 2));
+}
+
+/// The events are ready together. Clients such as that of OpenStack decode each chunk as one message.
+#[test]
+fn each_chunk_of_a_watch_in_json_has_one_message() {
+    let nodes = Nodes::started(1);
+    let create = json!({ "create_request": { "key": bytes("a") } }).to_string();
+    let mut watch = nodes.send(1, "POST /v3/watch HTTP/1.1\r\nHost: localhost", &create.repeat(3));
+    assert_eq!(watch.status(), 200);
+    let mut three_chunks = || {
+        for _ in 0..3 {
+            let length = usize::from_str_radix(watch.line().trim(), 16).unwrap();
+            assert_eq!((watch.line().len(), &watch.line()[..]), (length, "\r\n"));
+        }
+    };
+    three_chunks();
+    nodes.ok(1, "kv/put", &json!({ "key": bytes("a") }));
+    three_chunks();
+}
