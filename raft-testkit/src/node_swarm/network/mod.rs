@@ -1,21 +1,21 @@
 //! The network: delays, losses, duplicates and cuts. Messages are encoded and decoded as on a real one.
 
+mod transport;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{
-    Inbox, IncomingSnapshot, MembershipVersions, NotSent, PeerAddress, PeerRefusal,
-    SnapshotOutcome, SnapshotResponse, SnapshotTransfer, Transport,
+    Inbox, IncomingSnapshot, PeerRefusal, SnapshotOutcome, SnapshotResponse, SnapshotTransfer,
 };
-use raft_core::{Incarnation, LogIndex, Message, NodeId, wire};
+use raft_core::{Message, NodeId, wire};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::conditions::{Conditions, random_delay};
-use super::endpoints::{Endpoint, Endpoints, Notice};
-use super::machine::Machine;
+use super::endpoints::{Endpoints, Notice};
 use super::observer::Observer;
 use super::shared::Shared;
 use crate::trace::record::{Loss, RecordKind};
@@ -170,20 +170,6 @@ impl Network {
     fn held_for(&self, link: (NodeId, NodeId)) -> Duration {
         let until = self.state().held_until.get(&link).copied().unwrap_or_default();
         until.saturating_sub(self.shared.elapsed())
-    }
-
-    /// Joins as a process of this node.
-    pub(super) fn join(
-        self: &Arc<Self>,
-        (node, incarnation): (NodeId, Incarnation),
-        machine: Arc<Machine>,
-        inbox: Arc<dyn Inbox>,
-    ) -> ProcessTransport {
-        let mut state = self.state();
-        state.added += 1;
-        let start = state.added;
-        state.endpoints.join(node, Endpoint::new(start, inbox, incarnation));
-        ProcessTransport { network: Arc::clone(self), machine, node, start }
     }
 
     /// The process has ended.
@@ -370,74 +356,5 @@ impl Network {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// The transport of one process.
-pub(super) struct ProcessTransport {
-    network: Arc<Network>,
-    machine: Arc<Machine>,
-    node: NodeId,
-    start: u64,
-}
-
-impl Transport for ProcessTransport {
-    fn send(&self, message: Message) {
-        if !self.machine.is_down() {
-            self.network.send(&message);
-        }
-    }
-
-    fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {
-        let (network, from) = (&self.network, self.node);
-        let start = network.start_of(to).ok_or(NotSent::Unreachable)?;
-        let Conditions { lost, delay_millis, .. } = network.state().conditions;
-        let is_connected = !self.machine.is_down() && network.connected(from, to, start);
-        if is_connected && network.shared.below(1_000) >= lost {
-            let due = network.shared.elapsed() + network.delay(delay_millis);
-            network.add(due, NetworkEvent::HostMessage { from, to, payload });
-        }
-        Ok(())
-    }
-
-    fn set_peers(&self, peers: &[PeerAddress], membership_version: Option<LogIndex>) {
-        self.set_peers_of(peers, MembershipVersions::in_force(membership_version));
-    }
-
-    /// Ignores addresses.
-    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
-        let notices = {
-            let mut state = self.network.state();
-            state.endpoints.set_peers(self.node, self.start, peers, versions)
-        };
-        self.network.notify(notices);
-    }
-
-    fn send_snapshot(&self, mut transfer: SnapshotTransfer) {
-        let to = transfer.offer.message.to;
-        let number = {
-            let mut state = self.network.state();
-            state.added += 1;
-            let number = state.added;
-            state.transfers.insert((self.node, to), SnapshotLink { number, into: None });
-            number
-        };
-        let network = Arc::clone(&self.network);
-        self.machine.spawn(Box::pin(async move {
-            let outcome = network.transfer(number, &mut transfer).await;
-            transfer.data.ended(outcome);
-        }));
-    }
-
-    fn cancel_snapshot(&self, to: NodeId) {
-        self.network.state().transfers.remove(&(self.node, to));
-    }
-}
-
-impl Drop for ProcessTransport {
-    fn drop(&mut self) {
-        if self.network.start_of(self.node) == Some(self.start) {
-            self.network.leave(self.node);
-        }
     }
 }
