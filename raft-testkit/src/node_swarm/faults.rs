@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::NodeId;
-use raft_server_node::NodeThread;
+use raft_server_node::{NodeThread, StopReason};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -15,6 +15,7 @@ use super::nodes::Nodes;
 use super::operator::Operator;
 use super::plan::{Admission, Fault, NodePlan, PlannedFault};
 use super::shared::Shared;
+use super::snapshot_store::Damage;
 use crate::history::History;
 
 /// How long a slow transfer of a snapshot takes.
@@ -86,6 +87,15 @@ impl Faults {
             }
             Fault::Capture => self.operator.capture(node).await,
             Fault::FallBehind { millis } => self.fall_behind(node, millis).await,
+            Fault::SlowMachine { work_millis_min, millis } => {
+                self.slow_port(node, NodeThread::Apply, work_millis_min, millis).await;
+            }
+            Fault::SlowSnapshotStore { work_millis_min, millis } => {
+                self.slow_port(node, NodeThread::Snapshot, work_millis_min, millis).await;
+            }
+            Fault::DamageSnapshots => self.damage_snapshots(node, Damage::Corrupt).await,
+            Fault::DeleteSnapshots => self.damage_snapshots(node, Damage::Deleted).await,
+            Fault::LateOffers { millis } => self.late_offers(node, millis).await,
         }
     }
 
@@ -107,11 +117,20 @@ impl Faults {
         if let Some(handle) = self.nodes.handle(node) {
             self.shared.log(format_args!("node {node} is shut down"));
             let pauses = self.nodes.machine(node).pauses();
+            let snapshots = self.nodes.snapshots(node);
             let ended = timeout(Operator::RESPONSE_TIME_MAX, handle.shutdown()).await;
             // A node whose process crashes or pauses meanwhile may not end.
-            if ended.is_err() && self.nodes.machine(node).pauses() == pauses {
+            let is_undisturbed = self.nodes.machine(node).pauses() == pauses;
+            if is_undisturbed && ended.is_err() {
                 let observed = format!("node {node} still runs");
                 self.shared.violate("shutdowns end in time, whatever the ports do", &observed);
+            } else if is_undisturbed
+                && snapshots.strong_count() > 0
+                // With another reason a thread may be left behind.
+                && matches!(handle.stopped().await, StopReason::Shutdown)
+            {
+                let observed = format!("node {node} still has it");
+                self.shared.violate("shutdowns free the snapshot store", &observed);
             }
         }
         self.restart(node, down_millis).await;
@@ -144,6 +163,37 @@ impl Faults {
         let time = Duration::from_millis(millis);
         self.nodes.machine(node).hang(thread, time);
         sleep(time).await;
+    }
+
+    async fn slow_port(&self, node: NodeId, thread: NodeThread, work_millis_min: u64, millis: u64) {
+        self.shared.log(format_args!(
+            "{thread:?} calls of node {node} take {work_millis_min} ms, for {millis} ms"
+        ));
+        let work_time_min = Duration::from_millis(work_millis_min);
+        let time = Duration::from_millis(millis);
+        self.nodes.machine(node).slow_down(thread, work_time_min, time);
+        // The fault ends with the last slow call.
+        sleep(time + work_time_min).await;
+    }
+
+    async fn damage_snapshots(&self, node: NodeId, damage: Damage) {
+        let Some(handle) = self.nodes.handle(node) else { return };
+        // Taken before the wait: a later process may have applied less.
+        let snapshots = self.nodes.snapshots(node);
+        let applied = handle.status().await.raft.applied_index;
+        if let Some(snapshots) = snapshots.upgrade() {
+            self.shared.log(format_args!("snapshots of node {node} up to {applied}: {damage:?}"));
+            snapshots.damage(applied, damage);
+        }
+    }
+
+    async fn late_offers(&self, node: NodeId, millis: u64) {
+        self.shared.log(format_args!("late offers arrive at node {node} for {millis} ms"));
+        let until = self.shared.elapsed() + Duration::from_millis(millis);
+        while self.shared.elapsed() < until {
+            self.network.deliver_late_offers(node);
+            sleep(self.shared.millis(50..500)).await;
+        }
     }
 
     fn change_clock(&self, node: NodeId, jump_millis: u64, percent: u32) {

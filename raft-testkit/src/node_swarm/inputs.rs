@@ -24,6 +24,11 @@ input_table! {
                 unordered: "a network without connections",
                 narrow: "a network with a low bandwidth",
                 transferred: "a transfer of the leadership",
+                slow_machine: "a state machine stays slow",
+                slow_snapshot_store: "a snapshot store stays slow",
+                damaged_snapshots: "snapshots are damaged",
+                deleted_snapshots: "snapshots are deleted",
+                offered_late: "an offer of a snapshot arrives late",
             }
             "time until a process starts again" {
                 restarted_soon: "less than an election timeout",
@@ -42,6 +47,7 @@ input_table! {
                 set_priority: "set a priority",
                 update_settings: "update the settings",
                 set_members: "set all members",
+                removed_before_change: "remove a voter, and make another change at once",
             }
             "required version" {
                 version_none: "none",
@@ -134,7 +140,11 @@ pub(super) fn count_fault(inputs: &mut NodeInputs, fault: &Fault) {
             None
         }
         Fault::Transfer => count(&mut inputs.transferred),
-        // What they request is counted when it is requested.
+        Fault::SlowMachine { .. } => count(&mut inputs.slow_machine),
+        Fault::SlowSnapshotStore { .. } => count(&mut inputs.slow_snapshot_store),
+        Fault::DamageSnapshots => count(&mut inputs.damaged_snapshots),
+        Fault::DeleteSnapshots => count(&mut inputs.deleted_snapshots),
+        // What they request or deliver is counted when that happens.
         Fault::Demote { .. }
         | Fault::Remove { .. }
         | Fault::Compact
@@ -143,6 +153,7 @@ pub(super) fn count_fault(inputs: &mut NodeInputs, fault: &Fault) {
         | Fault::Request { .. }
         | Fault::Rival { .. }
         | Fault::FallBehind { .. }
+        | Fault::LateOffers { .. }
         | Fault::Capture => None,
     };
     if let Some(millis) = down_millis {

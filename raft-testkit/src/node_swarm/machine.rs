@@ -40,12 +40,22 @@ struct State {
     work_millis_max: u64,
     /// Until when the next calls of these ports do not return.
     hangs: BTreeMap<NodeThread, Duration>,
+    /// The ports that are slow, or were.
+    slow_ports: BTreeMap<NodeThread, SlowPort>,
     /// How often a pause of the process began or ended.
     pauses: u64,
     /// Set when the process crashes, until it is started again.
     is_down: bool,
     /// How often tasks ran since the time advanced last, and that time.
     runs: (u64, Duration),
+}
+
+/// A port whose work takes long every time.
+#[derive(Clone, Copy, Debug)]
+struct SlowPort {
+    work_time_min: Duration,
+    /// In the time of the run.
+    until: Duration,
 }
 
 /// A clock that runs at a rate of its own.
@@ -77,6 +87,7 @@ impl Machine {
             clock,
             work_millis_max: 2,
             hangs: BTreeMap::new(),
+            slow_ports: BTreeMap::new(),
             pauses: 0,
             is_down: true,
             runs: (0, now),
@@ -176,6 +187,19 @@ impl Machine {
         self.state().hangs.insert(thread, until);
     }
 
+    /// All work that this thread begins during `time` takes at least `work_time_min`, also in later processes.
+    pub(super) fn slow_down(&self, thread: NodeThread, work_time_min: Duration, time: Duration) {
+        let until = self.shared.elapsed() + time;
+        self.state().slow_ports.insert(thread, SlowPort { work_time_min, until });
+    }
+
+    /// How long the work takes at least that this thread begins now.
+    fn work_time_min(&self, thread: NodeThread) -> Duration {
+        let slow = self.state().slow_ports.get(&thread).copied();
+        let slow = slow.filter(|slow| self.shared.elapsed() < slow.until);
+        slow.map_or(Duration::ZERO, |slow| slow.work_time_min)
+    }
+
     /// Some restores take so long that requests arrive meanwhile.
     fn on_restore(&self) {
         if !self.shared.faults_ended() && !self.hangs() && self.shared.one_in(4) {
@@ -234,6 +258,7 @@ impl SimulatedHost for ProcessHost {
         let usual = self.machine.state().work_millis_max;
         let most = if thread == NodeThread::Snapshot { SNAPSHOT_MILLIS } else { usual };
         let time = if shared.one_in(2) { Duration::ZERO } else { shared.millis(0..most + 1) };
+        let time = time.max(self.machine.work_time_min(thread));
         let hangs_until = self.machine.state().hangs.get(&thread).copied();
         hangs_until.map_or(time, |until| time.max(until.saturating_sub(shared.elapsed())))
     }
@@ -250,7 +275,7 @@ impl SimulatedHost for ProcessHost {
 
     fn core_stepped(&self, input: &Input, effects: &[Effect], core: &raft_core::Node) {
         if let Some(observer) = &self.observer {
-            observer.core_stepped(input, effects, core);
+            observer.core_stepped(self.now(), input, effects, core);
             if effects.iter().any(|effect| matches!(effect, Effect::RestoreSnapshot(_))) {
                 self.machine.on_restore();
             }

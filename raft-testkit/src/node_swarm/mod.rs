@@ -23,7 +23,11 @@
 //! followers need snapshots. Operators request every kind of change of the membership, also for one that was
 //! never committed, and stop after a part of their steps. A leader that is cut off appends a membership that another
 //! leader replaces. Then the faults end. At last fewer than half of the nodes fail for good, or lose some
-//! of their links.
+//! of their links. When they are back, a voter is removed and another change follows at once.
+//!
+//! One run in four focuses on snapshots: they are damaged or deleted, their offers arrive late and repeatedly, and
+//! state machines and snapshot stores stay slow. Half of these runs begin with a sequence of faults on a good
+//! network, so that writes are steady meanwhile.
 //!
 //! The state machine is a list of numbers, or one of your own ([`NodeSwarm::workload`]).
 //!
@@ -40,6 +44,10 @@
 //! - Every request has an outcome in time, also while a disk or a state machine hangs.
 //! - A node installs only snapshots that its state machine has checked, and refuses commands at once while it restores one.
 //! - A leader with free space keeps the log after a snapshot that it sends. Any other ends the transfer when it compacts that log.
+//! - One captured state at a time waits for the snapshot store. A node that has shut down has freed that store.
+//! - A restore ends once its rounds get no shorter.
+//! - A waiting promotion holds up other changes for a bounded time, and never the removal of its learner.
+//! - After the faults a removed voter learns of its removal, unless the leader changes.
 //! - No node stops by itself, unless its disk has failed.
 //! - A change of the membership that requires a version is made to the membership that was read.
 //!
@@ -79,14 +87,19 @@ mod observer;
 mod operator;
 mod plan;
 mod planned_change;
+mod promotion_records;
+mod removal;
 mod requests;
+mod restore_records;
 mod rival_memberships;
 mod run;
 mod runner;
 mod settings;
 mod shared;
 mod shrink;
+mod snapshot_plans;
 mod snapshot_records;
+mod snapshot_store;
 mod statistics;
 mod wire_records;
 mod workload;

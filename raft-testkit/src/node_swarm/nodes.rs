@@ -1,7 +1,7 @@
 //! The nodes of a run: their machines, what is on their disks, and the processes that run.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use raft_core::ports::Transport;
@@ -20,6 +20,7 @@ use super::observer::Observer;
 use super::plan::NodePlan;
 use super::settings::{has_ample_space, queue_limits, random_settings};
 use super::shared::{SIMULATED_FAULT, Shared};
+use super::snapshot_store::{FaultySnapshotStore, OpenSnapshots};
 use super::workload::Workload;
 use crate::trace::record::{Liveness, RecordKind};
 
@@ -58,10 +59,13 @@ impl Disks {
         Self { incarnation, log: MemLogStore::new(), snapshots: MemSnapshotStore::new() }
     }
 
-    /// The snapshots, for a process that starts.
-    fn snapshot_options(&self, node: NodeId) -> SnapshotOptions {
-        let options = SnapshotOptions::new(self.snapshots.restarted());
-        if has_ample_space(node) { options.disk(0, || Ok(1 << 40)) } else { options }
+    /// The snapshots, for a process that starts and for the faults.
+    fn open_snapshots(&self, node: NodeId) -> (SnapshotOptions, Weak<OpenSnapshots>) {
+        let open = Arc::new(OpenSnapshots::new(self.snapshots.restarted()));
+        let snapshots = Arc::downgrade(&open);
+        let options = SnapshotOptions::new(FaultySnapshotStore(open));
+        let options = if has_ample_space(node) { options.disk(0, || Ok(1 << 40)) } else { options };
+        (options, snapshots)
     }
 }
 
@@ -71,6 +75,8 @@ struct Process {
     starts: u64,
     /// The process that runs, if one does.
     running: Option<NodeHandle>,
+    /// Those of the process that was started last.
+    snapshots: Weak<OpenSnapshots>,
 }
 
 impl Nodes {
@@ -124,6 +130,11 @@ impl Nodes {
         self.process(node).running.clone()
     }
 
+    /// The snapshots of the latest process of a node, for as long as a part of that process has its store.
+    pub(super) fn snapshots(&self, node: NodeId) -> Weak<OpenSnapshots> {
+        Weak::clone(&self.process(node).snapshots)
+    }
+
     /// The node that leads, as far as any of them knows.
     pub(super) fn leader(&self) -> Option<NodeId> {
         let leadership = |node| self.handle(node).map(|handle| (handle.leadership(), node));
@@ -172,6 +183,7 @@ impl Nodes {
             Err(error) => return self.shared.violate("state machines open", &error.to_string()),
         };
         let shared = Arc::clone(&self.shared);
+        let (snapshot_options, snapshots) = disks.open_snapshots(node);
         let mut builder = Node::builder();
         if disks.incarnation == FIRST_INCARNATION {
             builder = builder.bootstrap(bootstrap_membership(self.places.len() as u64));
@@ -184,13 +196,14 @@ impl Nodes {
             .queues(queue_limits(config.election_timeout_min))
             .config(config)
             .store(store)
-            .snapshots(disks.snapshot_options(node))
+            .snapshots(snapshot_options)
             .state_machine(ObservedMachine {
                 node,
                 shared,
                 observer: Arc::clone(&self.observer),
                 machine: opened,
                 fails: self.command_faults,
+                stored: Arc::default(),
             })
             .transport(move |inbox| {
                 Ok(Arc::new(network.join(identity, machine, inbox)) as Arc<dyn Transport>)
@@ -198,17 +211,7 @@ impl Nodes {
             .start()
             .await;
         match started {
-            Ok(handle) => {
-                self.shared.log(format_args!("node {node} starts"));
-                let start = {
-                    let mut process = self.process(node);
-                    process.starts += 1;
-                    process.running = Some(handle.clone());
-                    process.starts
-                };
-                tokio::spawn(watch_leadership(Arc::clone(&self.shared), node, handle.subscribe()));
-                tokio::spawn(Arc::clone(self).watch(node, start, handle));
-            }
+            Ok(handle) => self.on_started(node, handle, snapshots),
             Err(_) if !self.shared.faults_ended() => {
                 self.shared.log(format_args!("node {node} fails at its start"));
             }
@@ -216,6 +219,24 @@ impl Nodes {
                 self.shared.violate("nodes start again", &format!("node {node} does not: {error}"));
             }
         }
+    }
+
+    fn on_started(
+        self: &Arc<Self>,
+        node: NodeId,
+        handle: NodeHandle,
+        snapshots: Weak<OpenSnapshots>,
+    ) {
+        self.shared.log(format_args!("node {node} starts"));
+        let start = {
+            let mut process = self.process(node);
+            process.starts += 1;
+            process.running = Some(handle.clone());
+            process.snapshots = snapshots;
+            process.starts
+        };
+        tokio::spawn(watch_leadership(Arc::clone(&self.shared), node, handle.subscribe()));
+        tokio::spawn(Arc::clone(self).watch(node, start, handle));
     }
 
     /// Kills the process of a node.

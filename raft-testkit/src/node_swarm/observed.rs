@@ -2,6 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use raft_core::ports::{
@@ -23,6 +24,19 @@ pub(super) struct ObservedMachine {
     pub(super) machine: Box<dyn StateMachine>,
     /// Whether it fails now and then.
     pub(super) fails: bool,
+    /// How many of its captured states the node has begun to store.
+    pub(super) stored: Arc<AtomicU64>,
+}
+
+/// A captured state. The node reads it to store it; the operators of a run read none.
+struct ObservedCapture {
+    node: NodeId,
+    shared: Arc<Shared>,
+    source: Box<dyn SnapshotSource>,
+    /// That of its state machine.
+    stored: Arc<AtomicU64>,
+    /// The value of `stored` when it was captured; `None` after its first read.
+    stored_before: Option<u64>,
 }
 
 /// Identifies a command.
@@ -63,7 +77,13 @@ impl StateMachine for ObservedMachine {
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        self.machine.capture()
+        Ok(Box::new(ObservedCapture {
+            node: self.node,
+            shared: Arc::clone(&self.shared),
+            source: self.machine.capture()?,
+            stored: Arc::clone(&self.stored),
+            stored_before: Some(self.stored.load(Ordering::Relaxed)),
+        }))
     }
 
     fn state_check(&self) -> Option<StateCheck> {
@@ -82,5 +102,22 @@ impl StateMachine for ObservedMachine {
         source: &mut dyn SnapshotSource,
     ) -> Result<(), StorageFailure> {
         self.machine.restore(applied, source)
+    }
+}
+
+impl SnapshotSource for ObservedCapture {
+    /// The states that exist are not counted: those for callers and those that wait to be freed have no bound.
+    fn read(&mut self, buffer: &mut [u8]) -> Result<usize, StorageFailure> {
+        if let Some(before) = self.stored_before.take()
+            && self.stored.fetch_add(1, Ordering::Relaxed) != before
+        {
+            let observed = format!("node {} stores one while another one waits", self.node);
+            self.shared.violate("one captured state at a time waits for the store", &observed);
+        }
+        self.source.read(buffer)
+    }
+
+    fn size_estimate(&self) -> Option<u64> {
+        self.source.size_estimate()
     }
 }

@@ -4,6 +4,8 @@ use std::collections::VecDeque;
 
 use raft_core::{Effect, Entry, Input, LogId, LogIndex};
 
+use super::promotion_records::PromotionRecords;
+use super::restore_records::RestoreRecords;
 use super::snapshot_records::SnapshotRecords;
 use crate::trace::record::NodeState;
 
@@ -19,6 +21,8 @@ pub(super) struct Observed {
     /// The record of the last request of a client.
     pub(super) request: Option<u64>,
     pub(super) snapshots: SnapshotRecords,
+    pub(super) restores: RestoreRecords,
+    pub(super) promotions: PromotionRecords,
 }
 
 impl Observed {

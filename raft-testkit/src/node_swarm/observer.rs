@@ -4,8 +4,8 @@
 //! [`Cluster`](crate::Cluster) checks hold for a node with its queues, its threads and its log writer, too:
 //! a host that reports a write too early violates one at the next message.
 
-use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use raft_core::{
     Effect, Event, Incarnation, Input, LogId, LogIndex, Membership, Message, Node, NodeId, Outcome,
@@ -15,7 +15,6 @@ use raft_core::{
 use super::membership_records::MembershipRecords;
 use super::observed_node::{Applying, Observed};
 use super::shared::Shared;
-use super::snapshot_records::SnapshotRecords;
 use super::wire_records::{Handled, WireRecords};
 use crate::check::Checker;
 use crate::core_records::{cause_text, event_kind, input_kind, persist_kind};
@@ -85,10 +84,8 @@ impl Observer {
         let kind = if node.state.is_some() { RecordKind::Restarted } else { RecordKind::Started };
         *node = Observed {
             state: Some(NodeState::of(&status, status.role.into(), Liveness::Up, Side::Majority)),
-            applying: VecDeque::new(),
             is_starting: true,
-            request: None,
-            snapshots: SnapshotRecords::default(),
+            ..Observed::default()
         };
         let record = state.record(now, at, kind, None);
         state.checker.on_crash(at);
@@ -97,13 +94,21 @@ impl Observer {
         self.report(now, state);
     }
 
-    /// A core has handled an input.
-    pub(super) fn core_stepped(&self, input: &Input, effects: &[Effect], core: &Node) {
+    /// A core has handled an input, at this reading of its clock.
+    pub(super) fn core_stepped(
+        &self,
+        clock: Duration,
+        input: &Input,
+        effects: &[Effect],
+        core: &Node,
+    ) {
         let status = core.status();
         let (at, now) = (slot_of(status.node), self.now());
         let state = &mut *self.state();
         let Some(node) = state.nodes.get_mut(at) else { return };
         node.snapshots.on_step(effects, &status, &self.shared);
+        node.restores.on_step(clock, effects, core, &self.shared);
+        node.promotions.on_step(clock, input, effects, &status, &self.shared);
         if node.delays_command(input, effects) {
             let observed = format!("node {} accepts one", status.node);
             self.shared.violate("nodes that restore a snapshot refuse commands", &observed);

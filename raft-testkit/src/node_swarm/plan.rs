@@ -177,6 +177,29 @@ pub enum Fault {
         /// How long it is cut off.
         millis: u64,
     },
+    /// Its state machine stays slow.
+    SlowMachine {
+        /// The least time that each batch of entries takes.
+        work_millis_min: u64,
+        /// For so long.
+        millis: u64,
+    },
+    /// Its snapshot store stays slow.
+    SlowSnapshotStore {
+        /// The least time that it takes to store a captured state, or to remove snapshots.
+        work_millis_min: u64,
+        /// For so long.
+        millis: u64,
+    },
+    /// Its snapshots of applied entries cannot be read, until its process ends.
+    DamageSnapshots,
+    /// Its snapshots of applied entries are missing, until its process ends.
+    DeleteSnapshots,
+    /// Earlier offers of snapshots arrive at it again and again, also those of former leaders.
+    LateOffers {
+        /// For so long.
+        millis: u64,
+    },
 }
 
 /// How a new node is admitted in the place of one that has lost its disks.
@@ -208,7 +231,7 @@ impl NodePlan {
             faults.push(PlannedFault { at_millis, node, fault: Fault::random(prng, node, nodes) });
             at_millis += within(prng, &PAUSE_MILLIS);
         }
-        Self {
+        let mut plan = Self {
             seed,
             nodes,
             clients: CLIENTS,
@@ -218,7 +241,9 @@ impl NodePlan {
             command_faults: true,
             broken_minority: true,
             faults,
-        }
+        };
+        plan.focus_on_snapshots(prng);
+        plan
     }
 
     /// Writes the plan as text.
@@ -310,6 +335,11 @@ impl Fault {
             | Self::Replace { .. }
             | Self::Rival { .. }
             | Self::FallBehind { .. }
+            | Self::SlowMachine { .. }
+            | Self::SlowSnapshotStore { .. }
+            | Self::DamageSnapshots
+            | Self::DeleteSnapshots
+            | Self::LateOffers { .. }
             | Self::Capture => Vec::new(),
         }
     }
@@ -382,6 +412,6 @@ fn random_others(prng: &mut Prng, node: NodeId, nodes: u64) -> Vec<NodeId> {
     others
 }
 
-fn within(prng: &mut Prng, range: &std::ops::Range<u64>) -> u64 {
+pub(super) fn within(prng: &mut Prng, range: &std::ops::Range<u64>) -> u64 {
     range.start + prng.below(range.end - range.start)
 }

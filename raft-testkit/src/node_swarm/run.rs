@@ -118,6 +118,9 @@ async fn run_in(
     if let Some(contradiction) = history.contradictions(effects, digest_of).first() {
         shared.violate("histories are linearizable", &contradiction.to_string());
     }
+    if shared.violation().is_none() {
+        operator.remove_before_change().await;
+    }
 }
 
 /// After faults a write succeeds, and every node applies it, within [`RECOVERY_MAX`].

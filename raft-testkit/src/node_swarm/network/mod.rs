@@ -1,5 +1,6 @@
 //! The network: delays, losses, duplicates and cuts. Messages are encoded and decoded as on a real one.
 
+mod late_offers;
 mod transport;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,9 +9,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{
-    Inbox, IncomingSnapshot, PeerRefusal, SnapshotOutcome, SnapshotResponse, SnapshotTransfer,
+    Inbox, IncomingSnapshot, PeerRefusal, SnapshotOffer, SnapshotOutcome, SnapshotResponse,
+    SnapshotTransfer,
 };
-use raft_core::{Message, NodeId, wire};
+use raft_core::{LogId, Message, NodeId, wire};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
@@ -49,6 +51,8 @@ struct State {
     free_at: BTreeMap<(NodeId, NodeId), Duration>,
     /// The latest transfer of a snapshot over each link.
     transfers: BTreeMap<(NodeId, NodeId), SnapshotLink>,
+    /// The latest offer of each snapshot, by its receiver.
+    offers: BTreeMap<NodeId, BTreeMap<LogId, SnapshotOffer>>,
 }
 
 /// A transfer of a snapshot.
@@ -81,6 +85,7 @@ impl Network {
             last: BTreeMap::new(),
             free_at: BTreeMap::new(),
             transfers: BTreeMap::new(),
+            offers: BTreeMap::new(),
         };
         Self {
             shared: Arc::clone(shared),

@@ -1,12 +1,14 @@
 //! The network as the transport of a process.
 
+use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::ports::{
-    Inbox, MembershipVersions, NotSent, PeerAddress, SnapshotTransfer, Transport,
+    Inbox, MembershipVersions, NotSent, PeerAddress, SnapshotOutcome, SnapshotTransfer, Transport,
 };
 use raft_core::{Incarnation, LogIndex, Message, NodeId};
+use tokio::sync::watch;
 
 use super::{Network, NetworkEvent, SnapshotLink};
 use crate::node_swarm::conditions::Conditions;
@@ -19,6 +21,8 @@ pub(in crate::node_swarm) struct ProcessTransport {
     machine: Arc<Machine>,
     node: NodeId,
     start: u64,
+    /// Changes when the node has stopped: the transfers that it sends end.
+    stopped: watch::Sender<()>,
 }
 
 impl Network {
@@ -33,7 +37,17 @@ impl Network {
         state.added += 1;
         let start = state.added;
         state.endpoints.join(node, Endpoint::new(start, inbox, incarnation));
-        ProcessTransport { network: Arc::clone(self), machine, node, start }
+        let stopped = watch::Sender::new(());
+        ProcessTransport { network: Arc::clone(self), machine, node, start, stopped }
+    }
+}
+
+impl ProcessTransport {
+    /// Leaves the network, unless this process has left it. The transfers that it receives end.
+    fn leave(&self) {
+        if self.network.start_of(self.node) == Some(self.start) {
+            self.network.leave(self.node);
+        }
     }
 }
 
@@ -78,9 +92,16 @@ impl Transport for ProcessTransport {
             state.transfers.insert((self.node, to), SnapshotLink { number, into: None });
             number
         };
-        let network = Arc::clone(&self.network);
+        self.network.keep_offer(&transfer.offer);
+        let (network, mut stopped) = (Arc::clone(&self.network), self.stopped.subscribe());
         self.machine.spawn(Box::pin(async move {
-            let outcome = network.transfer(number, &mut transfer).await;
+            let outcome = tokio::select! {
+                // The default order is random, and the seed does not determine it.
+                biased;
+                // An error means that the transport is dropped. A transfer may outlast that.
+                Ok(()) = stopped.changed() => SnapshotOutcome::Cancelled,
+                outcome = network.transfer(number, &mut transfer) => outcome,
+            };
             transfer.data.ended(outcome);
         }));
     }
@@ -88,12 +109,16 @@ impl Transport for ProcessTransport {
     fn cancel_snapshot(&self, to: NodeId) {
         self.network.state().transfers.remove(&(self.node, to));
     }
+
+    fn free_resources(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        self.leave();
+        self.stopped.send_replace(());
+        Box::pin(async {})
+    }
 }
 
 impl Drop for ProcessTransport {
     fn drop(&mut self) {
-        if self.network.start_of(self.node) == Some(self.start) {
-            self.network.leave(self.node);
-        }
+        self.leave();
     }
 }
