@@ -27,8 +27,7 @@ fn member_without_a_quorum_keeps_its_last_rights() {
     assert_eq!(nodes.call(1, &root, "auth/user/revoke", &revoke).whole().0, 200);
     let endpoint = nodes.cluster.ports(follower).client.to_string();
     let read = |nodes: &Nodes| {
-        let arguments =
-            ["get", "app/secret", "--consistency", "serializable", "--endpoints", &endpoint];
+        let arguments = ["get", "app/secret", "--serializable", "--endpoints", &endpoint];
         let output = run(&nodes.cluster, &arguments);
         String::from_utf8_lossy(&output.stderr).into_owned()
     };
@@ -75,6 +74,8 @@ fn recovered_cluster_uses_no_revision_again_and_ends_the_watches_of_the_lost_one
     for _ in 0..2 {
         expect(&recover(&nodes.cluster, survivor, &["--apply"]), 0, &["epoch 1", "applied."]);
     }
+    let other = recover(&nodes.cluster, survivor, &["--apply", "--bump-revision", "0"]);
+    expect(&other, 78, &["an earlier attempt skips revisions"]);
     nodes.cluster.start(survivor);
     nodes.wait_until_ready(survivor);
     runtime.block_on(async {

@@ -53,6 +53,9 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let mut inspected = Inspected::open(&data_dir.path)?;
     let others: Vec<Report> =
         args.report.iter().map(|path| Report::read(path)).collect::<Result<_, _>>()?;
+    if args.apply {
+        check_same_skip(args, &inspected)?;
+    }
     let members = members(args, &inspected)?;
     let survivors: Vec<u64> = members.iter().map(|member| member.id).collect();
     let force = if args.force { Force::Yes } else { Force::No };
@@ -105,6 +108,21 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         return Ok(());
     }
     plan.map(drop).map_err(|objection| Failure::new(Exit::Config, objection))
+}
+
+/// What an earlier attempt has appended stays in the log.
+fn check_same_skip(args: &RecoverArgs, inspected: &Inspected) -> Result<(), Failure> {
+    let message = match inspected.pending_skip() {
+        Some(true) if args.bump_revision == 0 => {
+            "an earlier attempt skips revisions, which cannot be undone: repeat it without `--bump-revision 0`, and \
+             upgrade members of release 0.1.1 before you start them"
+        }
+        Some(false) if args.bump_revision > 0 => {
+            "an earlier attempt skips no revisions: repeat it with `--bump-revision 0`, and restart all clients"
+        }
+        Some(_) | None => return Ok(()),
+    };
+    Err(Failure::new(Exit::Config, message))
 }
 
 /// The survivors; this node alone if none are named.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use raft_core::ports::{LogStore, SnapshotStore};
-use raft_core::{Membership, NodeId, Recovered};
+use raft_core::{LogId, Membership, NodeId, Recovered};
 use raft_server_daemon::config::LogStoreKind;
 use raft_server_daemon::data::node_log;
 use raft_server_daemon::data::node_record::NodeRecord;
@@ -57,6 +57,12 @@ impl Inspected {
     pub(super) fn is_recovered_with(&self, membership: &Membership) -> bool {
         self.report.pending.is_some_and(|pending| pending.has_membership)
             && self.membership() == *membership
+    }
+
+    /// Whether an earlier attempt skips revisions; `None` unless it has appended to this log.
+    pub(super) fn pending_skip(&self) -> Option<bool> {
+        let has_appended = self.report.pending.is_some_and(|pending| pending.has_membership);
+        self.record.recovered_at.filter(|_| has_appended).map(|it| has_skip(it, &self.recovered))
     }
 
     /// The membership in force; without members if there is none.
@@ -120,15 +126,17 @@ fn pending(record: &NodeRecord, recovered: &Recovered) -> Option<PendingRecovery
     };
     let appended = last.index.distance_from(before.index);
     let memberships = recovered.memberships.iter().filter(|(index, _)| *index > before.index);
-    // The first entry of a leader is in a later term than the membership that has let it be elected.
-    let has_skip = memberships.clone().next().is_some_and(|(index, _)| {
-        let skip = recovered.terms.term_at(before.index.next());
-        *index == before.index.next().next()
-            && skip == recovered.terms.term_at(*index)
-            && skip
-                .is_some_and(|term| term.get() >= before.term.get().saturating_add(TERMS_SKIPPED))
-    });
-    let of_recovery = memberships.count() as u64 + u64::from(has_skip);
+    let of_recovery = memberships.count() as u64 + u64::from(has_skip(before, recovered));
     (recovered.terms.contains(before) && of_recovery == appended)
         .then_some(PendingRecovery { epoch_before, has_membership: appended > 0 })
+}
+
+/// Whether the entry after `before` is the skip of a recovery: it has the term of the membership that follows it.
+fn has_skip(before: LogId, recovered: &Recovered) -> bool {
+    let (skip, term_at) = (before.index.next(), |index| recovered.terms.term_at(index));
+    let first = recovered.memberships.iter().map(|(index, _)| *index).find(|it| *it > before.index);
+    first == Some(skip.next())
+        && term_at(skip) == term_at(skip.next())
+        && term_at(skip)
+            .is_some_and(|it| it.get() >= before.term.get().saturating_add(TERMS_SKIPPED))
 }

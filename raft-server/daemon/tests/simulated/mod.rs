@@ -29,6 +29,7 @@
 
 mod any_call;
 mod applied_log;
+mod both_ports;
 mod callers;
 mod coordination;
 mod coverage;

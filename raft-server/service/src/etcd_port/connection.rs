@@ -170,5 +170,17 @@ async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static
         // The client has left, or has broken the protocol.
         let _ = connection.await;
     };
+    let connection = async {
+        tokio::select! {
+            biased;
+            () = connection => {}
+            () = peer.unsent.until_in_the_way() => {
+                if let Some(suppressed) = peer.port.refusal_log.allow() {
+                    let client = peer.caller.identity(None);
+                    tracing::warn!(target: TARGET, client, suppressed, "closing a connection whose client does not read its responses");
+                }
+            }
+        }
+    };
     executor.run(connection, |cx| stream.poll_send(cx)).await;
 }

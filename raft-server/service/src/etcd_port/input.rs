@@ -10,7 +10,7 @@ use raft_server_store::etcd_types::{Code, Error};
 use tokio::time::{Instant, timeout_at};
 
 use super::encoding::{Encoding, PREFIX_BYTES, RECEIVED_BYTES_MAX};
-use super::read_ahead::ReadAhead;
+use super::read_ahead::{BodyError, ReadAhead};
 use crate::service::{Budget, SMALL_BYTES, Share};
 
 /// The longest message in JSON: base64 makes bytes a third longer.
@@ -34,23 +34,6 @@ pub(super) struct Input<B = Incoming> {
     shares: Vec<Share>,
     deadline: Option<Instant>,
     json: JsonScan,
-}
-
-/// Why a body has ended early.
-pub(super) trait BodyError {
-    fn into_error(self) -> Error;
-}
-
-impl BodyError for hyper::Error {
-    fn into_error(self) -> Error {
-        Error::new(Code::Cancelled, self.to_string())
-    }
-}
-
-impl BodyError for Error {
-    fn into_error(self) -> Error {
-        self
-    }
 }
 
 impl Input {

@@ -23,6 +23,7 @@ mod read_ahead;
 mod request;
 mod routes;
 mod timing;
+mod unsent;
 
 pub use config::{EtcdApiConfig, MetricsPage, Security};
 pub use listener::EtcdApi;

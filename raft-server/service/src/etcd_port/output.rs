@@ -15,6 +15,7 @@ use tonic::Status;
 
 use super::encoding::{Encoding, http_status, json_error, json_stream_error};
 use super::peer::Peer;
+use super::unsent::UnsentChunk;
 use crate::service::{Charge, SMALL_BYTES, Share};
 
 pub(super) type Response = hyper::Response<Body>;
@@ -67,14 +68,14 @@ pub(super) fn charged(peer: &Peer, bytes: Vec<u8>, shares: Vec<Share>) -> Bytes 
     if bytes.len() <= SMALL_BYTES {
         return bytes.into();
     }
-    Bytes::from_owner(Charged {
-        _charge: peer.budget.overdraw(bytes.len()),
-        bytes,
-        _shares: shares,
-    })
+    let charge = peer.budget.overdraw(bytes.len());
+    let budgets = shares.iter().map(Share::budget).chain([charge.shared_budget()]).collect();
+    let _unsent = peer.unsent.add(&bytes, budgets);
+    Bytes::from_owner(Charged { _unsent, bytes, _charge: charge, _shares: shares })
 }
 
 struct Charged {
+    _unsent: UnsentChunk,
     bytes: Vec<u8>,
     _charge: Charge,
     _shares: Vec<Share>,

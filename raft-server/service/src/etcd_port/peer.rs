@@ -7,6 +7,7 @@ use tokio::sync::watch;
 
 use super::config::EtcdApiConfig;
 use super::executor::Executor;
+use super::unsent::Unsent;
 use crate::service::{Budget, ByIdentity, Caller, ConnectionBudget, Services};
 
 #[derive(Debug)]
@@ -28,6 +29,7 @@ pub(super) struct Peer {
     /// Of its identity.
     pub(super) calls: Arc<Budget>,
     pub(super) budget: Arc<ConnectionBudget>,
+    pub(super) unsent: Unsent,
     /// Runs the connection and its calls.
     pub(super) executor: Executor,
 }
@@ -40,6 +42,7 @@ impl Peer {
             calls: port.calls.of(&identity),
             caller: caller.with_budget(Arc::clone(&budget)),
             executor: Executor::default(),
+            unsent: Unsent::default(),
             budget,
             port,
             is_local_plain_text,

@@ -11,10 +11,9 @@ use std::task::{Context, Poll, Waker};
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::body::{Body, Frame, Incoming};
-use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::{Code, Error};
 use tokio::sync::oneshot;
 
-use super::input::BodyError;
 use crate::service::{Budget, SMALL_BYTES, Share};
 
 /// The bytes that may wait for one call. They also count for the budget of large requests.
@@ -35,6 +34,23 @@ struct Waiting {
     share: Option<Share>,
     end: Option<Result<(), Error>>,
     call: Option<Waker>,
+}
+
+/// Why a body has ended early.
+pub(super) trait BodyError {
+    fn into_error(self) -> Error;
+}
+
+impl BodyError for hyper::Error {
+    fn into_error(self) -> Error {
+        Error::new(Code::Cancelled, self.to_string())
+    }
+}
+
+impl BodyError for Error {
+    fn into_error(self) -> Error {
+        self
+    }
 }
 
 impl ReadAhead {

@@ -8,11 +8,10 @@
 //!
 //! Other requests are not reserved: their size and the number of requests in flight bound them.
 
-use std::pin::Pin;
-
 use bytes::Bytes;
 use quinn::RecvStream;
 use raft_server_protocol::wire::{FrameError, FrameReader};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::error::{ConnectionError, REQUEST_TIMEOUT};
@@ -23,8 +22,6 @@ const UNRESERVED_BYTES_MAX: usize = 16 << 10;
 /// How many chunks one read takes from the stream. They are not copied into a buffer that an idle
 /// connection would keep.
 const READ_CHUNKS_MAX: usize = 32;
-
-type Reserving = Pin<Box<dyn Future<Output = Share> + Send>>;
 
 /// The requests that arrive on the stream of a connection.
 pub(super) struct Incoming {
@@ -38,7 +35,8 @@ pub(super) struct Incoming {
 
 enum Space {
     NotReserved,
-    Reserving(Reserving),
+    /// In a task of its own: others wait behind it, also while this connection does not read.
+    Reserving(JoinSet<Share>),
     Reserved {
         space: Option<Share>,
         /// When the request has to be complete; `None` while the node does not read.
@@ -105,11 +103,12 @@ impl Incoming {
                 Space::NotReserved => {
                     self.space = match self.budget.try_reserve(bytes) {
                         Some(space) => Space::Reserved { space: Some(space), deadline: None },
-                        None => Space::Reserving(Box::pin(self.budget.reserve(bytes))),
+                        None => Space::Reserving(JoinSet::from_iter([self.budget.reserve(bytes)])),
                     }
                 }
                 Space::Reserving(reserving) => {
-                    self.space = Space::Reserved { space: Some(reserving.await), deadline: None };
+                    let space = reserving.join_next().await.and_then(Result::ok);
+                    self.space = Space::Reserved { space, deadline: None };
                 }
                 Space::Reserved { deadline, .. } => {
                     return *deadline.get_or_insert_with(|| Instant::now() + REQUEST_TIMEOUT);

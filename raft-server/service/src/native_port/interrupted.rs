@@ -89,7 +89,9 @@ mod tests {
         assert!(ranges.take(&RangeRequest::new(KeyRange::all())).is_none());
         assert!(ranges.take(&request(1)).is_some());
         assert!(ranges.take(&request(1)).is_none(), "it continues once");
-        sleep(2 * IDLE_TIME_MAX).await;
+        tokio::task::yield_now().await;
+        tokio::time::advance(2 * IDLE_TIME_MAX).await;
+        tokio::task::yield_now().await;
         assert!(ranges.take(&request(2)).is_none(), "its revision is not held for ever");
     }
 }

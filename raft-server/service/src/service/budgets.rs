@@ -7,13 +7,6 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use tokio::sync::Notify;
 
-use super::options::ServiceLimits;
-
-/// Snapshots for etcd that a node saves at a time. Each takes a thread, and about the size of the store on its disk.
-pub(super) const SNAPSHOTS_MAX: usize = 2;
-/// Large revisions that are being sent to the watches of one identity. Each is in memory as a whole.
-const LARGE_REVISIONS_MAX: usize = 3;
-
 /// A bound on the sum of its shares.
 #[derive(Debug)]
 pub(crate) struct Budget {
@@ -92,6 +85,11 @@ impl Budget {
         self.used() >= self.max
     }
 
+    /// Whether another share would have to wait.
+    pub(crate) fn is_contended(&self) -> bool {
+        self.is_used_up() || self.waiting.load(SeqCst) > 0
+    }
+
     fn take_if_free(self: &Arc<Self>, amount: usize, fit: Fit) -> Option<Share> {
         let (amount, needed) = match fit {
             Fit::Whole => (amount.min(self.max), amount.min(self.max)),
@@ -111,6 +109,10 @@ impl Budget {
 }
 
 impl Share {
+    pub(crate) fn budget(&self) -> Arc<Budget> {
+        Arc::clone(&self.budget)
+    }
+
     /// Returns a part, or overdraws the budget.
     pub(crate) fn resize(&mut self, amount: usize) {
         let before = std::mem::replace(&mut self.amount, amount);
@@ -156,27 +158,5 @@ impl ByIdentity {
         let budget = Budget::new(self.max);
         budgets.insert(identity.to_owned(), Arc::downgrade(&budget));
         budget
-    }
-}
-
-/// The budgets of the services.
-#[derive(Debug)]
-pub(super) struct Budgets {
-    pub(super) watches: ByIdentity,
-    pub(super) event_bytes: ByIdentity,
-    pub(super) large_revisions: ByIdentity,
-    pub(super) keep_alives: ByIdentity,
-    pub(super) snapshots: Arc<Budget>,
-}
-
-impl Budgets {
-    pub(super) fn new(limits: &ServiceLimits) -> Self {
-        Self {
-            watches: ByIdentity::new(limits.watches_max),
-            event_bytes: ByIdentity::new(limits.event_bytes_max),
-            large_revisions: ByIdentity::new(LARGE_REVISIONS_MAX),
-            keep_alives: ByIdentity::new(limits.keep_alives_max),
-            snapshots: Budget::new(SNAPSHOTS_MAX),
-        }
     }
 }

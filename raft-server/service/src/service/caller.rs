@@ -140,7 +140,7 @@ impl Services {
             return Ok(());
         }
         let grants = grants.clone();
-        self.read(ReadKind::Range, move |reader, _| reader.permit_lease(lease, &grants)).await
+        self.read(ReadKind::Key, move |reader, _| reader.permit_lease(lease, &grants)).await
     }
 
     /// The user of a token, or else the one with the name in the certificate.

@@ -40,7 +40,9 @@ impl Services {
             let (node, now) = (&self.0.node, Instant::now());
             let raft = node.status().await.raft;
             let is_in_contact = node.leader_in_contact().is_some();
-            let is_excluded = node.exclusion().is_some() || node.contradiction().is_some();
+            let is_excluded = node.exclusion().is_some()
+                || node.contradiction().is_some()
+                || raft.apply_failed_at.is_some();
             set(&self.0.is_leader_silent, is_excluded || (raft.leader.is_some() && !is_in_contact));
             set(&self.0.readiness.is_excluded, is_excluded);
             let newest = (raft.term, raft.commit_index_seen.max(raft.last_log.index), now);

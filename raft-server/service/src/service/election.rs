@@ -1,50 +1,20 @@
-//! The services Lock and Election.
-//!
-//! Each contender has the key `NAME/LEASE`, attached to its lease. The one that was created first holds the lock or
-//! leads. Clients that do the same with transactions and watches contend with these.
+//! The services Lock and Election. [`contention`](super::contention) decides whose turn it is.
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
-use futures_util::{Stream, StreamExt, TryStreamExt, future};
-use raft_server_protocol::commands::KeyRange;
-use raft_server_store::access::ROOT;
-use raft_server_store::etcd_types::etcd::compare::{CompareTarget, Operand};
+use futures_util::{Stream, TryStreamExt};
 use raft_server_store::etcd_types::etcd::event::EventType;
-use raft_server_store::etcd_types::etcd::range_request::{SortOrder, SortTarget};
 use raft_server_store::etcd_types::etcd::request_op::Request;
-use raft_server_store::etcd_types::etcd::response_op::Response;
-use raft_server_store::etcd_types::etcd::watch_create_request::FilterType;
 use raft_server_store::etcd_types::etcd::{
-    CampaignRequest, CampaignResponse, Compare, DeleteRangeRequest, Event, HeaderResponse,
-    KeyValue, LeaderKey, LeaderRequest, LeaderResponse, LeaseGrantRequest, LockRequest,
-    LockResponse, ProclaimRequest, PutRequest, RangeRequest, RequestOp, ResignRequest,
-    ResponseHeader, TxnRequest, TxnResponse, UnlockRequest, WatchCreateRequest, WatchRequest,
-    watch_request,
+    CampaignRequest, CampaignResponse, DeleteRangeRequest, Event, HeaderResponse, LeaderRequest,
+    LeaderResponse, LockRequest, LockResponse, ProclaimRequest, PutRequest, RangeRequest,
+    ResignRequest, UnlockRequest, WatchCreateRequest,
 };
-use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::{Code, Error};
-use tokio::time::timeout;
 
 use super::caller::Caller;
+use super::contention::{contenders, if_created};
 use super::state::Services;
-
-/// The time of the lease of a contender that names none, in seconds. Nobody renews it.
-const DEFAULT_TTL: i64 = 60;
-
-/// The attempts to withdraw a key. After them it ends with its lease.
-const WITHDRAWALS_MAX: usize = 10;
-
-/// Deletes the key of a contender whose call fails, unless it was written again after this revision.
-struct Withdrawal(Option<(Services, Bytes, i64)>);
-
-/// Where a contender stands.
-struct Place {
-    header: Option<ResponseHeader>,
-    /// The last of those that were created before it.
-    predecessor: Option<Bytes>,
-    /// The revision at which its key was written last.
-    written_at: i64,
-}
 
 impl Services {
     /// Waits until the caller holds a lock.
@@ -133,124 +103,6 @@ impl Services {
         })
     }
 
-    async fn contend(
-        &self,
-        caller: &Caller,
-        name: &Bytes,
-        mut lease: i64,
-        value: Bytes,
-    ) -> Result<(Option<ResponseHeader>, LeaderKey), Error> {
-        if lease == 0 {
-            lease =
-                self.lease_grant(caller, LeaseGrantRequest { ttl: DEFAULT_TTL, id: 0 }).await?.id;
-        }
-        let sign = if lease < 0 { "-" } else { "" };
-        let key = [name, format!("/{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat().into();
-        let mut own = LeaderKey { name: name.clone(), key, rev: 0, lease };
-        let caller = &self.logged_in(caller).await?;
-        let write =
-            PutRequest { key: own.key.clone(), value, lease, prev_kv: true, ..Default::default() };
-        // In a task of its own: a key that is written after the caller has left must be withdrawn too.
-        let (services, client) = (self.clone(), caller.clone());
-        let entered = tokio::spawn(async move {
-            let put = services.put(&client, write).await?;
-            let (key, written_at) = (own.key.clone(), put.header.unwrap_or_default().revision);
-            own.rev = put.prev_kv.map_or(written_at, |existing| existing.create_revision);
-            let withdraw = || Withdrawal(Some((services.clone(), key.clone(), written_at)));
-            let created = (own.rev == written_at).then(withdraw);
-            let place = services.place_of(&client, &own).await?;
-            // Unless others are before it, an earlier call with the same lease may hold the lock.
-            let withdrawal = created.or_else(|| place.predecessor.is_some().then(withdraw));
-            Ok::<_, Error>((withdrawal, own, written_at, place))
-        });
-        let (withdrawal, own, written_at, mut place) =
-            entered.await.map_err(|_| Error::STOPPED)??;
-        let has_waited = place.predecessor.is_some();
-        while let Some(predecessor) = place.predecessor {
-            let after = place.header.unwrap_or_default().revision;
-            let deletions = [predecessor, own.key.clone()].map(|key| WatchCreateRequest {
-                key,
-                filters: vec![FilterType::Noput.into()],
-                ..Default::default()
-            });
-            // After a compaction the keys are read again too.
-            self.events(caller, deletions.into(), after).try_next().await?;
-            place = self.place_of(caller, &own).await?;
-        }
-        if has_waited && place.written_at != written_at {
-            self.take_back(caller, &own).await?;
-        }
-        withdrawal.into_iter().for_each(Withdrawal::cancel);
-        Ok((place.header, own))
-    }
-
-    /// The caller of a call that may last longer than its token.
-    async fn logged_in(&self, caller: &Caller) -> Result<Caller, Error> {
-        Ok(caller.logged_in(&self.permit(caller, |_| Ok(())).await?))
-    }
-
-    async fn place_of(&self, caller: &Caller, own: &LeaderKey) -> Result<Place, Error> {
-        let before = RangeRequest {
-            sort_order: SortOrder::Descend.into(),
-            max_create_revision: own.rev - 1,
-            keys_only: true,
-            ..contenders(&own.name)
-        };
-        let itself = RangeRequest { key: own.key.clone(), keys_only: true, ..Default::default() };
-        let ops = [before, itself].map(Request::RequestRange);
-        let txn = self.txn(caller, if_created(own, ops)).await?;
-        let written_at = first_key(&txn, 1).ok_or_else(session_expired)?.mod_revision;
-        let predecessor = first_key(&txn, 0).map(|kv| kv.key.clone());
-        Ok(Place { header: txn.header, predecessor, written_at })
-    }
-
-    /// Writes the key of the holder again: a later call with the same lease has written it, and would withdraw it.
-    async fn take_back(&self, caller: &Caller, own: &LeaderKey) -> Result<(), Error> {
-        let (key, lease) = (own.key.clone(), own.lease);
-        let put = PutRequest { key, lease, ignore_value: true, ..Default::default() };
-        let txn = self.txn(caller, if_created(own, [Request::RequestPut(put)])).await?;
-        txn.succeeded.then_some(()).ok_or_else(session_expired)
-    }
-
-    /// Deletes a key unless it was written again. The caller may have lost its rights, so the root user does it.
-    async fn withdraw(self, key: Bytes, written_at: i64) {
-        let delete = DeleteRangeRequest { key: key.clone(), ..Default::default() };
-        let unchanged = (CompareTarget::Mod, Operand::ModRevision(written_at));
-        let txn = conditional(key, unchanged, [Request::RequestDeleteRange(delete)]);
-        for _ in 0..WITHDRAWALS_MAX {
-            let root = self.0.reader.tables(|tables| tables.users.account(ROOT));
-            match self.propose(root, Op::Txn(txn.clone())).await {
-                Err(error) if error != Error::STOPPED => {}
-                Ok(_) | Err(_) => return,
-            }
-            // It would keep the store of a stopped node open.
-            if timeout(self.election_timeout(), self.0.node.stopped()).await.is_ok() {
-                return;
-            }
-        }
-    }
-
-    /// The events of some watches after a revision. It ends if they are compacted.
-    fn events(
-        &self,
-        caller: &Caller,
-        watches: Vec<WatchCreateRequest>,
-        after: i64,
-    ) -> BoxStream<'static, Result<Event, Error>> {
-        let request = move |create| {
-            let create = WatchCreateRequest { start_revision: after + 1, ..create };
-            Ok(WatchRequest { request: Some(watch_request::Request::CreateRequest(create)) })
-        };
-        let responses = self.watch(caller.clone(), stream::iter(watches).map(request));
-        let open = responses.try_take_while(|response| {
-            future::ready(match response.cancel_reason.as_str() {
-                "" => Ok(!response.canceled),
-                reason => Err(Error::new(Code::Unknown, reason.to_owned())),
-            })
-        });
-        open.map_ok(|response| stream::iter(response.events).map(Ok)).try_flatten().boxed()
-    }
-
     async fn first(&self, caller: &Caller, request: RangeRequest) -> Result<LeaderResponse, Error> {
         let (mut range, _) = self.range(caller, request).await?;
         Ok(LeaderResponse { header: range.header, kv: range.kvs.pop() })
@@ -304,65 +156,6 @@ impl Observer {
             }
         }
     }
-}
-
-impl Withdrawal {
-    fn cancel(mut self) {
-        self.0 = None;
-    }
-}
-
-impl Drop for Withdrawal {
-    fn drop(&mut self) {
-        if let Some((services, key, written_at)) = self.0.take()
-            && let Ok(runtime) = tokio::runtime::Handle::try_current()
-        {
-            runtime.spawn(services.withdraw(key, written_at));
-        }
-    }
-}
-
-/// Reads the contender that was created first.
-fn contenders(name: &Bytes) -> RangeRequest {
-    let key = Bytes::from([name, &b"/"[..]].concat());
-    RangeRequest {
-        range_end: KeyRange::Prefix(key.clone()).end().unwrap_or_default(),
-        key,
-        limit: 1,
-        sort_order: SortOrder::Ascend.into(),
-        sort_target: SortTarget::Create.into(),
-        ..Default::default()
-    }
-}
-
-/// Operations that run if the key of a contender is still the one that it has created.
-fn if_created<const N: usize>(own: &LeaderKey, ops: [Request; N]) -> TxnRequest {
-    conditional(own.key.clone(), (CompareTarget::Create, Operand::CreateRevision(own.rev)), ops)
-}
-
-/// Operations that run if a property of a key equals an operand.
-fn conditional<const N: usize>(
-    key: Bytes,
-    (target, operand): (CompareTarget, Operand),
-    ops: [Request; N],
-) -> TxnRequest {
-    let compare =
-        Compare { target: target.into(), key, operand: Some(operand), ..Default::default() };
-    TxnRequest {
-        compare: vec![compare],
-        success: ops.map(|op| RequestOp { request: Some(op) }).into(),
-        failure: Vec::new(),
-    }
-}
-
-/// The first key that a range of a transaction has read.
-fn first_key(txn: &TxnResponse, place: usize) -> Option<&KeyValue> {
-    let response = txn.responses.get(place)?.response.as_ref()?;
-    if let Response::ResponseRange(range) = response { range.kvs.first() } else { None }
-}
-
-fn session_expired() -> Error {
-    Error::new(Code::Unknown, "mutex: session is expired")
 }
 
 fn missing_leader() -> Error {

@@ -172,6 +172,11 @@ impl Usage {
 }
 
 impl Charge {
+    /// The budget of its identity.
+    pub(crate) fn shared_budget(&self) -> Arc<Budget> {
+        self.shares[1].budget()
+    }
+
     /// Releases what the response does not need. The charge of a response that is larger than
     /// expected stays the same.
     pub(crate) fn correct(&mut self, bytes: u64) {

@@ -54,7 +54,7 @@ impl Services {
         self.attempts(|| async {
             match self.0.node.read_barrier(ReadConsistency::Linearizable).await {
                 Ok(_) => {
-                    self.0.readiness.note_caught_up();
+                    self.note_caught_up();
                     Ok(())
                 }
                 Err(ReadError::Refused(refusal)) => Err(refused(refusal)),

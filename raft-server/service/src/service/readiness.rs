@@ -2,13 +2,11 @@
 //!
 //! The store has no write-ahead log, so after a crash it is in an earlier state until the log is applied again.
 
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Acquire, Release};
 use std::time::Duration;
 
 use raft_core::LogIndex;
 use raft_server_store::etcd_types::Error;
-use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::state::Services;
@@ -17,24 +15,6 @@ use super::state::Services;
 const REPLAY_INTERVAL: Duration = Duration::from_millis(5);
 /// For so many election timeouts a node that starts waits to learn that its last entries are committed.
 const TIMEOUTS_FOR_LAST_ENTRIES: u32 = 3;
-
-#[derive(Default, Debug)]
-pub(super) struct Readiness {
-    has_replayed: watch::Sender<bool>,
-    /// The same, without a lock.
-    has_replayed_now: AtomicBool,
-    /// Whether a read barrier was passed since the start.
-    has_caught_up: AtomicBool,
-    pub(super) is_excluded: watch::Sender<bool>,
-}
-
-impl Readiness {
-    pub(super) fn note_caught_up(&self) {
-        if !self.has_caught_up.load(Acquire) {
-            self.has_caught_up.store(true, Release);
-        }
-    }
-}
 
 impl Services {
     /// Waits until the store has the state from before the start, as far as this node can know it.
@@ -58,7 +38,14 @@ impl Services {
         self.prepare_read(false).await
     }
 
-    /// Whether this node gets no further changes: it is removed, not admitted, or contradicts its leader.
+    pub(super) fn note_caught_up(&self) {
+        let has_caught_up = &self.0.readiness.has_caught_up;
+        if !has_caught_up.load(Acquire) {
+            has_caught_up.store(true, Release);
+        }
+    }
+
+    /// Whether this node gets no further changes: it is removed, not admitted, contradicts its leader, or cannot apply.
     pub(crate) fn is_excluded(&self) -> bool {
         *self.0.readiness.is_excluded.borrow()
     }

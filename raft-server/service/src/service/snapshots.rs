@@ -11,8 +11,8 @@ use raft_server_store::{EtcdSnapshotError, ExportedFile, Waiting};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use super::budgets::SNAPSHOTS_MAX;
 use super::caller::{Authorized, Caller};
+use super::identity_budgets::SNAPSHOTS_MAX;
 use super::state::Services;
 
 /// The name by which log filters select this file.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use raft_core::RoleKind;
@@ -14,8 +15,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::barriers::Barriers;
-use super::budgets::Budgets;
 use super::counters::Counters;
+use super::identity_budgets::Budgets;
 use super::large_commands::LargeCommands;
 use super::lease_time::clock::LeaseClock;
 use super::lease_time::renewals::Renewals;
@@ -25,7 +26,6 @@ use super::passwords::Passwords;
 use super::peer_calls::PeerCalls;
 use super::proposal_batches::ProposalBatches;
 use super::read_threads::{ReadKind, ReadThreads};
-use super::readiness::Readiness;
 use super::watchers::hub::Hub;
 use crate::timing::RequestReporter;
 
@@ -62,6 +62,17 @@ pub(super) struct State {
     pub(super) renewals: Renewals,
     pub(super) passwords: Passwords,
     pub(super) membership: watch::Receiver<MembershipInForce>,
+}
+
+/// What [`readiness`](super::readiness) has found.
+#[derive(Default, Debug)]
+pub(super) struct Readiness {
+    pub(super) has_replayed: watch::Sender<bool>,
+    /// The same, without a lock.
+    pub(super) has_replayed_now: AtomicBool,
+    /// Whether a read barrier was passed since the start.
+    pub(super) has_caught_up: AtomicBool,
+    pub(super) is_excluded: watch::Sender<bool>,
 }
 
 impl Services {

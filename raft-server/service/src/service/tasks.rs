@@ -61,7 +61,9 @@ impl Services {
         tasks.spawn(&node, services.clone().follow_replay());
         tasks.spawn(&node, services.clone().follow_contact());
         tasks.spawn(&node, services.clone().expire_leases());
-        tasks.spawn(&node, services.clone().forward_renewals(requested));
+        for requested in requested {
+            tasks.spawn(&node, services.clone().forward_renewals(requested));
+        }
         tasks.spawn(&node, services.clone().publish_member());
         tasks.spawn(&node, services.clone().promote_members());
         (services, tasks)

@@ -21,6 +21,8 @@ use crate::etcd_types::{key_range, revision_of};
 pub struct CommandReads {
     /// Of each list of a transaction, with its comparisons. They may have another result when it is applied.
     branches: [Vec<Read>; 2],
+    /// The most that its ranges may return of what it writes itself.
+    own_bytes: u64,
 }
 
 struct Read {
@@ -31,7 +33,7 @@ struct Read {
 
 impl CommandReads {
     pub fn of(op: &Op) -> Self {
-        let mut branches = [Vec::new(), Vec::new()];
+        let (mut branches, mut own_bytes) = ([Vec::new(), Vec::new()], 0);
         if let Op::Put(put) = op {
             branches[0].extend(Read::of_put(put));
         } else if let Op::DeleteRange(delete) = op {
@@ -39,10 +41,16 @@ impl CommandReads {
         } else if let Op::Txn(txn) = op {
             for (reads, ops) in branches.iter_mut().zip([&txn.success, &txn.failure]) {
                 add_comparisons(txn, reads);
-                add_list(ops, reads);
+                let written = add_list(ops, reads);
+                let returning = reads.iter().filter(|read| read.returned.keys > 0).count();
+                own_bytes = own_bytes.max(written * returning as u64);
             }
         }
-        Self { branches }
+        Self { branches, own_bytes }
+    }
+
+    fn output_bytes(&self, of_store: u64) -> u64 {
+        (of_store + self.own_bytes).min(Rules::V3.output_bytes_max)
     }
 
     /// Whether its work depends on the content of the store.
@@ -68,7 +76,7 @@ impl KvReader {
             }
             bytes_max = bytes.max(bytes_max);
         }
-        Ok(Some(bytes_max))
+        Ok(Some(reads.output_bytes(bytes_max)))
     }
 
     /// The size of the output of a command at present. It is refused if it is too much work for the log. May wait
@@ -97,7 +105,7 @@ impl KvReader {
             }
             bytes_max = cost.output_bytes().max(bytes_max);
         }
-        Ok(bytes_max.min(Rules::V3.output_bytes_max))
+        Ok(reads.output_bytes(bytes_max))
     }
 }
 
@@ -126,11 +134,15 @@ fn add_comparisons(txn: &TxnRequest, reads: &mut Vec<Read>) {
     reads.extend(txn.compare.iter().filter_map(read));
 }
 
-/// Both lists of a nested transaction count.
-fn add_list(ops: &[RequestOp], reads: &mut Vec<Read>) {
+/// Both lists of a nested transaction count. Returns the bytes that it puts.
+fn add_list(ops: &[RequestOp], reads: &mut Vec<Read>) -> u64 {
+    let mut written = 0;
     for request in ops.iter().filter_map(|op| op.request.as_ref()) {
         match request {
-            Request::RequestPut(put) => reads.extend(Read::of_put(put)),
+            Request::RequestPut(put) => {
+                written += Rules::weight(&put.key, &put.value);
+                reads.extend(Read::of_put(put));
+            }
             Request::RequestDeleteRange(delete) => reads.extend(Read::of_delete(delete)),
             Request::RequestRange(range) => {
                 let limit = u64::try_from(range.limit).ok().filter(|limit| *limit > 0);
@@ -143,11 +155,11 @@ fn add_list(ops: &[RequestOp], reads: &mut Vec<Read>) {
             }
             Request::RequestTxn(nested) => {
                 add_comparisons(nested, reads);
-                add_list(&nested.success, reads);
-                add_list(&nested.failure, reads);
+                written += add_list(&nested.success, reads) + add_list(&nested.failure, reads);
             }
         }
     }
+    written
 }
 
 #[cfg(test)]
@@ -180,6 +192,11 @@ mod tests {
         assert_eq!(reader.output_bytes_in_memory(&ranges).unwrap(), None);
         assert_eq!(within(&ranges, 11), Some(5 * each));
         store.delete(KeyRange::all());
+        let put = PutRequest { key: "k0".into(), value: "value".into(), ..Default::default() };
+        let ops = [Request::RequestPut(put), range("", 0), range("", 0)];
+        let success = ops.map(|it| RequestOp { request: Some(it) }).into();
+        let own = CommandReads::of(&Op::Txn(TxnRequest { success, ..Default::default() }));
+        assert_eq!(within(&own, 11), Some(2 * each), "it reads what it has written");
         assert_eq!([11, 9].map(|keys| within(&ranges, keys)), [Some(0), None]);
     }
 }

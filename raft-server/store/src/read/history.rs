@@ -86,12 +86,6 @@ impl KvReader {
         self.database().change_blocks().drop_if_unused();
     }
 
-    /// The changes that were read from the database for watches that catch up.
-    #[doc(hidden)]
-    pub fn history_changes_read(&self) -> u64 {
-        self.database().change_blocks().changes_read()
-    }
-
     /// Reads events from the revision `from` on, at most up to `up_to`, which is written. May wait for the disk.
     #[doc(hidden)]
     pub fn history(
@@ -218,7 +212,9 @@ impl HeldStore {
         if from > up_to {
             return Ok((Vec::new(), up_to));
         }
-        let block = self.database.change_block(from, up_to)?;
+        let block = self.database.change_blocks().block((from, up_to), |up_to, visit| {
+            self.database.visit_changes(from.previous(), up_to, |at, change| Ok(visit(at, change)))
+        })?;
         let is_selected = |(at, change): &&(Revision, Change)| {
             (from..=up_to).contains(at) && filter.selects(change)
         };

@@ -9,7 +9,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use raft_server_protocol::commands::Revision;
 
-use super::database::Database;
 use crate::error::ReadError;
 use crate::etcd_types::Interval;
 use crate::etcd_types::store::Change;
@@ -34,7 +33,6 @@ struct Kept {
     uses: u64,
     /// The value of `uses` at the last [`ChangeBlocks::drop_if_unused`].
     uses_before: u64,
-    changes_read: u64,
 }
 
 /// All changes of consecutive revisions.
@@ -47,29 +45,31 @@ pub(crate) struct ChangeBlock {
     bytes: usize,
 }
 
-impl Database {
-    /// A block with the revision `from`, which the caller holds. A new one ends at `up_to` at the latest.
-    pub(crate) fn change_block(
+/// Receives changes in their order, until it breaks.
+type Visitor<'a> = &'a mut dyn FnMut(Revision, Change) -> ControlFlow<()>;
+
+impl ChangeBlocks {
+    /// A block with the revision `from`. For a new one, `read` visits the changes from there up to a revision at
+    /// most, and returns the last one that it has visited.
+    pub(crate) fn block(
         &self,
-        from: Revision,
-        up_to: Revision,
+        (from, up_to): (Revision, Revision),
+        read: impl FnOnce(Revision, Visitor<'_>) -> Result<Revision, ReadError>,
     ) -> Result<Arc<ChangeBlock>, ReadError> {
-        let next = {
-            let mut kept = self.change_blocks().kept();
+        let up_to = {
+            let mut kept = self.kept();
             if let Some(block) = kept.find(from) {
                 return Ok(block);
             }
-            kept.blocks.range(from..).next().map(|(first, _)| first.previous())
+            let next = kept.blocks.range(from..).next();
+            next.map_or(up_to, |(first, _)| first.previous().min(up_to))
         };
-        let block =
-            Arc::new(ChangeBlock::read(self, from, next.map_or(up_to, |it| it.min(up_to)))?);
-        let evicted = self.change_blocks().kept().insert(from, &block);
+        let block = Arc::new(ChangeBlock::read(|visit| read(up_to, visit))?);
+        let evicted = self.kept().insert(from, &block);
         drop(evicted);
         Ok(block)
     }
-}
 
-impl ChangeBlocks {
     /// Frees the memory if no block was used since the last call.
     pub(crate) fn drop_if_unused(&self) {
         let mut kept = self.kept();
@@ -77,15 +77,9 @@ impl ChangeBlocks {
             kept.uses_before = kept.uses;
             return;
         }
-        let emptied = Kept { changes_read: kept.changes_read, ..Kept::default() };
-        let unused = std::mem::replace(&mut *kept, emptied);
+        let unused = std::mem::take(&mut *kept);
         drop(kept);
         drop(unused);
-    }
-
-    /// The changes that were read from the database so far.
-    pub(crate) fn changes_read(&self) -> u64 {
-        self.kept().changes_read
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
@@ -113,7 +107,6 @@ impl Kept {
         }
         self.uses += 1;
         self.bytes += block.bytes;
-        self.changes_read += block.changes.len() as u64;
         self.by_use.insert(self.uses, first);
         self.blocks.insert(first, (Arc::clone(block), self.uses));
         evicted
@@ -128,14 +121,16 @@ impl Kept {
 }
 
 impl ChangeBlock {
-    fn read(database: &Database, from: Revision, up_to: Revision) -> Result<Self, ReadError> {
+    fn read(
+        visit_all: impl FnOnce(Visitor<'_>) -> Result<Revision, ReadError>,
+    ) -> Result<Self, ReadError> {
         let (mut changes, mut bytes) = (Vec::new(), 2 * size_of::<Self>());
-        let last = database.visit_changes(from.previous(), up_to, |at, change| {
+        let last = visit_all(&mut |at, change| {
             bytes +=
                 size_of::<(usize, Revision, Change)>() + change.key.len() + change.version.len();
             changes.push((at, change));
             let is_full = changes.len() >= BLOCK_CHANGES || bytes >= BLOCK_BYTES;
-            Ok(if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+            if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
         changes.shrink_to_fit();
         let mut by_key: Vec<_> = (0..changes.len()).collect();

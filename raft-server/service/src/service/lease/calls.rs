@@ -32,7 +32,7 @@ use crate::service::state::Services;
 /// The shortest time of a lease, in seconds.
 const TTL_MIN: u64 = 2;
 /// The keep-alives of one stream that are in progress at a time, and those in one call to the leader.
-const STREAM_RENEWALS_MAX: usize = 1024;
+const STREAM_RENEWALS_MAX: usize = 8192;
 const CALL_RENEWALS_MAX: usize = 8192;
 /// The length of a lease in a list.
 const LISTED_LEASE_BYTES: usize = 12;
@@ -189,23 +189,21 @@ impl Services {
         let _share = budget.take(1).ok_or_else(|| Error::unavailable(&Error::TOO_MANY_REQUESTS))?;
         // The leader would have to apply all it has committed before it knows that there is no such lease, and the
         // other keep-alives of its call would wait for that.
-        let exists = || self.0.reader.tables(|tables| tables.leases.get(id).is_some());
-        if !exists() {
+        let granted_at = || self.0.reader.tables(|it| Some(it.leases.get(id)?.granted_at));
+        if granted_at().is_none() {
             self.prepare_read(false).await.map_err(|error| Error::unavailable(&error))?;
-            if !exists() {
-                return Ok(LeaseKeepAliveResponse { header: self.header(), id, ttl: 0 });
-            }
         }
+        let Some(known_at) = granted_at() else {
+            return Ok(LeaseKeepAliveResponse { header: self.header(), id, ttl: 0 });
+        };
         self.permit_lease(&authorized.grants, id).await?;
         // The lease exists at this revision, if it is renewed.
         let header = self.header();
-        let time = self.0.renewals.renew(id).await?;
+        let time = self.0.renewals.renew(id, known_at).await?;
         if time.is_expired {
             // The holder learns of the end only once the keys are gone.
             self.read_barrier().await?;
-            let lease =
-                self.0.reader.tables(|tables| tables.leases.get(id).map(|it| it.granted_at));
-            if let Some(granted_at) = lease {
+            if let Some(granted_at) = granted_at() {
                 self.until_ended(granted_at).await?;
             }
         }

@@ -24,9 +24,17 @@ const REVISION_BYTES_MAX: usize = 512 << 20;
 impl Watches {
     /// The next watch that reads the history, with its place if it has waited for one.
     pub(super) fn next_behind(&mut self) -> Option<(Serial, Option<Share>)> {
+        if !self.queue.of_identity.is_used_up() {
+            let only_lacked_room = self.awaiting_place.iter().filter(|(_, is_large)| !is_large);
+            self.behind.extend(only_lacked_room.map(|(serial, _)| serial));
+            self.awaiting_place.retain(|(_, is_large)| *is_large);
+        }
         let place = self.awaiting_place.front().and_then(|_| self.large_revisions.take(1));
-        let turns = if place.is_some() { &mut self.awaiting_place } else { &mut self.behind };
-        Some((turns.pop_front()?, place))
+        let serial = match place {
+            Some(_) => self.awaiting_place.pop_front()?.0,
+            None => self.behind.pop_front()?,
+        };
+        Some((serial, place))
     }
 
     /// Reads one part of the history for a watch that is behind or joining.
@@ -44,19 +52,23 @@ impl Watches {
             let has_place = place.is_some();
             // The budget is read and charged on the thread: many streams wait for it together.
             let read = move |reader: &KvReader, waiting: &_| {
-                let history =
-                    reader.history(&filter, (from, last), limits(&budget, has_place), waiting)?;
+                let limits = limits(&budget, has_place);
+                let history = reader.history(&filter, (from, last), limits, waiting)?;
                 let share = share_of(&history, &budget).filter(|_| !has_place);
-                Ok::<_, ReadError>((history, share))
+                Ok::<_, ReadError>((
+                    history,
+                    share,
+                    limits.revision_max >= SMALL_REVISION_BYTES_MAX,
+                ))
             };
-            let (history, share) = self.services.read(ReadKind::History, read).await?;
+            let (history, share, had_room) = self.services.read(ReadKind::History, read).await?;
             match history {
                 // All other watches of the stream wait for one that joins. It seldom meets a large revision.
                 History::TooLarge(_) if place.is_none() && joined_at.is_some() => {
                     place = Some(self.large_revisions.overdraw(1));
                 }
                 History::TooLarge(_) if place.is_none() => {
-                    self.awaiting_place.push_back(serial);
+                    self.awaiting_place.push_back((serial, had_room));
                     return Ok(());
                 }
                 History::Events { .. } | History::Compacted(_) | History::TooLarge(_) => {

@@ -194,7 +194,8 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
                 let is_large = events.bytes > SMALL_BYTES;
                 self.watches.send_shared(watch, at, events);
                 if is_large {
-                    self.watches.keep_until_sent(shares.into_iter().flatten());
+                    self.watches
+                        .keep_until_sent(shares.map(|[_of_stream, of_identity]| of_identity));
                     break;
                 }
             } else if let Some(behind) = self.watches.by_serial.get_mut(&watch) {

@@ -52,8 +52,8 @@ pub(super) struct Watches {
     pub(super) next_id: i64,
     /// The watches that are behind, in the order of their turns.
     pub(super) behind: VecDeque<Serial>,
-    /// The same for those whose next revision is large.
-    pub(super) awaiting_place: VecDeque<Serial>,
+    /// The same for those whose next revision needs a place, with whether it does so even if the identity has room.
+    pub(super) awaiting_place: VecDeque<(Serial, bool)>,
     /// The watches that have joined the hub at a later revision than their next one. No item of the queue is
     /// taken until they have read the revisions between.
     pub(super) joining: BTreeSet<Serial>,
