@@ -3,6 +3,7 @@
 use raft_server::kv::client::Error;
 use raft_server::kv::protocol::WatchRequest;
 use raft_server::kv::state_machine::{KeyRange, Put, Revision, StoreRefusal};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::auth::enable;
@@ -43,6 +44,11 @@ fn member_without_a_quorum_keeps_its_last_rights() {
 fn first_read_and_first_watch_after_a_crash_have_all_that_the_member_had() {
     let mut nodes = Nodes::started(3);
     let follower = nodes.leader() % 3 + 1;
+    // Only a store that is upgraded on the disk is read without a barrier.
+    nodes.cluster.signal(follower, Signal::TERM);
+    nodes.cluster.ended(follower);
+    nodes.cluster.start(follower);
+    nodes.wait_until_ready(follower);
     let put = |number| json!({ "request_put": { "key": bytes(&format!("k{number}")) } });
     let txn = json!({ "success": (0..128).map(put).collect::<Vec<_>>() });
     let served = (0..60).map(|_| revision(&nodes.ok(follower, "kv/txn", &txn))).max().unwrap();

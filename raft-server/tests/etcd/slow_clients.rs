@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use futures_util::stream;
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
-use hyper::client::conn::http2::handshake;
+use hyper::client::conn::http2::Builder;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use raft_server::kv::messages::etcd::request_op::Request;
 use raft_server::kv::messages::etcd::{
@@ -30,7 +30,10 @@ fn burst_of_keep_alives_is_answered_on_the_same_connection() {
     nodes.ok(1, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
     runtime().block_on(async {
         let stream = TokioIo::new(TcpStream::connect(nodes.address(1)).await.unwrap());
-        let (mut sender, connection) = handshake(TokioExecutor::new(), stream).await.unwrap();
+        let mut builder = Builder::new(TokioExecutor::new());
+        // The responses leave far more slowly than the requests arrive.
+        builder.initial_stream_window_size(1 << 10);
+        let (mut sender, connection) = builder.handshake(stream).await.unwrap();
         tokio::spawn(connection);
         let frame =
             |_| Ok::<_, Infallible>(Frame::data(Bytes::from_static(b"\0\0\0\0\x02\x08\x07")));
