@@ -78,7 +78,11 @@ fn recovered_cluster_uses_no_revision_again_and_ends_the_watches_of_the_lost_one
     let lost = (0..3).map(|_| revision(&nodes.ok(other, "kv/put", &put))).max().unwrap();
     nodes.cluster.ids().filter(|it| *it != survivor).for_each(|node| nodes.cluster.kill(node));
     for _ in 0..2 {
-        expect(&recover(&nodes.cluster, survivor, &["--apply"]), 0, &["epoch 1", "applied."]);
+        expect(
+            &recover(&nodes.cluster, survivor, &["--apply"]),
+            0,
+            &["revisions are skipped", "applied."],
+        );
     }
     let other = recover(&nodes.cluster, survivor, &["--apply", "--bump-revision", "0"]);
     expect(&other, 78, &["an earlier attempt skips revisions"]);

@@ -111,11 +111,23 @@ impl Run {
         self.cluster.partition_with(&[first, second], cut_off);
     }
 
+    /// Cuts the link between the leader and a node.
+    pub(super) fn cut_from_leader(&mut self, node: u64) {
+        if let Some(leader) = self.leader().filter(|leader| *leader != node) {
+            self.cluster.cut_with(leader, node, CutOff::Lose);
+            self.cluster.cut_with(node, leader, CutOff::Lose);
+        }
+    }
+
     /// Partitions a leader from the other nodes, alone or with another node. Clients still reach
     /// it.
     pub(super) fn isolate(&mut self) {
         let Some(leader) = self.random_leader() else { return };
         self.statistics.isolations += 1;
+        if self.plan.erodes_leases {
+            let follower = self.random_node();
+            return self.cut_from_leader(follower);
+        }
         let other = if self.prng.one_in(2) { self.random_node() } else { leader };
         let cut_off = if self.prng.one_in(2) { CutOff::Lose } else { CutOff::Hold };
         let nodes = 1..=self.plan.nodes as u64;

@@ -64,6 +64,10 @@ impl Run {
         self.statistics.lost_writes += (waiting - keep) as u64;
         self.statistics.unknown_writes += keep as u64;
         self.cluster.crash(node, Crash::Keep(keep));
+        if self.plan.erodes_leases {
+            self.cut_from_leader(node);
+            self.restart_stopped(node);
+        }
     }
 
     pub(super) fn restart(&mut self) {

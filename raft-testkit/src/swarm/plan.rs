@@ -65,6 +65,9 @@ pub(super) struct Plan {
     pub(super) delays: Frequency,
     /// Held messages stay on their way for a large part of the run.
     pub(super) long_delays: bool,
+    /// Whether a leader loses its followers one by one, and a node that crashes starts again at once. Then one
+    /// campaigns already while another, to which the leader owes its lease, has just forgotten that.
+    pub(super) erodes_leases: bool,
     pub(super) pauses: Frequency,
     pub(super) disk_faults: Frequency,
     pub(super) state_machine_faults: Frequency,
@@ -152,6 +155,7 @@ impl Plan {
             isolations: Frequency::draw(prng),
             delays: Frequency::draw(prng),
             long_delays: false,
+            erodes_leases: false,
             pauses: Frequency::draw(prng),
             disk_faults: Frequency::draw(prng),
             state_machine_faults: Frequency::draw(prng),
@@ -198,6 +202,7 @@ impl Plan {
             Focus::Leases => {
                 self.settings.leases = true;
                 (self.isolations, self.crashes, self.timers) = (frequently, frequently, rarely);
+                self.erodes_leases = prng.one_in(2);
                 self.transfers = Frequency::Never;
                 (self.membership_changes, self.wipes) = (Frequency::Never, Frequency::Never);
                 self.disks_by_hand = false;

@@ -29,7 +29,10 @@ pub(super) fn check_out(out: &Path) -> Result<(), String> {
     if !out.exists() || out.read_dir().is_ok_and(|mut entries| entries.next().is_none()) {
         return Ok(());
     }
-    Err(format!("{} exists and is no empty directory: name another one", out.display()))
+    Err(format!(
+        "{} exists and is no empty directory: move it away, or name another one",
+        out.display()
+    ))
 }
 
 /// The address that one of these machines binds without `--listen`. Only `::` reaches members of both families.

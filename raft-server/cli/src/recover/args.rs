@@ -70,7 +70,8 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     };
     let objection = plan.as_ref().err().map(ToString::to_string);
     if args.output != Format::Json {
-        let inspection = text::inspection(&inspected.report, plan.as_ref(), args.apply);
+        let inspection =
+            text::inspection(&inspected.report, plan.as_ref(), args.bump_revision, args.apply);
         output::print_text(&format!("{data_dir}\n{inspection}"))?;
     }
     let applied = match &plan {
@@ -92,6 +93,7 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
             let mut printed = json!({ "report": report, "plan": made, "objection": objection, "applied": applied });
             printed["data_dir"] = json!(data_dir.path.display().to_string());
             printed["data_dir_source"] = json!(data_dir.source);
+            printed["skipped_revisions"] = json!(args.bump_revision);
             if let Some(pending) = report.pending {
                 printed["pending"] = json!(pending);
             }

@@ -15,12 +15,14 @@ cluster are refused from now on: start them with new data directories, and add t
 pub(super) fn inspection(
     report: &Report,
     plan: Result<&Plan, &Objection>,
+    skipped_revisions: u64,
     applies: bool,
 ) -> String {
     let mut text = held(report);
     match plan {
         Ok(plan) => {
             planned(&mut text, report, plan);
+            text.push_str(&skip(skipped_revisions));
             if applies {
                 text.truncate(text.trim_end().len());
             } else {
@@ -32,6 +34,18 @@ pub(super) fn inspection(
         }
     }
     text
+}
+
+fn skip(revisions: u64) -> String {
+    match revisions {
+        0 => {
+            "- revisions that only the lost nodes had are used again: restart all clients\n".into()
+        }
+        _ => format!(
+            "- {revisions} revisions are skipped and the history is compacted, so all watches end. If a member \
+             runs release 0.1.1, use --bump-revision 0\n"
+        ),
+    }
 }
 
 fn held(report: &Report) -> String {

@@ -214,7 +214,14 @@ async fn checked_change(args: &CheckedArgs, wanted: MemberChange) -> Result<Ende
     {
         return Err(refusal(reason).into());
     }
-    let version = changed?;
+    let version = changed.map_err(|mut error| {
+        if let (Error::Unknown { reason }, true) = (&mut error, args.force) {
+            reason.push_str(
+                "; start the voters that are down, then look at `raft-server members list`",
+            );
+        }
+        error
+    })?;
     printer.membership_changed(version).map_err(VerbError::Print)?;
     Ok(Ended::Done)
 }

@@ -71,7 +71,8 @@ pub(super) async fn run_in(
     stores: &TempDir,
 ) -> BTreeMap<String, u64> {
     let network = LossyUdp::new(Arc::clone(shared), Conditions::random(prng));
-    let mut nodes = Nodes::new(shared, &network, &Certificates::new(), stores, !prng.one_in(4));
+    let forwards = !prng.one_in(4);
+    let mut nodes = Nodes::new(shared, &network, &Certificates::new(), stores, forwards);
     if prng.one_in(3) {
         nodes.keep_small_logs();
     }
@@ -112,7 +113,10 @@ pub(super) async fn run_in(
         nodes.agree().await;
         run.hold_lease_without_faults().await;
         run.renew_beside_slow_apply().await;
-        run.abandon_locks().await;
+        // Otherwise followers serve no reads, and so no locks.
+        if forwards {
+            run.abandon_locks().await;
+        }
         nodes.agree().await;
         let last = nodes.reader(NodeId(1)).unwrap().revision().get();
         run.history().last_revision = Some(last.try_into().unwrap());

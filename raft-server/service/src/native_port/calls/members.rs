@@ -28,6 +28,6 @@ pub(super) async fn force(
         Err(error @ (ChangeMembershipError::Refused(_) | ChangeMembershipError::Stopped)) => {
             Reply::Unavailable(error.to_string())
         }
-        Err(error) => Reply::Unknown(error.to_string()),
+        Err(_) => Reply::Unknown("no quorum has committed the change".to_owned()),
     }
 }
