@@ -17,7 +17,7 @@ use raft_server_protocol::commands::{
 use crate::access::Grants;
 use crate::apply::session::Lookup;
 use crate::apply::store::Store;
-use crate::apply::{etcd, operation, skip};
+use crate::apply::{etcd, native, skip};
 use crate::error::{OpenError, ReadError};
 use crate::etcd_types;
 use crate::etcd_types::store::command::Op;
@@ -136,6 +136,11 @@ impl KvStateMachine {
         self.store.state.applied
     }
 
+    #[cfg(test)]
+    pub(crate) const fn store_mut(&mut self) -> &mut Store {
+        &mut self.store
+    }
+
     fn apply_bytes(&mut self, id: LogId, bytes: &Bytes) -> Result<Bytes, ApplyError> {
         if bytes.first() == Some(&etcd_types::VERSION) {
             return self.apply_version3(id, bytes).map_err(ApplyError::Storage);
@@ -187,7 +192,7 @@ impl KvStateMachine {
                 rights.and_then(|user| Ok(Grants::of_user(user).permit_op(&checked.op)?));
             self.apply_command(rules, id, &checked, permitted)
         } else {
-            etcd::apply(&mut self.store, id, command).map(|outcome| self.etcd_output(outcome))
+            etcd::apply(&mut self.store, id, command, &Rules::V3).map(|it| self.etcd_output(it))
         };
         output.map_err(|error| self.record_failure(&error))
     }
@@ -220,7 +225,7 @@ impl KvStateMachine {
         if let Err(denied) = permitted {
             return Ok(self.etcd_output(Some(output::Outcome::Failure(denied.into()))));
         }
-        let outcome = operation::apply(&mut self.store, id.index, &command.op, rules)?;
+        let outcome = native::apply(&mut self.store, id.index, &command.op, rules)?;
         let output = self.output(outcome, rules);
         if let Some(session) = command.session {
             let revision = self.store.state.revision;

@@ -2,7 +2,9 @@
 
 pub(crate) mod changes;
 pub(crate) mod etcd;
-pub(crate) mod operation;
+#[cfg(test)]
+mod frozen;
+pub(crate) mod native;
 pub(crate) mod session;
 pub(crate) mod skip;
 pub(crate) mod store;

@@ -21,11 +21,12 @@ pub(crate) fn apply(
     store: &mut Store,
     id: LogId,
     Command { account, op }: Command,
+    rules: &'static Rules,
 ) -> Result<Option<Outcome>, ReadError> {
     let malformed = || Error::new(Code::InvalidArgument, "the command does not decode").into();
     let applied = op.ok_or_else(malformed).and_then(|op| {
         let grants = admit(store, account.as_ref(), &op)?;
-        apply_op(store, id, op, &grants)
+        apply_op(store, id, op, &grants, rules)
     });
     match applied {
         Ok(outcome) => Ok(outcome),
@@ -56,13 +57,14 @@ fn apply_op(
     id: LogId,
     op: Op,
     grants: &Grants,
+    rules: &'static Rules,
 ) -> Result<Option<Outcome>, CallError> {
     // Clients of etcd take revision 0 for none. A member that only announces itself changes no revision.
     if !matches!(op, Op::Publish(_)) {
         store.state.revision = store.state.revision.max(Revision(1));
     }
     leases::permit_keys(store, &op, grants)?;
-    let mut budget = Budget::new(&Rules::V3);
+    let mut budget = Budget::new(rules);
     match op {
         Op::Begin(_) | Op::Checked(_) => {}
         Op::Put(put) => {
