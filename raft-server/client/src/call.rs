@@ -34,6 +34,8 @@ pub(crate) struct Caller {
     silence_timeout: Duration,
     retry: Retry,
     idle_sessions: Mutex<Vec<IdleSession>>,
+    /// When a node has last replied that it serves no call in a session.
+    pub(crate) lacked_sessions_at: Mutex<Option<Instant>>,
 }
 
 /// A session without a write in flight.
@@ -70,6 +72,7 @@ impl Caller {
             silence_timeout: config.silence_timeout,
             retry: config.retry,
             idle_sessions: Mutex::default(),
+            lacked_sessions_at: Mutex::default(),
         })
     }
 

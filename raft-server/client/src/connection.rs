@@ -40,6 +40,7 @@ pub(crate) struct NodeConnection {
     connection: quinn::Connection,
     server_hello: ServerHello,
     extensions: Extensions,
+    has_calls_in_sessions: bool,
     state: Mutex<State>,
     outgoing_ready: Notify,
     /// Notified when a request is sent while no other waits for a response.
@@ -70,7 +71,7 @@ impl NodeConnection {
     /// followed the hello of the node.
     pub(crate) fn start(
         connection: quinn::Connection,
-        (server_hello, extensions): (ServerHello, Extensions),
+        (server_hello, extensions, has_calls_in_sessions): (ServerHello, Extensions, bool),
         (send, receive): (SendStream, RecvStream),
         reader: FrameReader,
     ) -> Arc<Self> {
@@ -86,6 +87,7 @@ impl NodeConnection {
             writing_call: tokio::sync::Mutex::default(),
             server_hello,
             extensions,
+            has_calls_in_sessions,
         });
         tokio::spawn(write(Arc::clone(&connection), send));
         tokio::spawn(read(Arc::clone(&connection), receive, reader));
@@ -164,6 +166,10 @@ impl NodeConnection {
     /// waits for space must not use up the window of one that has it.
     pub(crate) async fn begin_call(&self) -> tokio::sync::MutexGuard<'_, ()> {
         self.writing_call.lock().await
+    }
+
+    pub(crate) const fn has_calls_in_sessions(&self) -> bool {
+        self.has_calls_in_sessions
     }
 
     /// What the node supports in addition to its version.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use raft_server_protocol::commands::{
     KeyRange, KeyValue, Projection, RangeRequest, Revision, StoreRefusal,
 };
-use raft_server_protocol::wire::{Consistency, EventKind, LeaseId, WatchRequest};
+use raft_server_protocol::wire::{Consistency, EventKind, WatchRequest};
 use tokio::time::sleep;
 
 use crate::error::Error;
@@ -127,10 +127,6 @@ impl Observer {
 pub(crate) fn check_name(name: &[u8]) -> Result<(), Error> {
     let reason = "the name of the lock or election is empty".to_owned();
     if name.is_empty() { Err(Error::Invalid { reason }) } else { Ok(()) }
-}
-
-pub(crate) fn key_of(name: &[u8], LeaseId(lease): LeaseId) -> Bytes {
-    [name, format!("/{lease:x}").as_bytes()].concat().into()
 }
 
 fn keys_of(name: &[u8]) -> KeyRange {

@@ -142,7 +142,7 @@ impl Dialler {
         let transient = |text: String| DialFault::Transient(text);
         let (mut send, mut receive) = connection.open_bi().await.map_err(fault)?;
         let mut out = Vec::new();
-        write_frame(&mut out, &(self.hello, Extensions::SUPPORTED))
+        write_frame(&mut out, &(self.hello, Extensions::SUPPORTED, Extensions::SESSIONS))
             .map_err(|error| transient(error.to_string()))?;
         send.write_all(&out).await.map_err(|error| transient(error.to_string()))?;
         let mut reader = FrameReader::default();
@@ -168,7 +168,7 @@ impl Dialler {
         let port = PortWatch::new(&self.network, connection.remote_address());
         let connection = NodeConnection::start(
             connection.clone(),
-            (server_hello, extensions),
+            (server_hello, extensions, Extensions::has_sessions::<ServerHello>(&frame)),
             (send, receive),
             reader,
         );

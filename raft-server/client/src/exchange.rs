@@ -10,7 +10,7 @@ use crate::call_stream::CallStream;
 use crate::connection::{NodeConnection, RequestError};
 use crate::error::Error;
 use crate::nodes::{NodeIndex, Nodes, Target};
-use crate::progress::Progress;
+use crate::progress::{Attempts, Progress};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::client::exchange";
@@ -87,6 +87,8 @@ impl Exchange for Call {
             | Reply::Overview(_)
             | Reply::LogLevel(_)
             | Reply::MembershipChanged(_)
+            | Reply::Output(_)
+            | Reply::NoSession
             | Reply::NoSuchLease(_) => {
                 nodes.responded(node);
                 return Ok(Some((reply, stream, node)));
@@ -94,6 +96,41 @@ impl Exchange for Call {
             _ => return Err(progress.error(other_reply(&reply))),
         }
         nodes.avoid(node);
+        Ok(None)
+    }
+}
+
+/// A call in a session. Its result is `None` if no attempt had an effect, and a node cannot serve it.
+pub(crate) struct InSession(pub(crate) Call);
+
+impl Exchange for InSession {
+    type Received = Option<(Reply, CallStream)>;
+    type Result = Option<Reply>;
+
+    async fn send(&self, connection: &Arc<NodeConnection>) -> Result<Self::Received, RequestError> {
+        if !connection.has_calls_in_sessions() {
+            return Ok(None);
+        }
+        let received = CallStream::open(connection, &self.0).await?;
+        Ok(Some(received).filter(|(reply, _)| *reply != Reply::NoSession))
+    }
+
+    fn conclude(
+        nodes: &Nodes,
+        at: (Target, NodeIndex),
+        received: Self::Received,
+        progress: &mut Progress,
+    ) -> Result<Option<Self::Result>, Error> {
+        if let Some(received) = received {
+            return Ok(
+                Call::conclude(nodes, at, received, progress)?.map(|(reply, ..)| Some(reply))
+            );
+        }
+        if progress.attempts() == Attempts::Single {
+            return Ok(Some(None));
+        }
+        nodes.avoid(at.1);
+        progress.failed(format!("{} cannot repeat a put with a lease", nodes.address(at.1)));
         Ok(None)
     }
 }

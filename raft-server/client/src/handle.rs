@@ -344,7 +344,9 @@ impl Client {
     /// Sends a command, in a session if it writes and the configuration requires it.
     pub(crate) async fn command(&self, op: Op) -> Result<Output, Error> {
         let output = match self.caller.retry() {
-            Retry::ExactlyOnce if op.writes() => session::command(&self.caller, op).await?,
+            Retry::ExactlyOnce if op.writes() => {
+                session::command(&self.caller, session::Write::Op(op)).await?
+            }
             Retry::ExactlyOnce | Retry::WhenSafe => {
                 let retry_safety =
                     if op.writes() { RetrySafety::Unsafe } else { RetrySafety::Idempotent };

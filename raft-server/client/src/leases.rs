@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
-use raft_server_protocol::commands::{KeyValue, Put};
+use raft_server_protocol::commands::{KeyValue, Outcome, Output, Put};
 use raft_server_protocol::wire::{Call, LeaseId, Reply};
 use tokio::time::Instant;
 
+use crate::config::Retry;
 use crate::error::Error;
 use crate::exchange::other_reply;
 use crate::handle::{Client, Revisioned};
 use crate::moment::Moment;
 use crate::nodes::Target;
+use crate::outputs::mismatch;
 use crate::progress::{Attempts, RetrySafety};
+use crate::session::{self, Write};
 
 /// A lease that was granted or renewed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -78,14 +81,23 @@ impl Client {
     /// As [`Client::put`], and the key is deleted when the lease ends. A later put without a lease detaches it.
     ///
     /// # Errors
-    /// [`Error::NoSuchLease`] when the lease has ended. [`Error::Unknown`] when the response was lost: the write
-    /// belongs to no session.
+    /// [`Error::NoSuchLease`] when the lease has ended; otherwise as for [`Client::put`]. Unless the node knows that
+    /// every member runs release 0.1.2 or later, the put is sent once, and a lost response gives [`Error::Unknown`].
     pub async fn put_with_lease(
         &self,
         put: Put,
         lease: LeaseId,
     ) -> Result<Revisioned<Option<KeyValue>>, Error> {
-        self.attach(put, lease, RetrySafety::Unsafe).await
+        if self.caller.retry() == Retry::WhenSafe {
+            return self.attach(put, lease, RetrySafety::Unsafe).await;
+        }
+        match session::command(&self.caller, Write::PutWithLease(put, lease)).await? {
+            Output { revision, outcome: Outcome::Put { prev_kv } } => {
+                Ok(Revisioned { revision, value: prev_kv })
+            }
+            Output { outcome: Outcome::Refused(refusal), .. } => Err(Error::Refused(refusal)),
+            Output { outcome, .. } => Err(mismatch(outcome)),
+        }
     }
 
     pub(crate) async fn attach(

@@ -8,7 +8,7 @@ use raft_server_protocol::wire::LeaseId;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::contenders::{check_name, key_of};
+use crate::contenders::check_name;
 use crate::error::{Error, Loss};
 use crate::handle::{Client, Revisioned};
 use crate::keep_alive::KeepAlive;
@@ -77,7 +77,7 @@ impl Client {
         lease: Lease,
     ) -> Result<Lock, Error> {
         let keep_alive = self.keep_alive(lease);
-        let (id, key) = (keep_alive.lease(), key_of(name, keep_alive.lease()));
+        let (id, key) = (keep_alive.lease(), keep_alive.lease().contender_key(name));
         let mut lease = OwnLease { client: self.clone(), keep_alive, is_revoked: false };
         let turn = async {
             check_name(name)?;

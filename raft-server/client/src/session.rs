@@ -4,17 +4,33 @@
 //! concurrent writes and assigns one to each write. A write whose session was evicted while it was idle
 //! becomes a new command of a new session; [`Caller`] makes the attempts of each command.
 
-use raft_server_protocol::commands::{Command, Op, Outcome, Output, SessionSerial};
-use raft_server_protocol::wire::RequestBody;
+use std::sync::PoisonError;
+use std::time::Duration;
+
+use raft_server_protocol::commands::{Command, Op, Outcome, Output, Put, SessionSerial};
+use raft_server_protocol::wire::{Call, LeaseId, Reply, RequestBody};
 use tokio::time::Instant;
 
 use crate::call::{Caller, IdleSession};
 use crate::error::Error;
+use crate::exchange::{InSession, other_reply};
+use crate::nodes::Target;
 use crate::outputs::{mismatch, output};
 use crate::progress::{Attempts, RetrySafety};
 
-/// Applies an operation once.
-pub(crate) async fn command(caller: &Caller, op: Op) -> Result<Output, Error> {
+/// For so long a cluster without calls in sessions is not asked again. Such a call would leave a node that only
+/// pauses, and no other one could repeat it.
+const WITHOUT_SESSION_TIME: Duration = Duration::from_secs(10);
+
+/// What a session applies.
+#[derive(Clone)]
+pub(crate) enum Write {
+    Op(Op),
+    PutWithLease(Put, LeaseId),
+}
+
+/// Applies a write once.
+pub(crate) async fn command(caller: &Caller, write: Write) -> Result<Output, Error> {
     let deadline = caller.deadline();
     let taken = caller.take_session();
     let was_idle = taken.is_some();
@@ -22,7 +38,7 @@ pub(crate) async fn command(caller: &Caller, op: Op) -> Result<Output, Error> {
         Some(session) => session,
         None => Box::pin(open(caller, deadline)).await?,
     };
-    let (result, session) = attempt(caller, session, op.clone(), deadline).await;
+    let (result, session) = attempt(caller, session, write.clone(), deadline).await;
     match result {
         // The session was evicted while it was idle, and no other attempt can have been applied:
         // a new session is safe.
@@ -30,7 +46,7 @@ pub(crate) async fn command(caller: &Caller, op: Op) -> Result<Output, Error> {
             if refusal.ends_session() && was_idle && attempts == Attempts::Single =>
         {
             let session = Box::pin(open(caller, deadline)).await?;
-            let (result, session) = attempt(caller, session, op, deadline).await;
+            let (result, session) = attempt(caller, session, write, deadline).await;
             conclude(caller, result, session)
         }
         result => conclude(caller, result, session),
@@ -42,26 +58,55 @@ type AttemptResult = Result<(Output, Attempts), Error>;
 async fn attempt(
     caller: &Caller,
     session: IdleSession,
-    op: Op,
+    write: Write,
     deadline: Instant,
 ) -> (AttemptResult, IdleSession) {
     let IdleSession { id, last_serial } = session;
     let serial = last_serial + 1;
-    let command = Command { session: Some(SessionSerial { session: id, serial }), op };
-    let called = caller
-        .call_leader(RequestBody::Command(command), RetrySafety::Deduplicated, deadline)
-        .await;
-    let result = called.and_then(|(response, attempts)| Ok((output(response)?, attempts)));
+    let session = SessionSerial { session: id, serial };
+    let result = match write {
+        Write::Op(op) => {
+            let body = RequestBody::Command(Command { session: Some(session), op });
+            let called = caller.call_leader(body, RetrySafety::Deduplicated, deadline).await;
+            called.and_then(|(response, attempts)| Ok((output(response)?, attempts)))
+        }
+        Write::PutWithLease(put, lease) => {
+            Box::pin(put_with_lease(caller, session, (put, lease), deadline)).await
+        }
+    };
     (result, IdleSession { id, last_serial: serial })
+}
+
+/// While a member runs release 0.1.1, the put is sent once, outside of the session.
+async fn put_with_lease(
+    caller: &Caller,
+    session: SessionSerial,
+    (put, lease): (Put, LeaseId),
+    deadline: Instant,
+) -> AttemptResult {
+    let lacked_at = || caller.lacked_sessions_at.lock().unwrap_or_else(PoisonError::into_inner);
+    if lacked_at().is_none_or(|at| at.elapsed() >= WITHOUT_SESSION_TIME) {
+        let call = InSession(Call::PutInSession(put.clone(), lease, session));
+        match caller.call(Target::Leader, call, RetrySafety::Deduplicated, deadline).await? {
+            (Some(Reply::Output(output)), attempts) => return Ok((output, attempts)),
+            (Some(reply), _) => return Err(other_reply(&reply)),
+            (None, _) => *lacked_at() = Some(Instant::now()),
+        }
+    }
+    let called = caller.call(Target::Leader, Call::Put(put, lease), RetrySafety::Unsafe, deadline);
+    let ((reply, ..), attempts) = called.await?;
+    let Reply::Written { revision, prev_kv } = reply else { return Err(other_reply(&reply)) };
+    Ok((Output { revision, outcome: Outcome::Put { prev_kv } }, attempts))
 }
 
 fn conclude(caller: &Caller, result: AttemptResult, session: IdleSession) -> Result<Output, Error> {
     let (output, attempts) = match result {
-        // No attempt is in the log, so the session can carry the next write.
+        // No attempt can have an effect, so the session can carry the next write.
         Err(
             error @ (Error::Unavailable { .. }
             | Error::Busy { .. }
             | Error::Invalid { .. }
+            | Error::NoSuchLease(_)
             | Error::NoSpace(_)),
         ) => {
             caller.return_session(session);

@@ -60,8 +60,8 @@ mod tables;
 #[cfg(test)]
 mod test_store;
 
-pub use apply::skip::skip_command;
 pub use error::{CallError, OpenError, ReadError};
+pub use format::version4::Version4;
 pub use machine::KvStateMachine;
 pub use options::KvOptions;
 pub use read::cost::has_ranges;

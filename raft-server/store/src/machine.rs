@@ -11,19 +11,20 @@ use raft_core::ports::{
 use raft_core::{Identity, LogId, LogIndex};
 use raft_server_protocol::commands;
 use raft_server_protocol::commands::{
-    Command, FormatError, Outcome, Output, Query, Revision, Rules, StoreRefusal,
+    Command, FormatError, Outcome, Output, Query, Revision, Rules, SessionSerial, StoreRefusal,
 };
 
 use crate::access::Grants;
 use crate::apply::session::Lookup;
 use crate::apply::store::Store;
-use crate::apply::{etcd, native, skip};
+use crate::apply::{etcd, native};
 use crate::error::{OpenError, ReadError};
 use crate::etcd_types;
 use crate::etcd_types::store::command::Op;
 use crate::etcd_types::store::output;
 use crate::etcd_types::{Error, store};
 use crate::format::layout::State;
+use crate::format::version4::Version4;
 use crate::maintenance::counter::CHANGES_PER_TALLY;
 use crate::maintenance::threads::Maintenance;
 use crate::options::KvOptions;
@@ -145,16 +146,22 @@ impl KvStateMachine {
         if bytes.first() == Some(&etcd_types::VERSION) {
             return self.apply_version3(id, bytes).map_err(ApplyError::Storage);
         }
-        if let Some(revisions) = skip::decode(bytes) {
-            self.store.skip(revisions);
-            return Ok(Bytes::new());
+        match Version4::decode(bytes) {
+            Some(Version4::Skip(revisions)) => {
+                self.store.skip(revisions);
+                return Ok(Bytes::new());
+            }
+            Some(Version4::InSession(session, command)) => {
+                return self.apply_in_session(id, session, &command).map_err(ApplyError::Storage);
+            }
+            None => {}
         }
         let (rules, command) = match Command::decode_shared(bytes) {
             Ok(decoded) => decoded,
             // Nodes of another release can apply this command. If this node skipped it, its state
             // would differ from theirs.
             Err(FormatError::Version { found, .. }) => {
-                let error = FormatError::Version { found, supported: etcd_types::VERSION };
+                let error = FormatError::Version { found, supported: Version4::VERSION };
                 return Err(ApplyError::Unsupported { reason: error.to_string() });
             }
             Err(FormatError::Empty | FormatError::Damaged) => {
@@ -197,6 +204,39 @@ impl KvStateMachine {
         output.map_err(|error| self.record_failure(&error))
     }
 
+    fn apply_in_session(
+        &mut self,
+        id: LogId,
+        session: SessionSerial,
+        command: &Bytes,
+    ) -> Result<Bytes, StorageFailure> {
+        let known = self.output_in_session(&Rules::V2, id, Some(session));
+        if let Some(output) = known.map_err(|error| self.record_failure(&error))? {
+            return Ok(output);
+        }
+        // A failure is kept too: an earlier attempt that is later in the log must have no effect.
+        let output = self.apply_version3(id, command)?;
+        let revision = self.store.state.revision;
+        self.store.sessions.keep_output(session, id.index, &output, revision, &Rules::V2);
+        Ok(output)
+    }
+
+    /// The output of a command that its session has applied before, or refuses.
+    fn output_in_session(
+        &mut self,
+        rules: &Rules,
+        id: LogId,
+        session: Option<SessionSerial>,
+    ) -> Result<Option<Bytes>, ReadError> {
+        self.store.expire_sessions(id.index);
+        let Some(session) = session else { return Ok(None) };
+        Ok(match self.store.sessions.look_up(&self.store.database, session)? {
+            Lookup::New => None,
+            Lookup::Applied(output) => Some(output),
+            Lookup::Refused(refusal) => Some(self.output(Outcome::Refused(refusal), rules)),
+        })
+    }
+
     fn etcd_output(&self, outcome: Option<output::Outcome>) -> Bytes {
         store::Output { revision: self.store.state.revision.field(), outcome }.to_bytes()
     }
@@ -211,15 +251,8 @@ impl KvStateMachine {
         if command.op.reads_the_past() {
             self.store.write_for_reads()?;
         }
-        self.store.expire_sessions(id.index);
-        if let Some(session) = command.session {
-            match self.store.sessions.look_up(&self.store.database, session)? {
-                Lookup::New => {}
-                Lookup::Applied(output) => return Ok(output),
-                Lookup::Refused(refusal) => {
-                    return Ok(self.output(Outcome::Refused(refusal), rules));
-                }
-            }
+        if let Some(output) = self.output_in_session(rules, id, command.session)? {
+            return Ok(output);
         }
         // After the session: a retry of a command that was applied gets its output.
         if let Err(denied) = permitted {

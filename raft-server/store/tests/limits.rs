@@ -179,7 +179,7 @@ fn command_of_an_unknown_version_is_not_skipped() {
     let mut store = Store::new();
     store.run(put("a", "1"));
     let id = LogId::new(Term(1), LogIndex(2));
-    for version in [1, 4, u8::MAX] {
+    for version in [1, 4, 5, u8::MAX] {
         let mut command = Command::without_session(put("a", "x")).encode().to_vec();
         command[0] = version;
         let error = store.machine().apply(id, &command.into()).unwrap_err();

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, Term};
 use raft_server_protocol::commands;
+use raft_server_store::Version4;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::{
     LeaseRequest, NameRequest, Permission, PutRequest, RoleGrantPermissionRequest, UserAddRequest,
@@ -209,4 +210,29 @@ fn formats_change_with_the_first_command_of_version_3() {
     let mut captured = log.0.machine().capture().unwrap();
     follower.machine().restore(LogId::new(Term(1), LogIndex(2)), &mut *captured).unwrap();
     assert_eq!(formats(&mut follower), ("raft-kv 4".to_owned(), 4));
+}
+
+/// An attempt that has failed may be followed in the log by an earlier one, which was delayed.
+#[test]
+fn command_in_a_session_is_applied_once_or_never() {
+    let mut log = Log::new();
+    let session = log.0.open_session();
+    log.1 = session.0;
+    let in_session = |log: &mut Log, serial, key| {
+        let command = Command { account: None, op: Some(put(key, 7)) }.to_bytes();
+        let command = Version4::InSession(commands::SessionSerial { session, serial }, command);
+        log.1 += 1;
+        log.0.machine().apply(LogId::new(Term(1), LogIndex(log.1)), &command.encode()).unwrap()
+    };
+    let failed = in_session(&mut log, 1, "a");
+    assert_eq!(Output::from_bytes(&failed), Err(Error::LEASE_NOT_FOUND));
+    log.grant(7);
+    assert_eq!(in_session(&mut log, 1, "a"), failed);
+
+    let first = in_session(&mut log, 2, "b");
+    log.reopen();
+    assert_eq!(in_session(&mut log, 2, "b"), first);
+    let stale = commands::Output::decode(&in_session(&mut log, 1, "a")).unwrap();
+    assert!(matches!(stale.outcome, commands::Outcome::Refused(it) if it.ends_session()));
+    assert_eq!((log.keys(), stale.revision.get()), (1, 2));
 }

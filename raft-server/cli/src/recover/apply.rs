@@ -12,7 +12,7 @@ use raft_server_daemon::data::node_record::fingerprint_of;
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server::open_failure;
 
-use raft_server_store::skip_command;
+use raft_server_store::Version4;
 
 use super::inspect::Inspected;
 use super::plan::{Part, Plan};
@@ -47,7 +47,8 @@ pub(super) fn apply(
             let entry = Entry::membership(LogId::new(Term(term), LogIndex(index)), membership);
             let has_skip = LogIndex(index) > last.index.next();
             let at = LogId::new(Term(term), last.index.next());
-            let skip = has_skip.then(|| Entry::command(at, skip_command(skipped_revisions)));
+            let skip =
+                has_skip.then(|| Entry::command(at, Version4::Skip(skipped_revisions).encode()));
             // One atomic batch.
             let change = Persist {
                 id: PersistId(1),

@@ -21,7 +21,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const TTL: Duration = Duration::from_secs(4);
 
 pub(super) struct Cluster {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     pub(super) network: LossyUdp,
     certificates: Certificates,
     pub(super) nodes: Arc<Nodes>,

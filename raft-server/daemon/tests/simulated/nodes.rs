@@ -11,6 +11,7 @@ use raft_core::{
 };
 use raft_server_daemon::config::{Config, Member, with_defaults};
 use raft_server_daemon::{Data, Environment, Server, start};
+use raft_server_fixtures::crash_image;
 use raft_server_fixtures::tls::{CLUSTER, Issuer};
 use raft_server_node::{
     BoxError, EventStream, Node, NodeHandle, NodeThread, SnapshotOptions, StopReason, StreamedEvent,
@@ -63,7 +64,7 @@ struct Place {
     machine: Arc<Machine>,
     log: MemLogStore,
     snapshots: MemSnapshotStore,
-    store: PathBuf,
+    store: Mutex<PathBuf>,
     tls: TlsIdentity,
     /// Held while a process starts: there is one at a time.
     starting: tokio::sync::Mutex<()>,
@@ -95,6 +96,10 @@ fn peer_address(node: NodeId) -> SocketAddr {
     SocketAddr::new(node_ip(node), PEER_PORT)
 }
 
+const fn identity(node: NodeId) -> Identity {
+    Identity { cluster: CLUSTER, group: GroupId(0), node, incarnation: Incarnation(1) }
+}
+
 /// The configuration with which the program starts a node.
 fn config(node: NodeId, directory: &Path) -> Config {
     let member = |id| Member {
@@ -122,7 +127,7 @@ impl Nodes {
                 machine: Arc::new(Machine::new(Arc::clone(shared))),
                 log: MemLogStore::new(),
                 snapshots: MemSnapshotStore::new(),
-                store: stores.path().join(id.to_string()),
+                store: Mutex::new(stores.path().join(id.to_string())),
                 tls: tls.clone(),
                 starting: tokio::sync::Mutex::default(),
                 process: Mutex::default(),
@@ -192,10 +197,9 @@ impl Nodes {
     }
 
     async fn start_process(&self, node: NodeId, place: &Place) -> Result<Process, BoxError> {
-        let group = GroupId(0);
-        let identity = Identity { cluster: CLUSTER, group, node, incarnation: Incarnation(1) };
+        let (identity, directory) = (identity(node), place.store.lock().unwrap().clone());
         // The requests of an earlier process would hold its database open.
-        let store = KvStateMachine::open(&place.store, identity, &KV)?;
+        let store = KvStateMachine::open(&directory, identity, &KV)?;
         let reader = store.reader();
         let readers = self.ids().into_iter().filter_map(|node| self.reader(node));
         let revision_at_start = readers.map(|it| it.revision()).fold(reader.revision(), Ord::max);
@@ -213,7 +217,7 @@ impl Nodes {
         environment.space = Some(Arc::clone(&self.space));
         environment.network = self.network.at(node_ip(node));
         environment.seed = Some(self.shared.below(u64::MAX));
-        let mut config = config(node, &place.store);
+        let mut config = config(node, &directory);
         (config.raft, config.services) = (self.settings.clone(), self.services.clone());
         // Requests are timed in real time, so that reports of slow ones would make the runs of a seed differ.
         config.requests.slow_time = None;
@@ -231,6 +235,17 @@ impl Nodes {
         place.machine.crash();
         drop(process);
         true
+    }
+
+    /// Kills the process of a node, whose store loses what it had in memory. Its log must not be compacted.
+    pub(super) fn fail_power(&self, node: NodeId) {
+        let mut store = self.places[&node].store.lock().unwrap();
+        let image = PathBuf::from(format!("{}+", store.display()));
+        crash_image::take(&store, &image, || {
+            KvStateMachine::open(&image, identity(node), &KV).is_ok()
+        });
+        *store = image;
+        assert!(self.crash(node));
     }
 
     /// The node that leads in the latest term, as far as it knows.

@@ -49,7 +49,8 @@ impl Rules {
     pub const CURRENT: Self = Self::V2;
 
     /// The first released rules.
-    const V2: Self = Self {
+    #[doc(hidden)]
+    pub const V2: Self = Self {
         version: 2,
         sessions_max: 10_000,
         kept_output_bytes_max: 16 << 10,

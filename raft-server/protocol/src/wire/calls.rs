@@ -5,13 +5,14 @@ use std::fmt;
 use std::num::ParseIntError;
 use std::str::FromStr;
 
+use bytes::Bytes;
 use raft_core::LogIndex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::frame::read_extensible;
 use super::membership::MemberChange;
-use crate::commands::{KeyRange, KeyValue, Put, Revision};
+use crate::commands::{KeyRange, KeyValue, Output, Put, Revision, SessionSerial};
 
 /// The first bytes on the stream of a call: an empty frame, which is not a ping.
 pub const CALL_MARK: [u8; 4] = [0; 4];
@@ -69,6 +70,8 @@ pub enum Call {
         /// The version that the membership must have.
         if_version: Option<LogIndex>,
     },
+    /// As `Put`, and applied once however often it is sent. Only for a node with [`Extensions::SESSIONS`].
+    PutInSession(Put, LeaseId, SessionSerial),
 }
 
 /// A change of the filter of a node's log.
@@ -158,6 +161,10 @@ pub enum Reply {
     LogLevel(LogLevelReport),
     /// The version of the membership after a change.
     MembershipChanged(LogIndex),
+    /// The output of a call in a session.
+    Output(Output),
+    /// The call had no effect: this node does not know that every member supports calls in sessions.
+    NoSession,
 }
 
 /// A change of a key.
@@ -184,6 +191,15 @@ impl Extensions {
     /// Those of this release.
     pub const SUPPORTED: Self = Self { mark: *b"ext1", calls: true };
 
+    /// Follows the extensions of a side that supports [`Call::PutInSession`].
+    pub const SESSIONS: [u8; 4] = *b"ext2";
+
+    /// Whether [`Self::SESSIONS`] follows the hello `H` and its extensions in the content of a frame.
+    #[must_use]
+    pub fn has_sessions<H: DeserializeOwned>(content: &[u8]) -> bool {
+        read_extensible::<(H, Self, [u8; 4])>(content).is_ok_and(|(.., it)| it == Self::SESSIONS)
+    }
+
     /// Those that follow the hello `H` in the content of a frame, if there are any.
     #[must_use]
     pub fn after<H: DeserializeOwned>(content: &[u8]) -> Option<Self> {
@@ -197,6 +213,15 @@ impl WatchRequest {
     #[must_use]
     pub const fn new(range: KeyRange) -> Self {
         Self { range, from: None, prev_kv: false }
+    }
+}
+
+impl LeaseId {
+    /// The key with which this lease contends for a lock or an election, as in etcd: `NAME/LEASE`.
+    #[must_use]
+    pub fn contender_key(self, name: &[u8]) -> Bytes {
+        let sign = if self.0 < 0 { "-" } else { "" };
+        [name, format!("/{sign}{:x}", self.0.unsigned_abs()).as_bytes()].concat().into()
     }
 }
 

@@ -116,6 +116,9 @@ async fn exchange_hellos(
     let server_hello = context.server_hello(buffers.requests_max);
     let mut out = Vec::new();
     match extensions {
+        Some(_) if Extensions::has_sessions::<ClientHello>(&frame) => {
+            write_frame(&mut out, &(&server_hello, Extensions::SUPPORTED, Extensions::SESSIONS))?;
+        }
         Some(_) => write_frame(&mut out, &(&server_hello, Extensions::SUPPORTED))?,
         None => write_frame(&mut out, &server_hello)?,
     }

@@ -9,11 +9,11 @@ use raft_server_protocol::commands::{
     KeyRange, Op, QueryResult, QueryResultBody, RangeRequest, SessionLimits, StoreRefusal,
 };
 use raft_server_protocol::wire::Refusal;
-use raft_server_store::{KvReader, LongRange, RangeTurn, ReadError, Waiting, Work};
+use raft_server_store::{KvReader, LongRange, RangeTurn, ReadError, Waiting};
 use tokio::time::Instant;
 
 use super::interrupted::{InterruptedRanges, Rest};
-use crate::service::{ReadKind, ReadThreads};
+use crate::service::{ReadKind, ReadThreads, Turn};
 
 /// The bounds of the default number of concurrent disk reads.
 const READS_MIN: usize = 4;
@@ -89,14 +89,10 @@ impl DiskReads {
             .await
     }
 
-    /// Most ranges end with their first turn.
     async fn turn(&self, range: LongRange) -> Result<RangeTurn, Refusal> {
-        let (kind, work): (_, fn(&Waiting) -> Work) = if range.has_begun() {
-            (ReadKind::LongRange, Work::of_one_turn)
-        } else {
-            (ReadKind::Range, Work::of_short_range)
-        };
-        self.run(kind, move |reader, waiting| reader.range_turn(range, &work(waiting))).await
+        let turn = if range.has_begun() { Turn::Further } else { Turn::First };
+        let read = self.threads.turn(turn, |reader, work| reader.range_turn(range, work)).await;
+        read.ok_or(Refusal::Stopped)?.map_err(|error| unreadable(&error))
     }
 
     /// Runs a read once there is a permit for it.

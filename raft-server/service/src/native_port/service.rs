@@ -32,8 +32,7 @@ use super::response_size::output_bytes_max;
 use super::saves::{PART_BYTES, Saves};
 use super::status::status;
 use super::{admission, settings, timing};
-use crate::service::ConnectionBudget;
-use crate::service::Services;
+use crate::service::{ConnectionBudget, NoOutput, Services};
 use crate::timing::{Stage, enter};
 
 /// Serves the requests of all connections.
@@ -205,11 +204,10 @@ impl Service {
         }
         enter(Stage::Admit);
         let charge = client.budget.charge(output_bytes_max(command, &self.limits)).await;
-        if let Err(refusal) = admission::admit(&self.services, command, encoded.len()) {
+        if let Err(refusal) = admission::admit(&self.services, command) {
             return (ResponseBody::Refused(refusal), None);
         }
         let response = self.propose(command, encoded, account).await;
-        admission::completed(&self.services, &response);
         corrected(response, charge)
     }
 
@@ -239,10 +237,19 @@ impl Service {
     ) -> ResponseBody {
         let error = match self.commands.propose(command, encoded, account).await {
             Ok(output) => return ResponseBody::Output(output),
-            Err(CommandError::Propose(error)) => error,
+            Err(CommandError::NoOutput(NoOutput::Node(error))) => error,
+            Err(CommandError::NoOutput(NoOutput::Crowded(refusal))) => {
+                ProposeError::Refused(refusal)
+            }
+            Err(CommandError::NoOutput(NoOutput::NoSpace(no_space, space_use))) => {
+                return ResponseBody::Refused(admission::refusal_for_space(no_space, space_use));
+            }
+            Err(CommandError::NoOutput(NoOutput::NotCalled(_) | NoOutput::Failed(_))) => {
+                ProposeError::Unknown { leader: None }
+            }
             Err(CommandError::Denied(denied)) => return invalid(&denied),
-            Err(error @ CommandError::Unreadable(_)) => {
-                return ResponseBody::Failed { reason: error.to_string() };
+            Err(CommandError::Unreadable(error)) => {
+                return ResponseBody::Failed { reason: format!("unreadable output: {error}") };
             }
         };
         match error {

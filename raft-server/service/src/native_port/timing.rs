@@ -39,7 +39,7 @@ pub(super) fn failure(response: &ResponseBody) -> Option<String> {
 /// The name of a call that proposes a command.
 pub(super) const fn method_of_call(call: &Call) -> Option<&'static str> {
     match call {
-        Call::Put(..) => Some("Put"),
+        Call::Put(..) | Call::PutInSession(..) => Some("Put"),
         Call::Grant { .. } => Some("LeaseGrant"),
         Call::Revoke(_) => Some("LeaseRevoke"),
         Call::Watch(_)

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt, future};
 use raft_server_protocol::commands::KeyRange;
+use raft_server_protocol::wire::LeaseId;
 use raft_server_store::access::ROOT;
 use raft_server_store::etcd_types::etcd::compare::{CompareTarget, Operand};
 use raft_server_store::etcd_types::etcd::range_request::{SortOrder, SortTarget};
@@ -67,8 +68,7 @@ impl Services {
             lease =
                 self.lease_grant(caller, LeaseGrantRequest { ttl: DEFAULT_TTL, id: 0 }).await?.id;
         }
-        let sign = if lease < 0 { "-" } else { "" };
-        let key = [name, format!("/{sign}{:x}", lease.unsigned_abs()).as_bytes()].concat().into();
+        let key = LeaseId(lease).contender_key(name);
         let own = LeaderKey { name: name.clone(), key, rev: 0, lease };
         loop {
             // In a task of its own: a key that is written after the caller has left must be withdrawn too.

@@ -2,11 +2,13 @@
 //!
 //! The store checks rights and alarms again when it applies a command of version 3.
 
+use bytes::Bytes;
+use raft_server_protocol::commands::{self, Outcome, TxnOpResult};
 use raft_server_protocol::space::{NoSpace, SpaceLevel, SpaceUse};
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::AlarmType;
-use raft_server_store::etcd_types::store::Output;
 use raft_server_store::etcd_types::store::command::Op;
+use raft_server_store::etcd_types::store::{Account, Output};
 use raft_server_store::{CallError, CommandReads};
 
 use super::caller::{Authorized, Caller};
@@ -18,15 +20,25 @@ use crate::timing::{self, Stage};
 impl Services {
     /// Proposes an operation of a caller that has the rights for it, once there is room for its output.
     pub(super) async fn execute(&self, caller: &Caller, op: Op) -> Result<Output, Error> {
+        let (account, _room) = self.pass_gate(caller, &op).await?;
+        self.propose(account, op).await
+    }
+
+    /// The user of a caller that may propose an operation, and the room for its output.
+    pub(super) async fn pass_gate(
+        &self,
+        caller: &Caller,
+        op: &Op,
+    ) -> Result<(Option<Account>, Room), Error> {
         self.prepare_store().await?;
         let Authorized { grants, account } =
-            self.permit(caller, |grants| grants.permit_command(&op)).await?;
+            self.permit(caller, |grants| grants.permit_command(op)).await?;
         if !grants.is_unrestricted() {
             for lease in op.leases() {
                 self.permit_lease(&grants, lease).await?;
             }
         }
-        let reads = CommandReads::of(&op);
+        let reads = CommandReads::of(op);
         let bytes = match self.0.reader.output_bytes_in_memory(&reads).map_err(CallError::from)? {
             Some(bytes) => bytes,
             // The future is large, and most commands do not need it.
@@ -34,7 +46,7 @@ impl Services {
         };
         let mut room = Room::of(caller);
         room.wait(usize::try_from(bytes).unwrap_or(usize::MAX)).await?;
-        self.propose(account, op).await
+        Ok((account, room))
     }
 
     /// The alarm that forbids a command of the native protocol. The rules of those commands know no alarms.
@@ -46,7 +58,7 @@ impl Services {
 
     /// Refuses a command for which the disk of a leader has too little space. A leader accepts no
     /// forwarded commands then, so that it decides about each one.
-    pub(crate) fn admit_to_disk(&self, space_use: SpaceUse, bytes: usize) -> Result<(), NoSpace> {
+    pub(super) fn admit_to_disk(&self, space_use: SpaceUse, bytes: usize) -> Result<(), NoSpace> {
         let Some(space) = self.0.config.space.as_ref().filter(|_| self.leads()) else {
             return Ok(());
         };
@@ -56,9 +68,9 @@ impl Services {
     }
 
     /// Takes note of the keys that a command has deleted, if the disk is short of space.
-    pub(crate) fn charge_deletion(&self, keys: impl FnOnce() -> u64) {
+    pub(super) fn charge_deletions(&self, output: &Bytes) {
         if let Some(space) = self.0.config.space.as_ref().filter(|_| self.is_short_of_space()) {
-            space.charge(0, keys());
+            space.charge(0, deleted_keys(output));
         }
     }
 
@@ -75,5 +87,28 @@ impl Services {
         }
         timing::enter(Stage::Read);
         self.read(kind, move |reader, waiting| reader.output_bytes(&reads, waiting)).await
+    }
+}
+
+/// By an output of either format.
+fn deleted_keys(output: &Bytes) -> u64 {
+    let Ok(commands::Output { outcome, .. }) = commands::Output::decode(output) else {
+        return Output::from_bytes(output).map_or(0, |output| output.deleted_keys());
+    };
+    match outcome {
+        Outcome::DeleteRange(deleted) => deleted.count,
+        Outcome::Txn(result) => {
+            let of_result = |result: &TxnOpResult| match result {
+                TxnOpResult::DeleteRange(deleted) => deleted.count,
+                TxnOpResult::Put { .. } | TxnOpResult::Range(_) => 0,
+            };
+            result.results.iter().map(of_result).sum()
+        }
+        Outcome::Put { .. }
+        | Outcome::Compact
+        | Outcome::SessionOpened { .. }
+        | Outcome::OutputNotKept
+        | Outcome::SessionLimits(_)
+        | Outcome::Refused(_) => 0,
     }
 }

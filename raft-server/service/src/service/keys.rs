@@ -4,7 +4,10 @@ use std::fmt;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures_util::FutureExt;
 use prost::Message;
+use raft_server_protocol::commands::SessionSerial;
 use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
@@ -15,13 +18,13 @@ use raft_server_store::etcd_types::store::Output;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::output::Outcome;
 use raft_server_store::etcd_types::{Code, Error, check_key, check_put, check_range, check_txn};
-use raft_server_store::{CallError, RangeRest, Work};
+use raft_server_store::{CallError, RangeRest};
 use tokio::time::{sleep, timeout, timeout_at};
 
 use super::caller::Caller;
-use super::read_threads::ReadKind;
+use super::read_threads::{ReadKind, Turn};
 use super::room::Room;
-use super::state::Services;
+use super::state::{Services, ended};
 use crate::timing;
 use crate::timing::Stage;
 
@@ -77,6 +80,26 @@ impl Services {
         let Output { revision, outcome } = self.execute(caller, Op::Put(request)).await?;
         let Some(Outcome::Put(put)) = outcome else { return Err(other_outcome()) };
         Ok(PutResponse { header: self.header_at(revision), ..put })
+    }
+
+    /// Sets a key unless the session has. Returns the output of [`Version4::InSession`], or `None`, without an
+    /// effect, if a member may not support that.
+    ///
+    /// [`Version4::InSession`]: raft_server_store::Version4::InSession
+    pub(crate) async fn put_in(
+        &self,
+        session: SessionSerial,
+        caller: &Caller,
+        request: PutRequest,
+    ) -> Result<Option<Bytes>, Error> {
+        timing::note_key(&request.key);
+        check_put(&request)?;
+        let op = Op::Put(request);
+        let (account, _room) = self.pass_gate(caller, &op).await?;
+        if !self.all_support_version4() {
+            return Ok(None);
+        }
+        self.propose_in(session, account, op).await.map(Some)
     }
 
     /// Deletes the keys of a range.
@@ -152,12 +175,11 @@ impl Services {
         request: &RangeRequest,
         room: &mut Room,
     ) -> Result<(RangeResponse, Option<RangeRest>), Error> {
-        let kind = if request.range_end.is_empty() { ReadKind::Key } else { ReadKind::Range };
+        let threads = &self.0.threads;
+        let first = if request.range_end.is_empty() { Turn::Key } else { Turn::First };
         let first_turn = || {
             let request = request.clone();
-            self.read(kind, move |reader, waiting| {
-                reader.begin_range(request)?.turn(&Work::of_short_range(waiting))
-            })
+            threads.turn(first, |reader, work| reader.begin_range(request)?.turn(work)).map(ended)
         };
         let mut turn = first_turn().await?;
         loop {
@@ -176,8 +198,7 @@ impl Services {
             turn = match turn {
                 ControlFlow::Break(ended) => return Ok(ended),
                 ControlFlow::Continue(read) => {
-                    let next = move |_: &_, waiting: &_| read.turn(&Work::of_one_turn(waiting));
-                    self.read(ReadKind::LongRange, next).await?
+                    ended(threads.turn(Turn::Further, |_, work| read.turn(work)).await)?
                 }
             };
         }
@@ -194,10 +215,12 @@ impl RangeParts {
     /// The next keys; `None` after the last ones.
     pub async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
         while let Some(mut rest) = self.rest.take() {
-            let read = self.services.read(ReadKind::Range, move |_, waiting| {
-                rest.next_part(&Work::of_short_range(waiting)).map(|kvs| (kvs, rest))
-            });
-            let (kvs, rest) = read.await?;
+            let read = self
+                .services
+                .0
+                .threads
+                .turn(Turn::First, move |_, work| rest.next_part(work).map(|kvs| (kvs, rest)));
+            let (kvs, rest) = ended(read.await)?;
             self.room.keep(rest.kept_bytes());
             self.rest = Some(rest).filter(|rest| !rest.has_ended());
             if !kvs.is_empty() {

@@ -34,7 +34,7 @@ pub(super) struct LargeCommands {
 
 /// A command that may be proposed. Keep this until it has its outcome.
 #[derive(Debug)]
-pub(crate) struct Admitted<'a> {
+pub(super) struct Admitted<'a> {
     _place: Option<SemaphorePermit<'a>>,
 }
 

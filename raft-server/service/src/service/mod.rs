@@ -1,6 +1,6 @@
-//! The methods of etcd's API, whatever port a call arrives at.
+//! What is behind both ports: the gate, the budgets, the proposer, the threads that read, and the methods of etcd's API.
 //!
-//! [`Services`] has one method for each: it checks the request and the rights of its [`Caller`], and reads the
+//! [`Services`] has one function for each method: it checks the request and the rights of its [`Caller`], and reads the
 //! store or proposes a command of version 3. Every member serves every call. What only the leader knows, the time of
 //! leases, is requested from it in a host message.
 //!
@@ -20,10 +20,12 @@ mod gate;
 mod identity_budgets;
 mod keys;
 mod large_commands;
+mod leader_calls;
 mod lease;
 mod lease_time;
 mod maintenance;
 mod member_changes;
+mod member_versions;
 mod message_budgets;
 mod monitor;
 mod options;
@@ -31,6 +33,7 @@ mod passwords;
 mod peer_calls;
 mod proposal_batches;
 mod proposals;
+mod proposer;
 mod quorum_guard;
 mod read_threads;
 mod readiness;
@@ -52,7 +55,8 @@ pub(crate) use message_budgets::{Charge, ConnectionBudget, MessageBudgets, Reque
 pub use monitor::{ServicesMonitor, ServicesStatus};
 pub(crate) use options::ServicesConfig;
 pub use options::{ServiceLimits, ServiceOptions};
-pub(crate) use read_threads::{ReadKind, ReadThreads};
+pub(crate) use proposer::{NoOutput, Proposal, Retry};
+pub(crate) use read_threads::{ReadKind, ReadThreads, Turn};
 pub(crate) use room::SMALL_BYTES;
 pub use state::Services;
 pub(crate) use tasks::ServiceTasks;

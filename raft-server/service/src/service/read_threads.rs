@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_server_store::{KvReader, Waiting};
+use raft_server_store::{KvReader, Waiting, Work};
 use raft_transport_quic::UdpNetwork;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::JoinSet;
@@ -21,6 +21,15 @@ pub(crate) enum ReadKind {
     History,
     /// New events for all other watches.
     Events,
+}
+
+/// A turn of a range, at either port. Most ranges end with their first one.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Turn {
+    /// The only one, of a single key.
+    Key,
+    First,
+    Further,
 }
 
 /// Runs a bounded number of reads at a time on the blocking threads of the runtime. Clones share the bounds.
@@ -69,6 +78,20 @@ impl ReadThreads {
         let mut queued = JoinSet::new();
         queued.spawn(async move { begin(permits.acquire_owned().await.ok()?).await.ok() });
         queued.join_next().await?.ok()?
+    }
+
+    /// Runs a turn of a range, with the work that it may do.
+    pub(crate) async fn turn<T: Send + 'static>(
+        &self,
+        turn: Turn,
+        read: impl FnOnce(&KvReader, &Work) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (kind, work): (_, fn(&Waiting) -> Work) = match turn {
+            Turn::Key => (ReadKind::Key, Work::of_short_range),
+            Turn::First => (ReadKind::Range, Work::of_short_range),
+            Turn::Further => (ReadKind::LongRange, Work::of_one_turn),
+        };
+        self.run(kind, move |reader, waiting| read(reader, &work(waiting))).await
     }
 
     /// Runs other work that blocks. The caller bounds it.

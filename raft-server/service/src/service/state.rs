@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use raft_core::RoleKind;
+use raft_core::{NodeId, RoleKind};
 use raft_server_node::{MembershipInForce, NodeHandle};
 use raft_server_protocol::commands::Revision;
 use raft_server_store::etcd_types::Error;
@@ -42,7 +42,8 @@ pub struct Services(pub(super) Arc<State>, pub(super) Arc<Batches>);
 /// Where the calls of one runtime wait for the node together.
 pub(super) struct Batches {
     pub(super) barriers: Barriers,
-    pub(super) proposals: ProposalBatches,
+    /// `None` in the runtime of the node, whose driver takes all commands that wait.
+    pub(super) proposals: Option<ProposalBatches>,
 }
 
 pub(super) struct State {
@@ -60,6 +61,8 @@ pub(super) struct State {
     pub(super) is_leader_silent: watch::Sender<bool>,
     pub(super) clock: LeaseClock,
     pub(super) renewals: Renewals,
+    /// The members that have confirmed that they support commands of version 4.
+    pub(super) with_version4: watch::Sender<Vec<NodeId>>,
     pub(super) passwords: Passwords,
     pub(super) membership: watch::Receiver<MembershipInForce>,
 }
@@ -81,7 +84,6 @@ impl Services {
         node: NodeHandle,
         reader: KvReader,
         renewals: Renewals,
-        proposals: ProposalBatches,
     ) -> Self {
         let threads =
             ReadThreads::new(reader.clone(), config.network.clone(), config.disk_reads_max);
@@ -93,6 +95,7 @@ impl Services {
             peers: PeerCalls::new(node.clone()),
             hub: Hub::default(),
             is_leader_silent: watch::Sender::new(false),
+            with_version4: watch::Sender::default(),
             clock: LeaseClock::default(),
             passwords: Passwords::new(threads.clone()),
             membership: node.membership(),
@@ -102,10 +105,10 @@ impl Services {
             threads,
             renewals,
         };
-        Self::with_batches(Arc::new(state), proposals)
+        Self::with_batches(Arc::new(state), None)
     }
 
-    pub(super) fn with_batches(state: Arc<State>, proposals: ProposalBatches) -> Self {
+    pub(super) fn with_batches(state: Arc<State>, proposals: Option<ProposalBatches>) -> Self {
         Self(state, Arc::new(Batches { barriers: Barriers::new(), proposals }))
     }
 
@@ -167,8 +170,7 @@ impl Services {
         kind: ReadKind,
         read: impl FnOnce(&KvReader, &Waiting) -> Result<T, E> + Send + 'static,
     ) -> Result<T, Error> {
-        let read = self.0.threads.run(kind, read).await.ok_or(Error::STOPPED)?;
-        read.map_err(|error| Error::from(error.into()))
+        ended(self.0.threads.run(kind, read).await)
     }
 
     /// Waits until the store has a property. It is checked after each flush of an upgraded store.
@@ -177,6 +179,11 @@ impl Services {
         // The reader has the sender.
         while !holds(&self.0.reader) && flushes.changed().await.is_ok() {}
     }
+}
+
+/// The result of a read on another thread.
+pub(super) fn ended<T, E: Into<CallError>>(read: Option<Result<T, E>>) -> Result<T, Error> {
+    read.ok_or(Error::STOPPED)?.map_err(|error| Error::from(error.into()))
 }
 
 impl fmt::Debug for Services {

@@ -6,10 +6,10 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use raft_core::NodeId;
 use raft_server_node::NodeHandle;
-use raft_server_store::KvReader;
+use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::store::call::Call;
 use raft_server_store::etcd_types::store::reply::Reply;
-use raft_server_store::etcd_types::{Error, VERSION};
+use raft_server_store::{KvReader, Version4};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use super::budgets::Budget;
 use super::lease_time::renewals::Renewals;
 use super::options::ServicesConfig;
-use super::proposal_batches::{ProposalBatches, QueuedProposals};
+use super::proposal_batches::ProposalBatches;
 use super::state::Services;
 
 /// Calls of peers that are served at a time. Further ones are refused.
@@ -52,14 +52,14 @@ impl Services {
         reader: KvReader,
     ) -> (Self, ServiceTasks) {
         let (renewals, requested) = Renewals::new();
-        let (proposals, queued) = ProposalBatches::new();
-        let services = Self::new(config, node.clone(), reader, renewals, proposals);
-        let mut tasks = services.serve_batches(queued);
+        let services = Self::new(config, node.clone(), reader, renewals);
+        let mut tasks = services.serve_barriers();
         tasks.spawn(&node, services.clone().serve_peers(node.service_messages()));
         tasks.spawn(&node, services.clone().dispatch_events().map(drop));
         tasks.spawn(&node, services.clone().drop_unused_history());
         tasks.spawn(&node, services.clone().follow_replay());
         tasks.spawn(&node, services.clone().follow_contact());
+        tasks.spawn(&node, services.clone().follow_versions());
         tasks.spawn(&node, services.clone().expire_leases());
         for requested in requested {
             tasks.spawn(&node, services.clone().forward_renewals(requested));
@@ -73,20 +73,20 @@ impl Services {
     /// wake those of the node once for many calls, and are woken once.
     pub(crate) fn for_runtime(&self, runtime: &Handle) -> (Self, ServiceTasks) {
         let ((proposals, queued), _entered) = (ProposalBatches::new(), runtime.enter());
-        let services = Self::with_batches(Arc::clone(&self.0), proposals);
-        let tasks = services.serve_batches(queued);
+        let services = Self::with_batches(Arc::clone(&self.0), Some(proposals));
+        let (mut tasks, node) = (services.serve_barriers(), self.0.node.clone());
+        let propose =
+            async move { queued.serve(|commands| node.propose_entries(commands, None)).await };
+        tasks.spawn(&self.0.node, propose);
         (services, tasks)
     }
 
-    fn serve_batches(&self, queued: QueuedProposals) -> ServiceTasks {
+    fn serve_barriers(&self) -> ServiceTasks {
         let (mut tasks, services, node) =
             (ServiceTasks(JoinSet::new()), self.clone(), self.0.node.clone());
         let pass_barriers =
             async move { services.1.barriers.serve(|| services.read_barrier()).await };
         tasks.spawn(&node, pass_barriers);
-        let propose =
-            async move { queued.serve(|commands| node.propose_entries(commands, None)).await };
-        tasks.spawn(&self.0.node, propose);
         tasks
     }
 
@@ -99,7 +99,7 @@ impl Services {
             let (services, place) = (self.clone(), places.take(1));
             served.spawn(async move {
                 let reply = match (call, &place) {
-                    (Call::Version(_), _) => Ok(Reply::Version(VERSION.into())),
+                    (Call::Version(_), _) => Ok(Reply::Version(Version4::VERSION.into())),
                     (_, None) => Err(Error::TOO_MANY_REQUESTS),
                     (call, Some(_)) if is_member => services.serve_as_leader(call).await,
                     (_, Some(_)) => Err(Error::NO_LEADER),
@@ -112,7 +112,7 @@ impl Services {
     /// Serves a call of a member, which may be this one.
     pub(super) async fn serve_as_leader(&self, call: Call) -> Result<Reply, Error> {
         match call {
-            Call::Version(_) => Ok(Reply::Version(VERSION.into())),
+            Call::Version(_) => Ok(Reply::Version(Version4::VERSION.into())),
             Call::Renew(leases) => self.renew_as_leader(&leases.ids).await.map(Reply::Times),
             Call::TimeLeft(leases) => self.time_left_as_leader(&leases.ids).await.map(Reply::Times),
             Call::Propose(command) => self.propose_as_leader(command).await.map(Reply::Output),

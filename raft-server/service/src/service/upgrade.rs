@@ -3,13 +3,10 @@
 use std::time::Duration;
 
 use raft_core::NodeId;
-use raft_core::ports::NotSent;
 use raft_server_protocol::commands::Revision;
 use raft_server_store::etcd_types::etcd::Empty;
 use raft_server_store::etcd_types::store::Member;
-use raft_server_store::etcd_types::store::call::Call;
 use raft_server_store::etcd_types::store::command::Op;
-use raft_server_store::etcd_types::store::reply::Reply;
 use raft_server_store::etcd_types::{Error, VERSION};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -141,14 +138,10 @@ impl Services {
     }
 
     async fn check_member(&self, member: NodeId) -> Result<(), Error> {
-        if member == self.0.config.node {
-            return Ok(());
-        }
-        let call = self.0.peers.call(member, Call::Version(Empty {}));
-        let obstacle = match timeout(2 * self.election_timeout(), call).await {
-            Ok(Ok(Ok(Reply::Version(version)))) if version >= VERSION.into() => return Ok(()),
-            Ok(Ok(_) | Err(NotSent::Unsupported)) => "runs an earlier release: upgrade it",
-            Ok(Err(NotSent::Unreachable)) | Err(_) => "does not respond: start it or remove it",
+        let obstacle = match self.version_of(member).await {
+            Some(version) if version >= VERSION.into() => return Ok(()),
+            Some(_) => "runs an earlier release: upgrade it",
+            None => "does not respond: start it or remove it",
         };
         Err(Error::unavailable(&format_args!(
             "etcd's API, watches and leases are available once every member supports them, and node {member} \

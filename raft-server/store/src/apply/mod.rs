@@ -1,11 +1,10 @@
-//! Applies commands to the staged state: native ones, and in [`etcd`] those of version 3.
+//! Applies commands to the staged state. One [`executor`] serves the [`native`] ones and those of [`etcd`].
 
 pub(crate) mod changes;
 pub(crate) mod etcd;
+mod executor;
 #[cfg(test)]
 mod frozen;
 pub(crate) mod native;
 pub(crate) mod session;
-pub(crate) mod skip;
 pub(crate) mod store;
-pub(crate) mod txn;

@@ -1,12 +1,17 @@
-//! Applies one operation to the staged state.
+//! The operations of the native protocol, in the terms of the [`Executor`].
+
+use std::cmp::Ordering;
 
 use raft_core::LogIndex;
-use raft_server_protocol::commands::{DeleteRange, Op, Outcome, Put, Rules};
+use raft_server_protocol::commands::{
+    Compare, DeleteRange, Deleted, Expected, KeyRange, KeyValue, Op, Outcome, Put, Relation, Rules,
+    Txn, TxnOp, TxnOpResult, TxnResult,
+};
 
+use super::executor::{Condition, Executor, Operand, Returns};
 use super::store::Store;
-use super::txn;
 use crate::error::{OperationError, ReadError};
-use crate::read::budget::Budget;
+use crate::read::view::key_value;
 
 /// Applies an operation by the rules of its command, which is at log index `index`. On an error
 /// nothing has changed.
@@ -16,19 +21,20 @@ pub(crate) fn apply(
     op: &Op,
     rules: &'static Rules,
 ) -> Result<Outcome, ReadError> {
-    let mut budget = Budget::new(rules);
-    let applied = match op {
-        Op::Put(put) => apply_put(store, put, &mut budget),
-        Op::DeleteRange(delete) => apply_delete(store, delete, &mut budget),
-        Op::Txn(txn) => txn::apply_txn(store, txn, &mut budget),
+    let applied = Executor::run(store, rules, |executor| match op {
+        Op::Put(request) => put(executor, request).map(|prev_kv| Outcome::Put { prev_kv }),
+        Op::DeleteRange(request) => delete(executor, request).map(Outcome::DeleteRange),
+        Op::Txn(request) => txn(executor, request).map(Outcome::Txn),
         Op::Compact(revision) => {
-            store.compact(*revision).map(|()| Outcome::Compact).map_err(OperationError::from)
+            Ok(executor.store.compact(*revision).map(|()| Outcome::Compact)?)
         }
-        Op::OpenSession => Ok(Outcome::SessionOpened { session: store.open_session(index, rules) }),
+        Op::OpenSession => {
+            Ok(Outcome::SessionOpened { session: executor.store.open_session(index, rules) })
+        }
         Op::ChangeSessionLimits(changes) => {
-            Ok(Outcome::SessionLimits(store.change_session_limits(changes, rules)))
+            Ok(Outcome::SessionLimits(executor.store.change_session_limits(changes, rules)))
         }
-    };
+    });
     match applied {
         Ok(outcome) => Ok(outcome),
         Err(OperationError::Refused(refusal)) => Ok(Outcome::Refused(refusal)),
@@ -36,22 +42,53 @@ pub(crate) fn apply(
     }
 }
 
-fn apply_put(store: &mut Store, put: &Put, budget: &mut Budget) -> Result<Outcome, OperationError> {
-    let at = store.state.revision.next();
-    let prev_kv = store.put(put, at, budget)?;
-    store.state.revision = at;
-    Ok(Outcome::Put { prev_kv })
+fn put(executor: &mut Executor<'_>, put: &Put) -> Result<Option<KeyValue>, OperationError> {
+    // By the rules of version 3 a put visits no key.
+    executor.budget.charge_key()?;
+    executor.put(&put.key, put.value.clone(), None, returns(put.prev_kv))
 }
 
-fn apply_delete(
-    store: &mut Store,
-    delete: &DeleteRange,
-    budget: &mut Budget,
-) -> Result<Outcome, OperationError> {
-    let at = store.state.revision.next();
-    let deleted = store.delete_range(delete, at, budget)?;
-    if deleted.count > 0 {
-        store.state.revision = at;
+fn delete(executor: &mut Executor<'_>, delete: &DeleteRange) -> Result<Deleted, OperationError> {
+    let (count, prev_kvs) = executor.delete(&delete.range, returns(delete.prev_kv))?;
+    Ok(Deleted { count, prev_kvs })
+}
+
+fn txn(executor: &mut Executor<'_>, txn: &Txn) -> Result<TxnResult, OperationError> {
+    let mut succeeded = true;
+    for compare in &txn.compare {
+        let (view, key) = (executor.store.view(), KeyRange::Key(compare.key.clone()));
+        succeeded = succeeded && condition(compare).holds(&view, &key, &mut executor.budget)?;
     }
-    Ok(Outcome::DeleteRange(deleted))
+    executor.begin_txn();
+    let ops = if succeeded { &txn.then } else { &txn.otherwise };
+    let results = ops.iter().map(|op| match op {
+        TxnOp::Put(request) => put(executor, request).map(|prev_kv| TxnOpResult::Put { prev_kv }),
+        TxnOp::DeleteRange(request) => delete(executor, request).map(TxnOpResult::DeleteRange),
+        TxnOp::Range(request) => {
+            let Executor { store, budget, .. } = executor;
+            request.revision.map_or(Ok(()), |revision| store.state.check_revision(revision))?;
+            store.view().range(request, Some(budget)).map(TxnOpResult::Range)
+        }
+    });
+    Ok(TxnResult { succeeded, results: results.collect::<Result<_, _>>()? })
+}
+
+fn condition(compare: &Compare) -> Condition<'_> {
+    let operand = match &compare.expected {
+        Expected::Value(value) => Operand::Value(value),
+        Expected::Version(version) => Operand::Version((*version).into()),
+        Expected::CreateRevision(revision) => Operand::Created(revision.get().into()),
+        Expected::ModRevision(revision) => Operand::Modified(revision.get().into()),
+    };
+    let relation = match compare.relation {
+        Relation::Equal => Ordering::is_eq,
+        Relation::NotEqual => Ordering::is_ne,
+        Relation::Less => Ordering::is_lt,
+        Relation::Greater => Ordering::is_gt,
+    };
+    Condition { operand, relation }
+}
+
+fn returns(is_requested: bool) -> Returns<KeyValue> {
+    is_requested.then_some(key_value)
 }

@@ -1,28 +1,26 @@
 //! The state that commands read and change: the database and the changes staged above it.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::LogIndex;
 use raft_server_protocol::commands::{
-    DeleteRange, Deleted, KeyValue, Put, Revision, Rules, SessionId, SessionLimitChange,
-    SessionLimits, StoreRefusal,
+    Revision, Rules, SessionId, SessionLimitChange, SessionLimits, StoreRefusal,
 };
 use rocksdb::WriteBatch;
 
 use super::changes;
 use super::session::Sessions;
-use crate::error::{OperationError, ReadError};
+use crate::error::ReadError;
 use crate::format::layout;
-use crate::format::layout::{STATE_KEY, State, Version};
-use crate::read::budget::Budget;
-use crate::read::view;
-use crate::read::view::{RangeVisitor, View};
+use crate::format::layout::{STATE_KEY, State};
+use crate::read::view::View;
 use crate::storage::database::{Database, Family};
-use crate::storage::lookup::Record;
 use crate::storage::session_index;
 use crate::storage::staged::{Before, Change, KEPT_BYTES, NewVersion, Staged};
+
+/// The highest revision that is skipped: etcd's API has signed ones.
+const SKIPPED_TO_MAX: u64 = u64::MAX / 4;
 
 /// The database, and above it what is applied but not yet written.
 pub(crate) struct Store {
@@ -73,31 +71,6 @@ impl Store {
         }
     }
 
-    /// Sets a key. `at` is the revision that the current command creates.
-    pub(crate) fn put(
-        &mut self,
-        put: &Put,
-        at: Revision,
-        budget: &mut Budget,
-    ) -> Result<Option<KeyValue>, OperationError> {
-        budget.charge_key()?;
-        budget.charge_staged(&put.key, &put.value)?;
-        let record = self.view().get(&put.key)?;
-        let old = record.as_ref().map(Record::version).transpose()?;
-        let set = NewVersion::after(old, at, put.value.clone(), None);
-        let before = old.as_ref().map(Before::of);
-        let prev_kv = match old.filter(|_| put.prev_kv) {
-            Some(old) => {
-                budget.charge_output(&put.key, old.value)?;
-                Some(view::key_value(&put.key, &old))
-            }
-            None => None,
-        };
-        drop(record);
-        self.set(&put.key, set, before, at);
-        Ok(prev_kv)
-    }
-
     /// Stages a version of a key.
     pub(crate) fn set(
         &mut self,
@@ -116,33 +89,19 @@ impl Store {
         self.state.keys = self.state.keys.saturating_sub(1);
     }
 
-    /// Deletes every key of a range, or none if that exceeds the budget. `at` is the revision that
-    /// the current command creates.
-    pub(crate) fn delete_range(
-        &mut self,
-        delete: &DeleteRange,
-        at: Revision,
-        budget: &mut Budget,
-    ) -> Result<Deleted, OperationError> {
-        let mut deletions = DeletionCollector {
-            keys: Vec::new(),
-            prev_kvs: Vec::new(),
-            are_output: delete.prev_kv,
-            budget,
-        };
-        self.view().scan(&delete.range, None, &mut deletions)?;
-        let DeletionCollector { keys, prev_kvs, .. } = deletions;
-        for (key, before) in &keys {
-            self.remove(key, *before, at);
-        }
-        Ok(Deleted { count: keys.len() as u64, prev_kvs })
-    }
-
     /// Refuses reads below `revision` from now on. The space is freed later.
     pub(crate) fn compact(&mut self, revision: Revision) -> Result<(), StoreRefusal> {
         self.state.check_revision(revision)?;
         self.state.compact_revision = revision;
         Ok(())
+    }
+
+    /// Skips revisions, and compacts all before them.
+    pub(crate) fn skip(&mut self, revisions: u64) {
+        let skipped = self.state.revision.get().saturating_add(revisions).min(SKIPPED_TO_MAX);
+        let skipped = Revision(skipped).max(self.state.revision);
+        self.database.set_skipped_to(skipped);
+        (self.state.revision, self.state.compact_revision) = (skipped, skipped);
     }
 
     /// Opens a session for the command at log index `at`.
@@ -221,34 +180,5 @@ impl Store {
         batch.put(STATE_KEY, self.state.encode());
         session_index::put_state(&mut batch, &self.state);
         batch
-    }
-}
-
-/// Collects the keys that are to be deleted.
-struct DeletionCollector<'a> {
-    keys: Vec<(Bytes, Before)>,
-    /// Their last versions, if the output contains them.
-    prev_kvs: Vec<KeyValue>,
-    are_output: bool,
-    budget: &'a mut Budget,
-}
-
-impl RangeVisitor for DeletionCollector<'_> {
-    fn examine(&mut self) -> Result<(), OperationError> {
-        Ok(self.budget.charge_key()?)
-    }
-
-    fn visit(
-        &mut self,
-        key: &[u8],
-        version: &Version<'_>,
-    ) -> Result<ControlFlow<()>, OperationError> {
-        self.budget.charge_staged(key, &[])?;
-        if self.are_output {
-            self.budget.charge_output(key, version.value)?;
-            self.prev_kvs.push(view::key_value(key, version));
-        }
-        self.keys.push((Bytes::copy_from_slice(key), Before::of(version)));
-        Ok(ControlFlow::Continue(()))
     }
 }

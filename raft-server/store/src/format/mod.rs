@@ -2,3 +2,4 @@
 
 pub(crate) mod layout;
 pub(crate) mod record_keys;
+pub(crate) mod version4;

@@ -1,38 +1,27 @@
-//! Ranges that take long, read in turns.
-//!
-//! Between two turns other reads get their turn, and a read whose caller is gone ends. What a revision
-//! contains never changes, so a read of it can continue at any time where it was interrupted.
+//! A range of the native protocol outside the log: one page, collected from a [`Scan`].
 
-use std::ops::ControlFlow;
-
-use bytes::Bytes;
 use raft_server_protocol::commands::{
     KeyRange, Projection, QueryResult, QueryResultBody, RangeRequest, RangeResult, Revision,
-    StoreRefusal,
 };
 
-use super::reader::{self, KvReader};
-use super::view::{Collector, RangeVisitor, View};
+use super::reader::KvReader;
+use super::scan::Scan;
+use super::view::Collector;
 use super::work::Work;
 use crate::error::{OperationError, ReadError};
-use crate::format::layout::State;
+use crate::storage::database::Database;
 use crate::storage::holds::Hold;
 
-/// A range that is read in part.
+/// A range that is read in part. It does not keep the store open.
 #[derive(Debug)]
 #[doc(hidden)]
 pub struct LongRange {
     /// Its revision is `None` for the newest one at the first turn.
     request: RangeRequest,
-    revision: Option<Revision>,
-    /// The lowest key that is not yet read.
-    position: Bytes,
-    /// The result for the keys before it.
+    /// `None` before the first turn.
+    scan: Option<Box<Scan>>,
+    /// The result for the keys that the scan has passed.
     collector: Box<Collector<'static>>,
-    /// The keys before it, deleted ones included.
-    passed: u64,
-    /// Keeps the revision readable from the first turn on, even if it is compacted.
-    hold: Option<Hold>,
 }
 
 /// How far a range is read.
@@ -47,29 +36,31 @@ pub enum RangeTurn {
 /// Keeps the revision of a listing readable for its next page. It does not keep the store open.
 #[derive(Debug)]
 #[doc(hidden)]
-pub struct ListedRevision(Hold);
+pub struct ListedRevision(Revision, Hold);
 
 impl LongRange {
     /// The next page of a listing. The request names the revision that is held.
-    pub fn next_page(request: RangeRequest, ListedRevision(hold): ListedRevision) -> Self {
-        Self { hold: Some(hold), ..Self::new(request) }
+    pub fn next_page(
+        request: RangeRequest,
+        ListedRevision(revision, hold): ListedRevision,
+    ) -> Self {
+        let scan = Some(Box::new(Scan::held(&request.range, revision, hold)));
+        Self { scan, ..Self::new(request) }
     }
 
     pub fn new(request: RangeRequest) -> Self {
-        let position = request.range.start().clone();
-        let revision = request.revision;
         let collector = Box::new(Collector::new(&request, None));
-        Self { request, revision, position, collector, passed: 0, hold: None }
+        Self { request, scan: None, collector }
     }
 
-    pub const fn has_begun(&self) -> bool {
-        self.passed > 0
+    pub fn has_begun(&self) -> bool {
+        self.passed() > 0
     }
 
     /// How far the range is read.
     pub fn progress(&self) -> String {
         let count = self.collector.count();
-        let deleted = self.passed.saturating_sub(count);
+        let deleted = self.passed().saturating_sub(count);
         match self.request.projection {
             Projection::CountOnly => {
                 format!("{count} keys are counted, and {deleted} deleted ones skipped")
@@ -78,6 +69,25 @@ impl LongRange {
                 format!("{count} keys are read, and {deleted} deleted ones skipped")
             }
         }
+    }
+
+    /// The keys so far, deleted ones included.
+    fn passed(&self) -> u64 {
+        self.scan.as_ref().map_or(0, |scan| scan.passed)
+    }
+
+    /// Returns the scan once it has ended.
+    fn turn(&mut self, database: &Database, work: &Work) -> Result<Option<Scan>, OperationError> {
+        let mut scan = match self.scan.take() {
+            Some(scan) => *scan,
+            None => Scan::begin(database, &self.request.range, self.request.revision)?,
+        };
+        scan.continue_in(database)?;
+        if scan.turn(database, work, &mut *self.collector)? {
+            return Ok(Some(scan));
+        }
+        self.scan = Some(Box::new(scan));
+        Ok(None)
     }
 }
 
@@ -89,86 +99,32 @@ impl KvReader {
     #[doc(hidden)]
     pub fn range_turn(&self, mut range: LongRange, work: &Work) -> Result<RangeTurn, ReadError> {
         let database = self.database();
-        let snapshot = database.db().snapshot();
-        let state = database.state(Some(&snapshot))?;
+        let ended =
+            |revision, body, listed| RangeTurn::Ended(QueryResult { revision, body }, listed);
         if is_count_of_all(&range.request) {
+            let state = database.state(None)?;
             let result = RangeResult { count: Some(state.keys), ..RangeResult::default() };
-            let body = QueryResultBody::Range(result);
-            return Ok(RangeTurn::Ended(QueryResult { revision: state.revision, body }, None));
+            return Ok(ended(state.revision, QueryResultBody::Range(result), None));
         }
-        let revision = *range.revision.get_or_insert(state.revision);
-        // A restore replaces the database.
-        if range.hold.as_ref().is_none_or(|hold| !database.holds().has(hold, revision)) {
-            if let Err(refused) = state.check_revision(revision) {
-                return Ok(range.refused(&state, refused));
-            }
-            range.hold = database.holds().hold(revision);
-            if range.hold.is_none() {
-                // It was compacted after the snapshot.
-                return Ok(RangeTurn::Interrupted(range));
-            }
-        }
-        let view = reader::view(&database, Some(&snapshot), state.compact_revision.min(revision));
-        match range.read_on(&view, revision, work) {
-            Ok(ControlFlow::Continue(())) => {
-                let revision = range.request.revision.map_or(revision, |_| state.revision);
+        let (revision, limit) = (range.request.revision, range.request.limit);
+        Ok(match range.turn(&database, work) {
+            Ok(None) => RangeTurn::Interrupted(range),
+            Ok(Some(Scan { revision: read, hold, .. })) => {
                 let result = range.collector.finish();
-                let is_cut = result.more
-                    && range.request.limit.is_none_or(|it| it > result.kvs.len() as u64);
-                let listed = range.hold.filter(|_| is_cut).map(ListedRevision);
-                let body = QueryResultBody::Range(result);
-                Ok(RangeTurn::Ended(QueryResult { revision, body }, listed))
+                let is_cut = result.more && limit.is_none_or(|it| it > result.kvs.len() as u64);
+                let newest = if revision.is_some() { database.state(None)?.revision } else { read };
+                let listed = is_cut.then_some(ListedRevision(read, hold));
+                ended(newest, QueryResultBody::Range(result), listed)
             }
-            Ok(ControlFlow::Break(())) => Ok(RangeTurn::Interrupted(range)),
-            Err(OperationError::Refused(refused)) => Ok(range.refused(&state, refused)),
-            Err(OperationError::Failed(error)) => Err(error),
-        }
-    }
-}
-
-impl LongRange {
-    /// Passes keys to the collector. Returns `Break` if the work is done before the range ends.
-    fn read_on(
-        &mut self,
-        view: &View<'_>,
-        revision: Revision,
-        work: &Work,
-    ) -> Result<ControlFlow<()>, OperationError> {
-        let end = self.request.range.end();
-        if end.as_ref().is_some_and(|end| *end <= self.position) {
-            return Ok(ControlFlow::Continue(()));
-        }
-        let end = end.as_deref();
-        // Most ranges end in their first turn. The others must not replace what the cache contains.
-        let mut versions =
-            if self.passed == 0 { view.versions(end) } else { view.versions_once(end) };
-        versions.seek(&self.position);
-        let (mut keys, mut past_bytes) = (0, 0);
-        while let Some(newest) = versions.get()? {
-            // The first key is read in any case, so that each turn makes progress.
-            if keys > 0 && !work.permits(keys, versions.bytes() + past_bytes) {
-                self.passed += keys;
-                self.position = Bytes::copy_from_slice(newest.key);
-                return Ok(ControlFlow::Break(()));
+            // After a restore it begins again at the newest revision.
+            Err(OperationError::Refused(_)) if revision.is_none() => {
+                RangeTurn::Interrupted(LongRange::new(range.request))
             }
-            keys += 1;
-            if let Some(record) = view.as_of(&newest, revision, &mut past_bytes)?
-                && self.collector.visit(newest.key, &record.version()?)?.is_break()
-            {
-                break;
+            Err(OperationError::Refused(refused)) => {
+                ended(database.state(None)?.revision, QueryResultBody::Refused(refused), None)
             }
-            versions.next_key();
-        }
-        Ok(ControlFlow::Continue(()))
-    }
-
-    /// The range ends with a refusal, unless it can begin again at a newer revision.
-    fn refused(self, state: &State, refused: StoreRefusal) -> RangeTurn {
-        if self.request.revision.is_none() {
-            return RangeTurn::Interrupted(Self::new(self.request));
-        }
-        let body = QueryResultBody::Refused(refused);
-        RangeTurn::Ended(QueryResult { revision: state.revision, body }, None)
+            Err(OperationError::Failed(error)) => return Err(error),
+        })
     }
 }
 
@@ -183,6 +139,8 @@ fn is_count_of_all(request: &RangeRequest) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use raft_server_protocol::commands::StoreRefusal;
+
     use super::*;
     use crate::read::work::Waiting;
     use crate::test_store::TestStore;
@@ -262,7 +220,7 @@ mod tests {
         };
         let turn = store.reader().range_turn(LongRange::new(request), &unlimited).unwrap();
         let RangeTurn::Interrupted(range) = turn else { panic!("it was read to its end") };
-        assert_eq!(range.passed, 1);
+        assert_eq!(range.passed(), 1);
     }
 
     fn to_end(reader: &KvReader, mut range: LongRange) -> (RangeResult, Option<ListedRevision>) {

@@ -10,6 +10,7 @@ pub(crate) mod history;
 pub(crate) mod long_range;
 pub(crate) mod range_read;
 pub(crate) mod reader;
+mod scan;
 pub(crate) mod selection;
 pub(crate) mod view;
 pub(crate) mod work;

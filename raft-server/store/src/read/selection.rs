@@ -1,9 +1,11 @@
 //! Selects the keys that a range of etcd's API returns: filters, order and limit.
 
 use std::cmp::Ordering;
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
+use super::scan::Selector;
 use crate::etcd_types::etcd::range_request::{SortOrder, SortTarget};
 use crate::etcd_types::etcd::{KeyValue, RangeRequest};
 use crate::format::layout::Version;
@@ -63,22 +65,12 @@ impl Selection {
         }
     }
 
-    /// Whether further keys are only counted.
-    pub(crate) const fn only_counts(&self) -> bool {
-        self.request.count_only || (self.result.more && !self.is_sorted)
-    }
-
-    /// Counts keys that were not offered.
-    pub(crate) const fn count_skipped(&mut self, keys: u64) {
-        self.result.count += keys;
-    }
-
     /// The memory of the kept keys.
     pub(crate) const fn kept_bytes(&self) -> usize {
         self.kept_bytes
     }
 
-    pub(crate) fn offer(&mut self, key: &[u8], version: &Version<'_>) {
+    pub(crate) fn add(&mut self, key: &[u8], version: &Version<'_>) {
         self.result.count += 1;
         if self.only_counts() || !self.request.passes(version) {
             return;
@@ -141,6 +133,22 @@ impl Selection {
         });
         self.result.keys.truncate(self.limit);
         self.kept_bytes = self.result.keys.iter().map(Selected::memory).sum();
+    }
+}
+
+impl Selector for Selection {
+    /// The count is that of the whole range, whatever the limit.
+    fn offer(&mut self, key: &[u8], version: &Version<'_>) -> ControlFlow<()> {
+        self.add(key, version);
+        ControlFlow::Continue(())
+    }
+
+    fn only_counts(&self) -> bool {
+        self.request.count_only || (self.result.more && !self.is_sorted)
+    }
+
+    fn count_skipped(&mut self, keys: u64) {
+        self.result.count += keys;
     }
 }
 

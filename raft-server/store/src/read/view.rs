@@ -9,6 +9,7 @@ use raft_server_protocol::commands::{
 use rocksdb::{ReadOptions, Snapshot};
 
 use super::budget::Budget;
+use super::scan::Selector;
 use crate::error::{OperationError, ReadError};
 use crate::format::layout::{NEWEST, Version};
 use crate::storage::cursor::Cursor;
@@ -300,6 +301,20 @@ impl<'a> Collector<'a> {
     }
 }
 
+impl Selector for Collector<'static> {
+    fn offer(&mut self, key: &[u8], version: &Version<'_>) -> ControlFlow<()> {
+        self.visit(key, version).expect("only a budget refuses a key, and a read has none")
+    }
+
+    fn only_counts(&self) -> bool {
+        self.projection == Projection::CountOnly
+    }
+
+    fn count_skipped(&mut self, keys: u64) {
+        self.count += keys;
+    }
+}
+
 impl RangeVisitor for Collector<'_> {
     fn examine(&mut self) -> Result<(), OperationError> {
         match &mut self.budget {
@@ -331,15 +346,17 @@ impl RangeVisitor for Collector<'_> {
         }
         self.count += 1;
         self.bytes = bytes;
-        self.result.kvs.push(key_value(key, &Version { value, ..*version }));
+        self.result
+            .kvs
+            .push(key_value(&Version { value, ..*version }, Bytes::copy_from_slice(key)));
         Ok(ControlFlow::Continue(()))
     }
 }
 
 /// A version as it is returned to callers.
-pub(crate) fn key_value(key: &[u8], version: &Version<'_>) -> KeyValue {
+pub(crate) fn key_value(version: &Version<'_>, key: Bytes) -> KeyValue {
     KeyValue {
-        key: Bytes::copy_from_slice(key),
+        key,
         value: Bytes::copy_from_slice(version.value),
         create_revision: version.created,
         mod_revision: version.modified,

@@ -3,15 +3,16 @@
 use std::pin::pin;
 
 use futures_util::{StreamExt, stream};
-use raft_server_protocol::commands::{Command, Limits, Op, Put};
+use raft_server_protocol::commands::{Command, Limits, Op, Outcome, Output, Put, SessionSerial};
 use raft_server_protocol::wire::{Call, LeaseId, Reply};
-use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::{
     Empty, LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest, PutRequest,
 };
+use raft_server_store::etcd_types::store::output;
+use raft_server_store::etcd_types::{Error, store};
 
 use super::leader::while_led;
-use super::replies::{failure, invalid, key_value, revision_in};
+use super::replies::{failure, invalid, key_value, revision, revision_in};
 use crate::service::{Caller, Services};
 
 pub(super) async fn serve(
@@ -25,7 +26,9 @@ pub(super) async fn serve(
     }
     let (lease, writes) = match call {
         Call::Grant { .. } => (None, true),
-        Call::Revoke(lease) | Call::Put(_, lease) => (Some(lease), true),
+        Call::Revoke(lease) | Call::Put(_, lease) | Call::PutInSession(_, lease, _) => {
+            (Some(lease), true)
+        }
         Call::Renew(lease) | Call::TimeLeft(lease) => (Some(lease), false),
         Call::Leases
         | Call::Watch(_)
@@ -34,6 +37,12 @@ pub(super) async fn serve(
         | Call::ForceMembershipChange { .. } => (None, false),
         _ => (None, false),
     };
+    if let Call::Put(put, _) | Call::PutInSession(put, ..) = &call {
+        let command = Command::without_session(Op::Put(put.clone()));
+        if let Err(exceeded) = limits.check(&command, put.key.len() + put.value.len()) {
+            return invalid(&exceeded);
+        }
+    }
     let served = match call {
         // In a put of etcd, zero stands for no lease.
         _ if lease == Some(LeaseId(0)) => Err(Error::LEASE_NOT_FOUND),
@@ -43,7 +52,10 @@ pub(super) async fn serve(
         Call::Revoke(lease) => while_led(services, revoke(services, caller, lease)).await,
         Call::Leases => while_led(services, list(services, caller)).await,
         // A client cannot repeat it, so its outcome is worth the wait for an election.
-        Call::Put(put, lease) => put_with(services, caller, limits, put, lease).await,
+        Call::Put(put, lease) => put_with(services, caller, request(put, lease)).await,
+        Call::PutInSession(put, lease, session) => {
+            while_led(services, put_in(services, caller, request(put, lease), session)).await
+        }
         Call::Watch(_)
         | Call::Overview
         | Call::LogLevel(_)
@@ -94,22 +106,38 @@ async fn list(services: &Services, caller: &Caller) -> Result<Reply, Error> {
     Ok(Reply::Leases(leases.iter().map(|lease| LeaseId(lease.id)).collect()))
 }
 
-async fn put_with(
-    services: &Services,
-    caller: &Caller,
-    limits: &Limits,
-    put: Put,
-    LeaseId(lease): LeaseId,
-) -> Result<Reply, Error> {
-    let command = Command::without_session(Op::Put(put.clone()));
-    if let Err(exceeded) = limits.check(&command, put.key.len() + put.value.len()) {
-        return Ok(invalid(&exceeded));
-    }
-    let Put { key, value, prev_kv } = put;
-    let request = PutRequest { key, value, lease, prev_kv, ..PutRequest::default() };
-    let written = services.put(caller, request).await?;
+async fn put_with(services: &Services, caller: &Caller, put: PutRequest) -> Result<Reply, Error> {
+    let written = services.put(caller, put).await?;
     let prev_kv = written.prev_kv.map(key_value);
     Ok(Reply::Written { revision: revision_in(written.header), prev_kv })
+}
+
+async fn put_in(
+    services: &Services,
+    caller: &Caller,
+    put: PutRequest,
+    session: SessionSerial,
+) -> Result<Reply, Error> {
+    let Some(output) = services.put_in(session, caller, put.clone()).await? else {
+        return Ok(Reply::NoSession);
+    };
+    // The serial may be that of another client's command, with keys that this one may not read.
+    let of_another = || invalid(&"the session has used this serial for another command");
+    if let Ok(output) = Output::decode(&output) {
+        let has_no_keys = matches!(output.outcome, Outcome::Refused(_) | Outcome::OutputNotKept);
+        return Ok(if has_no_keys { Reply::Output(output) } else { of_another() });
+    }
+    let store::Output { revision: at, outcome } = store::Output::from_bytes(&output)?;
+    let Some(output::Outcome::Put(written)) = outcome else { return Ok(of_another()) };
+    if written.prev_kv.as_ref().is_some_and(|previous| !put.prev_kv || previous.key != put.key) {
+        return Ok(of_another());
+    }
+    let outcome = Outcome::Put { prev_kv: written.prev_kv.map(key_value) };
+    Ok(Reply::Output(Output { revision: revision(at), outcome }))
+}
+
+fn request(Put { key, value, prev_kv }: Put, LeaseId(lease): LeaseId) -> PutRequest {
+    PutRequest { key, value, lease, prev_kv, ..PutRequest::default() }
 }
 
 /// A negative time stands for a lease that does not exist.

@@ -4,9 +4,9 @@ use raft_core::LogId;
 use raft_server_protocol::commands::{Revision, Rules};
 use raft_server_protocol::space::SpaceUse;
 
-use super::keys::KeyWriter;
-use super::leases;
+use super::{keys, leases};
 use crate::access::Grants;
+use crate::apply::executor::Executor;
 use crate::apply::store::Store;
 use crate::error::{CallError, ReadError};
 use crate::etcd_types::etcd::AlarmType;
@@ -14,7 +14,6 @@ use crate::etcd_types::store::command::Op;
 use crate::etcd_types::store::output::Outcome;
 use crate::etcd_types::store::{Account, Command};
 use crate::etcd_types::{Code, Error};
-use crate::read::budget::Budget;
 
 /// Applies a command to an upgraded store. If it is refused, no key and no table has changed.
 pub(crate) fn apply(
@@ -64,19 +63,18 @@ fn apply_op(
         store.state.revision = store.state.revision.max(Revision(1));
     }
     leases::permit_keys(store, &op, grants)?;
-    let mut budget = Budget::new(rules);
     match op {
         Op::Begin(_) | Op::Checked(_) => {}
         Op::Put(put) => {
-            let response = KeyWriter::atomically(store, &mut budget, |keys| keys.put(&put))?;
+            let response = Executor::run(store, rules, |it| keys::put(it, &put))?;
             return Ok(Some(Outcome::Put(response)));
         }
         Op::DeleteRange(delete) => {
-            let response = KeyWriter::atomically(store, &mut budget, |keys| keys.delete(&delete))?;
+            let response = Executor::run(store, rules, |it| keys::delete(it, &delete))?;
             return Ok(Some(Outcome::DeleteRange(response)));
         }
         Op::Txn(txn) => {
-            let response = KeyWriter::atomically(store, &mut budget, |keys| keys.txn(&txn))?;
+            let response = Executor::run(store, rules, |it| keys::txn(it, &txn))?;
             return Ok(Some(Outcome::Txn(response)));
         }
         Op::Compact(compact) => {

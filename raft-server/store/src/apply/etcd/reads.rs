@@ -7,15 +7,16 @@ use bytes::Bytes;
 use raft_server_protocol::commands::{Revision, Rules, StoreRefusal};
 
 use crate::access::Grants;
+use crate::apply::executor::{Condition, Operand};
 use crate::error::{CallError, ReadError};
-use crate::etcd_types::etcd::compare::{CompareResult, CompareTarget, Operand};
+use crate::etcd_types::etcd::compare::{self, CompareResult, CompareTarget};
 use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::etcd::response_op::Response;
 use crate::etcd_types::etcd::{
     Compare, RangeRequest, RangeResponse, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 use crate::etcd_types::{Error, key_range, revision_of};
-use crate::format::layout::{State, Version};
+use crate::format::layout::State;
 use crate::read::budget::Budget;
 use crate::read::reader;
 use crate::read::reader::KvReader;
@@ -42,7 +43,8 @@ impl<'a> Path<'a> {
     ) -> Result<Self, CallError> {
         let mut succeeded = true;
         for compare in &txn.compare {
-            succeeded = succeeded && holds(view, compare, budget)?;
+            let keys = key_range(&compare.key, &compare.range_end);
+            succeeded = succeeded && condition(compare).holds(view, &keys, budget)?;
         }
         let ops = if succeeded { &txn.success } else { &txn.failure };
         let steps = ops.iter().filter_map(|op| op.request.as_ref()).map(|request| match request {
@@ -90,7 +92,7 @@ pub(super) fn range(
     let bytes_max = budget.rules().output_bytes_max;
     let keys = key_range(&request.key, &request.range_end);
     view.for_each(&keys, revision_of(request.revision), budget, |key, version, _| {
-        selection.offer(key, version);
+        selection.add(key, version);
         if selection.kept_bytes() as u64 > bytes_max {
             return Err(StoreRefusal::TooLarge { bytes_max }.into());
         }
@@ -103,43 +105,34 @@ pub(super) fn range(
     Ok(RangeResponse { header: ResponseHeader::at(newest), kvs, more: selected.more, count })
 }
 
-/// Whether a comparison holds for every key of its range, or for an absent key if there is none.
-fn holds(view: &View<'_>, compare: &Compare, budget: &mut Budget) -> Result<bool, CallError> {
-    let mut verdict = None;
-    view.for_each(&key_range(&compare.key, &compare.range_end), None, budget, |_, version, _| {
-        let holds = *verdict.insert(holds_for(compare, version));
-        Ok(if holds { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
-    })?;
-    let absent =
-        || compare.target() != CompareTarget::Value && holds_for(compare, &Version::default());
-    Ok(verdict.unwrap_or_else(absent))
-}
-
-fn holds_for(compare: &Compare, version: &Version<'_>) -> bool {
-    use CompareTarget::{Create, Lease, Mod, Value};
+/// An operand of another property than the target counts as 0, or as empty.
+fn condition(compare: &Compare) -> Condition<'_> {
+    use CompareTarget::{Create, Lease, Mod, Value, Version};
+    use compare::Operand as Given;
     let number = match (compare.target(), &compare.operand) {
-        (CompareTarget::Version, Some(Operand::Version(number)))
-        | (Create, Some(Operand::CreateRevision(number)))
-        | (Mod, Some(Operand::ModRevision(number)))
-        | (Lease, Some(Operand::Lease(number))) => *number,
+        (Version, Some(Given::Version(number)))
+        | (Create, Some(Given::CreateRevision(number)))
+        | (Mod, Some(Given::ModRevision(number)))
+        | (Lease, Some(Given::Lease(number))) => (*number).into(),
         _ => 0,
     };
-    let ordering = match (CompareTarget::try_from(compare.target), &compare.operand) {
-        (Ok(CompareTarget::Version), _) => i128::from(version.version).cmp(&number.into()),
-        (Ok(Create), _) => version.created.field().cmp(&number),
-        (Ok(Mod), _) => version.modified.field().cmp(&number),
-        (Ok(Lease), _) => version.lease.map_or(0, i64::from).cmp(&number),
-        (Ok(Value), Some(Operand::Value(value))) => version.value.cmp(value),
-        (Ok(Value), _) => version.value.cmp(&[]),
-        (Err(_), _) => Ordering::Equal,
+    let operand = match (CompareTarget::try_from(compare.target), &compare.operand) {
+        (Ok(Version), _) => Operand::Version(number),
+        (Ok(Create), _) => Operand::Created(number),
+        (Ok(Mod), _) => Operand::Modified(number),
+        (Ok(Lease), _) => Operand::Lease(number),
+        (Ok(Value), Some(Given::Value(value))) => Operand::Value(value),
+        (Ok(Value), _) => Operand::Value(&[]),
+        (Err(_), _) => Operand::Unknown,
     };
-    match CompareResult::try_from(compare.result) {
-        Ok(CompareResult::Equal) => ordering.is_eq(),
-        Ok(CompareResult::Greater) => ordering.is_gt(),
-        Ok(CompareResult::Less) => ordering.is_lt(),
-        Ok(CompareResult::NotEqual) => ordering.is_ne(),
-        Err(_) => true,
-    }
+    let relation = match CompareResult::try_from(compare.result) {
+        Ok(CompareResult::Equal) => Ordering::is_eq,
+        Ok(CompareResult::Greater) => Ordering::is_gt,
+        Ok(CompareResult::Less) => Ordering::is_lt,
+        Ok(CompareResult::NotEqual) => Ordering::is_ne,
+        Err(_) => |_| true,
+    };
+    Condition { operand, relation }
 }
 
 impl KvReader {

@@ -1,0 +1,56 @@
+//! The commands of version 4: the version, a byte for the kind, and big-endian numbers of eight bytes.
+//!
+//! | kind | then |
+//! | --- | --- |
+//! | 0 | the number of revisions that are skipped |
+//! | 1 | a session, a serial, and a command of version 3 |
+
+use bytes::{Buf, Bytes};
+use raft_server_protocol::commands::{SessionId, SessionSerial};
+
+/// A command that release 0.1.1 stops at.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[doc(hidden)]
+pub enum Version4 {
+    /// Skips so many revisions after a recovery, and compacts all before them.
+    ///
+    /// The lost members may have written revisions that the survivors lack, and clients may have seen them. None of
+    /// these is used again, and a watch that continues at one ends as compacted.
+    Skip(u64),
+    /// Applies a command of version 3 once, however often it is in the log. The output is that of the command, or one
+    /// of version 2 if the session has ended or has not kept it.
+    InSession(SessionSerial, Bytes),
+}
+
+impl Version4 {
+    /// The first byte.
+    pub const VERSION: u8 = 4;
+
+    /// The entry of the log.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        match self {
+            Self::Skip(revisions) => [&[Self::VERSION, 0][..], &revisions.to_be_bytes()].concat(),
+            Self::InSession(SessionSerial { session, serial }, command) => {
+                let [session, serial] = [session.0, *serial].map(u64::to_be_bytes);
+                [&[Self::VERSION, 1][..], &session, &serial, command].concat()
+            }
+        }
+        .into()
+    }
+
+    /// `None` if the bytes are another command.
+    pub(crate) fn decode(bytes: &Bytes) -> Option<Self> {
+        let [Self::VERSION, kind, ..] = bytes[..] else { return None };
+        let mut rest = bytes.slice(2..);
+        let first = rest.try_get_u64().ok()?;
+        match kind {
+            0 if rest.is_empty() => Some(Self::Skip(first)),
+            1 => {
+                let serial = rest.try_get_u64().ok()?;
+                Some(Self::InSession(SessionSerial { session: SessionId(first), serial }, rest))
+            }
+            _ => None,
+        }
+    }
+}
