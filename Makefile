@@ -86,7 +86,7 @@ clippy: prerequisites
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 
 docs: prerequisites
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --lib --no-deps
 
 tidy: ## Check the rules of the repository: links, layout, terms, manifests; takes seconds
 	$(CARGO) test --quiet -p tidy

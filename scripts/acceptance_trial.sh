@@ -69,7 +69,7 @@ main() {
             need_machines
             need_server prometheus prometheus promtool promtool
             ;;
-        mutants-listed) ;;
+        swarm | mutants-listed) ;;
         *)
             echo "there is no trial \`$trial\`" >&2
             exit 2

@@ -13,6 +13,7 @@ filter="${3:-}"
 logs="$target_dir/test-logs"
 jobs_max="${JOBS:-$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 2)}"
 started=()
+arguments=(${filter:+"$filter"})
 
 package_in() {
     sed -n '/^name = /{s/.*"\(.*\)"/\1/p;q;}' "$1/Cargo.toml"
@@ -22,8 +23,12 @@ select_packages() {
     local directory
     case "$crate" in
         "") selection=(--workspace) && return ;;
-        # The scenarios are its tests as well.
-        core | raft-core) selection=(-p raft-core -p raft-testkit -p same-features) && return ;;
+        # The scenarios are its tests as well, unlike the random runs and the pages of the testkit.
+        core | raft-core)
+            selection=(-p raft-core -p raft-testkit -p same-features)
+            [ -n "$filter" ] || arguments=(--skip swarm:: --skip trace:: --skip fuzz_targets::)
+            return
+            ;;
     esac
     for directory in "raft-server/${crate#raft-server-}" "raft-$crate" "$crate" "scripts/$crate"; do
         if [ -e "$directory/Cargo.toml" ]; then
@@ -97,7 +102,9 @@ while IFS=$'\t' read -r directory program; do
     variables=(CARGO_PKG_NAME="$(package_in "$directory")" CARGO_MANIFEST_DIR="$directory")
     # The tests of the store open thousands of databases, and none depends on what a sync does.
     if [[ $directory == */raft-server/store ]] && has_memory_for_files; then variables+=(TMPDIR=/dev/shm); fi
-    job "${directory#"$(pwd -P)"/} ${name%-*}" "$directory" env "${variables[@]}" "$program" ${filter:+"$filter"}
+    # They also wait for the threads of those databases.
+    if [[ $directory == */raft-server/store ]]; then variables+=(RUST_TEST_THREADS="${RUST_TEST_THREADS:-$((4 * jobs_max))}"); fi
+    job "${directory#"$(pwd -P)"/} ${name%-*}" "$directory" env "${variables[@]}" "$program" "${arguments[@]}"
 done <<<"$order"
 job "examples in the documentation" . "$cargo" test "${selection[@]}" --doc -- ${filter:+"$filter"}
 wait

@@ -1,5 +1,7 @@
 //! Random commands, compared with the model.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use bytes::Bytes;
 use fastrand::Rng;
 use raft_core::ports::StateMachine;
@@ -7,14 +9,18 @@ use raft_core::{LogId, LogIndex, Term};
 use raft_server_fixtures::model::Model;
 use raft_server_protocol::commands::{
     Command, Compare, DeleteRange, Expected, KeyRange, Op, Projection, Put, RangeRequest, Relation,
-    Revision, SessionId, SessionLimit, SessionLimitChange, SessionSerial, Txn, TxnOp,
+    Revision, Rules, SessionId, SessionLimit, SessionLimitChange, SessionSerial, Txn, TxnOp,
 };
 use raft_server_store::{KvOptions, KvStateMachine};
+use raft_testkit::seeds::lowest_failure;
 
 use super::snapshot::{capture, last, restore};
 use super::store::{IDENTITY, OPTIONS, Store};
 
 const SEEDS: u64 = 12;
+/// The stores of so many seeds begin with the default limit of sessions, the others with a low one.
+const SEEDS_WITH_ALL_SESSIONS: u64 = 2;
+const FEW_SESSIONS: usize = 60;
 const COMMANDS: usize = 400;
 /// Free sessions at the start: few, so that evictions begin soon.
 const SESSIONS_LEFT: usize = 2;
@@ -24,20 +30,17 @@ const LENGTHS: [usize; 3] = [16 << 10, 64 << 10, 512 << 10];
 /// This key changes often, with values that exceed a frame together.
 const HOT_KEY: &[u8] = b"hot";
 
-/// Runs a test with several seeds and prints the one that fails; `KV_SEED` selects a single one.
-fn with_seeds(test: impl Fn(&mut Rng)) {
-    let seeds = match std::env::var("KV_SEED") {
-        Ok(seed) => vec![seed.parse().unwrap()],
-        Err(_) => (0..SEEDS).collect(),
-    };
-    for seed in seeds {
-        let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            test(&mut Rng::with_seed(seed));
-        }));
-        if let Err(panic) = outcome {
-            eprintln!("failed with seed {seed}: repeat it with KV_SEED={seed}");
-            std::panic::resume_unwind(panic);
-        }
+/// Runs a test with several seeds and prints the one that fails; `KV_SEED` selects a single one. The test
+/// receives the limit of sessions.
+fn with_seeds(test: impl Fn(&mut Rng, usize) + Sync) {
+    let chosen = std::env::var("KV_SEED").ok().map(|seed| seed.parse().unwrap());
+    let failed = lowest_failure(&chosen.map_or(0..SEEDS, |seed| seed..seed + 1), |seed| {
+        let has_all = seed % SEEDS < SEEDS_WITH_ALL_SESSIONS;
+        let sessions_max = if has_all { Rules::CURRENT.sessions_max } else { FEW_SESSIONS };
+        catch_unwind(AssertUnwindSafe(|| test(&mut Rng::with_seed(seed), sessions_max))).is_ok()
+    });
+    if let Some(seed) = failed {
+        panic!("failed with seed {seed}: repeat it with KV_SEED={seed}");
     }
 }
 
@@ -45,13 +48,12 @@ fn with_seeds(test: impl Fn(&mut Rng)) {
 /// crashes.
 #[test]
 fn store_returns_what_the_model_returns() {
-    with_seeds(|rng| {
-        let mut store = Store::new();
+    with_seeds(|rng, sessions_max| {
+        let mut store = with_sessions(sessions_max);
         let mut model = Model::new();
-        store.fill_sessions(SESSIONS_LEFT);
         model.replay(&store.commands());
         for index in (model.commands() + 1..).take(COMMANDS) {
-            let command = command(rng, &model);
+            let command = command(rng, &model, sessions_max);
             let expected = model.apply(index, &command);
             assert_eq!(store.apply(&command), expected, "command {index}: {command:?}");
             match rng.u32(..20) {
@@ -91,15 +93,12 @@ fn store_returns_what_the_model_returns() {
 /// Nodes divide the log into different batches and crash at different times.
 #[test]
 fn outputs_and_hashes_do_not_depend_on_batches_and_crashes() {
-    with_seeds(|rng| {
-        let mut one = Store::new();
-        let mut other = Store::new();
+    with_seeds(|rng, sessions_max| {
+        let [mut one, mut other] = [sessions_max; 2].map(with_sessions);
         let mut model = Model::new();
-        one.fill_sessions(SESSIONS_LEFT);
-        other.fill_sessions(SESSIONS_LEFT);
         model.replay(&one.commands());
         for index in (model.commands() + 1..).take(COMMANDS) {
-            let command = command(rng, &model);
+            let command = command(rng, &model, sessions_max);
             model.apply(index, &command);
             one.apply(&command);
             one.flush();
@@ -137,6 +136,18 @@ fn outputs_and_hashes_do_not_depend_on_batches_and_crashes() {
     });
 }
 
+/// A store in which few further sessions fit.
+fn with_sessions(sessions_max: usize) -> Store {
+    let mut store = Store::new();
+    let unused = Rules::CURRENT.sessions_max - sessions_max;
+    if unused > 0 {
+        let (limit, value) = (SessionLimit::Sessions, Some(sessions_max as u64));
+        store.run(Op::ChangeSessionLimits(vec![SessionLimitChange { limit, value }]));
+    }
+    store.fill_sessions(unused + SESSIONS_LEFT);
+    store
+}
+
 /// An open store has permitted RocksDB to drop everything that was compacted before.
 fn release_compacted(store: &mut Store) {
     store.close();
@@ -158,23 +169,23 @@ fn replay_in_one_batch(store: &Store, expected: &raft_server_protocol::commands:
     assert_eq!(found.body, body);
 }
 
-fn command(rng: &mut Rng, model: &Model) -> Command {
+fn command(rng: &mut Rng, model: &Model, sessions_max: usize) -> Command {
     let session = if rng.u32(..3) == 0 { session(rng, model) } else { None };
     let op = match rng.u32(..100) {
         0..=49 => Op::Put(random_put(rng)),
         50..=69 => Op::DeleteRange(random_delete(rng)),
         70..=89 => Op::Txn(random_txn(rng, model)),
         90..=93 => Op::Compact(random_revision(rng, model)),
-        94 => Op::ChangeSessionLimits(vec![random_session_limit(rng)]),
+        94 => Op::ChangeSessionLimits(vec![random_session_limit(rng, sessions_max as u64)]),
         _ => Op::OpenSession,
     };
     Command { session, op }
 }
 
 /// Limits that evict some sessions, or none.
-fn random_session_limit(rng: &mut Rng) -> SessionLimitChange {
+fn random_session_limit(rng: &mut Rng, sessions_max: u64) -> SessionLimitChange {
     let limit = if rng.bool() { SessionLimit::Sessions } else { SessionLimit::IdleEntries };
-    SessionLimitChange { limit, value: rng.bool().then(|| rng.u64(5..12_000)) }
+    SessionLimitChange { limit, value: rng.bool().then(|| rng.u64(5..sessions_max * 6 / 5)) }
 }
 
 /// A new command of a session, a retry, a stale command, or one of an unknown session.

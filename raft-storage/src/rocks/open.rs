@@ -215,6 +215,8 @@ fn database_options() -> Options {
     options.set_allow_concurrent_memtable_write(false);
     // Few file descriptors: a node opens two databases and many connections.
     options.set_max_open_files(128);
+    // With that limit an opening reads at most 16 files. By default it starts as many threads for each family.
+    options.set_max_file_opening_threads(1);
     options.set_max_background_jobs(2);
     // Table files are written to the disk in small parts. Otherwise a sync of the write-ahead log would wait
     // for tens of megabytes of them.

@@ -94,6 +94,13 @@ fn cargo(command: &str, root: &Path, target: &Path) -> Command {
     cargo.args([command, "--quiet", "--manifest-path"]).arg(target.join(COPY).join("Cargo.toml"));
     // With other flags than those of the repository the dependencies would be compiled again.
     cargo.current_dir(root).env("CARGO_TARGET_DIR", target);
+    // `cargo run` has set these. With other values it compiles ring again, and all that depends on it.
+    for (name, _) in std::env::vars_os() {
+        let has_prefix = |prefix| name.to_string_lossy().starts_with(prefix);
+        if has_prefix("CARGO_PKG_") || has_prefix("CARGO_MANIFEST_") {
+            cargo.env_remove(name);
+        }
+    }
     cargo
 }
 

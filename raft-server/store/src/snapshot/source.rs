@@ -198,6 +198,7 @@ impl SnapshotSource for CapturedState {
 fn open(directory: &OwnedDirectory) -> Result<DB, ReadError> {
     let mut options = Options::default();
     options.set_max_open_files(OPEN_FILES_MAX);
+    options.set_max_file_opening_threads(1);
     let mut table = BlockBasedOptions::default();
     table.set_block_cache(&Cache::new_lru_cache(BLOCK_CACHE_BYTES));
     table.set_cache_index_and_filter_blocks(true);

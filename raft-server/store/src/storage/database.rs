@@ -464,6 +464,10 @@ fn database_options() -> Options {
     options.set_max_background_jobs(2);
     options.set_ratelimiter(BACKGROUND_BYTES_A_SECOND, REFILL_MICROS, FAIRNESS);
     options.set_max_open_files(1024);
+    // With that limit an opening reads at most 16 files. By default it starts as many threads for each family.
+    options.set_max_file_opening_threads(1);
+    // Each opening begins a new list of the table files, for which the default reserves 4 MiB.
+    options.set_manifest_preallocation_size(MIB / 8);
     options.set_keep_log_file_num(4);
     options.set_max_log_file_size(4 * MIB);
     options.set_stats_dump_period_sec(0);
