@@ -6,11 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use raft_core::NodeId;
 use raft_server_protocol::commands::{KeyRange, QueryResultBody, RangeRequest};
 use raft_server_store::etcd_types::etcd::{LeaseGrantRequest, LeaseRequest, PutRequest};
 use tokio::time::timeout;
 
 use super::Run;
+use crate::simulated::nodes::node_ip;
 use crate::simulated::virtual_time::pass;
 
 const TTL: Duration = Duration::from_secs(2);
@@ -65,7 +67,7 @@ impl Run {
         self.nodes.slow_down_apply(leader, time);
         let renew = async {
             while self.shared.elapsed() < began + time {
-                let ttl = self.renew_once(&lease, TTL / 2).await;
+                let ttl = self.renew_once(self.any_node(), &lease, TTL / 2).await;
                 if ttl.is_none_or(|ttl| ttl == 0) && self.nodes.leader() == Some((term, leader)) {
                     self.shared
                         .violate("a lease that is renewed in time lasts", &format!("{ttl:?}"));
@@ -78,9 +80,47 @@ impl Run {
         self.deletion(&lease).await;
     }
 
+    /// The leader is slow, paused or cut off, mostly just as it ends a lease. The holder renews at one node meanwhile.
+    pub(super) async fn renew_at_disturbed_leader(&self) {
+        let Some(lease) = self.grant().await else { return };
+        pass(self.shared.millis(if self.shared.one_in(3) { 0..1_000 } else { 1_800..2_000 })).await;
+        let Some((_, leader)) = self.nodes.leader() else { return };
+        let node = if self.shared.one_in(3) { leader } else { self.any_node() };
+        let (time, began) = (self.shared.millis(1_000..4_000), self.shared.elapsed());
+        let renew = async {
+            let mut renewed = lease.requested;
+            while self.shared.elapsed() < began + time + TTL / 4 {
+                pass(self.shared.millis(100..500)).await;
+                let sent = self.shared.elapsed();
+                if self.renew_once(node, &lease, TTL / 4).await.is_some_and(|ttl| ttl > 0) {
+                    self.count("renewals at a disturbed leader");
+                    renewed = sent;
+                }
+            }
+            renewed
+        };
+        let ((), renewed, deleted) =
+            tokio::join!(self.disturb(leader, time), renew, self.deletion(&lease));
+        self.require_time(renewed, deleted);
+    }
+
+    async fn disturb(&self, node: NodeId, time: Duration) {
+        match self.shared.below(3) {
+            0 => self.nodes.slow_down_apply(node, time),
+            1 => self.nodes.pause(node, time).await,
+            _ => {
+                let others = self.nodes.ids().into_iter().filter(|other| *other != node);
+                let links: Vec<_> = others.flat_map(|it| [(node, it), (it, node)]).collect();
+                links.iter().for_each(|&(from, to)| self.network.cut(node_ip(from), node_ip(to)));
+                pass(time).await;
+                links.iter().for_each(|&(from, to)| self.network.heal(node_ip(from), node_ip(to)));
+            }
+        }
+    }
+
     /// The time in the response, if one arrives.
-    async fn renew_once(&self, lease: &Lease, time_max: Duration) -> Option<i64> {
-        let renewal = self.at_any_node(async |services| {
+    async fn renew_once(&self, node: NodeId, lease: &Lease, time_max: Duration) -> Option<i64> {
+        let renewal = self.nodes.call(node, async |services| {
             let requests = stream::iter([Ok(LeaseRequest { id: lease.id })]);
             let mut responses = pin!(services.lease_keep_alive(self.caller.clone(), requests));
             Some(timeout(time_max, responses.next()).await.ok()??.ok()?.ttl)
@@ -119,7 +159,7 @@ impl Run {
             let time_max =
                 self.shared.millis(if self.shared.one_in(4) { 1_000..6_000 } else { 200..600 });
             let sent = self.shared.elapsed();
-            match self.renew_once(lease, time_max).await {
+            match self.renew_once(self.any_node(), lease, time_max).await {
                 Some(1..) => {
                     renewed = sent;
                     self.count("renewal");

@@ -36,7 +36,7 @@ use super::nodes::{Certificates, NODES, Nodes, client_ip};
 use super::virtual_time::pass;
 
 /// What the runs must reach together.
-pub(super) const SITUATIONS: [&str; 14] = [
+pub(super) const SITUATIONS: [&str; 15] = [
     "event",
     "progress",
     "compacted watch",
@@ -48,6 +48,7 @@ pub(super) const SITUATIONS: [&str; 14] = [
     "paused leader",
     "slow apply",
     "renewals beside a slow apply",
+    "renewals at a disturbed leader",
     "lock after an abandoned retry",
     "transfer",
     "snapshot",
@@ -58,6 +59,7 @@ const END_MAX: Duration = Duration::from_secs(60);
 struct Run {
     shared: Arc<Shared>,
     nodes: Arc<Nodes>,
+    network: LossyUdp,
     caller: Caller,
     workload: Workload,
     history: Mutex<History>,
@@ -87,6 +89,7 @@ pub(super) async fn run_in(
     let run = Arc::new(Run {
         shared: Arc::clone(shared),
         nodes: Arc::clone(&nodes),
+        network: network.clone(),
         caller: Caller::new(Access::default().grants_without_certificate(), client_ip(1), true),
         workload: Workload::random(prng),
         history: Mutex::default(),
@@ -113,6 +116,8 @@ pub(super) async fn run_in(
         nodes.agree().await;
         run.hold_lease_without_faults().await;
         run.renew_beside_slow_apply().await;
+        run.renew_at_disturbed_leader().await;
+        nodes.agree().await;
         // Otherwise followers serve no reads, and so no locks.
         if forwards {
             run.abandon_locks().await;
