@@ -12,5 +12,6 @@ pub(crate) mod range_read;
 pub(crate) mod reader;
 mod scan;
 pub(crate) mod selection;
+mod selector;
 pub(crate) mod view;
 pub(crate) mod work;

@@ -11,6 +11,7 @@ use raft_server_protocol::commands::{KeyRange, Revision};
 
 use super::counted::Counted;
 use super::reader;
+use super::selector::Selector;
 use super::work::Work;
 use crate::error::{OperationError, ReadError};
 use crate::etcd_types::Interval;
@@ -20,18 +21,6 @@ use crate::storage::holds::Hold;
 
 /// So many keys are counted one by one before the counted index is used.
 const COUNTED_KEYS_MIN: u64 = 64;
-
-/// Receives the keys of a range in ascending order.
-pub(super) trait Selector {
-    /// Returns `Break` if it needs no further key.
-    fn offer(&mut self, key: &[u8], version: &Version<'_>) -> ControlFlow<()>;
-
-    /// Whether further keys are only counted.
-    fn only_counts(&self) -> bool;
-
-    /// Counts keys that were not offered.
-    fn count_skipped(&mut self, keys: u64);
-}
 
 /// The keys of a range at one revision, from a position on. It does not keep the store open.
 #[derive(Debug)]

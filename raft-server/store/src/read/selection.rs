@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use super::scan::Selector;
+use super::selector::Selector;
 use crate::etcd_types::etcd::range_request::{SortOrder, SortTarget};
 use crate::etcd_types::etcd::{KeyValue, RangeRequest};
 use crate::format::layout::Version;

@@ -9,7 +9,7 @@ use raft_server_protocol::commands::{
 use rocksdb::{ReadOptions, Snapshot};
 
 use super::budget::Budget;
-use super::scan::Selector;
+use super::selector::Selector;
 use crate::error::{OperationError, ReadError};
 use crate::format::layout::{NEWEST, Version};
 use crate::storage::cursor::Cursor;
