@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 use peers_bench::latencies::Latencies;
 use serde_json::{Value, json};
 
-use crate::System;
+use crate::{Subject, System};
 
 pub(crate) const LARGE_VALUE_BYTES: usize = 1 << 20;
 
@@ -50,6 +50,18 @@ pub(crate) struct Figures {
     pub(crate) beside_p99_ms: f64,
 }
 
+impl Work {
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Writes => "writes",
+            Self::Reads => "reads",
+            Self::LargeValues => "1 MiB values",
+            Self::OwnStreams => "watch, own streams",
+            Self::SharedStreams => "watch, shared streams",
+        }
+    }
+}
+
 impl Figures {
     pub(crate) fn of(latencies: &Latencies, time: Duration) -> anyhow::Result<Self> {
         ensure!(latencies.count() > 0, "nothing has completed in {time:?}: raise --seconds");
@@ -64,11 +76,12 @@ impl Figures {
 
 /// Prints the medians and their ratios, and returns them as JSON.
 pub(crate) fn report(
-    system: System,
+    subject: Subject,
     ours: &Measured,
     theirs: &Measured,
 ) -> anyhow::Result<Vec<Value>> {
-    println!("{} / etcd, medians", system.title());
+    let Subject { system, is_baseline } = subject;
+    println!("{} / etcd, medians", subject.title());
     println!(
         "{:21} {:>7} {:>11} {:>16} {:>6} {:>17} {:>6} {:>17} {:>6} {:>17}",
         "",
@@ -88,13 +101,7 @@ pub(crate) fn report(
         let (own, other) = (medians(measured), medians(theirs.get(case).context("one side only")?));
         let times = own.per_second / other.per_second;
         let (p50_share, p99_share) = (own.p50_ms / other.p50_ms, own.p99_ms / other.p99_ms);
-        let kind = match work {
-            Work::Writes => "writes",
-            Work::Reads => "reads",
-            Work::LargeValues => "1 MiB values",
-            Work::OwnStreams => "watch, own streams",
-            Work::SharedStreams => "watch, shared streams",
-        };
+        let kind = work.name();
         println!(
             "{kind:21} {clients:7} {connections:11} {:7.0} / {:6.0} {times:6.2} \
              {:7.2} / {:7.2} {p50_share:6.2} {:7.2} / {:7.2} {p99_share:6.2} {:7.1} / {:7.1}",
@@ -127,12 +134,30 @@ pub(crate) fn report(
             "throughput_ratio": times,
             "raft_server_p50_ms": own.p50_ms, "etcd_p50_ms": other.p50_ms, "p50_ratio": p50_share,
             "raft_server_p99_ms": own.p99_ms, "etcd_p99_ms": other.p99_ms, "p99_ratio": p99_share,
-            "is_baseline": system == System::Baseline,
+            "is_baseline": is_baseline,
             "raft_server_cpu_us": own.cpu_us, "etcd_cpu_us": other.cpu_us,
             "raft_server_written_bytes": own.written_bytes, "etcd_written_bytes": other.written_bytes,
         }));
     }
     Ok(cases)
+}
+
+/// Prints the ratios to the baseline within each turn. Their range shows how much of a difference is noise.
+pub(crate) fn report_change(subject: Subject, ours: &Measured, baseline: &Measured) {
+    println!("{} / the baseline, ratios of the turns: median (least to most)", subject.title());
+    println!("{:21} {:>7} {:>20} {:>20}", "", "clients", "a second", "CPU");
+    for (case, turns) in ours {
+        let Some(others) = baseline.get(case) else { continue };
+        let ratios = |field: fn(&Figures) -> f64| {
+            let all = turns.iter().zip(others).map(|(own, other)| field(own) / field(other));
+            let mut all: Vec<f64> = all.filter(|ratio| ratio.is_finite()).collect();
+            all.sort_by(f64::total_cmp);
+            let (Some(least), Some(most)) = (all.first(), all.last()) else { return String::new() };
+            format!("{:.2} ({least:.2} to {most:.2})", all[all.len() / 2])
+        };
+        let (rate, cpu) = (ratios(|it| it.per_second), ratios(|it| it.cpu_us));
+        println!("{:21} {:7} {rate:>20} {cpu:>20}", case.work.name(), case.clients);
+    }
 }
 
 fn medians(measured: &[Figures]) -> Figures {

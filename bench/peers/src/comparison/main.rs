@@ -33,7 +33,7 @@ struct Args {
     /// Program of the nodes [default: raft-server beside the load generator]
     #[arg(long)]
     server: Option<PathBuf>,
-    /// Another raft-server, such as that of a release, which is measured over QUIC in the same turns
+    /// Another raft-server, such as that of a release, which is measured in the same ways and turns
     #[arg(long)]
     baseline: Option<PathBuf>,
     /// What is compared with etcd
@@ -69,11 +69,17 @@ enum System {
     /// The etcd port, with the same client as etcd
     Grpc,
     #[value(skip)]
-    Baseline,
-    #[value(skip)]
     Etcd,
 }
 
+/// A system with one of its programs.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct Subject {
+    system: System,
+    is_baseline: bool,
+}
+
+const ETCD: Subject = Subject { system: System::Etcd, is_baseline: false };
 /// Up to so many clients share so many connections.
 const SHARING_CLIENTS_MAX: usize = 256;
 const SHARED_CONNECTIONS: usize = 16;
@@ -86,9 +92,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let baseline = args.baseline.as_ref().map(|_| &System::Baseline);
-    let systems = args.systems.iter().chain(baseline).chain(&[System::Etcd]);
-    let mut measured: BTreeMap<_, _> = systems.map(|system| (*system, Measured::new())).collect();
+    let mut measured: BTreeMap<_, _> = args.subjects().map(|it| (it, Measured::new())).collect();
     let mut failures = Vec::new();
     for turn in 0..args.turns.get() {
         println!("turn {} of {}", turn + 1, args.turns);
@@ -96,18 +100,22 @@ async fn main() -> anyhow::Result<()> {
         let first = turn % measured.len();
         let mut order: Vec<_> = measured.iter_mut().collect();
         order.rotate_left(first);
-        for (system, measured) in order {
-            let measuring = measure(&args, *system, measured);
+        for (subject, measured) in order {
+            let measuring = measure(&args, *subject, measured);
             if let Err(error) = LocalSet::new().run_until(measuring).await {
-                failures.push(format!("turn {}, {}: {error:#}", turn + 1, system.title()));
+                failures.push(format!("turn {}, {}: {error:#}", turn + 1, subject.title()));
                 println!("{}; the rest of its turn is left out", failures[failures.len() - 1]);
             }
         }
     }
-    let theirs = measured.remove(&System::Etcd).unwrap_or_default();
+    let theirs = measured.remove(&ETCD).unwrap_or_default();
     let mut cases = Vec::new();
-    for (system, ours) in &measured {
-        cases.extend(figures::report(*system, ours, &theirs)?);
+    for (subject, ours) in &measured {
+        cases.extend(figures::report(*subject, ours, &theirs)?);
+        if subject.is_baseline {
+            let current = Subject { is_baseline: false, ..*subject };
+            figures::report_change(current, &measured[&current], ours);
+        }
     }
     if let Some(directory) = args.json.parent() {
         std::fs::create_dir_all(directory)?;
@@ -120,13 +128,14 @@ async fn main() -> anyhow::Result<()> {
 
 /// One turn of a system. Each number of connections has a new cluster, and so have the large values and the
 /// watchers.
-async fn measure(args: &Args, system: System, measured: &mut Measured) -> anyhow::Result<()> {
+async fn measure(args: &Args, subject: Subject, measured: &mut Measured) -> anyhow::Result<()> {
+    let system = subject.system;
     for (connections, clients) in args.clients_by_connections() {
         if system.log_store().is_some() {
-            quic::measure(args, system, (&clients, connections), measured)?;
+            quic::measure(args, subject, (&clients, connections), measured)?;
             continue;
         }
-        let cluster = args.start(system).await?;
+        let cluster = args.start(subject).await?;
         let mut load = requests::Load::new(cluster.connect(connections).await?, args.seconds);
         for work in [Work::Writes, Work::Reads] {
             for &clients in &clients {
@@ -139,13 +148,15 @@ async fn measure(args: &Args, system: System, measured: &mut Measured) -> anyhow
         let clients = large_values::CLIENTS;
         let case = Case { work: Work::LargeValues, connections: clients, clients };
         let figures = match system.log_store() {
-            Some(_) => quic::large_values(args, system, case)?,
-            None => large_values::run(case, &args.start(system).await?, args.large_seconds).await?,
+            Some(_) => quic::large_values(args, subject, case)?,
+            None => {
+                large_values::run(case, &args.start(subject).await?, args.large_seconds).await?
+            }
         };
         measured.entry(case).or_default().push(figures);
     }
     if args.watchers > 0 && args.systems.contains(&System::Grpc) && system.log_store().is_none() {
-        let cluster = args.start(system).await?;
+        let cluster = args.start(subject).await?;
         for work in [Work::OwnStreams, Work::SharedStreams] {
             let case = Case { work, connections: SHARED_CONNECTIONS, clients: args.watchers };
             let figures = fan_out::run(case, &cluster, args.seconds).await?;
@@ -156,15 +167,22 @@ async fn measure(args: &Args, system: System, measured: &mut Measured) -> anyhow
 }
 
 impl Args {
-    fn server(&self) -> PathBuf {
-        self.server.clone().unwrap_or_else(|| self.load.with_file_name("raft-server"))
+    fn subjects(&self) -> impl Iterator<Item = Subject> {
+        let both = |&system| [false, true].map(|is_baseline| Subject { system, is_baseline });
+        let ours = self.systems.iter().flat_map(both);
+        ours.filter(|it| !it.is_baseline || self.baseline.is_some()).chain([ETCD])
     }
 
-    async fn start(&self, system: System) -> anyhow::Result<Cluster> {
-        if system == System::Etcd {
+    fn server(&self, subject: Subject) -> PathBuf {
+        let named = if subject.is_baseline { &self.baseline } else { &self.server };
+        named.clone().unwrap_or_else(|| self.load.with_file_name("raft-server"))
+    }
+
+    async fn start(&self, subject: Subject) -> anyhow::Result<Cluster> {
+        if subject == ETCD {
             return Cluster::of_etcd().await;
         }
-        Cluster::of_raft_server(&self.server()).await
+        Cluster::of_raft_server(&self.server(subject)).await
     }
 
     fn clients_by_connections(&self) -> BTreeMap<usize, Vec<usize>> {
@@ -178,13 +196,19 @@ impl Args {
     }
 }
 
+impl Subject {
+    fn title(self) -> String {
+        let prefix = if self.is_baseline { "the baseline of " } else { "" };
+        format!("{prefix}{}", self.system.title())
+    }
+}
+
 impl System {
     const fn title(self) -> &'static str {
         match self {
             Self::QuicRocksdb => "raft-server over QUIC with log_store = \"rocksdb\"",
             Self::QuicFiles => "raft-server over QUIC with log_store = \"files\"",
             Self::Grpc => "raft-server over gRPC",
-            Self::Baseline => "the baseline over QUIC with log_store = \"rocksdb\"",
             Self::Etcd => "etcd",
         }
     }
@@ -192,7 +216,7 @@ impl System {
     /// The value of `log_store` of a system with the native protocol.
     const fn log_store(self) -> Option<&'static str> {
         match self {
-            Self::QuicRocksdb | Self::Baseline => Some("rocksdb"),
+            Self::QuicRocksdb => Some("rocksdb"),
             Self::QuicFiles => Some("files"),
             Self::Grpc | Self::Etcd => None,
         }

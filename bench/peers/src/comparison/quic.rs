@@ -7,17 +7,17 @@ use anyhow::{Context, ensure};
 use serde_json::Value;
 
 use crate::figures::{Case, Figures, Measured, Work};
-use crate::{Args, System, WARM_UP, large_values};
+use crate::{Args, Subject, WARM_UP, large_values};
 
 /// Adds the figures of writes and reads for each number of clients.
 pub(crate) fn measure(
     args: &Args,
-    system: System,
+    subject: Subject,
     (clients, connections): (&[usize], usize),
     measured: &mut Measured,
 ) -> anyhow::Result<()> {
     let clients: Vec<String> = clients.iter().map(ToString::to_string).collect();
-    let mut load = load(args, system, WARM_UP, args.seconds);
+    let mut load = load(args, subject, WARM_UP, args.seconds);
     load.args(["--clients", &clients.join(","), "--connections", &connections.to_string()]);
     for case in run(load)? {
         let work = if case["kind"] == "writes" { Work::Writes } else { Work::Reads };
@@ -28,8 +28,8 @@ pub(crate) fn measure(
 }
 
 /// The figures of writes of large values.
-pub(crate) fn large_values(args: &Args, system: System, case: Case) -> anyhow::Result<Figures> {
-    let mut load = load(args, system, large_values::WARM_UP, args.large_seconds);
+pub(crate) fn large_values(args: &Args, subject: Subject, case: Case) -> anyhow::Result<Figures> {
+    let mut load = load(args, subject, large_values::WARM_UP, args.large_seconds);
     load.args(["--clients", &case.clients.to_string()])
         .args(["--connections", &case.connections.to_string()])
         .args(["--value-bytes", &crate::figures::LARGE_VALUE_BYTES.to_string()])
@@ -37,13 +37,12 @@ pub(crate) fn large_values(args: &Args, system: System, case: Case) -> anyhow::R
     figures(run(load)?.first().context("no case")?)
 }
 
-fn load(args: &Args, system: System, warm_up: Duration, measured: Duration) -> Command {
-    let baseline = args.baseline.clone().filter(|_| system == System::Baseline);
+fn load(args: &Args, subject: Subject, warm_up: Duration, measured: Duration) -> Command {
     let mut load = Command::new(&args.load);
     load.args(["--failovers", "0", "--warm-up", &warm_up.as_secs_f64().to_string()])
         .args(["--seconds", &measured.as_secs_f64().to_string(), "--server"])
-        .arg(baseline.unwrap_or_else(|| args.server()))
-        .envs(system.log_store().map(|store| ("RAFT_SERVER_LOG_STORE", store)))
+        .arg(args.server(subject))
+        .envs(subject.system.log_store().map(|store| ("RAFT_SERVER_LOG_STORE", store)))
         .stdout(Stdio::null());
     load
 }
