@@ -4,14 +4,22 @@
 //! small, so that small stores exceed them.
 
 use fastrand::Rng;
+use raft_core::ClusterId;
 use raft_core::ports::StateMachine;
 use raft_server_fixtures::background::wait_until;
 use raft_server_protocol::commands::{
     Compare, DeleteRange, Expected, KeyRange, Op, Projection, Put, RangeRequest, Relation,
     Revision, Txn, TxnOp,
 };
+use raft_transport_quic::tls::PeerIdentity;
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 
+use crate::access::{Access, Role};
+use crate::etcd_types::Interval;
+use crate::etcd_types::etcd::{Empty, PutRequest};
+use crate::etcd_types::store::Lease;
+use crate::etcd_types::store::command::Op as EtcdOp;
+use crate::read::history::{EventFilter, History, HistoryBytes};
 use crate::read::long_range::{LongRange, RangeTurn};
 use crate::read::reader::view;
 use crate::read::work::{Waiting, Work};
@@ -56,7 +64,8 @@ fn command_is_refused_before_the_log_or_its_work_is_bounded() {
         let mut applied = 0;
         for _ in 0..300 {
             let op = random_txn(rng, &store);
-            let (refusal, checked) = steps(|| store.reader().refusal_beyond(&op, &work()).unwrap());
+            let (refusal, checked) =
+                steps(|| store.reader().refusal_for_cost(&op, &work()).unwrap());
             assert!(checked <= 2 * STEPS_MAX, "{checked} steps to check {op:?}");
             if refusal.is_none() || !crate::has_ranges(&op) {
                 store.put(FLAG, &rng.bool().to_string());
@@ -122,6 +131,62 @@ fn compaction_frees_deleted_values_and_its_revision_stays_readable() {
         let (mut restored, last) = (TestStore::new(), store.machine.applied_id());
         restored.machine.restore(last, &mut *store.machine.capture().unwrap()).unwrap();
         assert!(restored.reader().range(&past).unwrap().body == expected);
+    });
+}
+
+/// The client may write two of four prefixes. The lease has had hundreds of keys with these, and has a few with any.
+#[test]
+fn rights_to_a_lease_are_checked_without_passing_its_former_keys() {
+    with_seeds(12, |rng| {
+        let mut store = TestStore::new();
+        store.run_etcd(EtcdOp::Begin(Empty {}));
+        store.run_etcd(EtcdOp::Grant(Lease { id: 1, ttl: 60, ..Default::default() }));
+        let attach = |store: &mut TestStore, key: String| {
+            store.run_etcd(EtcdOp::Put(PutRequest {
+                key: key.into(),
+                lease: 1,
+                ..Default::default()
+            }));
+        };
+        (0..800)
+            .for_each(|number| attach(&mut store, format!("{}{number}", ["b", "d"][number % 2])));
+        store.delete(KeyRange::all());
+        let kept: Vec<_> = (0..rng.u8(..3)).map(|_| rng.char('a'..='e')).collect();
+        kept.iter().for_each(|prefix| attach(&mut store, format!("{prefix}x")));
+        let (clients, write) = (vec![Role::EVERYONE.into()], vec!["b".into(), "d".into()]);
+        let access = Access::of_roles(vec![Role { clients, write, ..Role::default() }]);
+        let grants =
+            access.grants(&PeerIdentity::Client { cluster: ClusterId(7), name: "a".into() });
+        let (verdict, steps) = steps(|| store.reader().permit_lease(1, &grants));
+        assert_eq!(verdict.is_ok(), kept.iter().all(|it| "bd".contains(*it)), "{kept:?}");
+        assert!(steps < 600, "{steps} steps");
+    });
+}
+
+#[test]
+fn quiet_watch_catches_up_without_reading_the_changes_of_other_keys() {
+    with_seeds(5, |rng| {
+        let mut store = TestStore::new();
+        store.run_etcd(EtcdOp::Begin(Empty {}));
+        store.put_all((0..rng.u32(..KEYS)).map(key), "v");
+        store.put(FLAG, "v");
+        store.put_all((0..KEYS / 2).map(key), "v");
+        store.delete(KeyRange::Key(FLAG.into()));
+        let keys = Interval::of(&KeyRange::Key(FLAG.into()));
+        let filter = EventFilter { keys, has_puts: true, has_deletions: true, has_previous: false };
+        let (reader, bytes) = (store.reader(), HistoryBytes { part: 1000, revision_max: 1000 });
+        let (found, steps) = steps(|| {
+            let (mut next, mut found) = (Revision(2), 0);
+            while next <= reader.revision() {
+                let read =
+                    reader.history(&filter, (next, reader.revision()), bytes, &Waiting::default());
+                let History::Events { events, up_to } = read.unwrap() else { panic!("at {next}") };
+                (next, found) = (up_to.next(), found + events.len());
+            }
+            found
+        });
+        assert_eq!(found, 2);
+        assert!(steps <= STEPS_MAX, "{steps} steps");
     });
 }
 

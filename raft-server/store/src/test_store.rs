@@ -8,6 +8,7 @@ use raft_server_protocol::commands::{
 use rocksdb::WriteBatch;
 use tempfile::TempDir;
 
+use crate::etcd_types::store;
 use crate::format::layout;
 use crate::format::layout::{STATE_KEY, State, Version};
 use crate::machine::KvStateMachine;
@@ -85,6 +86,14 @@ impl TestStore {
         self.run(Op::OpenSession);
         let session = SessionSerial { session: SessionId(self.last.index.get()), serial: 1 };
         self.apply(&Command { session: Some(session), op });
+    }
+
+    /// Applies a command of version 3.
+    pub(crate) fn run_etcd(&mut self, op: store::command::Op) {
+        self.last = LogId::new(Term(1), LogIndex(self.last.index.get() + 1));
+        let command = store::Command { account: None, op: Some(op) };
+        self.machine.apply(self.last, &command.to_bytes()).unwrap();
+        self.machine.flush(self.last).unwrap();
     }
 
     fn apply(&mut self, command: &Command) {

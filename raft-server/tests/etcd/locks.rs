@@ -1,5 +1,6 @@
 //! Calls that wait for a lock, and end without it.
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::auth::enable;
@@ -39,6 +40,28 @@ fn retry_that_is_given_up_withdraws_the_key_of_a_call_that_was_lost() {
     until_version(&nodes, leader, 2, &json!("2"));
     drop(retry);
     until_version(&nodes, leader, 2, &Value::Null);
+}
+
+#[test]
+fn member_that_stops_withdraws_the_keys_of_its_waiters() {
+    let mut nodes = Nodes::started(3);
+    let leader = (nodes.leader(), "");
+    let wait = |lease| {
+        nodes.ok(leader.0, "lease/grant", &json!({ "ID": lease, "TTL": 600 }));
+        lock(&nodes, leader, lease)
+    };
+    assert_eq!(wait(1).status(), 200);
+    let _waiters: Vec<_> = (2..=40).map(wait).collect();
+    let other = leader.0 % 3 + 1;
+    let all = json!({ "key": bytes("app/lock/"), "range_end": bytes("app/lock0") });
+    let until_count = |nodes: &Nodes, count: &str| {
+        let read = || nodes.post(other, "kv/range", &all).1["count"].clone();
+        until_blocking(|| (read() == count).then_some(()), || read().to_string());
+    };
+    until_count(&nodes, "40");
+    nodes.cluster.signal(leader.0, Signal::TERM);
+    nodes.cluster.ended(leader.0);
+    until_count(&nodes, "1");
 }
 
 #[test]

@@ -51,6 +51,7 @@ mod run;
 mod services;
 mod slow_clients;
 mod virtual_time;
+mod waiting;
 
 use std::sync::Mutex;
 

@@ -93,7 +93,11 @@ impl EtcdApi {
     /// Ends the streams, responds to the other calls, and closes the port, after `grace` at the latest.
     pub async fn shutdown(self, grace: Duration) {
         self.port.stopping.send_replace(true);
-        if timeout(grace, self.port.stopping.closed()).await.is_err() {
+        let ended = async {
+            self.port.stopping.closed().await;
+            self.port.services.until_withdrawn().await;
+        };
+        if timeout(grace, ended).await.is_err() {
             tracing::debug!(target: TARGET, "closing connections of etcd's clients with calls in progress");
         }
     }

@@ -197,13 +197,21 @@ impl Service {
         if let Err(exceeded) = self.limits.check(command, encoded.len()) {
             return (invalid(&exceeded), None);
         }
-        if raft_server_store::has_ranges(&command.op)
-            && let Some(refused) = Box::pin(self.refused_for_cost(client, command)).await
-        {
-            return (refused, None);
+        let mut is_long = false;
+        if raft_server_store::has_ranges(&command.op) {
+            match Box::pin(self.is_long(client, command)).await {
+                Ok(found) => is_long = found,
+                Err(refused) => return (refused, None),
+            }
         }
         enter(Stage::Admit);
         let charge = client.budget.charge(output_bytes_max(command, &self.limits)).await;
+        let turn =
+            if is_long { Box::pin(self.services.turn_of_long_command()).await } else { None };
+        if is_long && turn.is_none() {
+            let reason = "other commands with long ranges wait for the log".to_owned();
+            return (ResponseBody::Refused(Refusal::Busy { retry_after_ms: 250, reason }), None);
+        }
         if let Err(refusal) = admission::admit(&self.services, command) {
             return (ResponseBody::Refused(refusal), None);
         }
@@ -268,39 +276,38 @@ impl Service {
         }
     }
 
-    /// The response to a command whose ranges are too much work for the log, which every other command would
-    /// wait for.
-    async fn refused_for_cost(
-        &self,
-        client: &Client<'_>,
-        command: &Command,
-    ) -> Option<ResponseBody> {
+    /// Whether a command reads many keys. Fails with its response if it is too much work for the log, which every
+    /// other command would wait for.
+    async fn is_long(&self, client: &Client<'_>, command: &Command) -> Result<bool, ResponseBody> {
         // A follower that lags may lack the keys that make it expensive. One that serves no reads cannot wait
         // for them.
         if self.node.leadership().role != RoleKind::Leader
             && let Err(refusal) = client.wait_until_readable(Consistency::Linearizable, 1).await
             && !matches!(refusal, Refusal::NotLeader { .. })
         {
-            return Some(ResponseBody::Refused(refusal));
+            return Err(ResponseBody::Refused(refusal));
         }
         enter(Stage::Read);
-        let refusal = match self.disk_reads.refusal_for_cost(command.op.clone()).await {
-            Ok(refusal) => refusal?,
-            Err(refusal) => return Some(ResponseBody::Refused(refusal)),
-        };
+        match self.disk_reads.is_long(&command.op).await.map_err(ResponseBody::Refused)? {
+            Ok(is_long) => Ok(is_long),
+            Err(refusal) => Err(self.refuse_for_cost(command, refusal).await),
+        }
+    }
+
+    async fn refuse_for_cost(&self, command: &Command, refusal: StoreRefusal) -> ResponseBody {
         if self.node.leadership().role != RoleKind::Leader {
             // The state of this node may be an old one.
             let refusal = match self.other_leader() {
                 Some(leader) => Refusal::NotLeader { leader },
                 None => Refusal::NoLeader,
             };
-            return Some(ResponseBody::Refused(refusal));
+            return ResponseBody::Refused(refusal);
         }
         let refused = |revision| {
             let outcome = Outcome::Refused(refusal);
             ResponseBody::Output(Output { revision, outcome })
         };
-        let Some(session) = command.session else { return Some(refused(self.reader.revision())) };
+        let Some(session) = command.session else { return refused(self.reader.revision()) };
         // An earlier attempt may be in the log. A command that no node applies takes the serial in the session,
         // so that the response is the output of that attempt, or else none can be applied later.
         let op = Op::Compact(Revision(u64::MAX));
@@ -312,9 +319,9 @@ impl Service {
             outcome: Outcome::Refused(StoreRefusal::FutureRevision { .. }),
         }) = response
         {
-            return Some(refused(revision));
+            return refused(revision);
         }
-        Some(response)
+        response
     }
 
     async fn transfer(&self, to: Option<NodeId>) -> ResponseBody {

@@ -113,6 +113,11 @@ impl Share {
         Arc::clone(&self.budget)
     }
 
+    /// Whether the other shares leave anything free. The largest of several that grow by this rule can always go on.
+    pub(crate) fn may_grow(&self) -> bool {
+        self.budget.used().saturating_sub(self.amount) < self.budget.max
+    }
+
     /// Returns a part, or overdraws the budget.
     pub(crate) fn resize(&mut self, amount: usize) {
         let before = std::mem::replace(&mut self.amount, amount);

@@ -25,6 +25,7 @@ use raft_server_store::etcd_types::etcd::{
 };
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::{Code, Error};
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::caller::Caller;
@@ -32,11 +33,20 @@ use super::state::Services;
 
 /// The time of the lease of a contender that names none, in seconds. Nobody renews it.
 const DEFAULT_TTL: i64 = 60;
-/// The attempts to write or withdraw a key while the cluster is unavailable. After them it ends with its lease.
+/// The attempts to write a key while the cluster is unavailable.
 const ATTEMPTS_MAX: usize = 5;
 
-/// Deletes the key of a contender whose call fails, unless it was written again after this revision.
-struct Withdrawal(Option<(Services, Bytes, i64)>);
+/// Deletes the key of a contender whose call fails.
+struct Withdrawal(Option<Written>);
+
+/// The key of a contender, as its call has written it.
+struct Written {
+    services: Services,
+    own: LeaderKey,
+    at: i64,
+    /// A port that closes waits for it.
+    _pending: watch::Receiver<()>,
+}
 
 /// Where a contender stands.
 struct Place {
@@ -84,6 +94,11 @@ impl Services {
         }
     }
 
+    /// Returns once no call contends, and the keys of those that have failed are deleted.
+    pub(crate) async fn until_withdrawn(&self) {
+        self.0.contenders.closed().await;
+    }
+
     /// The caller of a call that may last longer than its token.
     pub(super) async fn logged_in(&self, caller: &Caller) -> Result<Caller, Error> {
         Ok(caller.logged_in(&self.permit(caller, |_| Ok(())).await?))
@@ -116,7 +131,7 @@ impl Services {
         mut own: LeaderKey,
         value: Bytes,
     ) -> Result<Entered, Error> {
-        let (key, lease) = (own.key.clone(), own.lease);
+        let (key, lease, _pending) = (own.key.clone(), own.lease, self.0.contenders.subscribe());
         let write = PutRequest { key, value, lease, prev_kv: true, ..Default::default() };
         let put = self.until_available(|| self.put(&caller, write.clone())).await?;
         let written_at = put.header.unwrap_or_default().revision;
@@ -133,8 +148,8 @@ impl Services {
             Ok(!read?.0.kvs.is_empty())
         };
         let may_withdraw = own.rev == written_at || self.until_available(had_predecessor).await?;
-        let withdrawal =
-            may_withdraw.then(|| Withdrawal(Some((self, own.key.clone(), written_at))));
+        let written = Written { services: self, own: own.clone(), at: written_at, _pending };
+        let withdrawal = may_withdraw.then(|| Withdrawal(Some(written)));
         Ok(Entered { own, written_at, withdrawal })
     }
 
@@ -190,15 +205,6 @@ impl Services {
         Ok(has_lease && last.is_some_and(|last| last.mod_revision != entered.written_at))
     }
 
-    /// Deletes a key unless it was written again. The caller may have lost its rights, so the root user does it.
-    async fn withdraw(self, key: Bytes, written_at: i64) -> Result<(), Error> {
-        let delete = DeleteRangeRequest { key: key.clone(), ..Default::default() };
-        let unchanged = (CompareTarget::Mod, Operand::ModRevision(written_at));
-        let txn = conditional(key, unchanged, [Request::RequestDeleteRange(delete)]);
-        let root = || self.0.reader.tables(|tables| tables.users.account(ROOT));
-        self.until_available(|| self.propose(root(), Op::Txn(txn.clone()))).await.map(drop)
-    }
-
     /// Repeats a step whose outcome is unknown, or that has found no leader.
     async fn until_available<T, F: Future<Output = Result<T, Error>>>(
         &self,
@@ -209,12 +215,34 @@ impl Services {
                 Err(error) if error.code() == Code::Unavailable => {}
                 ended => return ended,
             }
-            // It would keep the store of a stopped node open.
-            if timeout(self.election_timeout(), self.0.node.stopped()).await.is_ok() {
-                return Err(Error::STOPPED);
-            }
+            self.pause_before_attempt().await?;
         }
         step().await
+    }
+
+    /// Further attempts would keep the store of a stopped node open.
+    async fn pause_before_attempt(&self) -> Result<(), Error> {
+        let stopped = timeout(self.election_timeout(), self.0.node.stopped()).await;
+        if stopped.is_ok() { Err(Error::STOPPED) } else { Ok(()) }
+    }
+}
+
+impl Written {
+    /// Deletes the key unless it was written again, however long the cluster refuses that. The caller may have lost its
+    /// rights, so the root user does it.
+    async fn withdraw(self) {
+        let Self { services, own, at, .. } = &self;
+        let delete = DeleteRangeRequest { key: own.key.clone(), ..Default::default() };
+        let unchanged = (CompareTarget::Mod, Operand::ModRevision(*at));
+        let txn = conditional(own.key.clone(), unchanged, [Request::RequestDeleteRange(delete)]);
+        loop {
+            let root = services.0.reader.tables(|tables| tables.users.account(ROOT));
+            if services.propose(root, Op::Txn(txn.clone())).await.is_ok()
+                || services.pause_before_attempt().await.is_err()
+            {
+                return;
+            }
+        }
     }
 }
 
@@ -226,10 +254,10 @@ impl Withdrawal {
 
 impl Drop for Withdrawal {
     fn drop(&mut self) {
-        if let Some((services, key, written_at)) = self.0.take()
+        if let Some(written) = self.0.take()
             && let Ok(runtime) = tokio::runtime::Handle::try_current()
         {
-            runtime.spawn(services.withdraw(key, written_at));
+            runtime.spawn(written.withdraw());
         }
     }
 }

@@ -6,14 +6,15 @@ use futures_util::{Stream, TryStreamExt};
 use raft_server_store::etcd_types::etcd::event::EventType;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
-    CampaignRequest, CampaignResponse, DeleteRangeRequest, Event, HeaderResponse, LeaderRequest,
-    LeaderResponse, LockRequest, LockResponse, ProclaimRequest, PutRequest, RangeRequest,
-    ResignRequest, UnlockRequest, WatchCreateRequest,
+    CampaignRequest, CampaignResponse, DeleteRangeRequest, Event, HeaderResponse, KeyValue,
+    LeaderRequest, LeaderResponse, LockRequest, LockResponse, ProclaimRequest, PutRequest,
+    RangeRequest, ResignRequest, UnlockRequest, WatchCreateRequest,
 };
 use raft_server_store::etcd_types::{Code, Error};
 
 use super::caller::Caller;
 use super::contention::{contenders, if_created};
+use super::room::SMALL_BYTES;
 use super::state::Services;
 
 impl Services {
@@ -128,7 +129,7 @@ impl Observer {
                 let all = vec![WatchCreateRequest { key, range_end, ..Default::default() }];
                 let events =
                     services.events(caller, all, leader.header.unwrap_or_default().revision);
-                *known = Some((leader.clone(), events));
+                *known = Some((without_value(&leader), events));
                 if leader.kv.is_some() {
                     return Ok(leader);
                 }
@@ -145,17 +146,25 @@ impl Observer {
                 continue;
             }
             let kv = match kind {
-                EventType::Put => Some(kv),
-                EventType::Delete => {
+                EventType::Put if kv.value.len() <= SMALL_BYTES => Some(kv),
+                // A range waits for room in the budgets of its client.
+                EventType::Put | EventType::Delete => {
+                    drop(kv);
                     services.first(caller, RangeRequest { revision, ..contenders(name) }).await?.kv
                 }
             };
-            *leader = LeaderResponse { header: services.header_at(revision), kv };
-            if leader.kv.is_some() {
-                return Ok(leader.clone());
+            let next = LeaderResponse { header: services.header_at(revision), kv };
+            *leader = without_value(&next);
+            if next.kv.is_some() {
+                return Ok(next);
             }
         }
     }
+}
+
+fn without_value(leader: &LeaderResponse) -> LeaderResponse {
+    let key = |kv: &KeyValue| KeyValue { key: kv.key.clone(), ..Default::default() };
+    LeaderResponse { header: leader.header, kv: leader.kv.as_ref().map(key) }
 }
 
 fn missing_leader() -> Error {

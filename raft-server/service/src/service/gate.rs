@@ -2,6 +2,8 @@
 //!
 //! The store checks rights and alarms again when it applies a command of version 3.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use raft_server_protocol::commands::{self, Outcome, TxnOpResult};
 use raft_server_protocol::space::{NoSpace, SpaceLevel, SpaceUse};
@@ -9,8 +11,10 @@ use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::AlarmType;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::{Account, Output};
-use raft_server_store::{CallError, CommandReads};
+use raft_server_store::{CallError, CommandReads, Waiting, Work};
+use tokio::time::timeout_at;
 
+use super::budgets::{Fit, Share};
 use super::caller::{Authorized, Caller};
 use super::read_threads::ReadKind;
 use super::room::Room;
@@ -20,16 +24,16 @@ use crate::timing::{self, Stage};
 impl Services {
     /// Proposes an operation of a caller that has the rights for it, once there is room for its output.
     pub(super) async fn execute(&self, caller: &Caller, op: Op) -> Result<Output, Error> {
-        let (account, _room) = self.pass_gate(caller, &op).await?;
+        let (account, _room, _turn) = self.pass_gate(caller, &op).await?;
         self.propose(account, op).await
     }
 
-    /// The user of a caller that may propose an operation, and the room for its output.
+    /// The user of a caller that may propose an operation, the room for its output, and its turn if it is long.
     pub(super) async fn pass_gate(
         &self,
         caller: &Caller,
         op: &Op,
-    ) -> Result<(Option<Account>, Room), Error> {
+    ) -> Result<(Option<Account>, Room, Option<Share>), Error> {
         self.prepare_store().await?;
         let Authorized { grants, account } =
             self.permit(caller, |grants| grants.permit_command(op)).await?;
@@ -39,14 +43,26 @@ impl Services {
             }
         }
         let reads = CommandReads::of(op);
-        let bytes = match self.0.reader.output_bytes_in_memory(&reads).map_err(CallError::from)? {
-            Some(bytes) => bytes,
+        let in_memory = self.0.reader.output_bytes_in_memory(&reads).map_err(CallError::from)?;
+        let (bytes, is_long) = match in_memory {
+            Some(bytes) => (bytes, false),
             // The future is large, and most commands do not need it.
             None => Box::pin(self.output_bytes(reads)).await?,
         };
         let mut room = Room::of(caller);
         room.wait(usize::try_from(bytes).unwrap_or(usize::MAX)).await?;
-        Ok((account, room))
+        if !is_long {
+            return Ok((account, room, None));
+        }
+        let turn = Box::pin(self.turn_of_long_command()).await.ok_or(Error::TOO_MANY_REQUESTS)?;
+        Ok((account, room, Some(turn)))
+    }
+
+    /// Commands that read more than a short range enter the log one at a time, so that others pass between them.
+    /// `None` if its turn does not come in time.
+    pub(crate) async fn turn_of_long_command(&self) -> Option<Share> {
+        let turn = Arc::clone(&self.0.long_commands).wait(1, Fit::Whole);
+        timeout_at(self.deadline(), turn).await.ok()
     }
 
     /// The alarm that forbids a command of the native protocol. The rules of those commands know no alarms.
@@ -78,15 +94,24 @@ impl Services {
         self.0.config.space.as_ref().is_some_and(|space| space.level() != SpaceLevel::Ample)
     }
 
-    /// Estimates the output, and refuses a command that is too much work: every other one would wait for it.
-    async fn output_bytes(&self, reads: CommandReads) -> Result<u64, Error> {
+    /// Estimates the output, and whether the command is long. Refuses one that is too much work: every other one would
+    /// wait for it.
+    async fn output_bytes(&self, reads: CommandReads) -> Result<(u64, bool), Error> {
         let kind = if reads.has_ranges() { ReadKind::Range } else { ReadKind::Key };
         if reads.has_ranges() && !self.leads() {
             // A follower that lags may lack the keys that make it expensive.
             self.prepare_read(false).await?;
         }
         timing::enter(Stage::Read);
-        self.read(kind, move |reader, waiting| reader.output_bytes(&reads, waiting)).await
+        let reads = Arc::new(reads);
+        let within = |kind, work: fn(&Waiting) -> Work| {
+            let reads = Arc::clone(&reads);
+            self.read(kind, move |reader, waiting| reader.output_bytes(&reads, &work(waiting)))
+        };
+        match within(kind, Work::of_short_range).await {
+            Ok(bytes) => Ok((bytes, false)),
+            Err(_) => Ok((within(ReadKind::LongRange, Work::of_version3).await?, true)),
+        }
     }
 }
 

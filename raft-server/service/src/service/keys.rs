@@ -18,7 +18,7 @@ use raft_server_store::etcd_types::store::Output;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::output::Outcome;
 use raft_server_store::etcd_types::{Code, Error, check_key, check_put, check_range, check_txn};
-use raft_server_store::{CallError, RangeRest};
+use raft_server_store::{CallError, CommandReads, RangeRest, Work};
 use tokio::time::{sleep, timeout, timeout_at};
 
 use super::caller::Caller;
@@ -95,7 +95,7 @@ impl Services {
         timing::note_key(&request.key);
         check_put(&request)?;
         let op = Op::Put(request);
-        let (account, _room) = self.pass_gate(caller, &op).await?;
+        let (account, _room, _turn) = self.pass_gate(caller, &op).await?;
         if !self.all_support_version4() {
             return Ok(None);
         }
@@ -127,9 +127,22 @@ impl Services {
         let is_serializable = request.ops().next().is_some()
             && request.ops().all(|op| matches!(op, Request::RequestRange(it) if it.serializable));
         self.prepare_read(is_serializable).await?;
-        let read = || {
-            let request = request.clone();
-            self.read(ReadKind::Range, move |reader, _| reader.read_only_txn(&request))
+        let read = || async {
+            let (reads, request) = (CommandReads::of_txn(&request), request.clone());
+            // It has no turns, so a long one must not take a thread of the short ranges.
+            let short = self.read(ReadKind::Range, move |reader, waiting| {
+                let work = Work::of_short_range(waiting);
+                if reads.has_ranges() && reader.output_bytes(&reads, &work).is_err() {
+                    return Ok(Err(request));
+                }
+                reader.read_only_txn(&request).map(Ok)
+            });
+            match short.await? {
+                Ok(response) => Ok(response),
+                Err(long) => {
+                    self.read(ReadKind::LongRange, move |it, _| it.read_only_txn(&long)).await
+                }
+            }
         };
         let mut room = Room::of(caller);
         let read = room.read(read, TxnResponse::encoded_len);
@@ -181,15 +194,20 @@ impl Services {
             let request = request.clone();
             threads.turn(first, |reader, work| reader.begin_range(request)?.turn(work)).map(ended)
         };
-        let mut turn = first_turn().await?;
+        let (mut turn, mut bytes) = (first_turn().await?, 0);
         loop {
-            let bytes = match &turn {
+            let has_room = match &turn {
                 ControlFlow::Break((first, rest)) => {
-                    first.encoded_len() + rest.as_ref().map_or(0, RangeRest::kept_bytes)
+                    bytes = first.encoded_len() + rest.as_ref().map_or(0, RangeRest::kept_bytes);
+                    room.keep(bytes)
                 }
-                ControlFlow::Continue(read) => read.kept_bytes(),
+                // After a new beginning it keeps the room that it has waited for.
+                ControlFlow::Continue(read) => {
+                    bytes = bytes.max(read.kept_bytes());
+                    if read.is_sorted() { room.grow(bytes) } else { room.keep(bytes) }
+                }
             };
-            if !room.keep(bytes) {
+            if !has_room {
                 drop(turn);
                 room.wait(bytes).await?;
                 turn = first_turn().await?;

@@ -183,6 +183,10 @@ impl Charge {
         self.resize(usize::try_from(bytes).unwrap_or(usize::MAX).min(self.bytes));
     }
 
+    pub(crate) fn may_grow(&self) -> bool {
+        self.shares.iter().all(Share::may_grow)
+    }
+
     /// Releases a part, or overdraws the budgets.
     pub(crate) fn resize(&mut self, bytes: usize) {
         self.usage.charged_bytes.fetch_sub(self.bytes as u64, Ordering::Relaxed);
@@ -210,6 +214,16 @@ mod tests {
 
     fn charged(budgets: &MessageBudgets) -> u64 {
         budgets.usage.charged_bytes.load(Ordering::Relaxed)
+    }
+
+    #[test]
+    fn only_the_largest_charge_grows_beyond_the_budget() {
+        let budgets = budgets(10_000, 100_000);
+        let connection = budgets.connection("a");
+        let [mut first, second] = [(); 2].map(|()| connection.try_take(2_000, Fit::Any).unwrap());
+        assert!(first.may_grow() && second.may_grow());
+        first.resize(10_000);
+        assert!(first.may_grow() && !second.may_grow());
     }
 
     #[test]

@@ -1,15 +1,16 @@
 //! Whether this node may serve clients: it has applied its log after the start, and takes part in its cluster.
 //!
 //! The store has no write-ahead log, so after a crash it is in an earlier state until the log is applied again.
+//! A new member passes through all earlier states, with their rights.
 
 use std::sync::atomic::Ordering::{Acquire, Release};
 use std::time::Duration;
 
-use raft_core::LogIndex;
+use raft_core::{LogIndex, Participation, Status};
 use raft_server_store::etcd_types::Error;
 use tokio::time::{sleep, timeout};
 
-use super::state::Services;
+use super::state::{Replay, Services};
 
 /// How often a node that starts looks how far it is.
 const REPLAY_INTERVAL: Duration = Duration::from_millis(5);
@@ -23,11 +24,18 @@ impl Services {
         if readiness.has_replayed_now.load(Acquire) {
             return Ok(());
         }
-        let mut has_replayed = readiness.has_replayed.subscribe();
-        // Then the client turns to another node.
-        let time_max = (TIMEOUTS_FOR_LAST_ENTRIES + 1) * self.election_timeout();
-        let waited = Box::pin(timeout(time_max, has_replayed.wait_for(|it| *it))).await.map(drop);
-        waited.map_err(|_| Error::unavailable(&"this node has started, and still applies its log"))
+        let mut replay = readiness.replay.subscribe();
+        let has_ended = |replay: &Replay| match replay {
+            Replay::Running => false,
+            Replay::NothingYet => self.0.node.leadership().leader.is_none(),
+            Replay::Overdue | Replay::Done => true,
+        };
+        match Box::pin(timeout(self.replay_wait_max(), replay.wait_for(has_ended))).await {
+            Ok(Ok(replay)) if *replay != Replay::Overdue => Ok(()),
+            Ok(_) | Err(_) => {
+                Err(Error::unavailable(&"this node has started, and still applies its log"))
+            }
+        }
     }
 
     /// Waits until this node has every write that was acknowledged before its start. That needs a quorum.
@@ -56,13 +64,62 @@ impl Services {
     }
 
     pub(super) async fn follow_replay(self) {
-        let at_start = self.0.node.status().await.raft;
-        self.until_applied(at_start.commit_index).await;
-        // The commit index is stored with the next entries only, so the last ones may have been served too.
+        let (at_start, replay) = (self.0.node.status().await.raft, &self.0.readiness.replay);
         let patience = TIMEOUTS_FOR_LAST_ENTRIES * self.election_timeout();
-        let _ = timeout(patience, self.until_applied(at_start.last_log.index)).await;
+        let committed = if at_start.last_log.index == LogIndex(0) {
+            replay.send_replace(Replay::NothingYet);
+            self.until_leader_is_known().await;
+            replay.send_replace(Replay::Running);
+            Some(self.commit_index_of_leader().await)
+        } else {
+            self.until_applied(at_start.commit_index).await;
+            if has_joined(&at_start) {
+                // The commit index is stored with the next entries only, so the last ones may have been served too.
+                let _ = timeout(patience, self.until_applied(at_start.last_log.index)).await;
+                None
+            } else {
+                timeout(patience, self.commit_index_of_leader()).await.ok()
+            }
+        };
+        if let Some(committed) = committed {
+            self.catch_up(committed).await;
+        }
         self.0.readiness.has_replayed_now.store(true, Release);
-        self.0.readiness.has_replayed.send_replace(true);
+        replay.send_replace(Replay::Done);
+    }
+
+    /// A new member may take minutes. Its clients do not wait for that.
+    async fn catch_up(&self, committed: LogIndex) {
+        let applied = async |interval| {
+            while self.0.node.status().await.raft.applied_index < committed {
+                sleep(interval).await;
+            }
+        };
+        if timeout(self.replay_wait_max(), applied(REPLAY_INTERVAL)).await.is_err() {
+            self.0.readiness.replay.send_replace(Replay::Overdue);
+            applied(10 * REPLAY_INTERVAL).await;
+        }
+    }
+
+    /// Then the client turns to another node.
+    fn replay_wait_max(&self) -> Duration {
+        (TIMEOUTS_FOR_LAST_ENTRIES + 1) * self.election_timeout()
+    }
+
+    async fn until_leader_is_known(&self) {
+        // It fails only once the node has stopped, which ends this task.
+        let _ = self.0.node.subscribe().wait_for(|known| known.leader.is_some()).await;
+    }
+
+    async fn commit_index_of_leader(&self) -> LogIndex {
+        loop {
+            self.until_leader_is_known().await;
+            let raft = self.0.node.status().await.raft;
+            if raft.leader.is_some() && raft.commit_index_seen > LogIndex(0) {
+                return raft.commit_index_seen;
+            }
+            sleep(REPLAY_INTERVAL).await;
+        }
     }
 
     /// An entry that a leader has removed is not waited for.
@@ -74,5 +131,16 @@ impl Services {
             }
             sleep(REPLAY_INTERVAL).await;
         }
+    }
+}
+
+/// Whether its log has reached the entry that admits the node.
+fn has_joined(status: &Status) -> bool {
+    match status.participation {
+        Participation::Voter | Participation::Learner => {
+            status.membership.incarnation(status.node).is_some()
+        }
+        Participation::Removed => true,
+        Participation::NotAMember | Participation::NotAdmitted { .. } => false,
     }
 }

@@ -41,6 +41,11 @@ impl Room {
         true
     }
 
+    /// The same for a response that will grow further. It gives its room up if others have used up a budget.
+    pub(super) fn grow(&mut self, bytes: usize) -> bool {
+        self.charge.take_if(|charge| !charge.may_grow()).is_none() && self.keep(bytes)
+    }
+
     /// Waits until it holds so many bytes.
     pub(super) async fn wait(&mut self, bytes: usize) -> Result<(), Error> {
         if !self.keep(bytes)

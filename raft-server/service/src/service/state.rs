@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::barriers::Barriers;
+use super::budgets::Budget;
 use super::counters::Counters;
 use super::identity_budgets::Budgets;
 use super::large_commands::LargeCommands;
@@ -54,6 +55,10 @@ pub(super) struct State {
     pub(super) readiness: Readiness,
     pub(super) budgets: Budgets,
     pub(super) large_commands: LargeCommands,
+    /// The one place of the commands that read many keys.
+    pub(super) long_commands: Arc<Budget>,
+    /// Each contender whose key may have to be withdrawn has a receiver.
+    pub(super) contenders: watch::Sender<()>,
     pub(super) counters: Counters,
     pub(super) peers: PeerCalls,
     pub(super) hub: Hub,
@@ -70,12 +75,24 @@ pub(super) struct State {
 /// What [`readiness`](super::readiness) has found.
 #[derive(Default, Debug)]
 pub(super) struct Readiness {
-    pub(super) has_replayed: watch::Sender<bool>,
-    /// The same, without a lock.
+    pub(super) replay: watch::Sender<Replay>,
+    /// Whether that is done, without a lock.
     pub(super) has_replayed_now: AtomicBool,
     /// Whether a read barrier was passed since the start.
     pub(super) has_caught_up: AtomicBool,
     pub(super) is_excluded: watch::Sender<bool>,
+}
+
+/// How far a node is with the entries that it must apply before it serves.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(super) enum Replay {
+    #[default]
+    Running,
+    /// It has no entry and no leader, and so no state that could be outdated.
+    NothingYet,
+    /// It runs for longer than a client waits.
+    Overdue,
+    Done,
 }
 
 impl Services {
@@ -91,6 +108,8 @@ impl Services {
             budgets: Budgets::new(&config.options.limits),
             readiness: Readiness::default(),
             large_commands: LargeCommands::new(),
+            long_commands: Budget::new(1),
+            contenders: watch::Sender::default(),
             counters: Counters::new(),
             peers: PeerCalls::new(node.clone()),
             hub: Hub::default(),

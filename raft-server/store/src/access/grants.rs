@@ -183,8 +183,11 @@ impl Grants {
     /// Checks the download of the whole store.
     ///
     /// # Errors
-    /// When the client may not read every key.
+    /// When the client may not read every key, or is a user without the role `root`: the store has the hashes of all
+    /// passwords.
     pub fn permit_snapshot(&self) -> Result<(), Denied> {
+        let of_user = Self { roles: None, ..self.clone() };
+        of_user.permit_administration("save a snapshot")?;
         self.require(Right::Read(KeyRange::all()))
     }
 
@@ -206,6 +209,15 @@ impl Grants {
             prefixes.filter(|it| key.starts_with(it.as_bytes())).min_by_key(|it| it.len());
         let of_roles = shortest.and_then(|prefix| KeyRange::Prefix(prefix.clone().into()).end());
         Ok(of_user.into_iter().chain(of_roles).min())
+    }
+
+    /// The next key after this one from which keys may be writable; `None` if no later one is.
+    pub(crate) fn next_writable(&self, key: &[u8]) -> Option<Bytes> {
+        let of_user = self.user.as_ref().and_then(|user| user.next_writable(key));
+        let prefixes =
+            self.roles.iter().flat_map(|roles| roles.iter()).flat_map(|role| &role.write);
+        let of_roles = prefixes.filter(|prefix| prefix.as_bytes() > key).min();
+        of_user.into_iter().chain(of_roles.map(|prefix| prefix.clone().into())).min()
     }
 
     /// An output with the previous version of a key reads it.
@@ -245,6 +257,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::etcd_types::etcd::Permission;
 
     fn holder(name: &str) -> PeerIdentity {
         PeerIdentity::Client { cluster: ClusterId(1), name: name.to_owned() }
@@ -314,6 +327,10 @@ mod tests {
         }
         assert_eq!(access().grants(&holder("x")).permit(&RequestBody::Status), Ok(()));
         assert_eq!(Access::default().grants(&holder("x")).permit(&request), Ok(()));
+        let all = Permission { range_end: "\0".into(), ..Default::default() };
+        let user =
+            |is_root| Grants::of_user(Some(UserRights::new(is_root, [&all].into_iter()).into()));
+        assert_eq!([false, true].map(|it| user(it).permit(&request).is_ok()), [false, true]);
     }
 
     /// Sessions are numbered by the log, so a client can guess those of others, and a node returns the

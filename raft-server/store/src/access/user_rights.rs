@@ -47,6 +47,12 @@ impl UserRights {
         self.write[..before].last().filter(|_| !self.is_root)?.end.clone()
     }
 
+    /// The start of the next interval of keys that may be written.
+    pub(super) fn next_writable(&self, key: &[u8]) -> Option<Bytes> {
+        let before = self.write.partition_point(|interval| interval.start <= key);
+        Some(self.write.get(before)?.start.clone())
+    }
+
     pub(super) fn has(&self, right: &Right) -> bool {
         self.is_root
             || match right {

@@ -24,8 +24,8 @@ pub struct Users {
     pub revision: u64,
     pub users: BTreeMap<String, User>,
     pub roles: BTreeMap<String, Role>,
-    /// Follows from the two above.
-    rights: BTreeMap<String, Arc<UserRights>>,
+    /// Follows from the two above, for each list of roles that a user has.
+    rights: BTreeMap<Vec<String>, Arc<UserRights>>,
 }
 
 /// The records that a change has written or removed.
@@ -34,6 +34,12 @@ pub struct Users {
 pub struct Changed {
     pub users: Vec<String>,
     pub role: Option<String>,
+}
+
+impl Changed {
+    const fn of_role(role: String) -> Self {
+        Self { users: Vec::new(), role: Some(role) }
+    }
 }
 
 impl Users {
@@ -51,14 +57,19 @@ impl Users {
         let account = account.ok_or(Error::USER_EMPTY)?;
         let user = self.users.get(&account.user);
         let current = user.filter(|user| user.generation == account.generation);
-        let rights = current.and_then(|user| self.rights.get(&user.name));
+        let rights = current.and_then(|user| self.rights.get(&user.roles));
         rights.cloned().map(Some).ok_or(Error::INVALID_TOKEN)
     }
 
-    /// Computes the rights of all users, after they were loaded.
+    /// Computes the rights that are missing, and drops those that no user has.
     pub(crate) fn compute_rights(&mut self) {
-        self.rights =
-            self.users.values().map(|user| (user.name.clone(), self.rights_of(user))).collect();
+        let mut before = std::mem::take(&mut self.rights);
+        for user in self.users.values() {
+            if !self.rights.contains_key(&user.roles) {
+                let rights = before.remove(&user.roles).unwrap_or_else(|| self.rights_of(user));
+                self.rights.insert(user.roles.clone(), rights);
+            }
+        }
     }
 
     /// Makes a change by the command at index `at`. After an error nothing has changed.
@@ -95,16 +106,14 @@ impl Users {
                     |it: &Permission| it.key == revoke.key && it.range_end == revoke.range_end;
                 let place = permissions.iter().position(is_it);
                 permissions.remove(place.ok_or(Error::PERMISSION_NOT_GRANTED)?);
-                self.holders(revoke.role)
+                Changed::of_role(revoke.role)
             }
         };
         self.revision += 1;
-        for name in &changed.users {
-            match self.users.get(name) {
-                Some(user) => self.rights.insert(name.clone(), self.rights_of(user)),
-                None => self.rights.remove(name),
-            };
+        if let Some(role) = &changed.role {
+            self.rights.retain(|roles, _| !roles.contains(role));
         }
+        self.compute_rights();
         Ok(changed)
     }
 
@@ -149,7 +158,7 @@ impl Users {
             return Err(Error::ROLE_EXISTS);
         }
         self.roles.insert(name.clone(), Role { name: name.clone(), permissions: Vec::new() });
-        Ok(self.holders(name))
+        Ok(Changed::of_role(name))
     }
 
     fn delete_role(&mut self, name: String) -> Result<Changed, Error> {
@@ -172,7 +181,7 @@ impl Users {
             Ok(place) => permissions[place] = granted,
             Err(place) => permissions.insert(place, granted),
         }
-        Ok(self.holders(name))
+        Ok(Changed::of_role(name))
     }
 
     /// Nobody could administer the cluster without the role of this user.
@@ -203,4 +212,32 @@ impl Users {
 
 fn is_root(user: &User) -> bool {
     user.roles.iter().any(|role| role == ROOT)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::etcd_types::etcd::{
+        NameRequest, RoleGrantPermissionRequest, UserAddRequest, UserGrantRoleRequest,
+    };
+
+    /// Otherwise memory and the work of a grant grow with users times permissions.
+    #[test]
+    fn users_with_the_same_roles_share_their_rights() {
+        let mut users = Users::default();
+        let mut change = |change| users.change(change, LogIndex(1)).unwrap();
+        change(Change::AddRole(NameRequest { name: "role".into() }));
+        for name in ["a", "b"].map(str::to_owned) {
+            change(Change::AddUser(UserAddRequest { name: name.clone(), ..Default::default() }));
+            change(Change::GrantRole(UserGrantRoleRequest { user: name, role: "role".into() }));
+        }
+        let perm = Some(Permission { key: "k".into(), ..Default::default() });
+        let grant = RoleGrantPermissionRequest { name: "role".into(), perm };
+        assert_eq!(change(Change::GrantPermission(grant)).users, [""; 0]);
+        users.is_enabled = true;
+        let [a, b] =
+            ["a", "b"].map(|it| users.rights(users.account(it).as_ref()).unwrap().unwrap());
+        assert!(Arc::ptr_eq(&a, &b));
+        assert!(a.has(&super::super::Right::Read(key_range(&"k".into(), &"".into()))));
+    }
 }

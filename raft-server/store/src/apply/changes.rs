@@ -7,9 +7,10 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use prost::Message;
 use raft_server_protocol::commands::Revision;
-use rocksdb::{ReadOptions, WriteBatch};
+use rocksdb::{ErrorKind, ReadOptions, WriteBatch};
 
 use crate::error::ReadError;
+use crate::etcd_types::Interval;
 use crate::etcd_types::store::change::Kind;
 use crate::etcd_types::store::{Change, Changes};
 use crate::format::record_keys;
@@ -19,6 +20,18 @@ use crate::tables::table_set;
 
 /// Bytes after which the changes of a revision continue in another record.
 const PART_BYTES: usize = 64 << 10;
+
+/// A search without an end gives up after so many records of keys that are no longer attached.
+const DETACHED_MAX: u64 = 64;
+
+/// What a search for a key of a lease has found.
+#[derive(Debug)]
+pub(crate) enum Attached {
+    Key(Bytes),
+    None,
+    /// Only former keys so far. RocksDB steps over each of them until it compacts their file.
+    GivenUp,
+}
 
 /// Adds the records of these operations to a batch.
 pub(crate) fn write(operations: &[Operation], batch: &mut WriteBatch) {
@@ -103,6 +116,45 @@ impl Database {
         }
         records.status().map_err(|source| ReadError::io("reading changes", source))?;
         Ok(last)
+    }
+
+    /// The first key of a lease from `from` on, unless many former keys precede it.
+    pub(crate) fn next_attached(&self, lease: i64, from: &[u8]) -> Result<Attached, ReadError> {
+        self.search_attached(lease, from, |options| {
+            options.set_max_skippable_internal_keys(DETACHED_MAX);
+        })
+    }
+
+    /// The first key of a lease in an interval.
+    pub(crate) fn attached_within(
+        &self,
+        lease: i64,
+        keys: &Interval,
+    ) -> Result<Attached, ReadError> {
+        self.search_attached(lease, &keys.start, |options| {
+            if let Some(end) = &keys.end {
+                options.set_iterate_upper_bound(record_keys::attached(lease, end));
+            }
+        })
+    }
+
+    fn search_attached(
+        &self,
+        lease: i64,
+        from: &[u8],
+        bound: impl FnOnce(&mut ReadOptions),
+    ) -> Result<Attached, ReadError> {
+        let (prefix, mut options) = (record_keys::attached(lease, &[]), ReadOptions::default());
+        options.set_iterate_range(rocksdb::PrefixRange(&prefix[..]));
+        bound(&mut options);
+        let mut records = self.db().raw_iterator_opt(options);
+        records.seek(record_keys::attached(lease, from));
+        match (records.key().and_then(|key| key.strip_prefix(&prefix[..])), records.status()) {
+            (Some(key), _) => Ok(Attached::Key(Bytes::copy_from_slice(key))),
+            (None, Ok(())) => Ok(Attached::None),
+            (None, Err(error)) if error.kind() == ErrorKind::Incomplete => Ok(Attached::GivenUp),
+            (None, Err(source)) => Err(ReadError::io("reading the keys of a lease", source)),
+        }
     }
 
     /// The first keys from `from` on that are attached to a lease, ascending. Only the last one begins beyond

@@ -14,7 +14,7 @@ use raft_server_protocol::commands::{
 
 use super::reader::{self, KvReader};
 use super::view::View;
-use super::work::{Waiting, Work};
+use super::work::Work;
 use crate::error::ReadError;
 use crate::format::layout::State;
 
@@ -54,14 +54,6 @@ impl KvReader {
     pub fn refusal_for_cost(
         &self,
         op: &Op,
-        waiting: &Waiting,
-    ) -> Result<Option<StoreRefusal>, ReadError> {
-        self.refusal_beyond(op, &Work::of_one_turn(waiting))
-    }
-
-    pub(crate) fn refusal_beyond(
-        &self,
-        op: &Op,
         work: &Work,
     ) -> Result<Option<StoreRefusal>, ReadError> {
         let database = self.database();
@@ -84,7 +76,7 @@ impl KvReader {
         };
         // A sweep lets lookups of earlier revisions fail in spite of the snapshot.
         if refused.is_err() && database.swept() > state.compact_revision {
-            return self.refusal_beyond(op, work);
+            return self.refusal_for_cost(op, work);
         }
         Ok(refused?.break_value())
     }
@@ -125,7 +117,7 @@ impl<'a> Cost<'a> {
 
     /// Adds a range, or the part of it that fills a page.
     pub(super) fn add(&mut self, scan: Scan<'_>) -> Result<ControlFlow<StoreRefusal>, ReadError> {
-        let Scan { range, revision, mut page, mut returned } = scan;
+        let Scan { range, revision, mut page, returned } = scan;
         let (start, end) = (range.start(), range.end());
         let at = revision.unwrap_or(self.state.revision);
         // The log refuses a compacted revision before it reads anything.
@@ -134,6 +126,7 @@ impl<'a> Cost<'a> {
         }
         let mut versions = self.view.versions_once(end.as_deref());
         versions.seek(start);
+        let (mut found, mut sum, mut largest) = (0, 0, 0);
         while let Some(newest) = versions.get()? {
             self.keys += 1;
             // A read that names a revision does not see the changes of its own transaction.
@@ -142,9 +135,9 @@ impl<'a> Cost<'a> {
             {
                 self.live_keys += 1;
                 let value = record.version()?.value;
-                if returned.keys > 0 {
-                    returned.keys -= 1;
-                    self.output_bytes += returned.bytes_of(newest.key, value);
+                if !returned.are_first || found < returned.keys {
+                    let bytes = returned.bytes_of(newest.key, value);
+                    (found, sum, largest) = (found + 1, sum + bytes, bytes.max(largest));
                 }
                 if page.as_mut().is_some_and(|page| page.is_full_with(newest.key, value)) {
                     break;
@@ -157,6 +150,7 @@ impl<'a> Cost<'a> {
             versions.next_key();
             self.bytes += versions.bytes() - before;
         }
+        self.output_bytes += sum.min(returned.keys.saturating_mul(largest));
         Ok(ControlFlow::Continue(()))
     }
 
@@ -212,6 +206,8 @@ pub(super) struct Scan<'a> {
 pub(super) struct Returned {
     pub(super) keys: u64,
     pub(super) has_values: bool,
+    /// Otherwise they may be any keys of the range.
+    pub(super) are_first: bool,
 }
 
 impl Returned {
@@ -259,6 +255,7 @@ mod tests {
     use raft_server_protocol::commands::{Compare, DeleteRange, Expected, Relation, Txn};
 
     use super::*;
+    use crate::read::work::Waiting;
     use crate::test_store::TestStore;
 
     fn delete(range: KeyRange) -> Op {
@@ -277,7 +274,7 @@ mod tests {
         let reader = store.reader();
         let refusal = |op: &Op, keys, bytes| {
             let work = Work { keys, bytes, waiting: Waiting::default() };
-            reader.refusal_beyond(op, &work).unwrap()
+            reader.refusal_for_cost(op, &work).unwrap()
         };
         let too_many = Some(StoreRefusal::TooManyKeys { keys_max: 100_000 });
         let read =

@@ -7,7 +7,7 @@ use raft_server_protocol::commands::{KeyRange, Revision, Rules};
 
 use super::cost::{Cost, Returned, Scan};
 use super::reader::{self, KvReader};
-use super::work::{Waiting, Work};
+use super::work::Work;
 use crate::error::{CallError, ReadError};
 use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::etcd::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
@@ -33,18 +33,24 @@ struct Read {
 
 impl CommandReads {
     pub fn of(op: &Op) -> Self {
-        let (mut branches, mut own_bytes) = ([Vec::new(), Vec::new()], 0);
+        let mut reads = Self::default();
         if let Op::Put(put) = op {
-            branches[0].extend(Read::of_put(put));
+            reads.branches[0].extend(Read::of_put(put));
         } else if let Op::DeleteRange(delete) = op {
-            branches[0].extend(Read::of_delete(delete));
+            reads.branches[0].extend(Read::of_delete(delete));
         } else if let Op::Txn(txn) = op {
-            for (reads, ops) in branches.iter_mut().zip([&txn.success, &txn.failure]) {
-                add_comparisons(txn, reads);
-                let written = add_list(ops, reads);
-                let returning = reads.iter().filter(|read| read.returned.keys > 0).count();
-                own_bytes = own_bytes.max(written * returning as u64);
-            }
+            return Self::of_txn(txn);
+        }
+        reads
+    }
+
+    pub fn of_txn(txn: &TxnRequest) -> Self {
+        let (mut branches, mut own_bytes) = ([Vec::new(), Vec::new()], 0);
+        for (reads, ops) in branches.iter_mut().zip([&txn.success, &txn.failure]) {
+            add_comparisons(txn, reads);
+            let written = add_list(ops, reads);
+            let returning = reads.iter().filter(|read| read.returned.keys > 0).count();
+            own_bytes = own_bytes.max(written * returning as u64);
         }
         Self { branches, own_bytes }
     }
@@ -82,15 +88,7 @@ impl KvReader {
     /// The size of the output of a command at present. It is refused if it is too much work for the log. May wait
     /// for the disk.
     #[doc(hidden)]
-    pub fn output_bytes(&self, reads: &CommandReads, waiting: &Waiting) -> Result<u64, CallError> {
-        self.output_bytes_within(reads, &Work::of_version3(waiting))
-    }
-
-    pub(crate) fn output_bytes_within(
-        &self,
-        reads: &CommandReads,
-        work: &Work,
-    ) -> Result<u64, CallError> {
+    pub fn output_bytes(&self, reads: &CommandReads, work: &Work) -> Result<u64, CallError> {
         let database = self.database();
         let (snapshot, state, _hold) = database.held_snapshot()?;
         let view = reader::view(&database, Some(&snapshot), state.compact_revision);
@@ -126,7 +124,7 @@ impl Read {
 }
 
 const fn previous(prev_kv: bool) -> Returned {
-    Returned { keys: if prev_kv { u64::MAX } else { 0 }, has_values: true }
+    Returned { keys: if prev_kv { u64::MAX } else { 0 }, has_values: true, are_first: true }
 }
 
 fn add_comparisons(txn: &TxnRequest, reads: &mut Vec<Read>) {
@@ -147,7 +145,8 @@ fn add_list(ops: &[RequestOp], reads: &mut Vec<Read>) -> u64 {
             Request::RequestRange(range) => {
                 let limit = u64::try_from(range.limit).ok().filter(|limit| *limit > 0);
                 let keys = if range.count_only { 0 } else { limit.unwrap_or(u64::MAX) };
-                let returned = Returned { keys, has_values: !range.keys_only };
+                let are_first = !range.is_sorted() && !range.has_filters();
+                let returned = Returned { keys, has_values: !range.keys_only, are_first };
                 let read = Read::new(&range.key, &range.range_end, returned);
                 reads.extend(
                     read.map(|read| Read { revision: revision_of(range.revision), ..read }),
@@ -166,6 +165,8 @@ fn add_list(ops: &[RequestOp], reads: &mut Vec<Read>) -> u64 {
 mod tests {
     use super::*;
     use crate::etcd_types::etcd::RangeRequest;
+    use crate::etcd_types::etcd::range_request::SortOrder;
+    use crate::read::work::Waiting;
     use crate::test_store::TestStore;
 
     fn txn(success: Request, failure: Request) -> CommandReads {
@@ -185,7 +186,7 @@ mod tests {
         let (reader, each) = (store.reader(), Rules::weight(b"k0", b"value"));
         let within = |reads: &CommandReads, keys| {
             let work = Work { keys, bytes: u64::MAX, waiting: Waiting::default() };
-            reader.output_bytes_within(reads, &work).ok()
+            reader.output_bytes(reads, &work).ok()
         };
         let (one, ranges) = (txn(range("", 0), range("", 0)), txn(range("l", 3), range("k5", 0)));
         assert_eq!(reader.output_bytes_in_memory(&one).unwrap(), Some(each));
@@ -198,5 +199,22 @@ mod tests {
         let own = CommandReads::of(&Op::Txn(TxnRequest { success, ..Default::default() }));
         assert_eq!(within(&own, 11), Some(2 * each), "it reads what it has written");
         assert_eq!([11, 9].map(|keys| within(&ranges, keys)), [Some(0), None]);
+    }
+
+    #[test]
+    fn sorted_or_filtered_range_may_return_its_largest_keys() {
+        let mut store = TestStore::new();
+        store.put("k0", "");
+        store.put("k1", &"v".repeat(1000));
+        let first =
+            RangeRequest { key: "k".into(), range_end: "l".into(), limit: 1, ..Default::default() };
+        let sorted = RangeRequest { sort_order: SortOrder::Descend.into(), ..first.clone() };
+        let filtered = RangeRequest { min_mod_revision: 2, ..first.clone() };
+        let bytes = [first, sorted, filtered].map(|it| {
+            let reads = txn(Request::RequestRange(it), range("", 0));
+            store.reader().output_bytes(&reads, &Work::of_version3(&Waiting::default())).unwrap()
+        });
+        let least = Rules::weight(b"k0", b"");
+        assert_eq!(bytes, [least, least + 1000, least + 1000]);
     }
 }

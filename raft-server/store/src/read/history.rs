@@ -22,6 +22,10 @@ use crate::storage::holds::Hold;
 
 /// What one read of the history before the index returns, unless a single revision has more.
 const CHANGES_MAX: usize = 20_000;
+/// A watch that is further behind looks at the versions of its keys first, up to so many and so many bytes.
+const NEAR_REVISIONS: u64 = if cfg!(test) { 4 } else { 1_000 };
+const PROBED_VERSIONS_MAX: usize = if cfg!(test) { 64 } else { 4_096 };
+const PROBED_BYTES_MAX: usize = 4 << 20;
 
 /// The memory of the events in one read of the history.
 #[derive(Clone, Copy, Debug)]
@@ -110,27 +114,12 @@ impl KvReader {
             }
         };
         let indexed_after = held.database.tables().indexed_after.unwrap_or(up_to);
-        let (changes, up_to) = if from <= indexed_after {
-            held.changes_before_index(filter, (from, up_to.min(indexed_after)), waiting)?
-        } else {
-            held.changes_in_block(filter, (from, up_to))?
-        };
-        let (mut events, mut bytes) = (Vec::new(), 0);
-        for of_revision in changes.chunk_by(|a, b| a.0 == b.0) {
-            let (at, before) = (of_revision[0].0, events.len());
-            let bytes_limit = if bytes < limit.part { limit.revision_max } else { 0 };
-            for (_, change) in of_revision {
-                if bytes > bytes_limit {
-                    events.truncate(before);
-                    let earlier = History::Events { events, up_to: at.previous() };
-                    return Ok(if before == 0 { History::TooLarge(at) } else { earlier });
-                }
-                let event = held.event(at, change, filter.has_previous)?;
-                bytes += size_of::<Event>() + event.encoded_len();
-                events.push(event);
-            }
+        if from <= indexed_after {
+            let revisions = (from, up_to.min(indexed_after));
+            let (changes, up_to) = held.changes_before_index(filter, revisions, waiting)?;
+            return held.events(changes.iter(), up_to, filter, limit);
         }
-        Ok(History::Events { events, up_to })
+        held.events_in_block(filter, (from, up_to), limit)
     }
 }
 
@@ -203,23 +192,83 @@ impl HeldStore {
         record.map(|record| Ok(record.version()?.message(key.clone()))).transpose()
     }
 
-    /// The changes of a watch in the block of its next revision.
-    fn changes_in_block(
+    /// The events of changes up to a revision, as far as they fit.
+    fn events<'a>(
+        &self,
+        changes: impl Iterator<Item = &'a (Revision, Change)>,
+        up_to: Revision,
+        filter: &EventFilter,
+        limit: HistoryBytes,
+    ) -> Result<History, ReadError> {
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        let (mut revision, mut before, mut bytes_limit) = (None, 0, 0);
+        for &(at, ref change) in changes {
+            if revision.replace(at) != Some(at) {
+                before = events.len();
+                bytes_limit = if bytes < limit.part { limit.revision_max } else { 0 };
+            }
+            if bytes > bytes_limit {
+                events.truncate(before);
+                let earlier = History::Events { events, up_to: at.previous() };
+                return Ok(if before == 0 { History::TooLarge(at) } else { earlier });
+            }
+            let event = self.event(at, change, filter.has_previous)?;
+            bytes += size_of::<Event>() + event.encoded_len();
+            events.push(event);
+        }
+        Ok(History::Events { events, up_to })
+    }
+
+    /// The events of a watch in the block of its next change.
+    fn events_in_block(
         &self,
         filter: &EventFilter,
-        (from, up_to): (Revision, Revision),
-    ) -> Result<Selected, ReadError> {
-        if from > up_to {
-            return Ok((Vec::new(), up_to));
+        (mut from, up_to): (Revision, Revision),
+        limit: HistoryBytes,
+    ) -> Result<History, ReadError> {
+        let blocks = self.database.change_blocks();
+        // Quiet watches continue at revisions that are far apart, and their blocks would replace each other. What
+        // the oldest revision has deleted may be gone.
+        if from > self.oldest
+            && up_to.get().saturating_sub(from.get()) > NEAR_REVISIONS
+            && !blocks.has(from)
+        {
+            from = self.no_change_before(&filter.keys, (from, up_to))?;
         }
-        let block = self.database.change_blocks().block((from, up_to), |up_to, visit| {
+        if from > up_to {
+            return Ok(History::Events { events: Vec::new(), up_to });
+        }
+        let block = blocks.block((from, up_to), |up_to, visit| {
             self.database.visit_changes(from.previous(), up_to, |at, change| Ok(visit(at, change)))
         })?;
-        let is_selected = |(at, change): &&(Revision, Change)| {
-            (from..=up_to).contains(at) && filter.selects(change)
-        };
-        let changes = block.changes_of(&filter.keys).filter(is_selected).cloned().collect();
-        Ok((changes, block.last.min(up_to)))
+        let changes = block.changes_of(&filter.keys, from).take_while(|(at, _)| *at <= up_to);
+        let selected = changes.filter(|(_, change)| filter.selects(change));
+        self.events(selected, block.last.min(up_to), filter, limit)
+    }
+
+    /// The first of some revisions that has changed the keys, or the one after them. It is the first of all if the keys
+    /// have too many versions to tell.
+    fn no_change_before(
+        &self,
+        keys: &Interval,
+        (from, up_to): (Revision, Revision),
+    ) -> Result<Revision, ReadError> {
+        let view = reader::view(&self.database, None, self.oldest);
+        let (mut versions, mut first) = (view.versions_once(keys.end.as_deref()), up_to.next());
+        versions.seek(&keys.start);
+        let mut bytes = 0;
+        for _ in 0..PROBED_VERSIONS_MAX {
+            let Some(written) = versions.get()? else { return Ok(first) };
+            bytes += written.version.map_or(0, |version| version.value.len());
+            if bytes > PROBED_BYTES_MAX {
+                break;
+            }
+            if written.at >= from {
+                first = first.min(written.at);
+            }
+            versions.next()?;
+        }
+        Ok(from)
     }
 
     /// The first changes of revisions that were written before the store was upgraded. It reads all versions of

@@ -86,6 +86,11 @@ impl RangeRead {
         self.selection.kept_bytes()
     }
 
+    /// Then it keeps all its keys, and not only those of the first part.
+    pub fn is_sorted(&self) -> bool {
+        self.request.is_sorted()
+    }
+
     /// Reads on until the work is done. At the end of the range it returns the response with its first keys, and
     /// the others if there are any. May wait for the disk.
     pub fn turn(mut self, work: &Work) -> Result<ControlFlow<Ended, Self>, CallError> {

@@ -57,8 +57,7 @@ impl Selection {
         Self {
             request: request.clone(),
             limit: usize::try_from(request.limit).ok().filter(|it| *it > 0).unwrap_or(usize::MAX),
-            is_sorted: request.sort_target() != SortTarget::Key
-                || request.sort_order() == SortOrder::Descend,
+            is_sorted: request.is_sorted(),
             kept_bytes_max,
             kept_bytes: 0,
             result: Selections::default(),
@@ -160,6 +159,16 @@ impl Selected {
 }
 
 impl RangeRequest {
+    /// Whether its order is another than that of the keys.
+    pub(crate) fn is_sorted(&self) -> bool {
+        self.sort_target() != SortTarget::Key || self.sort_order() == SortOrder::Descend
+    }
+
+    pub(crate) fn has_filters(&self) -> bool {
+        let mods = [self.min_mod_revision, self.max_mod_revision];
+        mods != [0, 0] || [self.min_create_revision, self.max_create_revision] != [0, 0]
+    }
+
     /// Whether a version passes the filters.
     pub(crate) fn passes(&self, version: &Version<'_>) -> bool {
         let within = |found: i64, min, max| found >= min && (max == 0 || found <= max);

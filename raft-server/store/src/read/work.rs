@@ -36,7 +36,7 @@ impl Work {
     }
 
     /// What a command of version 3 may do. Its rules permit ten times the keys of earlier ones.
-    pub(crate) fn of_version3(waiting: &Waiting) -> Self {
+    pub fn of_version3(waiting: &Waiting) -> Self {
         let Self { keys, bytes, waiting } = Self::of_one_turn(waiting);
         Self { keys: 10 * keys, bytes: 10 * bytes, waiting }
     }

@@ -16,6 +16,8 @@ use crate::etcd_types::store::Change;
 /// A block ends with the revision in which it reaches one of these.
 const BLOCK_CHANGES: usize = if cfg!(test) { 16 } else { 20_000 };
 const BLOCK_BYTES: usize = 8 << 20;
+/// The changes of some keys are sorted if they are at most one in so many.
+const SORTED_SHARE: usize = 8;
 /// The memory of all blocks but the one that was read last.
 const KEPT_BYTES_MAX: usize = if cfg!(test) { 64 << 10 } else { 64 << 20 };
 
@@ -68,6 +70,11 @@ impl ChangeBlocks {
         let evicted = self.kept().insert(from, &block);
         drop(evicted);
         Ok(block)
+    }
+
+    /// Whether a block with this revision is in memory.
+    pub(crate) fn has(&self, revision: Revision) -> bool {
+        self.kept().find(revision).is_some()
     }
 
     /// Frees the memory if no block was used since the last call.
@@ -138,11 +145,21 @@ impl ChangeBlock {
         Ok(Self { last, changes, by_key, bytes })
     }
 
-    /// The changes of some keys, in the order in which they were made.
-    pub(crate) fn changes_of(&self, keys: &Interval) -> impl Iterator<Item = &(Revision, Change)> {
-        let mut places =
-            self.by_key[keys.within(&self.by_key, |it| &self.changes[*it].1.key)].to_vec();
+    /// The changes from a revision on, in the order in which they were made: those of some keys, and maybe others.
+    pub(crate) fn changes_of(
+        &self,
+        keys: &Interval,
+        from: Revision,
+    ) -> impl Iterator<Item = &(Revision, Change)> {
+        let first = self.changes.partition_point(|(at, _)| *at < from);
+        let of_keys = &self.by_key[keys.within(&self.by_key, |it| &self.changes[*it].1.key)];
+        // A caller may need only the first few of many.
+        let (mut places, all) = if of_keys.len() > self.changes.len() / SORTED_SHARE {
+            (Vec::new(), &self.changes[first..])
+        } else {
+            (of_keys.iter().copied().filter(|place| *place >= first).collect(), &[][..])
+        };
         places.sort_unstable();
-        places.into_iter().map(|place| &self.changes[place])
+        places.into_iter().map(|place| &self.changes[place]).chain(all)
     }
 }

@@ -18,7 +18,12 @@ pub(super) async fn force(
     if let MemberChange::Add { .. } | MemberChange::Update { .. } = change {
         return invalid(&"a change of addresses cannot be forced: request it as usual");
     }
-    if let Err(error) = services.permit_administration(caller, "change the members").await {
+    // The leader checks no rights, and this node may lag.
+    let permitted = async {
+        services.read_barrier().await?;
+        services.permit_administration(caller, "change the members").await
+    };
+    if let Err(error) = permitted.await {
         return failure(&error, false);
     }
     let time_max = services.deadline() - Instant::now();

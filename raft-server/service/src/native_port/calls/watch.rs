@@ -43,7 +43,7 @@ pub(super) async fn serve(
         return Ok(Some(failure(&error, false)));
     }
     request.from = request.from.map(|from| from.max(Revision(1)));
-    let mut responses = pin!(services.watch(caller.clone(), requests(&request)));
+    let mut responses = pin!(services.watch_shared(caller.clone(), requests(&request)));
     // Longer than an election takes.
     let mut cut_off = pin!(services.without_leader(2 * services.election_timeout()));
     loop {
@@ -54,9 +54,10 @@ pub(super) async fn serve(
         };
         match response {
             Err(error) => return Ok(Some(failure(&error, false))),
-            Ok(response) if response.canceled => return Ok(Some(end_of(&response))),
-            Ok(response) => {
-                if !replies.send(reply_of(response, request.from)).await? {
+            Ok(response) if response.own.canceled => return Ok(Some(end_of(&response.own))),
+            Ok(mut response) => {
+                let _until_sent = std::mem::take(&mut response.shares);
+                if !replies.send(reply_of(response.into_message(), request.from)).await? {
                     return Ok(None);
                 }
             }

@@ -187,19 +187,11 @@ impl Services {
         let budget = self.0.budgets.keep_alives.of(&caller.identity(authorized.account.as_ref()));
         // With another code, clients would give the lease up.
         let _share = budget.take(1).ok_or_else(|| Error::unavailable(&Error::TOO_MANY_REQUESTS))?;
-        // The leader would have to apply all it has committed before it knows that there is no such lease, and the
-        // other keep-alives of its call would wait for that.
-        let granted_at = || self.0.reader.tables(|it| Some(it.leases.get(id)?.granted_at));
-        if granted_at().is_none() {
-            self.prepare_read(false).await.map_err(|error| Error::unavailable(&error))?;
-        }
-        let Some(known_at) = granted_at() else {
-            return Ok(LeaseKeepAliveResponse { header: self.header(), id, ttl: 0 });
-        };
         self.permit_lease(&authorized.grants, id).await?;
-        // The lease exists at this revision, if it is renewed.
+        let granted_at = || self.0.reader.tables(|it| Some(it.leases.get(id)?.granted_at));
+        // The lease has not ended at this revision, if it is renewed.
         let header = self.header();
-        let time = self.0.renewals.renew(id, known_at).await?;
+        let time = self.0.renewals.renew(id, granted_at()).await?;
         if time.is_expired {
             // The holder learns of the end only once the keys are gone.
             self.read_barrier().await?;

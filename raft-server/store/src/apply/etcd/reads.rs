@@ -7,6 +7,7 @@ use bytes::Bytes;
 use raft_server_protocol::commands::{Revision, Rules, StoreRefusal};
 
 use crate::access::Grants;
+use crate::apply::changes::Attached;
 use crate::apply::executor::{Condition, Operand};
 use crate::error::{CallError, ReadError};
 use crate::etcd_types::etcd::compare::{self, CompareResult, CompareTarget};
@@ -15,7 +16,7 @@ use crate::etcd_types::etcd::response_op::Response;
 use crate::etcd_types::etcd::{
     Compare, RangeRequest, RangeResponse, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
-use crate::etcd_types::{Error, key_range, revision_of};
+use crate::etcd_types::{Error, Interval, key_range, revision_of};
 use crate::format::layout::State;
 use crate::read::budget::Budget;
 use crate::read::reader;
@@ -169,13 +170,23 @@ impl KvReader {
 }
 
 impl Database {
-    /// Reads one key for each interval of keys that the client may write.
+    /// Reads one key for each interval of keys that the client may write, and passes few former keys in them.
     pub(super) fn permit_lease(&self, lease: i64, grants: &Grants) -> Result<(), CallError> {
+        let after = |key: &Bytes| grants.writable_from(key).map_err(Error::from);
         let mut rest = Some(Bytes::new());
-        while let Some(from) = &rest
-            && let Some(key) = self.attached_keys(lease, from, 1, 0)?.pop()
-        {
-            rest = grants.writable_from(&key).map_err(Error::from)?;
+        while let Some(start) = rest {
+            rest = match self.next_attached(lease, &start)? {
+                Attached::Key(key) => after(&key)?,
+                Attached::None => None,
+                Attached::GivenUp if after(&start).is_ok() => after(&start)?,
+                Attached::GivenUp => {
+                    let gap = Interval { end: grants.next_writable(&start), start };
+                    match self.attached_within(lease, &gap)? {
+                        Attached::Key(key) => after(&key)?,
+                        Attached::None | Attached::GivenUp => gap.end,
+                    }
+                }
+            };
         }
         Ok(())
     }

@@ -1,0 +1,102 @@
+//! Calls of etcd's API beside a member that is cut off or lags, and beside long commands.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use futures_util::{StreamExt, stream};
+use raft_core::NodeId;
+use raft_server_service::service::{Caller, Services};
+use raft_server_store::access::Access;
+use raft_server_store::etcd_types::etcd::request_op::Request;
+use raft_server_store::etcd_types::etcd::{
+    LeaseGrantRequest, LeaseRequest, LockRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    UnlockRequest,
+};
+use tokio::time::timeout;
+
+use super::coordination::{Cluster, with_cluster};
+use super::nodes::{client_ip, node_ip};
+use super::virtual_time::pass;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[test]
+fn key_of_an_abandoned_lock_is_withdrawn_after_a_long_partition() {
+    with_cluster(0, async |cluster, _| {
+        let (follower, caller) = (cluster.follower(), &caller());
+        let (leader, member) = (at_leader(cluster).await, at(cluster, follower).await);
+        for id in 1..=3 {
+            leader.lease_grant(caller, LeaseGrantRequest { ttl: 600, id }).await.unwrap();
+        }
+        let request = |lease| LockRequest { name: "lock".into(), lease };
+        let key = leader.lock(caller, request(1)).await.unwrap().key;
+        let mut waiter = Box::pin(member.lock(caller, request(2)));
+        timeout(SECOND, &mut waiter).await.unwrap_err();
+        let others = cluster.nodes.ids().into_iter().filter(|other| *other != follower);
+        let links: Vec<_> = others.flat_map(|it| [(follower, it), (it, follower)]).collect();
+        links.iter().for_each(|&(from, to)| cluster.network.cut(node_ip(from), node_ip(to)));
+        drop(waiter);
+        pass(60 * SECOND).await;
+        links.iter().for_each(|&(from, to)| cluster.network.heal(node_ip(from), node_ip(to)));
+        leader.unlock(caller, UnlockRequest { key }).await.unwrap();
+        timeout(30 * SECOND, leader.lock(caller, request(3))).await.unwrap().unwrap();
+    });
+}
+
+#[test]
+fn lease_is_renewed_at_a_member_that_has_not_applied_its_grant() {
+    with_cluster(0, async |cluster, _| {
+        let (leader, member) = (at_leader(cluster).await, at(cluster, cluster.follower()).await);
+        member
+            .range(&caller(), RangeRequest { key: "a".into(), ..Default::default() })
+            .await
+            .unwrap();
+        cluster.nodes.slow_down_apply(cluster.follower(), 10 * SECOND);
+        leader.lease_grant(&caller(), LeaseGrantRequest { ttl: 5, id: 1 }).await.unwrap();
+        let requests = stream::iter([1, 2].map(|id| Ok(LeaseRequest { id })));
+        let times = member.lease_keep_alive(caller(), requests).map(|it| it.unwrap().ttl);
+        assert_eq!(timeout(SECOND, pin!(times).collect::<Vec<_>>()).await.unwrap(), [5, 0]);
+    });
+}
+
+#[test]
+fn short_write_passes_commands_that_read_many_keys() {
+    with_cluster(0, async |cluster, _| {
+        let (leader, caller) = (at_leader(cluster).await, &caller());
+        let put = |key: String| PutRequest { key: key.into(), ..Default::default() };
+        for first in 0..170 {
+            let puts = (0..128).map(|it| Request::RequestPut(put(format!("k{first}/{it}"))));
+            leader.txn(caller, txn(puts)).await.unwrap();
+        }
+        let page =
+            RangeRequest { key: "k".into(), range_end: "l".into(), limit: 1, ..Default::default() };
+        let long = txn([Request::RequestPut(put("a".into())), Request::RequestRange(page)]);
+        let before = leader.put(caller, put("b".into())).await.unwrap().header.unwrap().revision;
+        cluster.nodes.slow_down_apply(cluster.nodes.leader().unwrap().1, SECOND);
+        let short = async {
+            pass(SECOND / 2).await;
+            leader.put(caller, put("b".into())).await.unwrap().header.unwrap().revision
+        };
+        let longs = try_join_all((0..4).map(|_| leader.txn(caller, long.clone())));
+        let (longs, revision) = tokio::join!(longs, short);
+        assert_eq!((longs.unwrap().len(), revision), (4, before + 2));
+    });
+}
+
+fn txn(ops: impl IntoIterator<Item = Request>) -> TxnRequest {
+    let success = ops.into_iter().map(|it| RequestOp { request: Some(it) }).collect();
+    TxnRequest { success, ..Default::default() }
+}
+
+fn caller() -> Caller {
+    Caller::new(Access::default().grants_without_certificate(), client_ip(1), true)
+}
+
+async fn at(cluster: &Cluster, node: NodeId) -> Services {
+    cluster.nodes.call(node, async |it| it).await.unwrap()
+}
+
+async fn at_leader(cluster: &Cluster) -> Services {
+    at(cluster, cluster.nodes.leader().unwrap().1).await
+}
