@@ -16,6 +16,7 @@ mod greedy;
 mod half_open;
 mod hello;
 mod large_ranges;
+mod member_records;
 mod membership_examples;
 mod operations;
 mod protocol_document;

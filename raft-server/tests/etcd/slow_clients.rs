@@ -22,10 +22,18 @@ use super::nodes::{Nodes, PLAIN, bytes};
 use crate::process::poll::{PATIENCE, until_blocking};
 use crate::runtime::runtime;
 
-/// Each message has a frame of its own, as with etcd's client for Go.
 #[test]
 fn burst_of_keep_alives_is_answered_on_the_same_connection() {
-    const LEASES: usize = 30_000;
+    answers_a_burst("Lease/LeaseKeepAlive", b"\0\0\0\0\x02\x08\x07", 30_000);
+}
+
+#[test]
+fn burst_of_new_watches_is_answered_on_the_same_connection() {
+    answers_a_burst("Watch/Watch", b"\0\0\0\0\x05\x0a\x03\x0a\x01a", 30_000);
+}
+
+/// Each message has a frame of its own, as with etcd's client for Go.
+fn answers_a_burst(method: &str, message: &'static [u8], count: usize) {
     let nodes = Nodes::started(1);
     nodes.ok(1, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
     runtime().block_on(async {
@@ -35,14 +43,22 @@ fn burst_of_keep_alives_is_answered_on_the_same_connection() {
         builder.initial_stream_window_size(1 << 10);
         let (mut sender, connection) = builder.handshake(stream).await.unwrap();
         tokio::spawn(connection);
-        let frame =
-            |_| Ok::<_, Infallible>(Frame::data(Bytes::from_static(b"\0\0\0\0\x02\x08\x07")));
-        let request = hyper::Request::post("http://localhost/etcdserverpb.Lease/LeaseKeepAlive");
-        let body = StreamBody::new(stream::iter((0..LEASES).map(frame)));
+        let frame = move |_| Ok::<_, Infallible>(Frame::data(Bytes::from_static(message)));
+        let request = hyper::Request::post(format!("http://localhost/etcdserverpb.{method}"));
+        let body = StreamBody::new(stream::iter((0..count).map(frame)));
         let request = request.header("content-type", "application/grpc").body(body).unwrap();
-        let response = sender.send_request(request).await.unwrap().into_body();
-        let all = timeout(PATIENCE, response.collect()).await.unwrap().unwrap().to_bytes();
-        assert_eq!(all.len(), LEASES * (5 + usize::from(all[4])));
+        let mut body = sender.send_request(request).await.unwrap().into_body();
+        let (mut unread, mut responses) = (Vec::new(), 0);
+        while responses < count {
+            let frame = timeout(PATIENCE, body.frame()).await.unwrap().unwrap().unwrap();
+            unread.extend(frame.into_data().unwrap());
+            while let Some(end) = unread.get(4).map(|length| 5 + usize::from(*length))
+                && end <= unread.len()
+            {
+                unread.drain(..end);
+                responses += 1;
+            }
+        }
     });
 }
 

@@ -36,6 +36,7 @@ mod coverage;
 mod effects;
 mod faults;
 mod forwarding;
+mod gate;
 mod growth;
 mod large_revisions;
 mod large_values;

@@ -20,6 +20,8 @@ use super::nodes::{client_ip, node_ip};
 use super::virtual_time::pass;
 
 const SECOND: Duration = Duration::from_secs(1);
+/// So many times 128 keys are more than a short range.
+const LONG: u32 = 170;
 
 #[test]
 fn key_of_an_abandoned_lock_is_withdrawn_after_a_long_partition() {
@@ -64,14 +66,8 @@ fn lease_is_renewed_at_a_member_that_has_not_applied_its_grant() {
 fn short_write_passes_commands_that_read_many_keys() {
     with_cluster(0, async |cluster, _| {
         let (leader, caller) = (at_leader(cluster).await, &caller());
-        let put = |key: String| PutRequest { key: key.into(), ..Default::default() };
-        for first in 0..170 {
-            let puts = (0..128).map(|it| Request::RequestPut(put(format!("k{first}/{it}"))));
-            leader.txn(caller, txn(puts)).await.unwrap();
-        }
-        let page =
-            RangeRequest { key: "k".into(), range_end: "l".into(), limit: 1, ..Default::default() };
-        let long = txn([Request::RequestPut(put("a".into())), Request::RequestRange(page)]);
+        put_many(&leader, LONG).await;
+        let long = long_command();
         let before = leader.put(caller, put("b".into())).await.unwrap().header.unwrap().revision;
         cluster.nodes.slow_down_apply(cluster.nodes.leader().unwrap().1, SECOND);
         let short = async {
@@ -84,7 +80,41 @@ fn short_write_passes_commands_that_read_many_keys() {
     });
 }
 
-fn txn(ops: impl IntoIterator<Item = Request>) -> TxnRequest {
+#[test]
+fn long_commands_whose_clients_leave_do_not_pile_up_in_the_log() {
+    with_cluster(0, async |cluster, _| {
+        let (leader, caller) = (at_leader(cluster).await, &caller());
+        put_many(&leader, LONG).await;
+        let before = leader.put(caller, put("b".into())).await.unwrap().header.unwrap().revision;
+        cluster.nodes.slow_down_apply(cluster.nodes.leader().unwrap().1, 3 * SECOND);
+        for _ in 0..4 {
+            timeout(SECOND / 2, leader.txn(caller, long_command())).await.unwrap_err();
+        }
+        let after = leader.put(caller, put("b".into())).await.unwrap().header.unwrap().revision;
+        assert!(after <= before + 2, "{} long commands were applied", after - before - 1);
+    });
+}
+
+/// Puts 128 keys that begin with `k`, so many times.
+pub(super) async fn put_many(services: &Services, times: u32) {
+    for first in 0..times {
+        let puts = (0..128).map(|it| Request::RequestPut(put(format!("k{first}/{it}"))));
+        services.txn(&caller(), txn(puts)).await.unwrap();
+    }
+}
+
+/// It counts the keys of [`put_many`].
+fn long_command() -> TxnRequest {
+    let page =
+        RangeRequest { key: "k".into(), range_end: "l".into(), limit: 1, ..Default::default() };
+    txn([Request::RequestPut(put("a".into())), Request::RequestRange(page)])
+}
+
+fn put(key: String) -> PutRequest {
+    PutRequest { key: key.into(), ..Default::default() }
+}
+
+pub(super) fn txn(ops: impl IntoIterator<Item = Request>) -> TxnRequest {
     let success = ops.into_iter().map(|it| RequestOp { request: Some(it) }).collect();
     TxnRequest { success, ..Default::default() }
 }
@@ -93,10 +123,10 @@ fn caller() -> Caller {
     Caller::new(Access::default().grants_without_certificate(), client_ip(1), true)
 }
 
-async fn at(cluster: &Cluster, node: NodeId) -> Services {
+pub(super) async fn at(cluster: &Cluster, node: NodeId) -> Services {
     cluster.nodes.call(node, async |it| it).await.unwrap()
 }
 
-async fn at_leader(cluster: &Cluster) -> Services {
+pub(super) async fn at_leader(cluster: &Cluster) -> Services {
     at(cluster, cluster.nodes.leader().unwrap().1).await
 }

@@ -102,7 +102,8 @@ fn append(message: &impl Message, fields: &[u8], out: &mut Vec<u8>) -> Result<()
 /// The prefix of a message of gRPC with this length.
 pub(super) fn prefix(length: usize) -> Result<[u8; PREFIX_BYTES], Error> {
     let fitting = u32::try_from(length).ok().filter(|_| length <= SENT_BYTES_MAX);
-    let text = || format!("the response has {length} bytes, more than gRPC permits: set a limit");
+    let size = raft_core::ReadableBytes(length as u64);
+    let text = || format!("the response has {size}, more than gRPC permits: set a limit");
     let [a, b, c, d] =
         fitting.ok_or_else(|| Error::new(Code::ResourceExhausted, text()))?.to_be_bytes();
     Ok([0, a, b, c, d])

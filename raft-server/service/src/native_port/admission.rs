@@ -1,28 +1,34 @@
-//! The alarms and the disk space that the gate of the service checks, as refusals of the native protocol.
+//! The refusals of the gate, in the words of the native protocol.
 
 use raft_core::ReadableBytes;
-use raft_server_protocol::commands::{Command, Op};
 use raft_server_protocol::space::{NoSpace, SpaceUse};
 use raft_server_protocol::wire::Refusal;
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::AlarmType;
 
-use crate::service::Services;
-
-/// The range from which it is drawn when a client retries a command that frees space and has to wait for
-/// others, in milliseconds.
+/// The range from which it is drawn when a client retries a command that has to wait for others, in milliseconds.
 const RETRY_AFTER_MS: std::ops::Range<u32> = 200..400;
 
-pub(super) fn admit(services: &Services, command: &Command) -> Result<(), Refusal> {
-    let space_use = command.space_use();
-    // A client opens a session before it deletes keys.
-    if let Some(alarm) = services.alarm_against(space_use).filter(|_| command.op != Op::OpenSession)
-    {
-        let reason = format!(
-            "the alarm {} is raised: remove its cause, then run `etcdctl alarm disarm`",
-            alarm.as_str_name()
-        );
-        return Err(Refusal::Invalid { reason });
+pub(super) fn refusal_for_alarm(alarm: AlarmType) -> Refusal {
+    let reason = format!(
+        "the alarm {} is raised: remove its cause, then run `etcdctl alarm disarm`",
+        alarm.as_str_name()
+    );
+    Refusal::Invalid { reason }
+}
+
+pub(super) fn no_turn() -> Refusal {
+    let reason = "other commands with long ranges wait for the log".to_owned();
+    Refusal::Busy { retry_after_ms: fastrand::u32(RETRY_AFTER_MS), reason }
+}
+
+/// The client turns to another node.
+pub(super) fn unavailable(error: &Error) -> Refusal {
+    if *error == Error::STOPPED {
+        Refusal::Stopped
+    } else {
+        Refusal::Unreadable { reason: error.to_string() }
     }
-    Ok(())
 }
 
 pub(super) fn refusal_for_space(no_space: NoSpace, space_use: SpaceUse) -> Refusal {

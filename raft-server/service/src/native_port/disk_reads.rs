@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use raft_server_protocol::commands::{
-    KeyRange, Op, QueryResult, QueryResultBody, RangeRequest, SessionLimits, StoreRefusal,
+    KeyRange, QueryResult, QueryResultBody, RangeRequest, SessionLimits,
 };
 use raft_server_protocol::wire::Refusal;
-use raft_server_store::{KvReader, LongRange, RangeTurn, ReadError, Waiting, Work};
+use raft_server_store::{KvReader, LongRange, RangeTurn, ReadError, Waiting};
 use tokio::time::Instant;
 
 use super::interrupted::{InterruptedRanges, Rest};
@@ -81,18 +81,6 @@ impl DiskReads {
     /// The bounds of the sessions in force.
     pub(super) async fn session_limits(&self) -> Result<SessionLimits, Refusal> {
         self.run(ReadKind::Key, |reader, _| reader.session_limits()).await
-    }
-
-    /// Whether an operation reads more than a short range, or its refusal if it is too much work for the log.
-    pub(super) async fn is_long(&self, op: &Op) -> Result<Result<bool, StoreRefusal>, Refusal> {
-        let refusal = |kind, work: fn(&Waiting) -> Work| {
-            let op = op.clone();
-            self.run(kind, move |reader, waiting| reader.refusal_for_cost(&op, &work(waiting)))
-        };
-        if refusal(ReadKind::Range, Work::of_short_range).await?.is_none() {
-            return Ok(Ok(false));
-        }
-        Ok(refusal(ReadKind::LongRange, Work::of_one_turn).await?.map_or(Ok(true), Err))
     }
 
     async fn turn(&self, range: LongRange) -> Result<RangeTurn, Refusal> {

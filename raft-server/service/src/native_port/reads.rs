@@ -7,7 +7,7 @@ use std::future::pending;
 use std::time::{Duration, Instant};
 
 use futures_util::FutureExt;
-use raft_core::{Contradiction, ReadConsistency};
+use raft_core::ReadConsistency;
 use raft_server_node::ReadError;
 use raft_server_protocol::commands::{QueryResult, RangeRequest};
 use raft_server_protocol::wire::{Consistency, Refusal, ResponseBody};
@@ -179,15 +179,10 @@ impl<'a> Client<'a> {
     }
 
     /// Waits until the store of this node is as fresh as so many reads require.
-    pub(super) async fn wait_until_readable(
-        &self,
-        consistency: Consistency,
-        reads: usize,
-    ) -> Readable {
+    async fn wait_until_readable(&self, consistency: Consistency, reads: usize) -> Readable {
         let node = self.services.node();
-        let contradicted = |found: Contradiction| Refusal::Unreadable { reason: found.to_string() };
         if let Some(found) = node.contradiction() {
-            return Err(contradicted(found));
+            return Err(self.refusal_of_read(ReadError::Contradiction(found)));
         }
         let consistency = match consistency {
             Consistency::Serializable => return Ok(None),
@@ -198,18 +193,20 @@ impl<'a> Client<'a> {
             }
         };
         enter(Stage::ReadIndex);
-        match node.read_barrier_for(reads, consistency).await {
-            Ok(freshness) => Ok(Some(freshness.staleness)),
-            Err(ReadError::Refused(refusal)) => {
-                Err(for_client(refusal, |leader| self.members.hint(leader)))
+        let freshness = node.read_barrier_for(reads, consistency).await;
+        freshness.map(|it| Some(it.staleness)).map_err(|error| self.refusal_of_read(error))
+    }
+
+    pub(super) fn refusal_of_read(&self, error: ReadError) -> Refusal {
+        let reason = match error {
+            ReadError::Refused(refusal) => {
+                return for_client(refusal, |leader| self.members.hint(leader));
             }
-            Err(ReadError::Query(error)) => Err(Refusal::Unreadable { reason: error.reason }),
-            Err(ReadError::Contradiction(found)) => Err(contradicted(found)),
-            Err(error @ (ReadError::Restoring { .. } | ReadError::TimedOut)) => {
-                Err(Refusal::Unreadable { reason: error.to_string() })
-            }
-            Err(ReadError::Stopped) => Err(Refusal::Stopped),
-            Err(error) => Err(Refusal::Unreadable { reason: error.to_string() }),
-        }
+            ReadError::Stopped => return Refusal::Stopped,
+            ReadError::Query(error) => error.reason,
+            ReadError::Contradiction(found) => found.to_string(),
+            error => error.to_string(),
+        };
+        Refusal::Unreadable { reason }
     }
 }

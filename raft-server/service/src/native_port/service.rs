@@ -12,8 +12,7 @@ use raft_server_protocol::commands::{
 use raft_server_protocol::settings::SettingChange;
 use raft_server_protocol::space::SpaceMonitor;
 use raft_server_protocol::wire::{
-    Consistency, LeaderHint, MemberChange, Refusal, RequestBody, ResponseBody, SnapshotRequest,
-    SnapshotResponse,
+    LeaderHint, MemberChange, Refusal, RequestBody, ResponseBody, SnapshotRequest, SnapshotResponse,
 };
 use raft_server_store::KvReader;
 use raft_server_store::access::Grants;
@@ -32,8 +31,7 @@ use super::response_size::output_bytes_max;
 use super::saves::{PART_BYTES, Saves};
 use super::status::status;
 use super::{admission, settings, timing};
-use crate::service::{ConnectionBudget, NoOutput, Services};
-use crate::timing::{Stage, enter};
+use crate::service::{Candidate, ConnectionBudget, NoOutput, Refused, Services};
 
 /// Serves the requests of all connections.
 #[derive(Debug)]
@@ -124,28 +122,13 @@ impl Service {
         body: &RequestBody,
         barrier: Option<&PassedBarrier>,
     ) -> ChargedResponse {
-        if !is_about_the_node(body)
-            && let Err(error) = self.services.until_replayed().await
+        if !matches!(body, RequestBody::Command(_))
+            && let Err(refused) = self.permit(client, body).await
         {
-            return (
-                ResponseBody::Refused(Refusal::Unreadable { reason: error.to_string() }),
-                None,
-            );
-        }
-        let user = self.services.user_of_certificate(client.grants);
-        let (grants, account) =
-            user.as_ref().map_or((client.grants, None), |(it, user)| (it, Some(user)));
-        if let Err(denied) = grants.permit(body) {
-            return (invalid(&denied), None);
+            return (refused, None);
         }
         match body {
-            RequestBody::Command(command) => match self.command(client, command, account).await {
-                (ResponseBody::Output(output), charge) => match grants.permit_output(&output) {
-                    Ok(()) => (ResponseBody::Output(output), charge),
-                    Err(denied) => (invalid(&denied), None),
-                },
-                other => other,
-            },
+            RequestBody::Command(command) => self.command(client, command).await,
             RequestBody::Range { request, consistency } => {
                 let served = client.range(request, *consistency, barrier).await;
                 if matches!(served.0, ResponseBody::Range { .. }) {
@@ -186,37 +169,39 @@ impl Service {
         }
     }
 
-    async fn command(
-        &self,
-        client: &Client<'_>,
-        command: &Command,
-        account: Option<&Account>,
-    ) -> ChargedResponse {
+    /// Checks readiness and rights for a request that is no command.
+    async fn permit(&self, client: &Client<'_>, body: &RequestBody) -> Result<(), ResponseBody> {
+        if !is_about_the_node(body) {
+            let replayed = self.services.until_replayed().await;
+            replayed.map_err(|error| ResponseBody::Refused(admission::unavailable(&error)))?;
+        }
+        let user = self.services.user_of_certificate(client.grants);
+        let grants = user.as_ref().map_or(client.grants, |(grants, _)| grants);
+        grants.permit(body).map_err(|denied| invalid(&denied))
+    }
+
+    async fn command(&self, client: &Client<'_>, command: &Command) -> ChargedResponse {
         timing::note_op(&command.op);
         let encoded = command.encode();
         if let Err(exceeded) = self.limits.check(command, encoded.len()) {
             return (invalid(&exceeded), None);
         }
-        let mut is_long = false;
-        if raft_server_store::has_ranges(&command.op) {
-            match Box::pin(self.is_long(client, command)).await {
-                Ok(found) => is_long = found,
-                Err(refused) => return (refused, None),
-            }
-        }
-        enter(Stage::Admit);
-        let charge = client.budget.charge(output_bytes_max(command, &self.limits)).await;
-        let turn =
-            if is_long { Box::pin(self.services.turn_of_long_command()).await } else { None };
-        if is_long && turn.is_none() {
-            let reason = "other commands with long ranges wait for the log".to_owned();
-            return (ResponseBody::Refused(Refusal::Busy { retry_after_ms: 250, reason }), None);
-        }
-        if let Err(refusal) = admission::admit(&self.services, command) {
-            return (ResponseBody::Refused(refusal), None);
-        }
+        let (&Client { grants, budget, .. }, output_bytes_max) =
+            (client, output_bytes_max(command, &self.limits));
+        let candidate = Candidate::Native { grants, budget, command, output_bytes_max };
+        let mut passed = match self.services.pass_gate(candidate).await {
+            Ok(passed) => passed,
+            Err(refused) => return (Box::pin(self.refuse(client, command, refused)).await, None),
+        };
+        let (grants, account) =
+            passed.user.as_ref().map_or((grants, None), |(it, account)| (it, Some(account)));
         let response = self.propose(command, encoded, account).await;
-        corrected(response, charge)
+        if let ResponseBody::Output(output) = &response
+            && let Err(denied) = grants.permit_output(output)
+        {
+            return (invalid(&denied), None);
+        }
+        corrected(response, passed.room.take())
     }
 
     async fn snapshot(&self, request: &SnapshotRequest, client: &Client<'_>) -> ChargedResponse {
@@ -276,22 +261,16 @@ impl Service {
         }
     }
 
-    /// Whether a command reads many keys. Fails with its response if it is too much work for the log, which every
-    /// other command would wait for.
-    async fn is_long(&self, client: &Client<'_>, command: &Command) -> Result<bool, ResponseBody> {
-        // A follower that lags may lack the keys that make it expensive. One that serves no reads cannot wait
-        // for them.
-        if self.node.leadership().role != RoleKind::Leader
-            && let Err(refusal) = client.wait_until_readable(Consistency::Linearizable, 1).await
-            && !matches!(refusal, Refusal::NotLeader { .. })
-        {
-            return Err(ResponseBody::Refused(refusal));
-        }
-        enter(Stage::Read);
-        match self.disk_reads.is_long(&command.op).await.map_err(ResponseBody::Refused)? {
-            Ok(is_long) => Ok(is_long),
-            Err(refusal) => Err(self.refuse_for_cost(command, refusal).await),
-        }
+    /// The response to a command that has not passed the gate.
+    async fn refuse(&self, client: &Client<'_>, command: &Command, why: Refused) -> ResponseBody {
+        ResponseBody::Refused(match why {
+            Refused::Denied(denied) => return invalid(&denied),
+            Refused::TooMuchWork(refusal) => return self.refuse_for_cost(command, refusal).await,
+            Refused::Alarm(alarm) => admission::refusal_for_alarm(alarm),
+            Refused::NoTurn => admission::no_turn(),
+            Refused::Behind(error) => client.refusal_of_read(error),
+            Refused::Other(error) => admission::unavailable(&error),
+        })
     }
 
     async fn refuse_for_cost(&self, command: &Command, refusal: StoreRefusal) -> ResponseBody {

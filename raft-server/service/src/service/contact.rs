@@ -64,7 +64,7 @@ impl Services {
         self.0.reader.tables(|tables| tables.tokens.set_current_until(until));
     }
 
-    async fn until_leader_is(&self, is_present: bool) {
+    pub(super) async fn until_leader_is(&self, is_present: bool) {
         let mut leadership = self.0.node.subscribe();
         let mut is_silent = self.0.is_leader_silent.subscribe();
         while self.has_leader() != is_present {

@@ -237,6 +237,12 @@ impl Written {
         let txn = conditional(own.key.clone(), unchanged, [Request::RequestDeleteRange(delete)]);
         loop {
             let root = services.0.reader.tables(|tables| tables.users.account(ROOT));
+            // Thousands may wait here, so none proposes in vain.
+            tokio::select! {
+                biased;
+                () = services.until_leader_is(true) => {}
+                _ = services.0.node.stopped() => return,
+            }
             if services.propose(root, Op::Txn(txn.clone())).await.is_ok()
                 || services.pause_before_attempt().await.is_err()
             {

@@ -1,139 +1,253 @@
-//! What a command passes before it is proposed, at either port: readiness, rights, its cost, alarms, disk space.
+//! What a command of either port passes before it is proposed: readiness, rights, alarms, its cost, and room for its
+//! output. The proposer adds [`disk_space`](super::disk_space).
 //!
-//! The store checks rights and alarms again when it applies a command of version 3.
+//! The store checks rights again when it applies a command, and alarms if that is of version 3.
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use raft_server_protocol::commands::{self, Outcome, TxnOpResult};
-use raft_server_protocol::space::{NoSpace, SpaceLevel, SpaceUse};
+use raft_core::{ReadConsistency, Refusal};
+use raft_server_node::ReadError;
+use raft_server_protocol::commands::{self, StoreRefusal};
+use raft_server_protocol::space::SpaceUse;
+use raft_server_store::access::{Denied, Grants};
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::AlarmType;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::{Account, Output};
-use raft_server_store::{CallError, CommandReads, Waiting, Work};
+use raft_server_store::{CallError, CommandReads, KvReader, Waiting, Work};
 use tokio::time::timeout_at;
 
 use super::budgets::{Fit, Share};
 use super::caller::{Authorized, Caller};
+use super::message_budgets::{Charge, ConnectionBudget};
 use super::read_threads::ReadKind;
 use super::room::Room;
 use super::state::Services;
 use crate::timing::{self, Stage};
 
+/// A command of either format, and who sends it.
+#[derive(Clone, Copy)]
+pub(crate) enum Candidate<'a> {
+    Etcd(&'a Caller, &'a Op),
+    Native {
+        /// Of the certificate.
+        grants: &'a Grants,
+        budget: &'a ConnectionBudget,
+        command: &'a commands::Command,
+        /// The rules of these commands bound their output.
+        output_bytes_max: u64,
+    },
+}
+
+/// What a command holds until it has its output.
+pub(crate) struct Passed {
+    /// `None` while authentication is disabled.
+    pub(crate) user: Option<(Grants, Account)>,
+    pub(crate) room: Option<Charge>,
+    _turn: Option<Share>,
+}
+
+/// Why a command does not pass. Each port has its words for that.
+pub(crate) enum Refused {
+    Denied(Denied),
+    Alarm(AlarmType),
+    /// Every other command would wait for it.
+    TooMuchWork(StoreRefusal),
+    /// Other long commands wait for the log.
+    NoTurn,
+    /// This follower cannot catch up, to estimate the cost.
+    Behind(ReadError),
+    Other(Error),
+}
+
+/// What a command reads, for an estimate on another thread.
+enum Reads {
+    Etcd(CommandReads),
+    Native(commands::Op, u64),
+}
+
 impl Services {
-    /// Proposes an operation of a caller that has the rights for it, once there is room for its output.
+    /// Proposes an operation of etcd's API that passes the gate.
     pub(super) async fn execute(&self, caller: &Caller, op: Op) -> Result<Output, Error> {
-        let (account, _room, _turn) = self.pass_gate(caller, &op).await?;
-        self.propose(account, op).await
+        let mut passed = self.pass_gate(Candidate::Etcd(caller, &op)).await?;
+        self.propose(passed.take_account(), op).await
     }
 
-    /// The user of a caller that may propose an operation, the room for its output, and its turn if it is long.
-    pub(super) async fn pass_gate(
+    pub(crate) async fn pass_gate(&self, candidate: Candidate<'_>) -> Result<Passed, Refused> {
+        let user = self.permitted_user(candidate).await?;
+        // The futures of rare steps are large.
+        if self.alarm_against(candidate).is_some() {
+            // It may have been disarmed at another member.
+            Box::pin(self.try_to_catch_up()).await;
+            self.alarm_against(candidate).map_or(Ok(()), |alarm| Err(Refused::Alarm(alarm)))?;
+        }
+        let (bytes, is_long) = match self.output_bytes_in_memory(candidate)? {
+            Ok(bytes) => (bytes, false),
+            Err(reads) => Box::pin(self.output_bytes_on_disk(reads)).await?,
+        };
+        timing::enter(Stage::Admit);
+        let room = match candidate {
+            Candidate::Etcd(caller, _) => Room::of(caller).into_charge(bytes).await?,
+            Candidate::Native { budget, .. } => budget.charge(bytes).await,
+        };
+        let turn = if is_long { Some(Box::pin(self.turn_of_long_command()).await?) } else { None };
+        Ok(Passed { user, room, _turn: turn })
+    }
+
+    async fn permitted_user(
         &self,
-        caller: &Caller,
-        op: &Op,
-    ) -> Result<(Option<Account>, Room, Option<Share>), Error> {
-        self.prepare_store().await?;
-        let Authorized { grants, account } =
-            self.permit(caller, |grants| grants.permit_command(op)).await?;
-        if !grants.is_unrestricted() {
-            for lease in op.leases() {
-                self.permit_lease(&grants, lease).await?;
+        candidate: Candidate<'_>,
+    ) -> Result<Option<(Grants, Account)>, Refused> {
+        match candidate {
+            Candidate::Etcd(caller, op) => {
+                self.prepare_store().await?;
+                let Authorized { grants, account } =
+                    self.permit(caller, |grants| grants.permit_command(op)).await?;
+                if !grants.is_unrestricted() {
+                    for lease in op.leases() {
+                        self.permit_lease(&grants, lease).await?;
+                    }
+                }
+                Ok(account.map(|account| (grants, account)))
+            }
+            Candidate::Native { grants, command, .. } => {
+                self.until_replayed().await?;
+                let user = self.user_of_certificate(grants);
+                let grants = user.as_ref().map_or(grants, |(grants, _)| grants);
+                if !grants.is_unrestricted() {
+                    grants.permit_op(&command.op).map_err(Refused::Denied)?;
+                }
+                Ok(user)
             }
         }
-        let reads = CommandReads::of(op);
-        let in_memory = self.0.reader.output_bytes_in_memory(&reads).map_err(CallError::from)?;
-        let (bytes, is_long) = match in_memory {
-            Some(bytes) => (bytes, false),
-            // The future is large, and most commands do not need it.
-            None => Box::pin(self.output_bytes(reads)).await?,
+    }
+
+    fn alarm_against(&self, candidate: Candidate<'_>) -> Option<AlarmType> {
+        let space_use = match candidate {
+            Candidate::Etcd(_, Op::Alarm(_) | Op::Auth(_)) => return None,
+            Candidate::Etcd(_, op) => op.space_use(),
+            // A client opens a session before it deletes keys.
+            Candidate::Native { command, .. } if command.op == commands::Op::OpenSession => {
+                return None;
+            }
+            Candidate::Native { command, .. } => command.space_use(),
         };
-        let mut room = Room::of(caller);
-        room.wait(usize::try_from(bytes).unwrap_or(usize::MAX)).await?;
-        if !is_long {
-            return Ok((account, room, None));
-        }
-        let turn = Box::pin(self.turn_of_long_command()).await.ok_or(Error::TOO_MANY_REQUESTS)?;
-        Ok((account, room, Some(turn)))
-    }
-
-    /// Commands that read more than a short range enter the log one at a time, so that others pass between them.
-    /// `None` if its turn does not come in time.
-    pub(crate) async fn turn_of_long_command(&self) -> Option<Share> {
-        let turn = Arc::clone(&self.0.long_commands).wait(1, Fit::Whole);
-        timeout_at(self.deadline(), turn).await.ok()
-    }
-
-    /// The alarm that forbids a command of the native protocol. The rules of those commands know no alarms.
-    pub(crate) fn alarm_against(&self, space_use: SpaceUse) -> Option<AlarmType> {
         let nospace = (space_use == SpaceUse::Writes).then_some(AlarmType::Nospace);
         let mut alarms = [AlarmType::Corrupt].into_iter().chain(nospace);
         self.0.reader.tables(|tables| alarms.find(|alarm| tables.has_alarm(*alarm)))
     }
 
-    /// Refuses a command for which the disk of a leader has too little space. A leader accepts no
-    /// forwarded commands then, so that it decides about each one.
-    pub(super) fn admit_to_disk(&self, space_use: SpaceUse, bytes: usize) -> Result<(), NoSpace> {
-        let Some(space) = self.0.config.space.as_ref().filter(|_| self.leads()) else {
-            return Ok(());
+    /// The estimated output, or what has to be read for the estimate.
+    fn output_bytes_in_memory(
+        &self,
+        candidate: Candidate<'_>,
+    ) -> Result<Result<u64, Reads>, Error> {
+        Ok(match candidate {
+            Candidate::Etcd(_, op) => {
+                let reads = CommandReads::of(op);
+                let bytes = self.0.reader.output_bytes_in_memory(&reads);
+                bytes.map_err(CallError::from)?.ok_or(Reads::Etcd(reads))
+            }
+            Candidate::Native { command, output_bytes_max, .. } => {
+                if raft_server_store::has_ranges(&command.op) {
+                    Err(Reads::Native(command.op.clone(), output_bytes_max))
+                } else {
+                    Ok(output_bytes_max)
+                }
+            }
+        })
+    }
+
+    /// The estimated output, and whether the command reads more than a short range.
+    async fn output_bytes_on_disk(&self, reads: Reads) -> Result<(u64, bool), Refused> {
+        let (has_ranges, work_max): (_, fn(&Waiting) -> Work) = match &reads {
+            Reads::Etcd(reads) => (reads.has_ranges(), Work::of_version3),
+            Reads::Native(..) => (true, Work::of_one_turn),
         };
-        space.admit(space_use)?;
-        space.charge(bytes as u64, 0);
-        Ok(())
-    }
-
-    /// Takes note of the keys that a command has deleted, if the disk is short of space.
-    pub(super) fn charge_deletions(&self, output: &Bytes) {
-        if let Some(space) = self.0.config.space.as_ref().filter(|_| self.is_short_of_space()) {
-            space.charge(0, deleted_keys(output));
-        }
-    }
-
-    pub(super) fn is_short_of_space(&self) -> bool {
-        self.0.config.space.as_ref().is_some_and(|space| space.level() != SpaceLevel::Ample)
-    }
-
-    /// Estimates the output, and whether the command is long. Refuses one that is too much work: every other one would
-    /// wait for it.
-    async fn output_bytes(&self, reads: CommandReads) -> Result<(u64, bool), Error> {
-        let kind = if reads.has_ranges() { ReadKind::Range } else { ReadKind::Key };
-        if reads.has_ranges() && !self.leads() {
-            // A follower that lags may lack the keys that make it expensive.
-            self.prepare_read(false).await?;
+        // A follower that lags may lack the keys that make it expensive.
+        if has_ranges && !self.leads() {
+            self.catch_up_for(&reads).await?;
         }
         timing::enter(Stage::Read);
         let reads = Arc::new(reads);
-        let within = |kind, work: fn(&Waiting) -> Work| {
+        let within = async |kind, work: fn(&Waiting) -> Work| {
             let reads = Arc::clone(&reads);
-            self.read(kind, move |reader, waiting| reader.output_bytes(&reads, &work(waiting)))
+            let estimate =
+                move |it: &KvReader, waiting: &Waiting| reads.estimate(it, &work(waiting));
+            self.0.threads.run(kind, estimate).await.ok_or(Error::STOPPED)?
         };
+        let kind = if has_ranges { ReadKind::Range } else { ReadKind::Key };
         match within(kind, Work::of_short_range).await {
             Ok(bytes) => Ok((bytes, false)),
-            Err(_) => Ok((within(ReadKind::LongRange, Work::of_version3).await?, true)),
+            Err(_) => Ok((within(ReadKind::LongRange, work_max).await?, true)),
+        }
+    }
+
+    /// A client of etcd waits for an election. A native one turns to another node.
+    async fn catch_up_for(&self, reads: &Reads) -> Result<(), Refused> {
+        if let Reads::Etcd(_) = reads {
+            return Ok(self.prepare_read(false).await?);
+        }
+        timing::enter(Stage::ReadIndex);
+        match self.0.node.read_barrier(ReadConsistency::Linearizable).await {
+            // A follower that serves no reads cannot wait for the keys.
+            Ok(_) | Err(ReadError::Refused(Refusal::NotLeader { .. })) => Ok(()),
+            Err(error) => Err(Refused::Behind(error)),
+        }
+    }
+
+    /// Commands that read more than a short range enter the log one at a time, so that others pass between them.
+    async fn turn_of_long_command(&self) -> Result<Share, Refused> {
+        let turn = async {
+            let turn = Arc::clone(&self.0.long_commands).wait(1, Fit::Whole).await;
+            // The client of the one before may have left while that was in the log.
+            self.try_to_catch_up().await.then_some(turn)
+        };
+        timeout_at(self.deadline(), turn).await.ok().flatten().ok_or(Refused::NoTurn)
+    }
+
+    /// Applies what is committed, if a leader says what that is. Returns false if that takes too long.
+    async fn try_to_catch_up(&self) -> bool {
+        let barrier = self.0.node.read_barrier(ReadConsistency::Linearizable);
+        !matches!(timeout_at(self.deadline(), barrier).await, Err(_) | Ok(Err(ReadError::TimedOut)))
+    }
+}
+
+impl Passed {
+    pub(super) fn take_account(&mut self) -> Option<Account> {
+        self.user.take().map(|(_, account)| account)
+    }
+}
+
+impl Reads {
+    fn estimate(&self, reader: &KvReader, work: &Work) -> Result<u64, Refused> {
+        match self {
+            Self::Etcd(reads) => Ok(reader.output_bytes(reads, work).map_err(Error::from)?),
+            Self::Native(op, bytes) => match reader.refusal_for_cost(op, work) {
+                Ok(None) => Ok(*bytes),
+                Ok(Some(refusal)) => Err(Refused::TooMuchWork(refusal)),
+                Err(error) => Err(Error::unavailable(&error).into()),
+            },
         }
     }
 }
 
-/// By an output of either format.
-fn deleted_keys(output: &Bytes) -> u64 {
-    let Ok(commands::Output { outcome, .. }) = commands::Output::decode(output) else {
-        return Output::from_bytes(output).map_or(0, |output| output.deleted_keys());
-    };
-    match outcome {
-        Outcome::DeleteRange(deleted) => deleted.count,
-        Outcome::Txn(result) => {
-            let of_result = |result: &TxnOpResult| match result {
-                TxnOpResult::DeleteRange(deleted) => deleted.count,
-                TxnOpResult::Put { .. } | TxnOpResult::Range(_) => 0,
-            };
-            result.results.iter().map(of_result).sum()
+impl From<Error> for Refused {
+    fn from(error: Error) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl From<Refused> for Error {
+    fn from(refused: Refused) -> Self {
+        match refused {
+            Refused::Denied(denied) => denied.into(),
+            Refused::Alarm(AlarmType::Corrupt) => Self::CORRUPT,
+            Refused::Alarm(AlarmType::Nospace | AlarmType::None) => Self::NO_SPACE,
+            Refused::TooMuchWork(refusal) => CallError::from(refusal).into(),
+            Refused::NoTurn => Self::TOO_MANY_REQUESTS,
+            Refused::Behind(error) => Self::unavailable(&error),
+            Refused::Other(error) => error,
         }
-        Outcome::Put { .. }
-        | Outcome::Compact
-        | Outcome::SessionOpened { .. }
-        | Outcome::OutputNotKept
-        | Outcome::SessionLimits(_)
-        | Outcome::Refused(_) => 0,
     }
 }

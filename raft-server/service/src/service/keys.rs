@@ -22,6 +22,7 @@ use raft_server_store::{CallError, CommandReads, RangeRest, Work};
 use tokio::time::{sleep, timeout, timeout_at};
 
 use super::caller::Caller;
+use super::gate::Candidate;
 use super::read_threads::{ReadKind, Turn};
 use super::room::Room;
 use super::state::{Services, ended};
@@ -95,11 +96,11 @@ impl Services {
         timing::note_key(&request.key);
         check_put(&request)?;
         let op = Op::Put(request);
-        let (account, _room, _turn) = self.pass_gate(caller, &op).await?;
+        let mut passed = self.pass_gate(Candidate::Etcd(caller, &op)).await?;
         if !self.all_support_version4() {
             return Ok(None);
         }
-        self.propose_in(session, account, op).await.map(Some)
+        self.propose_in(session, passed.take_account(), op).await.map(Some)
     }
 
     /// Deletes the keys of a range.

@@ -14,6 +14,7 @@ mod cluster;
 mod contact;
 mod contention;
 mod counters;
+mod disk_space;
 mod election;
 mod entry_times;
 mod gate;
@@ -48,6 +49,7 @@ mod watchers;
 
 pub(crate) use budgets::{Budget, ByIdentity, Share};
 pub use caller::Caller;
+pub(crate) use gate::{Candidate, Refused};
 pub use keys::RangeParts;
 pub(crate) use large_commands::LARGE_BYTES;
 pub(crate) use maintenance::ETCD_VERSION;

@@ -78,7 +78,14 @@ impl Services {
                 let _ = timeout(patience, self.until_applied(at_start.last_log.index)).await;
                 None
             } else {
-                timeout(patience, self.commit_index_of_leader()).await.ok()
+                match timeout(patience, self.commit_index_of_leader()).await {
+                    // Its state is one from before it was added.
+                    Err(_) if !is_member(&at_start) => {
+                        replay.send_replace(Replay::Overdue);
+                        Some(self.commit_index_of_leader().await)
+                    }
+                    committed => committed.ok(),
+                }
             }
         };
         if let Some(committed) = committed {
@@ -143,4 +150,8 @@ fn has_joined(status: &Status) -> bool {
         Participation::Removed => true,
         Participation::NotAMember | Participation::NotAdmitted { .. } => false,
     }
+}
+
+fn is_member(status: &Status) -> bool {
+    matches!(status.participation, Participation::Voter | Participation::Learner)
 }

@@ -57,6 +57,12 @@ impl Room {
         Ok(())
     }
 
+    /// Waits for room for so many bytes, and hands it over.
+    pub(super) async fn into_charge(mut self, bytes: u64) -> Result<Option<Charge>, Error> {
+        self.wait(usize::try_from(bytes).unwrap_or(usize::MAX)).await?;
+        Ok(self.charge)
+    }
+
     /// Reads once more, in its turn, if there is no room for the result.
     pub(super) async fn read<T, F: Future<Output = Result<T, Error>>>(
         &mut self,

@@ -187,8 +187,12 @@ impl Services {
         let budget = self.0.budgets.keep_alives.of(&caller.identity(authorized.account.as_ref()));
         // With another code, clients would give the lease up.
         let _share = budget.take(1).ok_or_else(|| Error::unavailable(&Error::TOO_MANY_REQUESTS))?;
-        self.permit_lease(&authorized.grants, id).await?;
         let granted_at = || self.0.reader.tables(|it| Some(it.leases.get(id)?.granted_at));
+        if !authorized.grants.is_unrestricted() && granted_at().is_none() {
+            // The leader checks no rights, and this node may lack the keys of the lease.
+            self.prepare_read(false).await.map_err(|error| Error::unavailable(&error))?;
+        }
+        self.permit_lease(&authorized.grants, id).await?;
         // The lease has not ended at this revision, if it is renewed.
         let header = self.header();
         let time = self.0.renewals.renew(id, granted_at()).await?;

@@ -1,0 +1,149 @@
+//! What the gate refuses before it reaches the log, and rights that change while a call waits.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::{FutureExt, StreamExt, stream};
+use raft_core::NodeId;
+use raft_server_fixtures::tls::CLUSTER;
+use raft_server_service::service::{Caller, Services};
+use raft_server_store::access::Access;
+use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
+use raft_server_store::etcd_types::etcd::request_op::Request;
+use raft_server_store::etcd_types::etcd::{
+    AlarmRequest, AlarmType, Empty, LeaseGrantRequest, LeaseRequest, NameRequest, Permission,
+    PutRequest, RangeRequest, RoleGrantPermissionRequest, UserAddOptions, UserAddRequest,
+    UserGrantRoleRequest, UserRevokeRoleRequest, permission,
+};
+use raft_server_store::etcd_types::store::auth_change::Change;
+use raft_server_store::etcd_types::{Code, Error};
+use raft_transport_quic::tls::PeerIdentity;
+
+use super::coordination::{self, with_cluster};
+use super::nodes::client_ip;
+use super::virtual_time::pass;
+use super::waiting::{at, at_leader, put_many, txn};
+
+const SECOND: Duration = Duration::from_secs(1);
+/// The name in the certificate of the native client.
+const TESTER: &str = "tester";
+
+#[test]
+fn write_against_an_alarm_takes_no_place_in_the_log() {
+    with_cluster(0, async |cluster, _| {
+        let leader = at_leader(cluster).await;
+        alarm(&leader, AlarmAction::Activate).await;
+        let before = last_index(&leader).await;
+        assert_eq!(leader.put(&user("root"), put("a", 0)).await.unwrap_err(), Error::NO_SPACE);
+        assert_eq!(last_index(&leader).await, before);
+    });
+}
+
+#[test]
+fn alarm_that_is_disarmed_stops_no_write_at_a_member_that_lags() {
+    with_cluster(0, async |cluster, _| {
+        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
+        let (member, client) = (at(cluster, follower).await, cluster.client(1, follower));
+        client.put(coordination::put("a", "")).await.unwrap();
+        alarm(&member, AlarmAction::Activate).await;
+        pass(SECOND).await;
+        cluster.nodes.slow_down_apply(follower, SECOND / 2);
+        alarm(&leader, AlarmAction::Deactivate).await;
+        let root = user("root");
+        let puts =
+            tokio::join!(member.put(&root, put("a", 0)), client.put(coordination::put("a", "")));
+        assert!(matches!(puts, (Ok(_), Ok(_))), "{puts:?}");
+    });
+}
+
+#[test]
+fn transaction_that_is_too_much_work_takes_no_place_in_the_log() {
+    with_cluster(0, async |cluster, _| {
+        let leader = at_leader(cluster).await;
+        put_many(&leader, 80).await;
+        let count = Request::RequestRange(RangeRequest { count_only: true, ..range("k", "l") });
+        let ops = std::iter::repeat_n(count, 127).chain([Request::RequestPut(put("a", 0))]);
+        let before = last_index(&leader).await;
+        let refused = leader.txn(&user("root"), txn(ops)).await.unwrap_err();
+        assert_eq!((refused.code(), last_index(&leader).await), (Code::ResourceExhausted, before));
+    });
+}
+
+#[test]
+fn read_that_has_waited_until_after_a_revocation_is_refused_at_both_ports() {
+    with_cluster(0, async |cluster, _| {
+        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
+        let (client, tester) = (cluster.client(1, follower), user(TESTER));
+        enable_rights(&leader).await;
+        client.get("own".into()).await.unwrap();
+        let request = RangeRequest { serializable: true, ..range("own", "owo") };
+        let mut waits_for_a_thread = pin!(leader.range(&tester, request));
+        assert!(waits_for_a_thread.as_mut().now_or_never().is_none());
+
+        cluster.nodes.slow_down_apply(follower, SECOND / 2);
+        let revoke = UserRevokeRoleRequest { name: TESTER.into(), role: TESTER.into() };
+        leader.change_auth(&user("root"), Change::RevokeRole(revoke)).await.unwrap();
+        assert_eq!(waits_for_a_thread.await.unwrap_err(), Error::PERMISSION_DENIED);
+        let waited_for_its_barrier = client.get("own".into()).await.unwrap_err().to_string();
+        assert!(waited_for_its_barrier.contains("read"), "{waited_for_its_barrier}");
+    });
+}
+
+#[test]
+fn lease_with_the_keys_of_others_is_not_renewed_at_a_member_that_lacks_them() {
+    with_cluster(0, async |cluster, _| {
+        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
+        enable_rights(&leader).await;
+        let member = at(cluster, follower).await;
+        member.range(&user(TESTER), range("own", "")).await.unwrap();
+        cluster.nodes.slow_down_apply(follower, SECOND / 2);
+        leader.lease_grant(&user("root"), LeaseGrantRequest { ttl: 60, id: 1 }).await.unwrap();
+        leader.put(&user("root"), put("foreign", 1)).await.unwrap();
+        let requests = stream::iter([Ok(LeaseRequest { id: 1 })]);
+        let renewed = pin!(member.lease_keep_alive(user(TESTER), requests)).next().await;
+        assert_eq!(renewed, Some(Err(Error::PERMISSION_DENIED)));
+    });
+}
+
+/// The tester may read and write the keys that begin with `own`.
+async fn enable_rights(services: &Services) {
+    let mut changes = Vec::new();
+    for name in ["root", TESTER].map(str::to_owned) {
+        let options = Some(UserAddOptions { no_password: true });
+        changes.extend([
+            Change::AddUser(UserAddRequest { name: name.clone(), options, ..Default::default() }),
+            Change::AddRole(NameRequest { name: name.clone() }),
+            Change::GrantRole(UserGrantRoleRequest { user: name.clone(), role: name }),
+        ]);
+    }
+    let perm_type = permission::Type::Readwrite.into();
+    let perm = Some(Permission { perm_type, key: "own".into(), range_end: "owo".into() });
+    let grant = Change::GrantPermission(RoleGrantPermissionRequest { name: TESTER.into(), perm });
+    for change in changes.into_iter().chain([grant, Change::SetEnabled(true)]) {
+        services.change_auth(&user("root"), change).await.unwrap();
+    }
+}
+
+async fn alarm(services: &Services, action: AlarmAction) {
+    let (action, alarm) = (action.into(), AlarmType::Nospace.into());
+    let request = AlarmRequest { action, alarm, member_id: NodeId(1).get() };
+    services.alarm(&user("root"), request).await.unwrap();
+}
+
+async fn last_index(services: &Services) -> u64 {
+    pass(SECOND).await;
+    services.status(&user("root"), Empty {}).await.unwrap().raft_index
+}
+
+fn put(key: &'static str, lease: i64) -> PutRequest {
+    PutRequest { key: key.into(), lease, ..Default::default() }
+}
+
+fn range(key: &'static str, end: &'static str) -> RangeRequest {
+    RangeRequest { key: key.into(), range_end: end.into(), ..Default::default() }
+}
+
+fn user(name: &str) -> Caller {
+    let client = PeerIdentity::Client { cluster: CLUSTER, name: name.into() };
+    Caller::new(Access::default().grants(&client), client_ip(1), true)
+}
