@@ -15,7 +15,7 @@ version="$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)"
 link_compiled_rocksdb "$1"
 export CARGO_TARGET_DIR="$directory/build" CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0
 
-# `documentation` is set only here: under an own name it could lead to the crate of another project.
+# `documentation` is set only here: under the original name it could lead to the crate of another project.
 rename() {
     local workspace="$1" crate name manifest
     for crate in "${crates[@]}"; do

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "only tests call this, and they fail by panicking")]
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Directories that hold no files of ours.
 const SKIPPED_DIRECTORIES: &[&str] = &[".git", "target"];
@@ -11,8 +11,10 @@ const SKIPPED_DIRECTORIES: &[&str] = &[".git", "target"];
 /// The root of the repository.
 #[must_use]
 pub fn root() -> PathBuf {
-    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-    package.ancestors().nth(2).expect("this package is scripts/tidy").to_owned()
+    // Clones that share a target directory share this program, so the path is not compiled in.
+    let package = std::env::current_dir().unwrap();
+    let root = package.ancestors().find(|it| it.join("ARCHITECTURE.md").exists());
+    root.expect("tests run in the directory of their package").to_owned()
 }
 
 /// A text file of the repository.
