@@ -1,4 +1,4 @@
-//! Calls that wait for a lock, and end without it.
+//! Calls that wait for a lock or in an election, and end without it.
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -7,8 +7,11 @@ use super::auth::enable;
 use super::nodes::{Nodes, PLAIN, Reply, bytes};
 use crate::process::poll::until_blocking;
 
-fn lock(nodes: &Nodes, (node, token): (u64, &str), lease: u64) -> Reply {
-    nodes.call(node, token, "lock/lock", &json!({ "name": bytes("app/lock"), "lease": lease }))
+const LOCK: &str = "lock/lock";
+const CAMPAIGN: &str = "election/campaign";
+
+fn contend(nodes: &Nodes, path: &str, (node, token): (u64, &str), lease: u64) -> Reply {
+    nodes.call(node, token, path, &json!({ "name": bytes("app/lock"), "lease": lease }))
 }
 
 /// Waits until the key of a contender has a version; `null` if it does not exist.
@@ -27,16 +30,25 @@ fn grant(nodes: &Nodes) {
 }
 
 #[test]
-fn retry_that_is_given_up_withdraws_the_key_of_a_call_that_was_lost() {
+fn retry_that_is_given_up_withdraws_the_key_of_a_lock_that_was_lost() {
+    give_up_retry(LOCK);
+}
+
+#[test]
+fn retry_that_is_given_up_withdraws_the_key_of_a_campaign_that_was_lost() {
+    give_up_retry(CAMPAIGN);
+}
+
+fn give_up_retry(path: &str) {
     let mut nodes = Nodes::started(3);
     let leader = (nodes.leader(), "");
     let follower = leader.0 % 3 + 1;
     grant(&nodes);
-    assert_eq!(lock(&nodes, leader, 1).status(), 200);
-    let _lost = lock(&nodes, (follower, ""), 2);
+    assert_eq!(contend(&nodes, path, leader, 1).status(), 200);
+    let _lost = contend(&nodes, path, (follower, ""), 2);
     until_version(&nodes, leader, 2, &json!("1"));
     nodes.cluster.kill(follower);
-    let retry = lock(&nodes, leader, 2);
+    let retry = contend(&nodes, path, leader, 2);
     until_version(&nodes, leader, 2, &json!("2"));
     drop(retry);
     until_version(&nodes, leader, 2, &Value::Null);
@@ -48,7 +60,7 @@ fn member_that_stops_withdraws_the_keys_of_its_waiters() {
     let leader = (nodes.leader(), "");
     let wait = |lease| {
         nodes.ok(leader.0, "lease/grant", &json!({ "ID": lease, "TTL": 600 }));
-        lock(&nodes, leader, lease)
+        contend(&nodes, LOCK, leader, lease)
     };
     assert_eq!(wait(1).status(), 200);
     let _waiters: Vec<_> = (2..=40).map(wait).collect();
@@ -65,16 +77,25 @@ fn member_that_stops_withdraws_the_keys_of_its_waiters() {
 }
 
 #[test]
-fn waiter_outlasts_its_token_and_leaves_no_key_when_it_loses_its_rights() {
+fn lock_outlasts_its_token_and_leaves_no_key_when_it_loses_its_rights() {
+    outlast_token_and_lose_rights(LOCK);
+}
+
+#[test]
+fn campaign_outlasts_its_token_and_leaves_no_key_when_it_loses_its_rights() {
+    outlast_token_and_lose_rights(CAMPAIGN);
+}
+
+fn outlast_token_and_lose_rights(path: &str) {
     let mut nodes = Nodes::new(1, &format!("{PLAIN}etcd_token_idle_time = \"2s\"\n"));
     nodes.cluster.start(1);
     nodes.wait_until_ready(1);
     grant(&nodes);
     let [root, test] = enable(&nodes);
     let root = (1, &root[..]);
-    assert_eq!(lock(&nodes, root, 1).status(), 200);
+    assert_eq!(contend(&nodes, path, root, 1).status(), 200);
     let [mut second, mut third] = [2, 3].map(|lease| {
-        let waiter = lock(&nodes, (1, &test), lease);
+        let waiter = contend(&nodes, path, (1, &test), lease);
         until_version(&nodes, root, lease, &json!("1"));
         waiter
     });

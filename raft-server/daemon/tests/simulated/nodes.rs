@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -69,6 +70,7 @@ struct Place {
     /// Held while a process starts: there is one at a time.
     starting: tokio::sync::Mutex<()>,
     process: Mutex<Option<Process>>,
+    crashes: AtomicU64,
 }
 
 struct Process {
@@ -92,7 +94,7 @@ pub(super) fn client_address(node: NodeId) -> SocketAddr {
     SocketAddr::new(node_ip(node), CLIENT_PORT)
 }
 
-fn peer_address(node: NodeId) -> SocketAddr {
+pub(super) fn peer_address(node: NodeId) -> SocketAddr {
     SocketAddr::new(node_ip(node), PEER_PORT)
 }
 
@@ -131,6 +133,7 @@ impl Nodes {
                 tls: tls.clone(),
                 starting: tokio::sync::Mutex::default(),
                 process: Mutex::default(),
+                crashes: AtomicU64::new(0),
             };
             (NodeId(id), place)
         };
@@ -233,8 +236,14 @@ impl Nodes {
         let Some(process) = place.process().take() else { return false };
         self.network.leave(node_ip(node));
         place.machine.crash();
+        place.crashes.fetch_add(1, Ordering::Relaxed);
         drop(process);
         true
+    }
+
+    /// How often the process of a node was killed.
+    pub(super) fn crashes(&self, node: NodeId) -> u64 {
+        self.places[&node].crashes.load(Ordering::Relaxed)
     }
 
     /// Kills the process of a node, whose store loses what it had in memory. Its log must not be compacted.

@@ -8,8 +8,8 @@
 //! - Every other watch sees exactly its part of these events, and progress skips none of them.
 //! - No key is deleted before the time of its lease has passed since its last renewal was sent. Without renewals it
 //!   is deleted, and without faults in the stated time.
-//! - After the faults, a lease that is renewed in time lasts however slowly the leader applies, and a contender whose
-//!   calls have all failed does not keep a lock from others.
+//! - After the faults, a lease that is renewed in time lasts however slowly the leader applies.
+//! - A lock has one holder, and contenders whose calls have all failed leave no key ([`locks`]).
 
 mod history;
 mod leases;
@@ -30,13 +30,14 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use self::history::History;
+use self::locks::Locks;
 use self::writers::Workload;
 use super::faults::{Fault, Faults, join};
 use super::nodes::{Certificates, NODES, Nodes, client_ip};
 use super::virtual_time::pass;
 
 /// What the runs must reach together.
-pub(super) const SITUATIONS: [&str; 15] = [
+pub(super) const SITUATIONS: [&str; 20] = [
     "event",
     "progress",
     "compacted watch",
@@ -49,7 +50,12 @@ pub(super) const SITUATIONS: [&str; 15] = [
     "slow apply",
     "renewals beside a slow apply",
     "renewals at a disturbed leader",
-    "lock after an abandoned retry",
+    "holder by Lock",
+    "holder by Campaign",
+    "abandoned Lock",
+    "abandoned Campaign",
+    "abandoned retry of Lock",
+    "abandoned retry of Campaign",
     "transfer",
     "snapshot",
 ];
@@ -63,6 +69,7 @@ struct Run {
     caller: Caller,
     workload: Workload,
     history: Mutex<History>,
+    locks: Mutex<Locks>,
     situations: Mutex<BTreeMap<String, u64>>,
 }
 
@@ -93,6 +100,7 @@ pub(super) async fn run_in(
         caller: Caller::new(Access::default().grants_without_certificate(), client_ip(1), true),
         workload: Workload::random(prng),
         history: Mutex::default(),
+        locks: Mutex::default(),
         situations: Mutex::default(),
     });
     // The store is upgraded while all members run.
@@ -100,6 +108,10 @@ pub(super) async fn run_in(
         run.write().await;
     }
     let (mut writers, mut watchers) = (JoinSet::new(), JoinSet::new());
+    // Otherwise followers serve no reads, and so no locks.
+    if forwards {
+        run.begin_contention(&mut writers).await;
+    }
     for _ in 0..3 {
         writers.spawn(Arc::clone(&run).write_all());
         writers.spawn(Arc::clone(&run).hold_leases());
@@ -118,9 +130,8 @@ pub(super) async fn run_in(
         run.renew_beside_slow_apply().await;
         run.renew_at_disturbed_leader().await;
         nodes.agree().await;
-        // Otherwise followers serve no reads, and so no locks.
         if forwards {
-            run.abandon_locks().await;
+            run.require_withdrawals().await;
         }
         nodes.agree().await;
         let last = nodes.reader(NodeId(1)).unwrap().revision().get();
