@@ -1,7 +1,7 @@
 //! Host messages. They are rare, so that each has a unidirectional stream of its own.
 
 use bytes::Bytes;
-use quinn::{ReadToEndError, RecvStream, WriteError};
+use quinn::{RecvStream, WriteError};
 use raft_core::ports::{HOST_MESSAGE_BYTES_MAX, NotSent};
 use tokio::runtime::Handle;
 
@@ -42,17 +42,17 @@ pub(crate) async fn receive(
     context: &ConnectionContext,
     mut stream: RecvStream,
 ) {
-    match stream.read_to_end(HOST_MESSAGE_BYTES_MAX).await {
-        Ok(payload) => context.inbox.deliver_from_host(context.peer, payload.into()),
-        Err(ReadToEndError::TooLong) => {
+    let mut payload = Vec::new();
+    // After an error the message is lost with its stream or connection.
+    while let Ok(chunk) = stream.read_chunk(usize::MAX, true).await {
+        let Some(chunk) = chunk else {
+            return context.inbox.deliver_from_host(context.peer, payload.into());
+        };
+        if payload.len() + chunk.bytes.len() > HOST_MESSAGE_BYTES_MAX {
             let reason = format!("a host message of more than {HOST_MESSAGE_BYTES_MAX} bytes");
-            close_violated(
-                connection,
-                context,
-                &Violation { code: CloseCode::FrameTooLarge, reason },
-            );
+            let violation = Violation { code: CloseCode::FrameTooLarge, reason };
+            return close_violated(connection, context, &violation);
         }
-        // The message is lost with its stream or connection.
-        Err(ReadToEndError::Read(_)) => {}
+        payload.extend_from_slice(&chunk.bytes);
     }
 }

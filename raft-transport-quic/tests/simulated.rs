@@ -1,9 +1,11 @@
 //! The transport in virtual time, over a simulated network.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerAddress, Transport};
 use raft_core::{Message, NodeId};
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
@@ -18,6 +20,7 @@ use crate::raw::{ONE, TWO, config, vote};
 #[derive(PartialEq, Eq, Debug)]
 enum Event {
     Message(Box<Message>),
+    HostMessage(Bytes),
     Unreachable(NodeId),
 }
 
@@ -26,6 +29,10 @@ struct Events(mpsc::UnboundedSender<Event>);
 impl Inbox for Events {
     fn deliver(&self, message: Message) {
         self.0.send(Event::Message(Box::new(message))).unwrap();
+    }
+
+    fn deliver_from_host(&self, _from: NodeId, payload: Bytes) {
+        self.0.send(Event::HostMessage(payload)).unwrap();
     }
 
     fn peer_unreachable(&self, peer: NodeId) {
@@ -82,7 +89,7 @@ async fn connect(one: &QuicTransport, events_of_two: &mut Received) {
         loop {
             match events_of_two.recv().await.expect("the transport runs") {
                 Event::Message(message) => return message,
-                Event::Unreachable(_) => {}
+                Event::HostMessage(_) | Event::Unreachable(_) => {}
             }
         }
     };
@@ -119,6 +126,33 @@ async fn simulated_network_carries_messages_and_reports_the_end_of_a_process() {
     assert_eq!(events_of_one.recv().await, Some(Event::Unreachable(TWO)));
     assert!(ended.elapsed() < Duration::from_secs(3), "{:?}", ended.elapsed());
     drop(two);
+}
+
+/// QUIC sends data again that later data has overtaken, so that two copies may arrive before one is read.
+#[tokio::test(start_paused = true)]
+async fn host_messages_arrive_whole_although_their_data_arrives_twice() {
+    let ca = Authority::new("ours");
+    let network = LossyUdp::new(Arc::new(Shared::new(1)), Conditions::GOOD);
+    let (one, _events_of_one) = join(&network, &ca, ONE, TWO);
+    let (_two, mut events_of_two) = join(&network, &ca, TWO, ONE);
+    connect(&one, &mut events_of_two).await;
+    network.set_conditions(Conditions { is_ordered: false, delay_millis: 6, ..Conditions::GOOD });
+    let (mut ticks, mut missing) = (interval(Duration::from_millis(1)), BTreeSet::new());
+    for number in 0..10_000 {
+        ticks.tick().await;
+        let payload = Bytes::from(number.to_string());
+        // Only so many are on their way at a time.
+        if one.send_to_host(TWO, payload.clone()).is_ok() {
+            missing.insert(payload);
+        }
+    }
+    assert!(missing.len() > 1_000, "only {} are sent", missing.len());
+    while !missing.is_empty() {
+        let event = timeout(Duration::from_secs(60), events_of_two.recv()).await;
+        if let Some(Event::HostMessage(it)) = event.unwrap_or_else(|_| panic!("{missing:?}")) {
+            assert!(missing.remove(&it), "{it:?}");
+        }
+    }
 }
 
 /// As when a firewall between the nodes is restarted.

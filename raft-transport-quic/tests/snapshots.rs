@@ -217,8 +217,8 @@ async fn failed_read_breaks_the_transfer_and_resets_the_stream() {
         assert_eq!(bytes, expected);
         // Send the data from its start on.
         outgoing.write_all(&framed(&[0; 9])).await.unwrap();
-        let end = timeout(WAIT_MAX, incoming.read_to_end(1 << 20)).await.unwrap();
-        assert!(matches!(end, Err(quinn::ReadToEndError::Read(quinn::ReadError::Reset(_)))));
+        let reset = timeout(WAIT_MAX, incoming.received_reset()).await.unwrap();
+        assert!(matches!(reset, Ok(Some(_))), "{reset:?}");
     };
     let (outcome, ()) = tokio::join!(outcome_of_transfer(&two), peer);
     let SnapshotOutcome::Broken { offset: 0, reason } = &outcome else { panic!("{outcome}") };
