@@ -1,0 +1,80 @@
+//! The services Cluster and Maintenance, and compactions.
+
+use std::time::Duration;
+
+use futures_util::TryStreamExt;
+use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
+use raft_server_store::etcd_types::etcd::{
+    AlarmRequest, AlarmType, CompactionRequest, Empty, HashKvRequest, MemberAddRequest,
+    MemberListRequest, MemberRequest, MemberUpdateRequest, MoveLeaderRequest,
+};
+
+use super::keys::put;
+use super::meter::Growth::{Constant, Linear, Scan};
+use super::world::World;
+use crate::simulated::virtual_time::pass;
+
+pub(super) async fn cases(world: &World<'_>) {
+    world.repeat(Constant, "no request", async |_| pass(Duration::from_secs(1)).await).await;
+    maintenance(world).await;
+    members(world).await;
+}
+
+async fn maintenance(world: &World<'_>) {
+    let World { services, administrator: caller, .. } = world;
+    let status = async |_| _ = services.status(caller, Empty {}).await.unwrap();
+    world.repeat(Constant, "Maintenance/Status", status).await;
+    let defragment = async |_| _ = services.defragment(caller, Empty {}).await.unwrap();
+    world.repeat(Constant, "Maintenance/Defragment", defragment).await;
+    let alarm = async |_| {
+        for action in [AlarmAction::Activate, AlarmAction::Get, AlarmAction::Deactivate] {
+            let (action, alarm) = (action.into(), AlarmType::Nospace.into());
+            services.alarm(caller, AlarmRequest { action, alarm, member_id: 1 }).await.unwrap();
+        }
+    };
+    world.repeat(Constant, "Maintenance/Alarm: raised, listed and cleared", alarm).await;
+
+    let revision = world.put(put("other/key")).await - 1;
+    let hash = async { _ = services.hash_store(caller, Empty {}).await.unwrap() };
+    world.once(Scan, "Maintenance/Hash", hash).await;
+    let hash = async { _ = services.hash_kv(caller, HashKvRequest { revision }).await.unwrap() };
+    world.once(Scan, "Maintenance/HashKV: a past revision", hash).await;
+    let save = async {
+        let parts = services.snapshot(caller, Empty {}).await.unwrap();
+        parts.try_for_each(async |_| Ok(())).await.unwrap();
+    };
+    world.once(Linear, "Maintenance/Snapshot", save).await;
+    // A thread of the store removes the versions later.
+    let compact = async |round: i64| {
+        let request = CompactionRequest { revision: revision * (round + 2) / 4, physical: false };
+        services.compact(caller, request).await.unwrap();
+    };
+    world.repeat(Constant, "KV/Compact: a quarter of the history", compact).await;
+}
+
+async fn members(world: &World<'_>) {
+    let World { services, administrator: caller, .. } = world;
+    let request = MemberListRequest { linearizable: true };
+    let list = async |_| _ = services.member_list(caller, request).await.unwrap();
+    world.repeat(Constant, "Cluster/MemberList", list).await;
+    let change = async |round| {
+        let urls = |port| vec![format!("https://10.0.0.{}:{port}", 4 + round)];
+        let add = MemberAddRequest { peer_ur_ls: urls(7_001), is_learner: true };
+        let id = services.member_add(caller, add).await.unwrap().member.unwrap().id;
+        let update = MemberUpdateRequest { id, peer_ur_ls: urls(7_003) };
+        services.member_update(caller, update).await.unwrap();
+        // The learner does not run.
+        services.member_promote(caller, MemberRequest { id }).await.unwrap_err();
+        services.member_remove(caller, MemberRequest { id }).await.unwrap();
+    };
+    let name = "Cluster/MemberAdd Cluster/MemberUpdate Cluster/MemberPromote Cluster/MemberRemove";
+    world.repeat(Constant, name, change).await;
+    let transfer = async |_| {
+        let (_, leader) = world.nodes.leader().unwrap();
+        let services = world.nodes.call(leader, async |it| it).await.unwrap();
+        let request = MoveLeaderRequest { target_id: leader.get() % 3 + 1 };
+        services.move_leader(caller, request).await.unwrap();
+    };
+    // The new leader starts the time of each lease.
+    world.repeat(Linear, "Maintenance/MoveLeader", transfer).await;
+}
