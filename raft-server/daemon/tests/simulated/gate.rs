@@ -20,7 +20,7 @@ use raft_server_store::etcd_types::{Code, Error};
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::coordination::{self, with_cluster};
-use super::nodes::client_ip;
+use super::nodes::{client_ip, node_ip};
 use super::virtual_time::pass;
 use super::waiting::{at, at_leader, put_many, txn};
 
@@ -74,6 +74,7 @@ fn read_that_has_waited_until_after_a_revocation_is_refused_at_both_ports() {
     with_cluster(0, async |cluster, _| {
         let (leader, follower) = (at_leader(cluster).await, cluster.follower());
         let (client, tester) = (cluster.client(1, follower), user(TESTER));
+        cluster.network.cut(client_ip(1), node_ip(cluster.nodes.leader().unwrap().1));
         enable_rights(&leader).await;
         client.get("own".into()).await.unwrap();
         let request = RangeRequest { serializable: true, ..range("own", "owo") };
@@ -85,7 +86,10 @@ fn read_that_has_waited_until_after_a_revocation_is_refused_at_both_ports() {
         leader.change_auth(&user("root"), Change::RevokeRole(revoke)).await.unwrap();
         assert_eq!(waits_for_a_thread.await.unwrap_err(), Error::PERMISSION_DENIED);
         let waited_for_its_barrier = client.get("own".into()).await.unwrap_err().to_string();
-        assert!(waited_for_its_barrier.contains("read"), "{waited_for_its_barrier}");
+        assert!(
+            waited_for_its_barrier.contains("lacks the right `read`"),
+            "{waited_for_its_barrier}"
+        );
     });
 }
 

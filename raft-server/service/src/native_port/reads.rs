@@ -205,7 +205,7 @@ impl<'a> Client<'a> {
             ReadError::Stopped => return Refusal::Stopped,
             ReadError::Query(error) => error.reason,
             ReadError::Contradiction(found) => found.to_string(),
-            error => error.to_string(),
+            ReadError::Restoring { .. } | ReadError::TimedOut | _ => error.to_string(),
         };
         Refusal::Unreadable { reason }
     }

@@ -104,6 +104,26 @@ impl Services {
         })
     }
 
+    /// The leader at a revision, for an observer. That reads it with its own rights and budgets.
+    async fn successor(
+        &self,
+        caller: &Caller,
+        name: &Bytes,
+        revision: i64,
+    ) -> Result<Option<KeyValue>, Error> {
+        let all = RangeRequest { revision, ..contenders(name) };
+        let (services, scanner) = (self.clone(), caller.clone());
+        let keys = RangeRequest { keys_only: true, ..all.clone() };
+        let scan =
+            async move { Some(services.first(&scanner, keys).await.ok()?.kv.map(|it| it.key)) };
+        let request = match self.0.successors.at((name.clone(), revision), scan).await {
+            Some(Some(key)) => RangeRequest { key, revision, ..Default::default() },
+            Some(None) => return Ok(None),
+            None => all,
+        };
+        Ok(self.first(caller, request).await?.kv)
+    }
+
     async fn first(&self, caller: &Caller, request: RangeRequest) -> Result<LeaderResponse, Error> {
         let (mut range, _) = self.range(caller, request).await?;
         Ok(LeaderResponse { header: range.header, kv: range.kvs.pop() })
@@ -148,10 +168,13 @@ impl Observer {
             let kv = match kind {
                 EventType::Put if kv.value.len() <= SMALL_BYTES => Some(kv),
                 // A range waits for room in the budgets of its client.
-                EventType::Put | EventType::Delete => {
+                EventType::Put => {
+                    let key = Bytes::copy_from_slice(&kv.key);
                     drop(kv);
-                    services.first(caller, RangeRequest { revision, ..contenders(name) }).await?.kv
+                    let request = RangeRequest { key, revision, ..Default::default() };
+                    services.first(caller, request).await?.kv
                 }
+                EventType::Delete => services.successor(caller, name, revision).await?,
             };
             let next = LeaderResponse { header: services.header_at(revision), kv };
             *leader = without_value(&next);

@@ -41,6 +41,7 @@ mod readiness;
 mod room;
 mod snapshots;
 mod state;
+mod successors;
 mod tasks;
 mod turns;
 mod upgrade;

@@ -27,6 +27,7 @@ use super::passwords::Passwords;
 use super::peer_calls::PeerCalls;
 use super::proposal_batches::ProposalBatches;
 use super::read_threads::{ReadKind, ReadThreads};
+use super::successors::Successors;
 use super::watchers::hub::Hub;
 use crate::timing::RequestReporter;
 
@@ -59,6 +60,7 @@ pub(super) struct State {
     pub(super) long_commands: Arc<Budget>,
     /// Each contender whose key may have to be withdrawn has a receiver.
     pub(super) contenders: watch::Sender<()>,
+    pub(super) successors: Successors,
     pub(super) counters: Counters,
     pub(super) peers: PeerCalls,
     pub(super) hub: Hub,
@@ -110,6 +112,7 @@ impl Services {
             large_commands: LargeCommands::new(),
             long_commands: Budget::new(1),
             contenders: watch::Sender::default(),
+            successors: Successors::default(),
             counters: Counters::new(),
             peers: PeerCalls::new(node.clone()),
             hub: Hub::default(),

@@ -81,7 +81,7 @@ async fn elections(world: &World<'_>, queue: &Queue) {
     let observed = async |round| _ = tokio::join!(proclaim(round), notified());
     world.repeat(Linear, "Election/Proclaim: with waiters and observers", observed).await;
     let observed = async |round| _ = tokio::join!(resign(round), notified());
-    world.repeat(Product, "Election/Resign: each observer reads all waiters", observed).await;
+    world.repeat(Linear, "Election/Resign: with waiters and observers", observed).await;
 }
 
 impl Queue {
