@@ -5,6 +5,8 @@
 
 #![no_main]
 
+mod server;
+
 use std::path::Path;
 use std::sync::OnceLock;
 use std::{env, fs, process};
@@ -23,6 +25,7 @@ const TARGETS: &[&[Target]] = &[
     raft_server_service::etcd_port::fuzz_target::ALL,
     raft_testkit::fuzz_targets::ALL,
     &[("config_file", config::fuzz_target::config, config::fuzz_target::samples)],
+    &[server::TARGET],
 ];
 
 static SELECTED: OnceLock<Target> = OnceLock::new();
