@@ -1,7 +1,10 @@
 //! Random schedules for each mistake, until a rule is violated.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
 
 use anyhow::{Result, ensure};
 
@@ -44,10 +47,11 @@ pub(crate) fn run(args: &Args, root: &Path, target: &Path) -> Result<ExitCode> {
     let runner = target.join("release/examples/mutant");
     let (tried, mut missed, mut times) = (named.len(), 0, Vec::new());
     println!("| mistake | found by | seed | events | CPU s |\n| --- | --- | --- | --- | --- |");
+    let mut searched = search_on_all_cores(&runner, &named, args.seconds)?;
     for (number, mutant) in named {
         let found = match tests.as_ref().filter(|_| mutant.in_services) {
             Some(tests) => tests.search(number, args.service_seeds)?,
-            None => search(&runner, number, mutant.in_host, args.seconds)?,
+            None => searched.remove(&number),
         };
         match found {
             Some(Found { rule, seed, events, cpu_seconds }) => {
@@ -102,6 +106,32 @@ fn cargo(command: &str, root: &Path, target: &Path) -> Command {
         }
     }
     cargo
+}
+
+/// Searches the mistakes outside of the services, whose runs use one core each. Returns those that are found.
+fn search_on_all_cores(
+    runner: &Path,
+    named: &[(usize, &Mutant)],
+    seconds: u64,
+) -> Result<BTreeMap<usize, Found>> {
+    let next = AtomicUsize::new(0);
+    let work = || -> Result<Vec<_>> {
+        let taken = std::iter::from_fn(|| named.get(next.fetch_add(1, Ordering::Relaxed)));
+        let mut found = Vec::new();
+        for (number, mutant) in taken.filter(|(_, mutant)| !mutant.in_services) {
+            found.extend(search(runner, *number, mutant.in_host, seconds)?.map(|it| (*number, it)));
+        }
+        Ok(found)
+    };
+    thread::scope(|scope| {
+        let cores = thread::available_parallelism()?.get();
+        let workers: Vec<_> = (0..cores).map(|_| scope.spawn(work)).collect();
+        let mut found = BTreeMap::new();
+        for worker in workers {
+            found.extend(worker.join().expect("a search does not panic")?);
+        }
+        Ok(found)
+    })
 }
 
 /// Runs schedules with one mistake until a rule is violated, or for this CPU time.
