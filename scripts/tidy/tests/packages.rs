@@ -62,6 +62,26 @@ fn every_package_has_a_description_a_readme_and_the_licences() {
     report("incomplete packages", &violations);
 }
 
+/// `cargo package` needs every dependency with a version before the package, also one of tests.
+#[test]
+fn packages_can_be_published_one_after_another() {
+    let workspace: Table = text_of(&root().join("Cargo.toml")).parse().unwrap();
+    let declared = &workspace["workspace"]["dependencies"];
+    let needs = |package: &Package, other: &Package| {
+        let name = other.manifest["package"]["name"].as_str().unwrap();
+        let tables = ["dependencies", "dev-dependencies"].map(|table| package.manifest.get(table));
+        tables.into_iter().filter_map(|table| table?.get(name)).any(|value| {
+            value.get("workspace").map_or(value, |_| &declared[name]).get("version").is_some()
+        })
+    };
+    let mut left = packages();
+    while let Some(at) = left.iter().position(|it| !left.iter().any(|other| needs(it, other))) {
+        left.remove(at);
+    }
+    let left: Vec<_> = left.into_iter().map(|package| package.name).collect();
+    report("packages in or behind a cycle; name the dependency of tests by its path alone", &left);
+}
+
 /// The root manifest states the reason for each dependency in a comment above it.
 #[test]
 fn every_dependency_has_a_reason() {
@@ -83,8 +103,8 @@ fn every_dependency_has_a_reason() {
     for Package { name, manifest } in packages() {
         for table in shared.iter().filter_map(|table| manifest.get(*table)?.as_table()) {
             for (dependency, value) in table {
-                let is_itself = *dependency == name;
-                if value.get("workspace").is_none() && !is_itself {
+                let is_ours = value.get("path").is_some();
+                if value.get("workspace").is_none() && !is_ours {
                     violations.push(format!("{name}: {dependency}"));
                 }
             }
