@@ -5,7 +5,6 @@ use raft_server::kv::protocol::MemberChange;
 use serde_json::json;
 use tokio::net::TcpStream;
 
-use super::auth::enable;
 use super::connection::Connection;
 use super::nodes::{Nodes, PLAIN, bytes};
 use crate::process::poll::until_blocking;
@@ -35,30 +34,6 @@ fn added_member_votes_once_it_has_caught_up_and_its_id_is_not_used_again() {
     until_blocking(|| (remove().0 == 200).then_some(()), || remove().1.to_string());
     assert_eq!(remove().1["error"], "etcdserver: member not found");
     assert_eq!(nodes.ok(1, "cluster/member/add", &urls)["member"]["ID"], "3");
-}
-
-/// It applies the secret long before the entry that enables authentication.
-#[test]
-fn new_member_serves_no_earlier_state_while_it_catches_up() {
-    let mut nodes = Nodes::new(2, PLAIN);
-    nodes.cluster.list_members(1, &[1]);
-    nodes.configure(1, PLAIN);
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
-    nodes.ok(1, "kv/put", &json!({ "key": bytes("secret") }));
-    let put = |number| json!({ "request_put": { "key": bytes(&format!("k{number}")) } });
-    let txn = json!({ "success": (0..128).map(put).collect::<Vec<_>>() });
-    (0..100).for_each(|_| drop(nodes.ok(1, "kv/txn", &txn)));
-    let [root, _] = enable(&nodes);
-    let urls = json!({ "peerURLs": [format!("https://{}", nodes.cluster.ports(2).peer)] });
-    assert_eq!(nodes.call(1, &root, "cluster/member/add", &urls).status(), 200);
-    nodes.cluster.start_with(2, false);
-    nodes.wait_until_open(2);
-    let read =
-        || nodes.post(2, "kv/range", &json!({ "key": bytes("secret"), "serializable": true }));
-    let answered = || Some(read()).filter(|(status, _)| *status != 503);
-    let (_, response) = until_blocking(answered, || nodes.cluster.log(2));
-    assert_eq!(response["error"], "etcdserver: user name is empty", "{response}");
 }
 
 #[test]

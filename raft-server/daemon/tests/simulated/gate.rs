@@ -1,6 +1,7 @@
 //! What the gate refuses before it reaches the log, and rights that change while a call waits.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt, stream};
@@ -11,17 +12,18 @@ use raft_server_store::access::Access;
 use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
-    AlarmRequest, AlarmType, Empty, LeaseGrantRequest, LeaseRequest, NameRequest, Permission,
-    PutRequest, RangeRequest, RoleGrantPermissionRequest, UserAddOptions, UserAddRequest,
-    UserGrantRoleRequest, UserRevokeRoleRequest, permission,
+    AlarmRequest, AlarmType, Empty, LeaseGrantRequest, LeaseRequest, MemberAddRequest, NameRequest,
+    Permission, PutRequest, RangeRequest, RoleGrantPermissionRequest, UserAddOptions,
+    UserAddRequest, UserGrantRoleRequest, UserRevokeRoleRequest, permission,
 };
 use raft_server_store::etcd_types::store::auth_change::Change;
 use raft_server_store::etcd_types::{Code, Error};
+use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use raft_transport_quic::tls::PeerIdentity;
 
 use super::coordination::{self, with_cluster};
-use super::nodes::{client_ip, node_ip};
-use super::virtual_time::pass;
+use super::nodes::{Certificates, NODES, Nodes, client_ip, node_ip, peer_address};
+use super::virtual_time::{in_virtual_time, pass};
 use super::waiting::{at, at_leader, put_many, txn};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -100,13 +102,106 @@ fn lease_with_the_keys_of_others_is_not_renewed_at_a_member_that_lacks_them() {
         enable_rights(&leader).await;
         let member = at(cluster, follower).await;
         member.range(&user(TESTER), range("own", "")).await.unwrap();
-        cluster.nodes.slow_down_apply(follower, SECOND / 2);
+        cluster.nodes.slow_down_apply(follower, SECOND / 20);
         leader.lease_grant(&user("root"), LeaseGrantRequest { ttl: 60, id: 1 }).await.unwrap();
         leader.put(&user("root"), put("foreign", 1)).await.unwrap();
         let requests = stream::iter([Ok(LeaseRequest { id: 1 })]);
         let renewed = pin!(member.lease_keep_alive(user(TESTER), requests)).next().await;
         assert_eq!(renewed, Some(Err(Error::PERMISSION_DENIED)));
     });
+}
+
+#[test]
+fn lease_of_a_user_is_renewed_in_time_at_a_member_that_lags() {
+    with_cluster(0, async |cluster, _| {
+        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
+        enable_rights(&leader).await;
+        let member = at(cluster, follower).await;
+        member.range(&user(TESTER), range("own", "")).await.unwrap();
+        cluster.nodes.slow_down_apply(follower, 10 * SECOND);
+        leader.lease_grant(&user(TESTER), LeaseGrantRequest { ttl: 3, id: 1 }).await.unwrap();
+        let requests = stream::iter([Ok(LeaseRequest { id: 1 })]);
+        let renewed = pin!(member.lease_keep_alive(user(TESTER), requests)).next().await;
+        assert_eq!(renewed.unwrap().unwrap().ttl, 3);
+    });
+}
+
+#[test]
+fn member_that_is_cut_off_does_not_report_an_alarm_that_may_be_disarmed() {
+    with_cluster(0, async |cluster, _| {
+        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
+        let member = at(cluster, follower).await;
+        alarm(&member, AlarmAction::Activate).await;
+        isolate(&cluster.network, follower);
+        alarm(&leader, AlarmAction::Deactivate).await;
+        let refused = member.put(&user("root"), put("a", 0)).await.unwrap_err();
+        assert_eq!(refused.code(), Code::Unavailable, "{refused}");
+    });
+}
+
+#[test]
+fn new_right_holds_at_the_native_port_of_a_member_that_lags() {
+    with_cluster(0, async |cluster, _| {
+        let (leader, follower) = (at_leader(cluster).await, cluster.follower());
+        let client = cluster.client(1, follower);
+        cluster.network.cut(client_ip(1), node_ip(cluster.nodes.leader().unwrap().1));
+        enable_rights(&leader).await;
+        client.put(coordination::put("own", "")).await.unwrap();
+        cluster.nodes.slow_down_apply(follower, SECOND / 2);
+        let grant = UserGrantRoleRequest { user: TESTER.into(), role: "root".into() };
+        leader.change_auth(&user("root"), Change::GrantRole(grant)).await.unwrap();
+        client.put(coordination::put("foreign", "")).await.unwrap();
+    });
+}
+
+/// The member has applied the secret, and not yet the entry that enables authentication.
+#[test]
+fn new_member_serves_no_earlier_state_while_it_catches_up() {
+    let (certificates, stores) = (Certificates::new(), tempfile::tempdir().unwrap());
+    in_virtual_time(0, async {
+        let shared = Arc::new(Shared::new(0));
+        let network = LossyUdp::new(Arc::clone(&shared), Conditions::GOOD);
+        let mut nodes = Nodes::new(&shared, &network, &certificates, &stores, true);
+        let (new, root) = (NodeId(3), user("root"));
+        nodes.join_slowly(new);
+        nodes.start(NodeId(1)).await;
+        nodes.start(NodeId(2)).await;
+        pass(5 * SECOND).await;
+        let leader = nodes.call(nodes.leader().unwrap().1, async |it| it).await.unwrap();
+        let secret = leader.put(&root, put("secret", 0)).await.unwrap().header.unwrap().revision;
+        for _ in 0..100 {
+            leader.put(&root, put("filler", 0)).await.unwrap();
+        }
+        enable_rights(&leader).await;
+        let peer_ur_ls = vec![format!("https://{}", peer_address(new))];
+        leader.member_add(&root, MemberAddRequest { peer_ur_ls, is_learner: true }).await.unwrap();
+
+        nodes.start(new).await;
+        while nodes.reader(new).unwrap().revision().field() < secret {
+            pass(SECOND / 1000).await;
+        }
+        isolate(&network, new);
+        for start in ["first", "second"] {
+            pass(10 * SECOND).await;
+            assert!(!nodes.reader(new).unwrap().tables(|it| it.users.is_enabled));
+            let request = RangeRequest { serializable: true, ..range("secret", "") };
+            let read =
+                async |it: Services| it.range(&user(TESTER), request).await.map(|it| it.0.kvs);
+            let read = nodes.call(new, read).await.unwrap();
+            assert_eq!(read.map_err(|it| it.code()), Err(Code::Unavailable), "{start} start");
+            assert!(nodes.crash(new));
+            pass(SECOND / 10).await;
+            nodes.start(new).await;
+        }
+        assert_eq!(shared.violation(), None);
+    });
+}
+
+fn isolate(network: &LossyUdp, node: NodeId) {
+    for other in (1..=NODES).map(NodeId).filter(|&other| other != node) {
+        network.cut(node_ip(node), node_ip(other));
+        network.cut(node_ip(other), node_ip(node));
+    }
 }
 
 /// The tester may read and write the keys that begin with `own`.

@@ -55,6 +55,7 @@ pub(super) struct Nodes {
     settings: Settings,
     pub(super) services: ServiceOptions,
     places: BTreeMap<NodeId, Place>,
+    founders: Vec<NodeId>,
     log: Arc<AppliedLog>,
     /// Of all disks. They have space until the first sample.
     space: Arc<SpaceMonitor>,
@@ -148,6 +149,7 @@ impl Nodes {
             settings,
             services,
             places: (1..).zip(&certificates.nodes).map(place).collect(),
+            founders: (1..=NODES).map(NodeId).collect(),
             log: Arc::default(),
             space: Arc::new(SpaceMonitor::new(1 << 30, || Ok(0))),
         }
@@ -169,6 +171,13 @@ impl Nodes {
         compaction.kept_entries_max = 20;
         compaction.kept_bytes_max = 1 << 10;
         compaction.follower_bytes_max = 1 << 10;
+    }
+
+    /// The cluster begins without this node. Once it is added, it gets one entry in each round trip.
+    pub(super) fn join_slowly(&mut self, node: NodeId) {
+        self.founders.retain(|&founder| founder != node);
+        self.settings.limits.append_entries_max = 1;
+        self.settings.limits.inflight_appends_max = 1;
     }
 
     /// From now on no disk has free space.
@@ -208,12 +217,14 @@ impl Nodes {
         let revision_at_start = readers.map(|it| it.revision()).fold(reader.revision(), Ord::max);
         let (log, shared) = (Arc::clone(&self.log), Arc::clone(&self.shared));
         let store = RecordedStore { store, log, shared };
-        let builder = Node::builder()
+        let mut builder = Node::builder()
             .simulated(place.machine.host())
-            .bootstrap(Membership::of_voters(self.places.keys().copied()))
             .store(place.log.restarted())
             .snapshots(SnapshotOptions::new(place.snapshots.restarted()))
             .state_machine(store);
+        if self.founders.contains(&node) {
+            builder = builder.bootstrap(Membership::of_voters(self.founders.iter().copied()));
+        }
         let mut environment = Environment::default();
         environment.data = Some(Data { identity, builder, reader: reader.clone() });
         environment.tls = Some(place.tls.clone());

@@ -19,9 +19,9 @@ use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::response_op::Response;
 use raft_server_store::etcd_types::etcd::watch_create_request::FilterType;
 use raft_server_store::etcd_types::etcd::{
-    Compare, DeleteRangeRequest, Event, KeyValue, LeaderKey, LeaseGrantRequest, PutRequest,
-    RangeRequest, RequestOp, ResponseHeader, TxnRequest, TxnResponse, WatchCreateRequest,
-    WatchRequest, watch_request,
+    AlarmType, Compare, DeleteRangeRequest, Event, KeyValue, LeaderKey, LeaseGrantRequest,
+    PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
+    WatchCreateRequest, WatchRequest, watch_request,
 };
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::{Code, Error};
@@ -243,7 +243,8 @@ impl Written {
                 () = services.until_leader_is(true) => {}
                 _ = services.0.node.stopped() => return,
             }
-            if services.propose(root, Op::Txn(txn.clone())).await.is_ok()
+            let is_refused = services.0.reader.tables(|it| it.has_alarm(AlarmType::Corrupt));
+            if !is_refused && services.propose(root, Op::Txn(txn.clone())).await.is_ok()
                 || services.pause_before_attempt().await.is_err()
             {
                 return;

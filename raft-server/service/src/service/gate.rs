@@ -55,7 +55,7 @@ pub(crate) enum Refused {
     TooMuchWork(StoreRefusal),
     /// Other long commands wait for the log.
     NoTurn,
-    /// This follower cannot catch up, to estimate the cost.
+    /// This member cannot catch up, to estimate the cost or to confirm an alarm.
     Behind(ReadError),
     Other(Error),
 }
@@ -76,14 +76,9 @@ impl Services {
     pub(crate) async fn pass_gate(&self, candidate: Candidate<'_>) -> Result<Passed, Refused> {
         let user = self.permitted_user(candidate).await?;
         // The futures of rare steps are large.
-        if self.alarm_against(candidate).is_some() {
-            // It may have been disarmed at another member.
-            Box::pin(self.try_to_catch_up()).await;
-            self.alarm_against(candidate).map_or(Ok(()), |alarm| Err(Refused::Alarm(alarm)))?;
-        }
         let (bytes, is_long) = match self.output_bytes_in_memory(candidate)? {
             Ok(bytes) => (bytes, false),
-            Err(reads) => Box::pin(self.output_bytes_on_disk(reads)).await?,
+            Err(reads) => Box::pin(self.output_bytes_on_disk(candidate, reads)).await?,
         };
         timing::enter(Stage::Admit);
         let room = match candidate {
@@ -91,6 +86,12 @@ impl Services {
             Candidate::Native { budget, .. } => budget.charge(bytes).await,
         };
         let turn = if is_long { Some(Box::pin(self.turn_of_long_command()).await?) } else { None };
+        // Last, since an alarm may be raised during the waits.
+        if self.alarm_against(candidate).is_some() {
+            // It may have been disarmed at another member.
+            Box::pin(self.catch_up_for(candidate)).await?;
+            self.alarm_against(candidate).map_or(Ok(()), |alarm| Err(Refused::Alarm(alarm)))?;
+        }
         Ok(Passed { user, room, _turn: turn })
     }
 
@@ -112,12 +113,22 @@ impl Services {
             }
             Candidate::Native { grants, command, .. } => {
                 self.until_replayed().await?;
-                let user = self.user_of_certificate(grants);
-                let grants = user.as_ref().map_or(grants, |(grants, _)| grants);
-                if !grants.is_unrestricted() {
-                    grants.permit_op(&command.op).map_err(Refused::Denied)?;
+                let attempt = || {
+                    let user = self.user_of_certificate(grants);
+                    let grants = user.as_ref().map_or(grants, |(grants, _)| grants);
+                    if !grants.is_unrestricted() {
+                        grants.permit_op(&command.op).map_err(Refused::Denied)?;
+                    }
+                    Ok(user)
+                };
+                match attempt() {
+                    // The right may have been granted at another member.
+                    Err(_) if self.0.reader.tables(|tables| tables.users.is_enabled) => {
+                        Box::pin(self.try_to_catch_up()).await;
+                        attempt()
+                    }
+                    outcome => outcome,
                 }
-                Ok(user)
             }
         }
     }
@@ -159,14 +170,18 @@ impl Services {
     }
 
     /// The estimated output, and whether the command reads more than a short range.
-    async fn output_bytes_on_disk(&self, reads: Reads) -> Result<(u64, bool), Refused> {
+    async fn output_bytes_on_disk(
+        &self,
+        candidate: Candidate<'_>,
+        reads: Reads,
+    ) -> Result<(u64, bool), Refused> {
         let (has_ranges, work_max): (_, fn(&Waiting) -> Work) = match &reads {
             Reads::Etcd(reads) => (reads.has_ranges(), Work::of_version3),
             Reads::Native(..) => (true, Work::of_one_turn),
         };
         // A follower that lags may lack the keys that make it expensive.
         if has_ranges && !self.leads() {
-            self.catch_up_for(&reads).await?;
+            self.catch_up_for(candidate).await?;
         }
         timing::enter(Stage::Read);
         let reads = Arc::new(reads);
@@ -184,13 +199,13 @@ impl Services {
     }
 
     /// A client of etcd waits for an election. A native one turns to another node.
-    async fn catch_up_for(&self, reads: &Reads) -> Result<(), Refused> {
-        if let Reads::Etcd(_) = reads {
+    async fn catch_up_for(&self, candidate: Candidate<'_>) -> Result<(), Refused> {
+        if let Candidate::Etcd(..) = candidate {
             return Ok(self.prepare_read(false).await?);
         }
         timing::enter(Stage::ReadIndex);
         match self.0.node.read_barrier(ReadConsistency::Linearizable).await {
-            // A follower that serves no reads cannot wait for the keys.
+            // A follower that serves no reads cannot wait for the leader's state.
             Ok(_) | Err(ReadError::Refused(Refusal::NotLeader { .. })) => Ok(()),
             Err(error) => Err(Refused::Behind(error)),
         }

@@ -189,8 +189,9 @@ impl Services {
         let _share = budget.take(1).ok_or_else(|| Error::unavailable(&Error::TOO_MANY_REQUESTS))?;
         let granted_at = || self.0.reader.tables(|it| Some(it.leases.get(id)?.granted_at));
         if !authorized.grants.is_unrestricted() && granted_at().is_none() {
-            // The leader checks no rights, and this node may lack the keys of the lease.
-            self.prepare_read(false).await.map_err(|error| Error::unavailable(&error))?;
+            // The leader checks no rights, and this node may lack the keys of the lease. A longer wait would cost
+            // the holder its lease.
+            let _ = timeout(self.election_timeout(), self.prepare_read(false)).await;
         }
         self.permit_lease(&authorized.grants, id).await?;
         // The lease has not ended at this revision, if it is renewed.
