@@ -299,7 +299,7 @@ impl Caller {
             Ok(Err(RequestError::NotSent(reason))) => Attempt::NotSent(reason),
             Ok(Err(RequestError::Lost(reason))) => Attempt::Lost(reason),
             Ok(Err(RequestError::Frame(error))) => Attempt::TooLarge(error),
-            Err(_) => Attempt::Lost("no response arrived in time".to_owned()),
+            Err(_) => Attempt::Lost(progress.unanswered()),
         }
     }
 

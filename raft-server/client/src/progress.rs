@@ -132,6 +132,14 @@ impl Progress {
         Ok(())
     }
 
+    /// The reason for an attempt that the timeout of the call has ended. The one before may say more.
+    pub(crate) fn unanswered(&self) -> String {
+        match self.pauses {
+            0 => "no response arrived in time".to_owned(),
+            _ => format!("no response arrived in time; before that: {}", self.reason),
+        }
+    }
+
     /// The error of a call whose timeout expired.
     pub(crate) fn timed_out(&self) -> Error {
         let reason = self.reason.clone();
@@ -190,5 +198,13 @@ mod tests {
             let pause = progress.take_pause();
             assert!(is_pause(pause, longest_ms), "{pause:?}, {longest_ms}");
         }
+    }
+
+    #[test]
+    fn attempt_that_the_timeout_ends_does_not_hide_the_refusal_before_it() {
+        let mut progress = Progress::new(RetrySafety::Idempotent);
+        assert_eq!(progress.unanswered(), "no response arrived in time");
+        progress.failed("node 3 does not respond".to_owned());
+        assert!(progress.unanswered().ends_with("before that: node 3 does not respond"));
     }
 }

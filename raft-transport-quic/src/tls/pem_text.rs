@@ -24,20 +24,13 @@ pub fn read_pem(path: &Path) -> io::Result<Vec<u8>> {
 /// Parsers skip a block whose `BEGIN` is not at the start of a line without an error. In a file with several
 /// blocks, an authority or a revocation list would be missing.
 pub(super) fn plain(saved: &[u8]) -> Vec<u8> {
-    let text = match saved {
-        [0xff, 0xfe, rest @ ..] => from_utf_16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => from_utf_16(rest, u16::from_be_bytes),
-        _ => String::from_utf8_lossy(saved).into_owned(),
-    };
+    // Blocks are ASCII. So these bytes are all that UTF-16 adds to them, in whichever part of the file.
+    let narrow: Vec<u8> =
+        saved.iter().copied().filter(|byte| ![0, 0xfe, 0xff].contains(byte)).collect();
+    let text = String::from_utf8_lossy(&narrow);
     let text = text.replace('\u{feff}', "").replace("\r\n", "\n").replace('\r', "\n");
     // The first of two concatenated files may lack the end of its last line.
     text.replace("----------BEGIN ", "-----\n-----BEGIN ").into_bytes()
-}
-
-fn from_utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> String {
-    let (pairs, _) = bytes.as_chunks::<2>();
-    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-    String::from_utf16_lossy(&units)
 }
 
 #[cfg(test)]
@@ -49,7 +42,11 @@ mod tests {
     #[test]
     fn every_block_of_concatenated_files_begins_a_line_however_they_were_saved() {
         let marked = format!("\u{feff}{BLOCK}").repeat(2);
-        let saved_forms: [Vec<u8>; 7] = [
+        let wide: Vec<u8> =
+            format!("\u{feff}{BLOCK}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let saved_forms: [Vec<u8>; 9] = [
+            [BLOCK.as_bytes(), &wide].concat(),
+            [&wide, BLOCK.as_bytes()].concat(),
             BLOCK.repeat(2).into_bytes(),
             marked.as_bytes().to_vec(),
             marked.replace('\n', "\r\n").into_bytes(),

@@ -290,7 +290,15 @@ async fn promoted(
                 tokio::time::sleep(PROMOTION_PAUSE).await;
             }
             Err(Error::Lagging { reason, match_index, last_index }) => {
-                let reason = format!("{reason}; --wait {} is over", args.wait);
+                let reason = if match_index == LogIndex::ZERO {
+                    format!(
+                        "node {node} has received no entry: check that it runs, and that the leader reaches its address"
+                    )
+                } else {
+                    reason
+                };
+                let reason =
+                    format!("{reason}; --wait {} is over, and it stays a learner", args.wait);
                 return Err(Error::Lagging { reason, match_index, last_index }.into());
             }
             outcome => return Ok(outcome?),

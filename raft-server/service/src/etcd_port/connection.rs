@@ -92,10 +92,16 @@ pub(super) async fn serve(
         // A probe of a load balancer.
         Ok(Err(error)) if error.kind() == std::io::ErrorKind::UnexpectedEof => return,
         Ok(Err(error)) => {
-            let reason = format_args!(
-                "{error}; this port has TLS (etcd_security), so its URL begins with https://"
-            );
-            return log_refusal(&port, from, &reason);
+            let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+            let remedy = if matches!(
+                cause,
+                Some(tokio_rustls::rustls::Error::NoCertificatesPresented)
+            ) {
+                "give the client a certificate, or set etcd_security to `tls` for logins with a password"
+            } else {
+                "this port has TLS (etcd_security), so its URL begins with https://"
+            };
+            return log_refusal(&port, from, &format_args!("{error}; {remedy}"));
         }
         Err(_) => return log_refusal(&port, from, &"the TLS handshake takes too long"),
     };
