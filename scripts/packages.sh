@@ -24,7 +24,7 @@ rename() {
         sed -i "0,/^name = .*/s||name = \"$name\"\ndocumentation = \"https://docs.rs/$name\"|" \
             "$manifest"
         printf '\n[lib]\nname = "%s"\n' "${crate//-/_}" >>"$manifest"
-        sed -i "s/^$crate = { path/$crate = { package = \"$name\", path/" "$workspace"/{,*/,raft-server/*/}Cargo.toml
+        sed -i "s/^$crate = { path/$crate = { package = \"$name\", path/" "$workspace"/{,*/,*/*/}Cargo.toml
         sed -i "s/^$crate\.opt-level/$name.opt-level/" "$workspace/Cargo.toml"
     done
 }

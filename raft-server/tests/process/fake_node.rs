@@ -67,3 +67,23 @@ async fn promotion_ends_once_no_node_can_be_reached_any_more() {
     assert!(printed.contains("node 4 has entry 1 of 9"), "{printed}");
     assert!(printed.contains("TLS") && !printed.contains("still waiting"), "{printed}");
 }
+
+#[tokio::test]
+async fn promotion_of_a_learner_with_every_entry_does_not_blame_its_lag() {
+    let issuer = Issuer::new();
+    let node = FakeNode::new(&issuer, 1);
+    let lagging = async {
+        let mut connection = node.accept().await;
+        let (match_index, last_index, reason) = (LogIndex(9), LogIndex(9), "it lags".to_owned());
+        connection.refuse_next(Refusal::Lagging { reason, match_index, last_index }).await;
+        std::future::pending().await
+    };
+    let printed = within(async {
+        tokio::select! {
+            printed = failure(&issuer, &node, &["members", "promote", "4", "--wait", "0"]) => printed,
+            () = lagging => unreachable!("the node runs on"),
+        }
+    });
+    let printed = printed.await;
+    assert!(printed.contains("node 4 has every entry: it does not respond"), "{printed}");
+}

@@ -19,6 +19,8 @@ use super::outcome::{Ended, VerbError};
 
 /// The pause between two attempts to promote a learner that lags.
 const PROMOTION_PAUSE: Duration = Duration::from_millis(100);
+/// After this time a promotion says what it waits for.
+const UNEXPLAINED_WAIT_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -268,6 +270,7 @@ async fn promoted(
     let deadline = Instant::now() + Duration::from_secs(args.wait);
     let mut progress = Progress::new(format!("node {node} catches up"));
     let (mut shown, mut waits) = (None, false);
+    let mut explain_at = Some(Instant::now() + UNEXPLAINED_WAIT_MAX);
     loop {
         let promote = MemberChange::Promote { node };
         match client.change_membership(promote, if_version).await {
@@ -278,6 +281,11 @@ async fn promoted(
                     progress.update(snapshot.unwrap_or(entries));
                 } else if shown.replace(match_index) != Some(match_index) {
                     lines(format_args!("node {node} has entry {match_index} of {last_index}"));
+                }
+                if let Some(obstacle) = obstacle(node, match_index, last_index)
+                    && explain_at.take_if(|at| *at <= Instant::now()).is_some()
+                {
+                    note(format_args!("{obstacle}"));
                 }
                 waits = true;
                 tokio::time::sleep(PROMOTION_PAUSE).await;
@@ -290,13 +298,7 @@ async fn promoted(
                 tokio::time::sleep(PROMOTION_PAUSE).await;
             }
             Err(Error::Lagging { reason, match_index, last_index }) => {
-                let reason = if match_index == LogIndex::ZERO {
-                    format!(
-                        "node {node} has received no entry: check that it runs, and that the leader reaches its address"
-                    )
-                } else {
-                    reason
-                };
+                let reason = obstacle(node, match_index, last_index).unwrap_or(reason);
                 let reason =
                     format!("{reason}; --wait {} is over, and it stays a learner", args.wait);
                 return Err(Error::Lagging { reason, match_index, last_index }.into());
@@ -304,6 +306,18 @@ async fn promoted(
             outcome => return Ok(outcome?),
         }
     }
+}
+
+/// What holds up a promotion, if the learner is not just behind.
+fn obstacle(node: NodeId, match_index: LogIndex, last_index: LogIndex) -> Option<String> {
+    let state = match match_index {
+        LogIndex::ZERO => "has received no entry",
+        _ if match_index == last_index => "has every entry",
+        _ => return None,
+    };
+    Some(format!(
+        "node {node} {state}: it does not respond, or is busy with a snapshot; see `raft-server explain`"
+    ))
 }
 
 /// How much of a snapshot the leader has sent to a node, if it sends one.
