@@ -96,10 +96,13 @@ async fn main() -> anyhow::Result<()> {
     let mut failures = Vec::new();
     for turn in 0..args.turns.get() {
         println!("turn {} of {}", turn + 1, args.turns);
-        // Each goes first in turn.
+        // The disk stays slow for a while after large values, so none always follows the same one.
         let first = turn % measured.len();
         let mut order: Vec<_> = measured.iter_mut().collect();
         order.rotate_left(first);
+        if turn % 2 == 1 {
+            order.reverse();
+        }
         for (subject, measured) in order {
             let measuring = measure(&args, *subject, measured);
             if let Err(error) = LocalSet::new().run_until(measuring).await {
