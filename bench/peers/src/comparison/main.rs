@@ -96,7 +96,7 @@ async fn main() -> anyhow::Result<()> {
     let mut failures = Vec::new();
     for turn in 0..args.turns.get() {
         println!("turn {} of {}", turn + 1, args.turns);
-        // The disk stays slow for a while after large values, so none always follows the same one.
+        // None always goes first or follows the same one, whose writes may still occupy the disk.
         let first = turn % measured.len();
         let mut order: Vec<_> = measured.iter_mut().collect();
         order.rotate_left(first);
