@@ -14,7 +14,7 @@ forbid() {
     fi
 }
 
-forbid '^(rocksdb|axum|clap|mimalloc) ' -p raft-server --no-default-features --features client
+forbid '^(rocksdb|axum|clap|mimalloc) ' -p raft-server --no-default-features --features certificates,client
 forbid '^(rocksdb|quinn) ' -p raft-server --no-default-features
 forbid '^(rocksdb|rcgen|raft-server-node) ' -p raft-server-client
 forbid '^(rocksdb |raft-server( |-[^n]))' -p raft-testkit --all-features
@@ -30,6 +30,6 @@ if ! diff <(features_of -p same-features -e normal,build) <(features_of --worksp
 fi
 
 "$cargo" clippy -p downstream-example --all-targets -- -D warnings
-for features in "" client; do
+for features in "" certificates client; do
     "$cargo" clippy -p raft-server --no-default-features --features "$features" -- -D warnings
 done

@@ -8,8 +8,9 @@
 //! | feature | adds | compiles |
 //! | --- | --- | --- |
 //! | none | the node | Rust only |
+//! | `certificates` | `certificates`, an authority for tests and small clusters | QUIC and TLS |
 //! | `client` | `kv::client`, the client library of the key-value server, and its protocol | QUIC and TLS |
-//! | `server` (default) | `client`, the key-value server and the program `raft-server` | RocksDB |
+//! | `server` (default) | all of these, the key-value server and the program `raft-server` | RocksDB |
 //!
 //! This crate re-exports smaller ones: `raft-server-node`, `raft-server-client` and others. Its README lists them, and has
 //! a cluster of three nodes with their logs on disk. The smallest cluster:
@@ -79,7 +80,7 @@ pub mod kv;
 #[cfg(feature = "server")]
 pub use raft_server_daemon::loopback::{ports as loopback_ports, proxy as loopback_proxy};
 pub use raft_server_node::*;
-#[cfg(feature = "server")]
+#[cfg(feature = "certificates")]
 pub use raft_server_protocol::certificates;
 #[cfg(feature = "client")]
 pub use raft_server_protocol::space;

@@ -1,17 +1,74 @@
-//! A certificate authority, and certificates for nodes and clients, for development and tests.
+//! A certificate authority, and certificates for nodes and clients, for tests and small clusters.
+//!
+//! [`write_cluster`] writes the files of all nodes, and [`node_files`] names those of one.
 //!
 //! An installation with an authority of its own does not need this module: nodes check only the
 //! chain of a certificate and the `raft://` name in it (see [`PeerIdentity`]).
 
-use std::io::Write;
+use std::fs::OpenOptions;
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use raft_transport_quic::tls::PeerIdentity;
+use raft_core::{ClusterId, NodeId};
+use raft_transport_quic::tls::{PeerIdentity, TlsFiles};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, SanType, date_time_ymd,
 };
+
+/// Writes a certificate and a key for each of these nodes that has no certificate in the directory, valid for
+/// [`Validity::ten_years`]. The first call creates the directory and the authority; a later one adds nodes.
+/// No file is replaced. Call it from one process at a time.
+///
+/// | file | who needs it |
+/// | --- | --- |
+/// | `ca.pem` | every node |
+/// | `node-ID.pem`, `node-ID.key` | that node |
+/// | `ca.key` | only this function, to add a node. Whoever has it can pass for any node |
+///
+/// ```
+/// use raft_core::{ClusterId, NodeId};
+/// use raft_server_protocol::certificates::{node_files, write_cluster};
+/// use raft_transport_quic::tls::TlsIdentity;
+///
+/// let directory = tempfile::tempdir()?;
+/// write_cluster(&directory, ClusterId(7), [1, 2, 3].map(NodeId))?;
+/// let tls = TlsIdentity::load(&node_files(&directory, NodeId(2)))?;
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+///
+/// # Errors
+/// When a file cannot be read or written, or one exists without its counterpart.
+pub fn write_cluster(
+    directory: impl AsRef<Path>,
+    cluster: ClusterId,
+    nodes: impl IntoIterator<Item = NodeId>,
+) -> Result<(), CertificateError> {
+    let directory = directory.as_ref();
+    std::fs::create_dir_all(directory).map_err(file_error("create", directory))?;
+    for node in nodes {
+        let TlsFiles { ca, certificate, key } = node_files(directory, node);
+        if !certificate.exists() {
+            let authority = Authority::open(&ca, &directory.join("ca.key"), cluster)?;
+            let holder = PeerIdentity::Node { cluster, node };
+            authority.issue(&holder, Validity::ten_years())?.create(&certificate, &key)?;
+        }
+    }
+    Ok(())
+}
+
+/// The files of a node in a directory of [`write_cluster`].
+#[must_use]
+pub fn node_files(directory: impl AsRef<Path>, node: NodeId) -> TlsFiles {
+    let directory = directory.as_ref();
+    TlsFiles {
+        ca: directory.join("ca.pem"),
+        certificate: directory.join(format!("node-{node}.pem")),
+        key: directory.join(format!("node-{node}.key")),
+    }
+}
 
 /// A certificate authority for nodes and clients.
 #[derive(Debug)]
@@ -49,7 +106,7 @@ pub enum CertificateError {
         /// The error of the library.
         source: rcgen::Error,
     },
-    /// A file could not be written.
+    /// A file could not be read or written.
     #[error("cannot {operation} {}: {source}", path.display())]
     File {
         /// The operation that failed.
@@ -57,7 +114,7 @@ pub enum CertificateError {
         /// The file.
         path: PathBuf,
         /// The error of the system.
-        source: std::io::Error,
+        source: io::Error,
     },
 }
 
@@ -86,6 +143,24 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key).map_err(&made)?;
         Ok(Self { certificate_pem: certificate.pem(), issuer: Issuer::new(params, key) })
+    }
+
+    /// The authority in these files, which are created if there is no certificate.
+    fn open(certificate: &Path, key: &Path, cluster: ClusterId) -> Result<Self, CertificateError> {
+        if !certificate.exists() {
+            let authority = Self::new(&format!("cluster {cluster}"))?;
+            let certificate_pem = authority.certificate_pem.clone();
+            let key_pem = authority.issuer.key().serialize_pem();
+            Issued { certificate_pem, key_pem }.create(certificate, key)?;
+            return Ok(authority);
+        }
+        let read = |path| std::fs::read_to_string(path).map_err(file_error("read", path));
+        let invalid = |path| move |error| file_error("use", path)(io::Error::other(error));
+        let (certificate_pem, key_pem) = (read(certificate)?, read(key)?);
+        let key = KeyPair::from_pem(&key_pem).map_err(invalid(key))?;
+        let issuer =
+            Issuer::from_ca_cert_pem(&certificate_pem, key).map_err(invalid(certificate))?;
+        Ok(Self { certificate_pem, issuer })
     }
 
     /// The authority's own certificate, PEM, which nodes and clients trust.
@@ -125,19 +200,36 @@ impl Issued {
     /// # Errors
     /// When a file cannot be written.
     pub fn write(&self, certificate: &Path, key: &Path) -> Result<(), CertificateError> {
-        write(certificate, &self.certificate_pem, 0o644)?;
-        write(key, &self.key_pem, 0o600)
+        let mut options = OpenOptions::new();
+        self.write_with(options.create(true).truncate(true), "write", certificate, key)
+    }
+
+    /// As [`write`](Self::write), and fails at a file that exists.
+    fn create(&self, certificate: &Path, key: &Path) -> Result<(), CertificateError> {
+        self.write_with(OpenOptions::new().create_new(true), "create", certificate, key)
+    }
+
+    /// The key comes first: a certificate without it would pass for a complete pair.
+    fn write_with(
+        &self,
+        options: &mut OpenOptions,
+        operation: &'static str,
+        certificate: &Path,
+        key: &Path,
+    ) -> Result<(), CertificateError> {
+        for (path, text, mode) in
+            [(key, &self.key_pem, 0o600), (certificate, &self.certificate_pem, 0o644)]
+        {
+            let file = options.write(true).mode(mode).open(path);
+            let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
+            written.map_err(file_error(operation, path))?;
+        }
+        Ok(())
     }
 }
 
-/// Writes a text to a file that is created with these permissions.
-fn write(path: &Path, text: &str, mode: u32) -> Result<(), CertificateError> {
-    use std::os::unix::fs::OpenOptionsExt;
-    let mut options = std::fs::OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(mode);
-    options.open(path).and_then(|mut file| file.write_all(text.as_bytes())).map_err(|source| {
-        CertificateError::File { operation: "write", path: path.to_owned(), source }
-    })
+fn file_error(operation: &'static str, path: &Path) -> impl Fn(io::Error) -> CertificateError {
+    move |source| CertificateError::File { operation, path: path.to_owned(), source }
 }
 
 fn make_error(subject: &str) -> impl Fn(rcgen::Error) -> CertificateError {
@@ -155,8 +247,7 @@ fn params(name: &str, validity: Validity) -> CertificateParams {
 
 #[cfg(test)]
 mod tests {
-    use raft_core::{ClusterId, NodeId};
-    use raft_transport_quic::tls::{TlsError, TlsFiles, TlsIdentity};
+    use raft_transport_quic::tls::{TlsError, TlsIdentity};
 
     use super::*;
 
@@ -168,7 +259,7 @@ mod tests {
             certificate: directory.join("node.pem"),
             key: directory.join("node.key"),
         };
-        write(&files.ca, authority.certificate_pem(), 0o644).unwrap();
+        std::fs::write(&files.ca, authority.certificate_pem()).unwrap();
         let issued = authority.issue(&holder, validity).unwrap();
         issued.write(&files.certificate, &files.key).unwrap();
         TlsIdentity::load(&files)
@@ -188,6 +279,34 @@ mod tests {
         assert!(matches!(load(directory.path(), past), Err(TlsError::Expired { .. })));
         let future = Validity { from_year: 2400, to_year: 2401 };
         assert!(matches!(load(directory.path(), future), Err(TlsError::NotYetValid { .. })));
+    }
+
+    #[test]
+    fn node_that_is_added_later_is_trusted_by_the_earlier_ones() {
+        let directory = tempfile::tempdir().unwrap();
+        let directory = directory.path().join("new");
+        let files = |node| node_files(&directory, NodeId(node));
+        write_cluster(&directory, ClusterId(7), [NodeId(1)]).unwrap();
+        let first = TlsIdentity::load(&files(1)).unwrap();
+        let first_key = std::fs::read(files(1).key).unwrap();
+        write_cluster(&directory, ClusterId(7), [1, 2].map(NodeId)).unwrap();
+        assert_eq!(first.refusal_of(&TlsIdentity::load(&files(2)).unwrap()), None);
+        assert_eq!(std::fs::read(files(1).key).unwrap(), first_key);
+        let authority = TlsFiles { key: directory.join("ca.key"), ..files(1) };
+        assert_eq!((authority.key_warning(), files(2).key_warning()), (None, None));
+    }
+
+    #[test]
+    fn incomplete_authority_is_reported_and_not_replaced() {
+        for (lost, named) in [("ca.key", "cannot read"), ("ca.pem", "cannot create")] {
+            let directory = tempfile::tempdir().unwrap();
+            let write = |node| write_cluster(&directory, ClusterId(7), [NodeId(node)]);
+            write(1).unwrap();
+            std::fs::remove_file(directory.path().join(lost)).unwrap();
+            write(1).unwrap();
+            let error = write(2).unwrap_err().to_string();
+            assert!(error.starts_with(named) && error.contains("ca.key"), "{error}");
+        }
     }
 
     #[test]

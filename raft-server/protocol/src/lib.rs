@@ -7,7 +7,7 @@
 //! | [`settings`] | the settings that a cluster replicates, by name |
 //! | [`space`] | the levels of free disk space, and the commands that each permits |
 //! | [`host_names`] | the hosts that a request to an HTTP port on loopback may name |
-//! | `certificates` | with the feature of that name: a certificate authority for development and tests |
+//! | `certificates` | with the feature of that name: a certificate authority for tests and small clusters |
 //!
 //! ```
 //! use raft_server_protocol::commands::{Command, Op, Put};
