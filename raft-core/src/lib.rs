@@ -302,6 +302,7 @@ pub use prng::Prng;
 pub use quorum::{MEMBERS_MAX, majority_of};
 pub use readable_bytes::ReadableBytes;
 pub use recovery::RecoveryError;
+pub use state::Retention;
 pub use types::{
     ClusterId, FetchId, ForwardingId, GroupId, Identity, Incarnation, LogId, LogIndex, NodeId,
     PersistId, ReadIndexId, RequestId, Round, Term, Timestamp,

@@ -189,6 +189,10 @@ impl LogId {
     /// The log id before the first entry.
     pub const ORIGIN: Self = Self { term: Term(0), index: LogIndex(0) };
 
+    /// The base of the log of a cluster that begins with a state
+    /// ([`Persist::bootstrap_after_state`](crate::Persist::bootstrap_after_state)).
+    pub const FIRST_STATE: Self = Self { term: Term(1), index: LogIndex(1) };
+
     /// A log id with this term and index.
     #[must_use]
     pub const fn new(term: Term, index: LogIndex) -> Self {

@@ -168,6 +168,15 @@ pub enum CompactionObstacle {
     },
     /// The log has no configuration before the entries to remove.
     NoMembership,
+    /// A reader at the host needs the entries.
+    Reader {
+        /// It needs the entries after this one.
+        after: LogIndex,
+        /// The bytes that are kept for it.
+        bytes: u64,
+        /// The limit: with more it loses them.
+        bytes_max: u64,
+    },
 }
 
 impl fmt::Display for DiskFinding {
@@ -292,6 +301,12 @@ impl fmt::Display for CompactionObstacle {
                 ReadableBytes(*bytes_max)
             ),
             Self::NoMembership => f.write_str("the log has no earlier membership"),
+            Self::Reader { after, bytes, bytes_max } => write!(
+                f,
+                "a stream of commands needs those after {after}; they weigh {}, and beyond {} it loses them",
+                ReadableBytes(*bytes),
+                ReadableBytes(*bytes_max)
+            ),
         }
     }
 }

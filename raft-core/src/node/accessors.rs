@@ -114,6 +114,12 @@ impl Node {
         self.state.log().persisted()
     }
 
+    /// The entry before the first one of its log; cheap.
+    #[must_use]
+    pub fn log_base(&self) -> LogId {
+        self.state.log().base()
+    }
+
     /// Its last entry, durable or not; cheap.
     #[must_use]
     pub fn last_log(&self) -> LogId {

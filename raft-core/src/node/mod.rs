@@ -23,7 +23,7 @@ use crate::invariants;
 use crate::ports::Recovered;
 use crate::recovery::RecoveryError;
 use crate::role::{Role, Transition};
-use crate::state::{CompactionCause, NodeState};
+use crate::state::{CompactionCause, NodeState, Retention};
 use crate::types::Timestamp;
 
 /// One node's part in one Raft group: a state machine that turns inputs into effects.
@@ -128,6 +128,13 @@ impl Node {
     /// contact for a minute the lower of both applies.
     pub const fn limit_log_for_snapshots(&mut self, bytes_max: Option<u64>) {
         self.state.snapshots.limit_log(bytes_max);
+    }
+
+    /// Keeps entries from compaction for readers at the host, such as a capture of changes, each within its
+    /// budget. Replaces those of the previous call; a host calls it between two steps. A snapshot of the leader
+    /// replaces the log nevertheless.
+    pub fn retain_log(&mut self, readers: Vec<Retention>) {
+        self.state.snapshots.readers = readers;
     }
 
     /// The host has not run for a while, as in a machine that was paused. The others may have sent messages that it

@@ -87,6 +87,23 @@ impl Persist {
             broken: None,
         }
     }
+
+    /// As [`bootstrap`](Self::bootstrap), for a cluster that begins with a state. The host makes that state
+    /// durable first, as a snapshot up to [`LogId::FIRST_STATE`] with this configuration at the same index. The
+    /// log begins after it, so that a node that joins receives the state as a snapshot.
+    #[must_use]
+    pub fn bootstrap_after_state(membership: Membership) -> Self {
+        let base = LogId::FIRST_STATE;
+        let membership = (base.index, membership);
+        Self {
+            id: PersistId(0),
+            hard_state: Some(HardState { term: base.term, voted_for: None, commit: base.index }),
+            reset: Some(LogReset { base, membership, keeps_later_entries: false }),
+            truncate_from: None,
+            entries: Entries::new(),
+            broken: None,
+        }
+    }
 }
 
 /// The contents of a store when it is opened.

@@ -8,6 +8,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::{Buf, Bytes};
+use serde::{Deserialize, Serialize};
 
 use crate::types::{LogId, LogIndex};
 
@@ -132,6 +133,27 @@ pub trait StateMachine: Send + 'static {
     /// When the query is invalid or the state cannot be read.
     fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError>;
 
+    /// A digest of the state at the last flush. Members compare their digests of the same index, which reveals
+    /// a state machine that is not deterministic. The default is `None`: then this is not called again.
+    ///
+    /// No command is applied during the call. For a large state keep a running digest, such as the XOR of the
+    /// hashes of all records.
+    ///
+    /// # Errors
+    /// When the state cannot be read: the node stops.
+    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        Ok(None)
+    }
+
+    /// A digest of the state before the first command. It reveals members that begin with different states.
+    /// Called at most once. The default is [`StateMachine::digest`].
+    ///
+    /// # Errors
+    /// When the state cannot be read: the node stops.
+    fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        self.digest()
+    }
+
     /// Captures the state at the last flush or restore for a snapshot (Raft §7). Returns quickly,
     /// because no command is applied meanwhile: it fixes the state, and the returned source reads it
     /// later, on another thread, while commands are applied.
@@ -176,6 +198,16 @@ pub trait StateMachine: Send + 'static {
         applied: LogId,
         source: &mut dyn SnapshotSource,
     ) -> Result<(), StorageFailure>;
+}
+
+/// A digest of a state: equal states have equal digests, on every machine.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct StateDigest {
+    /// How it is computed. Digests of different versions are not compared: raise it in the release that changes
+    /// the computation.
+    pub version: u32,
+    /// The digest.
+    pub value: u64,
 }
 
 /// Checks whether a state machine can restore a captured state. It receives the entry at which the state

@@ -18,13 +18,13 @@ pub(crate) enum CompactionCause {
     Requested,
 }
 
-/// Entries that a follower needs.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Retention {
-    /// The follower needs the entries after this one.
-    pub(crate) after: LogIndex,
+/// Entries that a follower needs, or a reader at the host ([`Node::retain_log`](crate::Node::retain_log)).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Retention {
+    /// The entries after this one are needed.
+    pub after: LogIndex,
     /// They are kept while those that are durably applied weigh at most this much.
-    pub(crate) bytes_max: u64,
+    pub bytes_max: u64,
 }
 
 /// A compaction by policy removes at least this share of what is kept, so that it is rare.
@@ -37,6 +37,8 @@ pub(crate) struct Compaction<'a> {
     pub(super) log: &'a Log,
     pub(super) memberships: &'a Memberships,
     pub(super) apply: &'a ApplyQueue,
+    /// What readers at the host need.
+    pub(super) readers: &'a [Retention],
 }
 
 impl Compaction<'_> {
@@ -54,7 +56,7 @@ impl Compaction<'_> {
             CompactionCause::Policy => self.target(durable),
             CompactionCause::Requested => durable,
         };
-        for Retention { after, bytes_max } in retained {
+        for Retention { after, bytes_max } in retained.chain(self.readers()) {
             if self.log.bytes_between(after, durable) <= bytes_max {
                 up_to = up_to.min(after);
             }
@@ -111,8 +113,17 @@ impl Compaction<'_> {
                 bytes_max,
             })
         });
-        let earliest = held.min_by_key(|obstacle| match obstacle {
-            CompactionObstacle::Follower { after, .. } => *after,
+        let read = self.readers().filter_map(|Retention { after, bytes_max }| {
+            let bytes = self.log.bytes_between(after, durable);
+            (after < target && bytes <= bytes_max).then_some(CompactionObstacle::Reader {
+                after,
+                bytes,
+                bytes_max,
+            })
+        });
+        let earliest = held.chain(read).min_by_key(|obstacle| match obstacle {
+            CompactionObstacle::Follower { after, .. }
+            | CompactionObstacle::Reader { after, .. } => *after,
             CompactionObstacle::NotDurablyApplied { .. } | CompactionObstacle::NoMembership => {
                 LogIndex::ZERO
             }
@@ -120,6 +131,12 @@ impl Compaction<'_> {
         let no_membership =
             self.memberships.at(target).is_none().then_some(CompactionObstacle::NoMembership);
         earliest.or(no_membership)
+    }
+
+    /// A reader that lacks a compacted entry has no use for later ones.
+    fn readers(&self) -> impl Iterator<Item = Retention> {
+        let base = self.log.base().index;
+        self.readers.iter().copied().filter(move |reader| reader.after >= base)
     }
 
     /// The last entry that the policy removes if the entries up to `durable` are durably applied.

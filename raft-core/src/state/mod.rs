@@ -42,7 +42,8 @@ mod undecided;
 mod vote_withholding;
 mod voting;
 
-pub(crate) use compaction::{CompactionCause, Retention};
+pub(crate) use compaction::CompactionCause;
+pub use compaction::Retention;
 pub(crate) use incarnations::IncarnationChange;
 pub(crate) use node_state::NodeState;
 pub(crate) use outbox::DependsOn;

@@ -254,7 +254,8 @@ impl NodeState {
     /// How far the log may be compacted.
     pub(crate) fn compaction(&self) -> Compaction<'_> {
         let Self { log, memberships, apply, .. } = self;
-        Compaction { policy: &self.config().compaction, log, memberships, apply }
+        let readers = &self.snapshots.readers;
+        Compaction { policy: &self.config().compaction, log, memberships, apply, readers }
     }
 }
 

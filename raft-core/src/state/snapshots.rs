@@ -1,7 +1,9 @@
 //! The snapshots of a node: its own, those that it sends, and the one that it installs.
 
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
+use super::compaction::Retention;
 use super::effects::Effects;
 use crate::config::Config;
 use crate::effect::Effect;
@@ -26,6 +28,8 @@ pub(crate) struct Snapshots {
     resetting: Option<Reset>,
     /// What the host permits the log to take for a follower that is replicated by a snapshot.
     log_bytes_max: Option<u64>,
+    /// What the host keeps from compaction for its own readers.
+    pub(crate) readers: Vec<Retention>,
 }
 
 /// A reset of the log that is not known to be durable.

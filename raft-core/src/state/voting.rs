@@ -74,7 +74,14 @@ impl Voting<'_> {
     /// Whether this node needs every vote: its log has no entry but the configuration of the bootstrap,
     /// as in a new cluster, or after the loss of its store.
     pub(crate) fn needs_every_voter(&self) -> bool {
-        self.config.first_election == FirstElection::EveryVoter && self.log.last() == LogId::ORIGIN
+        self.config.first_election == FirstElection::EveryVoter
+            && (self.log.last() == LogId::ORIGIN || self.has_only_a_first_state())
+    }
+
+    /// The first entry of a leader is empty: only a bootstrap puts a configuration there.
+    fn has_only_a_first_state(&self) -> bool {
+        let first = LogId::FIRST_STATE;
+        self.log.last() == first && self.memberships.version() == first.index
     }
 
     /// Whether this node may vote for a candidate whose log ends with `last_log`.

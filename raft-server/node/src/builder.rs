@@ -2,27 +2,33 @@
 
 use std::fmt;
 use std::hash::{BuildHasher, RandomState};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::ports::{Inbox, LogStore, PeerAddress, StateMachine, Transport};
+use raft_core::ports::{
+    Inbox, LogStore, PeerAddress, SnapshotSource, StateMachine, StorageFailure, Transport,
+};
 use raft_core::{
-    Config, ConfigError, FirstElection, FollowerProposals, FollowerReads, Identity, Membership,
-    RecoveryError, Settings,
+    Config, ConfigError, FirstElection, FollowerProposals, FollowerReads, Identity, LogIndex,
+    Membership, RecoveryError, Retention, Settings,
 };
 use tracing::Instrument;
 
+use crate::bootstrap::Bootstrap;
 use crate::clock::Clock;
 use crate::driver::Driver;
 use crate::driver::pending_requests::PendingRequests;
 use crate::error::{BoxError, StartError};
 use crate::handle::NodeHandle;
 use crate::host::{Host, SimulatedHost};
+use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::queue_limits::QueueLimits;
 use crate::peers::peer_set::{Connections, PeerSet};
 use crate::shared::Shared;
 use crate::snapshots::SnapshotOptions;
 use crate::start::{StartTransport, Starter};
+use crate::threads::digests::DigestSchedule;
 use crate::threads::worker::EndTime;
 
 /// The name by which log filters select this file.
@@ -31,6 +37,9 @@ const TARGET: &str = "raft_server::node::builder";
 /// How long a proposal or a read may take by default, and how long a shutdown waits for the ports.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 const SHUTDOWN_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// The entries between two digests by default.
+const DIGEST_INTERVAL: NonZeroU64 = NonZeroU64::new(10_000).expect("it is not zero");
 
 /// The entry point: [`Node::builder`] describes a node, [`NodeBuilder::start`] starts it, and a
 /// [`NodeHandle`] uses it.
@@ -123,7 +132,9 @@ impl Node {
 pub struct NodeBuilder {
     host: Host,
     config: Option<Result<Config, ConfigError>>,
-    bootstrap: Option<Membership>,
+    bootstrap: Option<Bootstrap>,
+    digest_interval: Option<NonZeroU64>,
+    kept_at_start: Option<Retention>,
     peers: Vec<PeerAddress>,
     queues: QueueLimits,
     state_machine: Option<Box<dyn StateMachine>>,
@@ -162,9 +173,51 @@ impl NodeBuilder {
     /// If this is called at every start, set [`Settings::first_election`](raft_core::Settings) to
     /// [`FirstElection::EveryVoter`](raft_core::FirstElection): otherwise a majority that has lost its
     /// data elects a leader again.
+    ///
+    /// The state machine is empty, or every node that ever joins begins with the same state: the log does not carry
+    /// it. For a cluster that begins with data there is [`bootstrap_from`](Self::bootstrap_from).
     #[must_use]
     pub fn bootstrap(mut self, membership: Membership) -> Self {
-        self.bootstrap = Some(membership);
+        self.bootstrap = Some(Bootstrap { membership, first_state: None });
+        self
+    }
+
+    /// As [`bootstrap`](Self::bootstrap), for a cluster that begins with data, as after an import or a split. It
+    /// needs [`snapshots`](Self::snapshots).
+    ///
+    /// If the log is empty, `state` is called on the thread of the state machine, and returns a captured state:
+    /// that of a backup, or with `|machine| machine.capture()` what the state machine holds at index 0. This becomes
+    /// the snapshot up to entry 1, to which the state machine is restored. Nodes that join receive it.
+    ///
+    /// Every founder passes the same state; [`NodeHandle::divergences`] reports those that do not, if the state
+    /// machine has digests. A founder that lacks the state calls neither this nor `bootstrap`.
+    #[must_use]
+    pub fn bootstrap_from(
+        mut self,
+        membership: Membership,
+        state: impl FnOnce(&mut dyn StateMachine) -> Result<Box<dyn SnapshotSource>, StorageFailure>
+        + Send
+        + 'static,
+    ) -> Self {
+        self.bootstrap = Some(Bootstrap { membership, first_state: Some(Box::new(state)) });
+        self
+    }
+
+    /// Members compare the [digests](StateMachine::digest) of their states after each entry whose index is a
+    /// multiple of this. The default is 10,000. Each digest ends a batch of the state machine.
+    #[must_use]
+    pub const fn digest_interval(mut self, entries: NonZeroU64) -> Self {
+        self.digest_interval = Some(entries);
+        self
+    }
+
+    /// Keeps the log from the index `from` on, within a budget, until a [stream](NodeHandle::commands) begins there
+    /// or earlier. Otherwise a node that restarts may compact what its consumer has not processed, before that can
+    /// open its stream.
+    #[must_use]
+    pub const fn keep_commands(mut self, from: LogIndex, bytes_max: u64) -> Self {
+        let after = LogIndex(from.get().saturating_sub(1));
+        self.kept_at_start = Some(Retention { after, bytes_max });
         self
     }
 
@@ -283,7 +336,7 @@ impl NodeBuilder {
         let state_machine = self.state_machine.ok_or(StartError::Missing("a state machine"))?;
         let transport = self.transport.ok_or(StartError::Missing("a transport"))?;
         if let Some(bootstrap) = &self.bootstrap {
-            bootstrap.check().map_err(RecoveryError::from)?;
+            bootstrap.membership.check().map_err(RecoveryError::from)?;
         }
 
         if config.lease.is_some() && !Clock::COUNTS_SUSPENSION {
@@ -292,8 +345,9 @@ impl NodeBuilder {
         let span = tracing::info_span!(target: TARGET, parent: None, "raft", node = %config.identity().node);
         let end_time = EndTime::new(self.shutdown_time_max.unwrap_or(SHUTDOWN_TIME_MAX));
         let starter = Starter::new(&config, self.host, self.queues, self.snapshots, end_time);
+        let digests = DigestSchedule::new(self.digest_interval.unwrap_or(DIGEST_INTERVAL));
         let (mut threads, opened) =
-            starter.start_threads(store, self.bootstrap, state_machine).await?;
+            starter.start_threads(store, self.bootstrap, state_machine, digests).await?;
         let started = span.in_scope(|| {
             let clock = Clock::start(starter.host.clone());
             let mut core = starter.create_core(config.clone(), opened, &clock)?;
@@ -318,7 +372,9 @@ impl NodeBuilder {
         let response_time_max = self.response_time_max.unwrap_or(usual);
         let requests = PendingRequests::new(self.queues, response_time_max, Arc::clone(&counters));
         let identity = config.identity();
-        let shared = Arc::new(Shared::new(identity, mailbox, counters, snapshots, refusals, &core));
+        let holds = LogHolds::new(self.kept_at_start);
+        let shared = Shared::new(identity, mailbox, counters, snapshots, refusals, holds, &core);
+        let shared = Arc::new(shared);
         let own = identity.node;
         let membership = shared.membership.clone();
         let status = core.status();
@@ -338,7 +394,7 @@ impl fmt::Debug for NodeBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NodeBuilder")
             .field("config", &self.config)
-            .field("bootstrap", &self.bootstrap)
+            .field("bootstrap", &self.bootstrap.as_ref().map(|bootstrap| &bootstrap.membership))
             .field("peers", &self.peers)
             .field("queues", &self.queues)
             .finish_non_exhaustive()

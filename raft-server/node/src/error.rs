@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use raft_core::ports::{QueryError, StorageFailure, StoreError};
 use raft_core::{
-    ConfigError, Contradiction, HaltReason, LogId, LogIndex, NodeId, RecoveryError, Refusal,
+    ConfigError, Contradiction, HaltReason, LogId, LogIndex, NodeId, RecoveryError, Refusal, Term,
     TransferFailure,
 };
 
+use crate::encoding::EncodingError;
 use crate::snapshot_error::RestoreError;
 
 /// An error of an embedder's own code.
@@ -57,6 +58,15 @@ pub enum ProposeError {
     /// The node shuts down or has stopped; the command is not in the log.
     #[error("the node has stopped")]
     Stopped,
+    /// The command requires a term in which this node is not. It is not in the log. If `current` is the higher
+    /// one, that leadership has ended for good.
+    #[error("the command requires term {required}, and this node is in term {current}")]
+    OtherTerm {
+        /// The term of the proposal.
+        required: Term,
+        /// The term of this node.
+        current: Term,
+    },
 }
 
 /// Why a read returned no result. A retry is always safe.
@@ -113,7 +123,7 @@ pub enum TransferError {
     Unknown,
 }
 
-/// Why a wait for a leader ended without one.
+/// Why a wait for a leader, or for an entry, ended without it.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WaitError {
@@ -122,6 +132,43 @@ pub enum WaitError {
     TimedOut {
         /// What the node waits for.
         explanation: String,
+    },
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
+    /// The time is over, and this node has not applied the entry.
+    #[error("entry {index} was not applied in time: {explanation}")]
+    NotApplied {
+        /// The entry.
+        index: LogIndex,
+        /// What the node waits for.
+        explanation: String,
+    },
+}
+
+/// Why a stream of commands returns no further one.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum StreamError {
+    /// The log of this node lacks the next entry: the stream was opened too late, has exceeded its budget, or the
+    /// node has installed a snapshot of the leader.
+    #[error(
+        "entry {next} is compacted, and the log of this node begins at entry {first}: continue at another \
+         member, or begin again with a captured state and the commands after it"
+    )]
+    Compacted {
+        /// The entry at which the stream would continue.
+        next: LogIndex,
+        /// The first entry of the log.
+        first: LogIndex,
+    },
+    /// A command is not of the type of the stream.
+    #[error("the command of entry {id} cannot be read: {error}")]
+    Undecodable {
+        /// The entry.
+        id: LogId,
+        /// The cause.
+        error: EncodingError,
     },
     /// The node has stopped.
     #[error("the node has stopped")]
@@ -199,6 +246,10 @@ pub enum StartError {
         /// The cause.
         error: RestoreError,
     },
+    /// The state with which the cluster is to begin cannot be stored or restored. The log is still empty: correct
+    /// the state, and start again.
+    #[error("the cluster cannot begin with this state: {0}")]
+    FirstState(String),
     /// The transport could not be started.
     #[error("the transport could not be started")]
     Transport(#[source] BoxError),

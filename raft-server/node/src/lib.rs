@@ -65,6 +65,7 @@
 //! No other task or thread reads the core. The driver publishes what others need to see: the
 //! leadership and the membership after each change, the status on request.
 
+mod bootstrap;
 mod builder;
 mod capture;
 mod clock;
@@ -90,13 +91,14 @@ pub use builder::{Node, NodeBuilder};
 pub use capture::CapturedState;
 pub use consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
 pub use error::{
-    BoxError, ChangeMembershipError, ProposeError, ReadError, StartError, StopReason,
+    BoxError, ChangeMembershipError, ProposeError, ReadError, StartError, StopReason, StreamError,
     TransferError, WaitError,
 };
-pub use handle::NodeHandle;
+pub use handle::{CommandStream, Leading, NodeHandle};
 pub use host::{NodeTask, NodeThread, SimulatedHost};
 pub use mailbox::queue_limits::QueueLimits;
 pub use observation::counters::NodeCounters;
+pub use observation::divergence::Divergence;
 pub use observation::entry_times::EntryTimes;
 pub use observation::event_stream::{EventStream, StreamedEvent};
 pub use observation::exclusion::Exclusion;

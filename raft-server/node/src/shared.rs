@@ -11,13 +11,17 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
 use raft_core::ports::SnapshotMetadata;
-use raft_core::{Contradiction, Explanation, Identity, NodeId, Round, Timestamp};
+use raft_core::{
+    Contradiction, Explanation, Identity, LogIndex, NodeId, RoleKind, Round, Term, Timestamp,
+};
 use tokio::sync::watch;
 
 use crate::error::StopReason;
 use crate::mailbox::Mailbox;
+use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::service_messages::ServiceMessages;
 use crate::observation::counters::Counters;
+use crate::observation::divergence::Divergence;
 use crate::observation::entry_times::EntryJournal;
 use crate::observation::event_stream::EventSource;
 use crate::observation::explanation::HostInsight;
@@ -45,6 +49,13 @@ pub(crate) struct Shared {
     pub(crate) insights: Mutex<Vec<Arc<dyn HostInsight>>>,
     /// As of the end of the driver's last cycle.
     pub(crate) leadership: watch::Sender<Leadership>,
+    /// The term in which this node leads, once it has applied an entry of it.
+    pub(crate) leading: watch::Sender<Option<Term>>,
+    /// The last entry that the state machine has applied and flushed.
+    applied: watch::Sender<LogIndex>,
+    pub(crate) log_holds: Arc<LogHolds>,
+    /// The peers whose states differ from that of this node.
+    pub(crate) divergences: watch::Sender<Vec<Divergence>>,
     /// The leader whose log contradicts what is committed here.
     pub(crate) contradiction: watch::Sender<Option<Contradiction>>,
     /// The configuration in force.
@@ -84,6 +95,7 @@ impl Shared {
         counters: Arc<Counters>,
         snapshots: Option<Arc<Snapshots>>,
         refusals: Arc<PeerRefusals>,
+        log_holds: LogHolds,
         core: &raft_core::Node,
     ) -> Self {
         Self {
@@ -98,6 +110,10 @@ impl Shared {
             service_messages: Arc::default(),
             insights: Mutex::default(),
             leadership: watch::Sender::new(Leadership::of(core)),
+            leading: watch::Sender::new(None),
+            applied: watch::Sender::new(LogIndex::ZERO),
+            log_holds: Arc::new(log_holds),
+            divergences: watch::Sender::default(),
             contradiction: watch::Sender::new(None),
             membership: watch::Sender::new(MembershipInForce::of(core)),
             refusals,
@@ -118,10 +134,27 @@ impl Shared {
         found.filter(|_| changed)
     }
 
-    /// Notifies the subscribers if the leadership has changed.
-    pub(crate) fn publish_leadership(&self, leadership: Leadership) {
-        if *self.leadership.borrow() != leadership {
-            self.leadership.send_replace(leadership);
+    /// Notifies the subscribers if the leadership or the applied index has changed.
+    pub(crate) fn publish_progress(&self, core: &raft_core::Node) {
+        let (leadership, applied) = (Leadership::of(core), core.applied_index());
+        // The first entry of a term comes after everything that earlier leaders have committed (Raft §8).
+        let is_leading =
+            leadership.role == RoleKind::Leader && core.term_at(applied) == Some(leadership.term);
+        publish(&self.applied, applied);
+        publish(&self.leading, is_leading.then_some(leadership.term));
+        publish(&self.leadership, leadership);
+    }
+
+    /// Waits until this entry is applied, and returns the last one that is. `None` if the node stops before.
+    pub(crate) async fn applied_to(&self, index: LogIndex) -> Option<LogIndex> {
+        let (mut applied, mut stopped) = (self.applied.subscribe(), self.stopped.subscribe());
+        let reached =
+            async { applied.wait_for(|&last| last >= index).await.ok().map(|last| *last) };
+        let has_stopped = async { drop(stopped.wait_for(Option::is_some).await) };
+        tokio::select! {
+            biased;
+            last = reached => last,
+            () = has_stopped => None,
         }
     }
 
@@ -139,6 +172,12 @@ impl Shared {
     pub(crate) fn close_snapshots(&self) {
         let _ = self.last_snapshots.set(self.list_snapshots());
         *self.snapshots.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+}
+
+fn publish<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
+    if *sender.borrow() != value {
+        sender.send_replace(value);
     }
 }
 
@@ -172,6 +211,7 @@ impl StopGuard {
 impl Drop for StopGuard {
     fn drop(&mut self) {
         drop(self.shared.mailbox.close());
+        self.shared.leading.send_replace(None);
         self.shared.close_snapshots();
         let reason = self.reason.take().unwrap_or(StopReason::RuntimeEnded);
         self.shared.stopped.send_replace(Some(reason));

@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use raft_core::ports::{Inbox, LogReader, LogStore, StateMachine, StoreError, Transport};
-use raft_core::{
-    CompactionPolicy, Config, FetchEntries, HardState, LogId, LogIndex, Membership, Persist,
-    Recovered, TermRuns,
-};
+use raft_core::ports::{Inbox, LogReader, LogStore, StateMachine, Transport};
+use raft_core::{CompactionPolicy, Config, HardState, LogId, LogIndex, Recovered, TermRuns};
 use tokio::sync::oneshot;
 
+use crate::bootstrap::{self, Bootstrap, FirstStateRequest};
 use crate::clock::Clock;
 use crate::error::{BoxError, StartError, StopReason};
 use crate::host::{Host, NodeThread};
@@ -23,6 +21,8 @@ use crate::snapshots::recovery::{self, Position};
 use crate::snapshots::writer::SnapshotTask;
 use crate::snapshots::{SnapshotOptions, Snapshots};
 use crate::threads::applier::{Applier, ApplierTask};
+use crate::threads::digests::DigestSchedule;
+use crate::threads::log_reader::ReadTask;
 use crate::threads::persister::{LogTask, Persister};
 use crate::threads::snapshot_writer;
 use crate::threads::work_queue::WorkQueue;
@@ -32,10 +32,13 @@ use crate::threads::{Threads, log_reader};
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::start";
 
+/// What a cluster that begins with a state needs.
+const SNAPSHOTS: &str = "a snapshot store for its first state";
+
 /// Starts the transport with the inbox for what it receives.
 pub(crate) type StartTransport =
     Box<dyn FnOnce(Arc<dyn Inbox>) -> Result<Arc<dyn Transport>, BoxError> + Send>;
-type OpenedStore = Result<(Recovered, Box<dyn LogReader>), StoreError>;
+type OpenedStore = Result<(Recovered, Box<dyn LogReader>), StartError>;
 type OpenedStateMachine = Result<Position, StartError>;
 
 /// The thread of the state machine. It waits for the terms of the log, and then sends the position
@@ -93,11 +96,14 @@ impl Starter {
     pub(crate) async fn start_threads(
         &self,
         store: Box<dyn LogStore>,
-        bootstrap: Option<Membership>,
+        bootstrap: Option<Bootstrap>,
         state_machine: Box<dyn StateMachine>,
+        digests: DigestSchedule,
     ) -> Result<(Threads, Opened), StartError> {
-        let (mut persister, recovered) = self.start_persister(store, bootstrap)?;
-        let (mut applier, terms, position) = self.start_applier(state_machine)?;
+        let (request, first_state) = oneshot::channel();
+        let (mut persister, recovered) = self.start_persister(store, bootstrap, request)?;
+        let (mut applier, terms, position) =
+            self.start_applier(state_machine, digests, first_state)?;
         let opened = async {
             let (recovered, reader) = opened(recovered.await)?;
             // The receiver is dropped by a thread that has failed, which reports the failure.
@@ -174,13 +180,14 @@ impl Starter {
     fn start_persister(
         &self,
         mut store: Box<dyn LogStore>,
-        bootstrap: Option<Membership>,
+        bootstrap: Option<Bootstrap>,
+        applier: oneshot::Sender<FirstStateRequest>,
     ) -> Result<(Worker<LogTask>, oneshot::Receiver<OpenedStore>), StartError> {
         let (opened, receiver) = oneshot::channel();
         let (mailbox, counters) = (Arc::clone(&self.mailbox), Arc::clone(&self.counters));
         let worker =
             self.start_worker(NodeThread::Log, move |queue: Arc<WorkQueue<_>>| async move {
-                let recovered = recover(store.as_mut(), bootstrap);
+                let recovered = bootstrap::recover(store.as_mut(), bootstrap, applier).await;
                 let recovered = recovered.map(|recovered| (recovered, store.reader()));
                 // If the start was cancelled, the queue is closed and empty.
                 let _ = opened.send(recovered);
@@ -198,6 +205,8 @@ impl Starter {
     fn start_applier(
         &self,
         mut state_machine: Box<dyn StateMachine>,
+        digests: DigestSchedule,
+        first_state: oneshot::Receiver<FirstStateRequest>,
     ) -> Result<StartedApplier, StartError> {
         let (opened, receiver) = oneshot::channel();
         let (terms_sender, terms) = oneshot::channel::<TermRuns>();
@@ -205,7 +214,15 @@ impl Starter {
         let (snapshots, compaction) = (self.snapshots.clone(), self.compaction);
         let worker =
             self.start_worker(NodeThread::Apply, move |queue: Arc<WorkQueue<_>>| async move {
-                let applied = state_machine.applied();
+                let mut applied = state_machine.applied();
+                if let Ok(FirstStateRequest { open, membership, installed }) = first_state.await {
+                    let before = std::mem::replace(&mut applied, Ok(LogId::FIRST_STATE.index));
+                    let _ = installed.send(before.map_err(StartError::from).and_then(|before| {
+                        let snapshots =
+                            snapshots.as_deref().ok_or(StartError::Missing(SNAPSHOTS))?;
+                        snapshots.install_first_state(open, membership, before, &mut *state_machine)
+                    }));
+                }
                 // Without the log the start has failed or was cancelled.
                 let Ok(terms) = terms.await else { return };
                 let position = applied.map_err(StartError::from).and_then(|applied| {
@@ -214,14 +231,18 @@ impl Starter {
                 let found = position.as_ref().ok().copied();
                 let _ = opened.send(position);
                 if let Some(position) = found {
-                    let applier = Applier::new(
+                    let mut applier = Applier::new(
                         state_machine,
                         &position,
                         snapshots,
                         &compaction,
+                        digests,
                         Arc::clone(&mailbox),
                         counters,
                     );
+                    if let Err(failure) = applier.digest(position.applied.index) {
+                        return mailbox.fail(failure.into());
+                    }
                     queue.run(applier, &mailbox).await;
                 }
             })?;
@@ -236,10 +257,7 @@ impl Starter {
         self.start_worker(NodeThread::Snapshot, work).map(Some)
     }
 
-    fn start_log_reader(
-        &self,
-        reader: Box<dyn LogReader>,
-    ) -> Result<Worker<FetchEntries>, StartError> {
+    fn start_log_reader(&self, reader: Box<dyn LogReader>) -> Result<Worker<ReadTask>, StartError> {
         let mailbox = Arc::clone(&self.mailbox);
         self.start_worker(NodeThread::Read, move |queue: Arc<WorkQueue<_>>| async move {
             log_reader::run(reader, &mailbox, &queue).await;
@@ -276,29 +294,6 @@ fn warn_of_constant_incarnation(config: &Config, recovered: &Recovered) {
              before 2025: keep this log, and set the clock before another one replaces it"
         );
     }
-}
-
-/// Recovers a store. An empty one is bootstrapped with a configuration, if there is one.
-fn recover(
-    store: &mut dyn LogStore,
-    bootstrap: Option<Membership>,
-) -> Result<Recovered, StoreError> {
-    let mut recovered = store.recover()?;
-    if let Some(membership) = bootstrap
-        && is_empty(&recovered)
-    {
-        store.persist(&[Persist::bootstrap(membership.clone())])?;
-        recovered.memberships.push((LogIndex::ZERO, membership));
-    }
-    Ok(recovered)
-}
-
-/// Whether nothing was ever written to the store. A store with a vote is not empty: it is that of a
-/// node that waits for a leader, or of one that has run with a configuration.
-fn is_empty(recovered: &Recovered) -> bool {
-    recovered.memberships.is_empty()
-        && recovered.terms.last() == LogId::ORIGIN
-        && recovered.hard_state == HardState::default()
 }
 
 /// The result that a thread sent for its port. A thread that sent none has panicked.

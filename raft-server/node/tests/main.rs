@@ -2,9 +2,13 @@
 
 mod batches;
 mod cluster;
+mod command_stream;
+mod digests;
 mod disk;
 mod explain;
 mod failures;
+mod fencing;
+mod first_state;
 mod forwarding;
 mod leadership;
 mod lifecycle;

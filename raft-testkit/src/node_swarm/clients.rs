@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::{NodeId, ReadConsistency};
-use raft_server_node::{Consistency, ProposeError};
+use raft_core::{NodeId, ReadConsistency, Term};
+use raft_server_node::{Consistency, NodeHandle, ProposeError};
 use tokio::time::{sleep, timeout};
 
 use super::nodes::Nodes;
+use super::observed::digest_of;
 use super::shared::Shared;
 use crate::history::{History, Operation, Seen};
 use crate::trace::record::CommandOutcome;
@@ -60,12 +61,19 @@ impl Client {
     pub(super) async fn append(&self, node: NodeId, number: u64) -> bool {
         let Some(handle) = self.nodes.handle(node) else { return false };
         let command = self.nodes.workload.write(number);
+        let term = self.choose_term(&handle, &command);
         let recorded = self.nodes.observer().on_request(node, || {
             format!("write {} of client {}", number & u64::from(u32::MAX), self.number)
         });
         let id = self.history.begin(Operation::Append(number), self.shared.elapsed());
         let pauses = self.nodes.machine(node).pauses();
-        let proposed = timeout(RESPONSE_TIME_MAX, handle.propose(command)).await;
+        let proposed = timeout(RESPONSE_TIME_MAX, async {
+            match term {
+                Some(term) => Ok(handle.propose_in_term(term, command).await?.output),
+                None => handle.propose(command).await,
+            }
+        })
+        .await;
         if proposed.is_err() && self.nodes.machine(node).pauses() == pauses {
             let observed = format!("node {node} does not respond to write {number}");
             self.shared.violate("requests end in time, whatever the ports do", &observed);
@@ -75,6 +83,10 @@ impl Client {
             Ok(Err(
                 ProposeError::Refused(_) | ProposeError::Restoring { .. } | ProposeError::Stopped,
             )) => Seen::Refused,
+            Ok(Err(ProposeError::OtherTerm { .. })) => {
+                self.shared.count(|count| count.fenced_writes += 1);
+                Seen::Refused
+            }
             Ok(Err(_)) | Err(_) => Seen::Unknown,
         };
         self.history.end(id, seen, self.shared.elapsed());
@@ -86,6 +98,17 @@ impl Client {
             Seen::Unknown => count.unknown_writes += 1,
         });
         matches!(seen, Seen::Done(_))
+    }
+
+    /// Some writes are fenced: by the term that their node has published, or by the one before.
+    fn choose_term(&self, handle: &NodeHandle, command: &Bytes) -> Option<Term> {
+        if self.shared.faults_ended() || !self.shared.one_in(3) {
+            return None;
+        }
+        let term =
+            Term(handle.leadership().term.0.saturating_sub(u64::from(self.shared.one_in(16))));
+        self.shared.records(|all| all.required_terms.insert(digest_of(command), term));
+        Some(term)
     }
 
     async fn read(&self, node: NodeId) {

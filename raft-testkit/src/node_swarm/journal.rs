@@ -1,7 +1,9 @@
 //! The state machine of the runs, unless another one is set: a list of numbers.
 
 use bytes::{Bytes, BytesMut};
-use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StateMachine, StorageFailure};
+use raft_core::ports::{
+    ApplyError, QueryError, SnapshotSource, StateDigest, StateMachine, StorageFailure,
+};
 use raft_core::{Identity, LogId, LogIndex};
 
 use super::workload::Workload;
@@ -39,6 +41,10 @@ impl Workload for JournalWorkload {
     fn writes_in(&self, output: &Bytes) -> Option<u64> {
         decode(output)
     }
+
+    fn first_state(&self) -> Option<Bytes> {
+        Some(Bytes::new())
+    }
 }
 
 impl StateMachine for Journal {
@@ -63,6 +69,11 @@ impl StateMachine for Journal {
 
     fn query(&mut self, _query: &Bytes) -> Result<Bytes, QueryError> {
         Ok(encode(self.0.len() as u64))
+    }
+
+    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        let value = self.0.iter().fold(0, |digest: u64, number| digest.rotate_left(7) ^ number);
+        Ok(Some(StateDigest { version: 1, value }))
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {

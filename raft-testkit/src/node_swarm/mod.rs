@@ -48,6 +48,13 @@
 //! - A restore ends once its rounds get no shorter.
 //! - A waiting promotion holds up other changes for a bounded time, and never the removal of its learner.
 //! - After the faults a removed voter learns of its removal, unless the leader changes.
+//! - A fenced command takes effect only in its term. Work of a leader begins after all earlier entries, and ends with its
+//!   leadership. A wait for an entry ends when that is applied.
+//! - Streams of commands have every command in order, and keep their entries from compaction.
+//! - If the state machine has digests, those of equal states are equal. In one run in 16 those of node 1 differ, and that
+//!   is noticed.
+//! - If the workload has a [first state](Workload::first_state), one run in 16 begins with it, and every node gets it. These
+//!   runs lack the rules about steps of the core, which assume empty logs.
 //! - No node stops by itself, unless its disk has failed.
 //! - A change of the membership that requires a version is made to the membership that was read.
 //!
@@ -70,8 +77,10 @@
 mod clients;
 mod conditions;
 mod disk;
+mod embedder;
 mod endpoints;
 mod faults;
+mod handle_records;
 mod inputs;
 mod journal;
 #[cfg(feature = "quic")]

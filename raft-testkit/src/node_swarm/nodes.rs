@@ -1,6 +1,7 @@
 //! The nodes of a run: their machines, what is on their disks, and the processes that run.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -8,11 +9,12 @@ use raft_core::ports::Transport;
 use raft_core::{
     ClusterId, Config, GroupId, Identity, Incarnation, MemberInfo, Membership, NodeId, RoleKind,
 };
-use raft_server_node::{Leadership, Node, NodeHandle, SnapshotOptions, StopReason};
+use raft_server_node::{Leadership, Node, NodeBuilder, NodeHandle, SnapshotOptions, StopReason};
 use raft_storage::{MemLogStore, MemSnapshotStore};
 use tokio::sync::watch;
 
 use super::disk::FaultyLogStore;
+use super::embedder::Embedder;
 use super::machine::Machine;
 use super::network::Network;
 use super::observed::ObservedMachine;
@@ -184,11 +186,8 @@ impl Nodes {
         };
         let shared = Arc::clone(&self.shared);
         let (snapshot_options, snapshots) = disks.open_snapshots(node);
-        let mut builder = Node::builder();
-        if disks.incarnation == FIRST_INCARNATION {
-            builder = builder.bootstrap(bootstrap_membership(self.places.len() as u64));
-        }
-        let started = builder
+        let started = self
+            .builder(disks.incarnation)
             .simulated(place.machine.observed_host(&self.observer))
             // A clock may run at half the rate, and clients wait for 5 seconds.
             .response_time_max(Duration::from_secs(2))
@@ -221,6 +220,20 @@ impl Nodes {
         }
     }
 
+    fn builder(&self, incarnation: Incarnation) -> NodeBuilder {
+        let (has_first_state, differing) =
+            self.shared.records(|all| (all.has_first_state, all.differing));
+        // With a digest of every entry, all nodes have one to compare at the end.
+        let interval = NonZeroU64::MIN.saturating_add(if differing.is_some() { 0 } else { 15 });
+        let builder = Node::builder().digest_interval(interval);
+        let membership = bootstrap_membership(self.places.len() as u64);
+        match self.workload.first_state().filter(|_| has_first_state) {
+            _ if incarnation != FIRST_INCARNATION => builder,
+            Some(state) => builder.bootstrap_from(membership, |_| Ok(Box::new(state))),
+            None => builder.bootstrap(membership),
+        }
+    }
+
     fn on_started(
         self: &Arc<Self>,
         node: NodeId,
@@ -235,6 +248,8 @@ impl Nodes {
             process.snapshots = snapshots;
             process.starts
         };
+        let embedder = Embedder { shared: Arc::clone(&self.shared), node, handle: handle.clone() };
+        self.places[&node].machine.spawn(Box::pin(embedder.run()));
         tokio::spawn(watch_leadership(Arc::clone(&self.shared), node, handle.subscribe()));
         tokio::spawn(Arc::clone(self).watch(node, start, handle));
     }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use raft_core::ports::{
-    ApplyError, QueryError, SnapshotSource, StateCheck, StateMachine, StorageFailure,
+    ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
 };
 use raft_core::{LogId, LogIndex, NodeId};
 
@@ -46,9 +46,22 @@ pub(super) fn digest_of(command: &Bytes) -> u64 {
     hasher.finish()
 }
 
+impl ObservedMachine {
+    fn on_flushed(&self, last: LogId) {
+        self.shared.records(|all| all.flushed.insert(self.node, last));
+    }
+
+    fn skewed(&self, digest: StateDigest) -> StateDigest {
+        let differs = self.shared.records(|all| all.differing) == Some(self.node);
+        StateDigest { value: digest.value ^ u64::from(differs), ..digest }
+    }
+}
+
 impl StateMachine for ObservedMachine {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        self.machine.applied()
+        let index = self.machine.applied()?;
+        self.on_flushed(LogId { index, ..LogId::ORIGIN });
+        Ok(index)
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
@@ -65,7 +78,17 @@ impl StateMachine for ObservedMachine {
     }
 
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {
-        self.machine.flush(applied)
+        self.machine.flush(applied).inspect(|()| self.on_flushed(applied))
+    }
+
+    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        let Some(digest) = self.machine.digest()? else { return Ok(None) };
+        self.shared.records(|all| all.has_digests = true);
+        Ok(Some(self.skewed(digest)))
+    }
+
+    fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        Ok(self.machine.initial_digest()?.map(|digest| self.skewed(digest)))
     }
 
     fn staged_bytes(&self) -> u64 {
@@ -101,7 +124,7 @@ impl StateMachine for ObservedMachine {
         applied: LogId,
         source: &mut dyn SnapshotSource,
     ) -> Result<(), StorageFailure> {
-        self.machine.restore(applied, source)
+        self.machine.restore(applied, source).inspect(|()| self.on_flushed(applied))
     }
 }
 

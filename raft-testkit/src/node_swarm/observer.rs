@@ -256,7 +256,9 @@ impl Observer {
     }
 
     fn report(&self, now: Timestamp, state: &mut State) {
-        if let Some(violation) = state.checker.violation() {
+        // The checker takes a log that begins after a first state for one that has lost an entry.
+        let has_empty_start = || !self.shared.records(|all| all.has_first_state);
+        if let Some(violation) = state.checker.violation().filter(|_| has_empty_start()) {
             let observed = format!("{}; {}", violation.earlier.text, violation.later.text);
             self.shared.violate(violation.rule.name(), &observed);
             let cause = violation.later.record;

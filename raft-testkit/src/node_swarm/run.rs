@@ -48,6 +48,10 @@ pub(super) fn run(plan: &NodePlan, workload: Arc<dyn Workload>, records: bool) -
         .expect("a runtime without sockets needs nothing from the system");
     runtime.block_on(async {
         let shared = Arc::new(Shared::new(plan.seed));
+        shared.records(|all| {
+            all.has_first_state = plan.seed % 16 == 7 && workload.first_state().is_some();
+            all.differing = (plan.seed % 16 == 11).then_some(NodeId(1));
+        });
         let membership = bootstrap_membership(plan.nodes);
         let observer = Observer::new(&shared, &membership, plan.seed, records);
         let observer = Arc::new(observer);
@@ -113,6 +117,7 @@ async fn run_in(
         faults.break_minority(&client(plan.clients + 2)).await;
     }
     recover(&nodes, &client(plan.clients + 3)).await;
+    notice_divergence(shared, &nodes).await;
     let digest_of = |number| digest_of(&nodes.workload.write(number));
     let effects = (1..).zip(shared.applied_commands());
     if let Some(contradiction) = history.contradictions(effects, digest_of).first() {
@@ -143,6 +148,18 @@ async fn recover(nodes: &Arc<Nodes>, client: &Client) {
     };
     if timeout(RECOVERY_MAX, recovered).await.is_err() {
         client.shared.violate("nodes agree soon after the faults", &states(nodes).await);
+    }
+}
+
+/// A member whose digests differ learns that, once all agree on the log.
+async fn notice_divergence(shared: &Shared, nodes: &Nodes) {
+    let differing = shared.records(|all| all.differing.filter(|_| all.has_digests));
+    let Some((node, handle)) = differing.and_then(|node| Some((node, nodes.handle(node)?))) else {
+        return;
+    };
+    let mut divergences = handle.divergences();
+    if timeout(RECOVERY_MAX, divergences.wait_for(|known| !known.is_empty())).await.is_err() {
+        shared.violate("differing states are noticed", &format!("that of node {node} is not"));
     }
 }
 

@@ -7,9 +7,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raft_core::{LogId, NodeId, Prng};
+use raft_core::{LogId, LogIndex, NodeId, Prng};
 use tokio::time::Instant;
 
+use super::handle_records::HandleRecords;
 use super::statistics::NodeStatistics;
 
 /// The cause of every error that a simulated port returns.
@@ -33,6 +34,7 @@ struct State {
     events: VecDeque<String>,
     /// The entry at each index that any node has applied, from index 1 on.
     applied: Vec<Option<AppliedEntry>>,
+    records: HandleRecords,
     violation: Option<String>,
     /// Whether the faults have ended.
     faults_ended: bool,
@@ -59,6 +61,7 @@ impl Shared {
                 statistics: NodeStatistics::default(),
                 events: VecDeque::new(),
                 applied: Vec::new(),
+                records: HandleRecords::default(),
                 violation: None,
                 faults_ended: false,
                 digest: DefaultHasher::new(),
@@ -159,6 +162,9 @@ impl Shared {
 
     /// A node applied a command: the others must apply the same one at this index (Raft §5.4.3).
     pub(super) fn on_applied(&self, by: NodeId, id: LogId, command: u64) {
+        if let Some((rule, observed)) = self.records(|all| all.on_applied(by, id, command)) {
+            self.violate(rule, &observed);
+        }
         let mut state = self.state();
         state.statistics.applied += 1;
         (by, id, command).hash(&mut state.digest);
@@ -181,6 +187,17 @@ impl Shared {
     /// The commands that nodes have applied, in their order.
     pub(super) fn applied_commands(&self) -> Vec<u64> {
         self.state().applied.iter().flatten().map(|entry| entry.command).collect()
+    }
+
+    /// The first command that a node has applied at this index or after it.
+    pub(super) fn first_command_from(&self, index: LogIndex) -> Option<(LogId, u64)> {
+        let state = self.state();
+        let later = state.applied.get(usize::try_from(index.get()).ok()?..)?;
+        later.iter().flatten().next().map(|entry| (entry.id, entry.command))
+    }
+
+    pub(super) fn records<T>(&self, access: impl FnOnce(&mut HandleRecords) -> T) -> T {
+        access(&mut self.state().records)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

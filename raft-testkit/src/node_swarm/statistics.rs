@@ -24,6 +24,10 @@ run_statistics! {
         refused_writes,
         /// Writes whose outcome the client does not know.
         unknown_writes,
+        /// Writes that were refused because their term was over.
+        fenced_writes,
+        /// Commands that streams returned.
+        streamed_commands,
         /// Linearizable reads.
         reads,
         /// Reads of a node's own state.

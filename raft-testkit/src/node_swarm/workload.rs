@@ -26,4 +26,10 @@ pub trait Workload: Send + Sync + 'static {
     /// How many writes had taken effect: from the output of a write, itself included, or of a query. `None`
     /// if the output is another one: the run fails.
     fn writes_in(&self, output: &Bytes) -> Option<u64>;
+
+    /// A captured state without a write, with which some runs begin
+    /// ([`bootstrap_from`](raft_server_node::NodeBuilder::bootstrap_from)). The default is none.
+    fn first_state(&self) -> Option<Bytes> {
+        None
+    }
 }

@@ -13,6 +13,7 @@ use raft_core::{Body, Effect, HaltReason, Input, RoleKind, Timestamp};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
+use super::digests::DigestComparison;
 use super::forwarding::Forwarding;
 use super::next_batch::NextBatch;
 use super::pauses::Pauses;
@@ -28,6 +29,7 @@ use crate::peers::peer_set::{Connections, PeerSet};
 use crate::shared::{PublishedStatus, Shared, StopGuard};
 use crate::threads::Threads;
 use crate::threads::executor::panic_message;
+use crate::threads::log_reader::ReadTask;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::driver";
@@ -55,6 +57,7 @@ pub(crate) struct Driver {
     pub(super) next_batch: NextBatch,
     pub(super) requests: PendingRequests,
     forwarding: Forwarding,
+    digests: DigestComparison,
     transport: Arc<dyn Transport>,
     peers: PeerSet,
     pub(super) threads: Threads,
@@ -103,6 +106,7 @@ impl Driver {
             next_batch: NextBatch::new(shared.mailbox.limits()),
             requests,
             forwarding: Forwarding::new(shared.identity, Arc::clone(&shared.service_messages)),
+            digests: DigestComparison::new(Arc::clone(&shared)),
             transport,
             peers,
             threads,
@@ -164,11 +168,13 @@ impl Driver {
         let mut arrivals = mem::take(&mut self.arrivals);
         self.now = self.clock.now();
         self.pauses.on_cycle(self.now, &mut self.core);
+        self.shared.log_holds.pass_on(&mut self.core);
         self.requests.end_old(self.now, self.leadership.leader);
         self.step_completions(&mut arrivals);
         self.step_snapshots(&mut arrivals);
         self.step_messages(&mut arrivals);
         self.forwarding.take(&mut arrivals, &self.core, &*self.transport);
+        self.digests.take(&mut arrivals, self.now, &self.core, &*self.transport);
         self.step_requests(&mut arrivals);
         self.step_tick();
         self.snapshots.capture(&mut self.threads);
@@ -191,7 +197,7 @@ impl Driver {
         }
         if self.effects.iter().any(|effect| matches!(effect, Effect::Respond(_))) {
             // A caller on another thread may look at the leadership before this cycle ends.
-            self.shared.publish_leadership(Leadership::of(&self.core));
+            self.shared.publish_progress(&self.core);
         }
         let mut sent = 0;
         for effect in self.effects.drain(..) {
@@ -208,7 +214,7 @@ impl Driver {
                     self.shared.journal.on_persist(persist.id, &persist.entries);
                     self.threads.persist(persist);
                 }
-                Effect::FetchEntries(fetch) => self.threads.fetch(fetch),
+                Effect::FetchEntries(fetch) => self.threads.read(ReadTask::Fetch(fetch)),
                 Effect::Apply(committed) => {
                     self.shared.journal.on_apply(committed.entries());
                     self.threads.apply(committed);
@@ -308,7 +314,7 @@ impl Driver {
             self.leadership = leadership;
             self.snapshots.on_role(leadership.role, &*self.transport);
         }
-        self.shared.publish_leadership(leadership);
+        self.shared.publish_progress(&self.core);
         if let Some(found) = self.shared.publish_contradiction(self.core.contradiction()) {
             tracing::error!(target: TARGET, "{found}");
         }
@@ -345,6 +351,7 @@ impl Driver {
     /// Waits until the threads have finished their work, ends all requests, and frees the transport.
     async fn shut_down(mut self, reason: StopReason) {
         self.publish_last_status();
+        self.shared.leading.send_replace(None);
         self.shared.mailbox.stop();
         self.snapshots.on_role(RoleKind::Follower, &*self.transport);
         let left_behind = self.threads.finish().await;

@@ -97,6 +97,7 @@ impl Forwarding {
                     }
                 }
                 Ok(HostMessage::Service(payload)) => self.services.deliver(from, payload.into()),
+                Ok(HostMessage::Digests(digests)) => arrivals.peer_digests.push((from, digests)),
                 Err(Some(id)) => {
                     Origin::Peer(from, id).respond(LeaderResponse::Unsupported, transport)
                 }

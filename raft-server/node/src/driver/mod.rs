@@ -2,6 +2,7 @@
 
 mod ages;
 mod cycle;
+mod digests;
 mod forwarding;
 mod next_batch;
 mod pauses;

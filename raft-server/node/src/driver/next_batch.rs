@@ -107,8 +107,11 @@ mod tests {
 
     fn add(batch: &mut NextBatch, count: usize, bytes: usize, now: Timestamp) {
         let command = bytes::Bytes::from(vec![0; bytes]);
-        let proposal =
-            |_| QueuedProposal { command: command.clone(), outcome: oneshot::channel().0 };
+        let proposal = |_| QueuedProposal {
+            command: command.clone(),
+            term: None,
+            outcome: oneshot::channel().0,
+        };
         batch.add(&mut (0..count).map(proposal).collect(), BUSY, now);
     }
 

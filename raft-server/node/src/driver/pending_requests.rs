@@ -157,7 +157,7 @@ impl PendingRequests {
 
     /// Admits a proposal unless its caller no longer waits or the limits refuse it.
     pub(crate) fn admit_proposal(&mut self, proposal: QueuedProposal) -> Option<Proposal> {
-        let QueuedProposal { command, outcome } = proposal;
+        let QueuedProposal { command, outcome, term: _ } = proposal;
         if outcome.is_closed() {
             self.counters.proposals_failed_otherwise.add(1);
             return None;

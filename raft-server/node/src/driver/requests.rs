@@ -5,9 +5,10 @@ use raft_core::{Input, ReadConsistency, RequestId};
 use super::cycle::Driver;
 use super::next_batch::Backlog;
 use super::pending_requests::AdmittedRead;
-use crate::error::{ProposeError, ReadError};
+use crate::error::{ProposeError, ReadError, StreamError};
 use crate::mailbox::arrivals::Arrivals;
-use crate::mailbox::request::QueuedRead;
+use crate::mailbox::request::{EntriesRequest, QueuedRead};
+use crate::threads::log_reader::ReadTask;
 
 impl Driver {
     /// Proposals may wait for a later cycle. No transfer, change of the membership, admin command, status or
@@ -30,6 +31,19 @@ impl Driver {
             self.step_proposals();
         }
         self.step_reads(&mut arrivals.reads);
+        self.read_entries(&mut arrivals.entries_requests);
+    }
+
+    /// A store may still return entries that the core has removed.
+    fn read_entries(&mut self, requests: &mut Vec<EntriesRequest>) {
+        for request in requests.drain(..) {
+            let (next, first) = (request.from, self.core.log_base().index.next());
+            if next < first {
+                let _ = request.outcome.send(Err(StreamError::Compacted { next, first }));
+            } else {
+                self.threads.read(ReadTask::Stream(request));
+            }
+        }
     }
 
     fn step_transfers(&mut self, arrivals: &mut Arrivals) {
@@ -67,8 +81,18 @@ impl Driver {
             return;
         }
         let mut admitted = Vec::with_capacity(queued.len());
+        // The core appends a command in the term in which it takes it, or not at all: one that it forwards is in a
+        // message of that term, and goes to no other leader.
+        let current = self.core.term();
         for proposal in queued {
-            admitted.extend(self.requests.admit_proposal(proposal));
+            match proposal.term.filter(|&required| required != current) {
+                Some(required) => {
+                    self.counters.proposals_failed_otherwise.add(1);
+                    let _ =
+                        proposal.outcome.send(Err(ProposeError::OtherTerm { required, current }));
+                }
+                None => admitted.extend(self.requests.admit_proposal(proposal)),
+            }
         }
         if !admitted.is_empty() {
             self.step(Input::Propose(admitted));

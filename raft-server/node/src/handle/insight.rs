@@ -3,8 +3,10 @@
 use std::sync::{Arc, PoisonError};
 
 use raft_core::{LogIndex, NodeId};
+use tokio::sync::watch;
 
 use super::node_handle::{NodeHandle, STATUS_TIME_MAX};
+use crate::observation::divergence::Divergence;
 use crate::observation::entry_times::EntryTimes;
 use crate::observation::event_stream::EventStream;
 use crate::observation::exclusion::Exclusion;
@@ -26,6 +28,7 @@ impl NodeHandle {
         } else if status.raft_age >= STATUS_TIME_MAX {
             host.push(HostFinding::DriverSilent { age: status.raft_age });
         }
+        host.extend(shared.divergences.borrow().iter().copied().map(HostFinding::Diverged));
         host.extend(self.exclusion().map(HostFinding::Excluded));
         if let Some(write) = shared.counters.log_write() {
             let (elapsed, changes, bytes) = (write.began.elapsed(), write.changes, write.bytes);
@@ -68,6 +71,15 @@ impl NodeHandle {
         let participation = shared.membership.borrow().participation;
         let leader = self.leadership().leader;
         Exclusion::of(shared.identity, participation, leader, &shared.refusals.current())
+    }
+
+    /// A receiver for the members whose state differs from that of this node, as their
+    /// [digests](raft_core::ports::StateMachine::digest) show. A follower compares its state with that of its
+    /// leader, and both learn the result. An entry ends when later digests agree, or another node leads: then the
+    /// comparison begins again.
+    #[must_use]
+    pub fn divergences(&self) -> watch::Receiver<Vec<Divergence>> {
+        self.shared().divergences.subscribe()
     }
 
     /// When a recent entry was written and applied at this node, for logs and traces.

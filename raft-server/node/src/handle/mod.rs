@@ -1,9 +1,13 @@
 //! The caller's side of a running node.
 
+mod commands;
+mod fencing;
 mod insight;
 mod node_handle;
 mod retries;
 mod services;
 mod settings;
 
+pub use commands::CommandStream;
+pub use fencing::Leading;
 pub use node_handle::NodeHandle;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::{Contradiction, Input, LogIndex, MembershipChange, NodeId, ReadConsistency};
+use raft_core::{Contradiction, Input, LogIndex, MembershipChange, NodeId, ReadConsistency, Term};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
@@ -89,8 +89,16 @@ impl NodeHandle {
     /// # Errors
     /// Those of `propose`.
     pub async fn propose_entry(&self, command: Bytes) -> Result<AppliedCommand, ProposeError> {
+        self.propose_once(command, None).await
+    }
+
+    pub(super) async fn propose_once(
+        &self,
+        command: Bytes,
+        term: Option<Term>,
+    ) -> Result<AppliedCommand, ProposeError> {
         let (outcome, receiver) = oneshot::channel();
-        self.shared().mailbox.propose(QueuedProposal { command, outcome })?;
+        self.shared().mailbox.propose(QueuedProposal { command, term, outcome })?;
         // A driver that was dropped may have accepted the command before.
         receiver.await.unwrap_or(Err(ProposeError::Unknown { leader: None }))
     }
@@ -125,7 +133,7 @@ impl NodeHandle {
         let deadline = time_max.and_then(|time_max| Instant::now().checked_add(time_max));
         let queued = |command| {
             let (outcome, receiver) = oneshot::channel();
-            (QueuedProposal { command, outcome }, receiver)
+            (QueuedProposal { command, term: None, outcome }, receiver)
         };
         let (proposals, receivers): (Vec<_>, Vec<_>) = commands.into_iter().map(queued).unzip();
         if let Err(refused) = self.shared().mailbox.propose_all(proposals) {
@@ -354,7 +362,7 @@ impl NodeHandle {
         let _ = receiver.await;
     }
 
-    pub(super) fn shared(&self) -> &Shared {
+    pub(super) fn shared(&self) -> &Arc<Shared> {
         &self.inner.shared
     }
 }

@@ -8,13 +8,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_core::{
     FollowerProposals, FollowerReads, LogIndex, MembershipChange, MembershipRefusal, NodeId,
-    Refusal, Settings,
+    Refusal, Settings, Term,
 };
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::node_handle::NodeHandle;
-use crate::consistency::{Consistency, ReadOutput};
+use crate::consistency::{AppliedCommand, Consistency, ReadOutput};
 use crate::error::{ChangeMembershipError, ProposeError, ReadError, TransferError, WaitError};
 use crate::mailbox::host_message::{LeaderRequest, LeaderResponse};
 use crate::mailbox::request::QueuedLeaderRequest;
@@ -47,6 +47,24 @@ impl NodeHandle {
         }
     }
 
+    /// Waits until the state machine of this node has applied the entry at `index`, without a message to the
+    /// leader. With the index of its last write, a client then reads that write at any node.
+    ///
+    /// # Errors
+    /// When the node stops, or the time is over: the error then explains what the node waits for.
+    pub async fn wait_for_applied(
+        &self,
+        index: LogIndex,
+        time_max: Duration,
+    ) -> Result<(), WaitError> {
+        match timeout(time_max, self.shared().applied_to(index)).await {
+            Ok(applied) => applied.map(drop).ok_or(WaitError::Stopped),
+            Err(_) => {
+                Err(WaitError::NotApplied { index, explanation: self.explain().await.to_string() })
+            }
+        }
+    }
+
     /// As [`propose`](Self::propose), and again while the command is refused for a reason that passes: an
     /// election, a transfer, a full queue. The command takes effect at most once.
     ///
@@ -58,15 +76,31 @@ impl NodeHandle {
         command: Bytes,
         time_max: Duration,
     ) -> Result<Bytes, ProposeError> {
+        Ok(self.propose_entry_within(command, None, time_max).await?.output)
+    }
+
+    /// As [`propose_within`](Self::propose_within), and also returns the index of the command. With a `term` each
+    /// attempt is a [`propose_in_term`](Self::propose_in_term).
+    ///
+    /// # Errors
+    /// Those of `propose_within`, and [`ProposeError::OtherTerm`] as soon as the term is over.
+    pub async fn propose_entry_within(
+        &self,
+        command: Bytes,
+        term: Option<Term>,
+        time_max: Duration,
+    ) -> Result<AppliedCommand, ProposeError> {
         let mut attempts = Attempts::within(time_max);
         loop {
-            let outcome = timeout(attempts.left(), self.propose(command.clone())).await;
+            let outcome = timeout(attempts.left(), self.propose_once(command.clone(), term)).await;
             let outcome =
                 outcome.map_err(|_| ProposeError::Unknown { leader: self.leadership().leader })?;
             let forwards =
                 |settings: &Settings| settings.follower_proposals == FollowerProposals::Forward;
             let passes = if let Err(ProposeError::Refused(refusal)) = outcome {
                 self.passes(refusal, forwards).await
+            } else if let Err(ProposeError::OtherTerm { required, current }) = outcome {
+                current < required
             } else {
                 matches!(outcome, Err(ProposeError::Restoring { .. }))
             };

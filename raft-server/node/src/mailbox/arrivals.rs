@@ -1,16 +1,16 @@
 //! What the driver takes from the mailbox in one cycle.
 
 use bytes::Bytes;
-use raft_core::ports::QueryError;
+use raft_core::ports::{QueryError, StateDigest};
 use raft_core::{
     ApplyFailure, EntriesFetched, LogIndex, Message, NodeId, PersistId, Refusal, RequestId,
 };
 use tokio::sync::oneshot;
 
-use super::host_message::LeaderResponse;
+use super::host_message::{Digests, LeaderResponse};
 use super::request::{
-    AdminCommand, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal, QueuedRead,
-    QueuedTransfer,
+    AdminCommand, EntriesRequest, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal,
+    QueuedRead, QueuedTransfer,
 };
 use super::snapshot_report::{SnapshotReport, SnapshotRequest};
 use crate::consistency::AppliedCommand;
@@ -37,6 +37,7 @@ pub(crate) struct Arrivals {
     /// From the hosts of peers.
     pub(crate) host_messages: Vec<(NodeId, Bytes)>,
     pub(crate) admin_commands: Vec<AdminCommand>,
+    pub(crate) entries_requests: Vec<EntriesRequest>,
     pub(crate) snapshot_requests: Vec<SnapshotRequest>,
     /// Notified when the driver has published the status.
     pub(crate) status_requests: Vec<oneshot::Sender<()>>,
@@ -45,6 +46,10 @@ pub(crate) struct Arrivals {
     pub(crate) fetched: Vec<EntriesFetched>,
     pub(crate) applier_reports: Vec<ApplierReport>,
     pub(crate) snapshot_reports: Vec<SnapshotReport>,
+    /// Of the state machine of this node, ascending.
+    pub(crate) digests: Vec<(LogIndex, StateDigest)>,
+    /// From peers.
+    pub(crate) peer_digests: Vec<(NodeId, Digests)>,
     /// Whether the node shuts down once its pending requests have an outcome.
     pub(crate) shutdown: bool,
     /// Why the node must stop now.

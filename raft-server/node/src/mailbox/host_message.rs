@@ -3,6 +3,7 @@
 //! The format is in docs/peer-protocol.md. Variants keep their positions; new ones are appended.
 
 use bytes::Bytes;
+use raft_core::ports::StateDigest;
 use raft_core::{Incarnation, LogIndex, MembershipChange, NodeId, Refusal, Term, TransferFailure};
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,15 @@ pub(crate) enum HostMessage {
     },
     /// For the services of the key-value server, which define its content.
     Service(Vec<u8>),
+    Digests(Digests),
+}
+
+/// Digests of the sender's state, ascending by index. A follower sends them, and its leader responds.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) struct Digests {
+    /// In a response: how far the leader has applied. It has no other digests for the request up to there.
+    pub(crate) leader_applied: Option<LogIndex>,
+    pub(crate) digests: Vec<(LogIndex, StateDigest)>,
 }
 
 /// What only a leader can do.
@@ -116,8 +126,11 @@ mod tests {
             id: ID,
             response: LeaderResponse::MembershipChanged(LogIndex(7)),
         };
+        let digests = vec![(LogIndex(8), StateDigest { version: 2, value: 7 })];
+        let digests = Digests { leader_applied: Some(LogIndex(9)), digests };
         for (message, bytes) in [
             (request, [&[0][..], &ID, &[2, 5, 1, 3, 4, 1, 6]].concat()),
+            (HostMessage::Digests(digests), vec![3, 1, 9, 1, 8, 2, 7]),
             (response, [&[1][..], &ID, &[3, 7]].concat()),
         ] {
             assert_eq!(message.encode(), bytes);
@@ -132,6 +145,6 @@ mod tests {
         assert_eq!(decode(0, &[2, 5, 1, 3, 4, 1, 6, 0]), Err(Some(ID)), "a further field");
         let unknown = HostMessage::Response { id: ID, response: LeaderResponse::Unknown };
         assert_eq!(decode(1, &[99]), Ok(unknown));
-        assert_eq!(decode(3, &[]), Err(None));
+        assert_eq!(decode(99, &[]), Err(None));
     }
 }

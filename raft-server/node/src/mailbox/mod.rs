@@ -2,6 +2,7 @@
 
 pub(crate) mod arrivals;
 pub(crate) mod host_message;
+pub(crate) mod log_holds;
 mod queue;
 pub(crate) mod queue_limits;
 pub(crate) mod request;

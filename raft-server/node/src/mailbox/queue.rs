@@ -325,7 +325,7 @@ mod tests {
 
     fn propose(mailbox: &Mailbox, bytes: usize) -> Result<(), ProposeError> {
         let command = Bytes::from(vec![0; bytes]);
-        mailbox.propose(QueuedProposal { command, outcome: oneshot::channel().0 })
+        mailbox.propose(QueuedProposal { command, term: None, outcome: oneshot::channel().0 })
     }
 
     fn read(mailbox: &Mailbox, bytes: usize) -> Result<(), ReadError> {

@@ -4,12 +4,12 @@
 //! so results of `send` are ignored throughout.
 
 use bytes::Bytes;
-use raft_core::{Input, LogIndex, MembershipChange, NodeId, ReadConsistency};
+use raft_core::{Entry, Input, LogIndex, MembershipChange, NodeId, ReadConsistency, Term};
 use tokio::sync::oneshot;
 
 use super::host_message::{LeaderRequest, LeaderResponse};
 use crate::consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
-use crate::error::{ChangeMembershipError, ProposeError, ReadError, TransferError};
+use crate::error::{ChangeMembershipError, ProposeError, ReadError, StreamError, TransferError};
 
 /// Sends the outcome of a proposal to its caller.
 pub(crate) type ProposalSender = oneshot::Sender<Result<AppliedCommand, ProposeError>>;
@@ -26,6 +26,8 @@ pub(crate) type MembershipChangeSender = oneshot::Sender<Result<LogIndex, Change
 #[derive(Debug)]
 pub(crate) struct QueuedProposal {
     pub(crate) command: Bytes,
+    /// The only term in which it may take effect.
+    pub(crate) term: Option<Term>,
     pub(crate) outcome: ProposalSender,
 }
 
@@ -60,6 +62,15 @@ pub(crate) struct QueuedMembershipChange {
 pub(crate) struct QueuedLeaderRequest {
     pub(crate) request: LeaderRequest,
     pub(crate) outcome: oneshot::Sender<LeaderResponse>,
+}
+
+/// A read of applied entries for a stream of commands. A stream has one at a time.
+#[derive(Debug)]
+pub(crate) struct EntriesRequest {
+    pub(crate) from: LogIndex,
+    pub(crate) last: LogIndex,
+    /// At least one entry, unless the log was compacted during the read.
+    pub(crate) outcome: oneshot::Sender<Result<Vec<Entry>, StreamError>>,
 }
 
 /// An input that an operator requests.

@@ -42,6 +42,10 @@ pub struct NodeCounters {
     pub applied_entries: u64,
     /// Entries at which the state machine failed.
     pub apply_failures: u64,
+    /// Digests of peers that were compared with one of this node.
+    pub digests_compared: u64,
+    /// Those among them that differed.
+    pub digests_differing: u64,
     /// Time that the state machine spent on entries.
     pub apply_time: Duration,
     /// Messages from peers that the driver took from its queue.
@@ -97,6 +101,8 @@ pub(crate) struct Counters {
     pub(crate) apply_batches: Count,
     pub(crate) applied_entries: Count,
     pub(crate) apply_failures: Count,
+    pub(crate) digests_compared: Count,
+    pub(crate) digests_differing: Count,
     pub(crate) apply_nanos: Count,
     pub(crate) messages_received: Count,
     pub(crate) messages_sent: Count,
@@ -153,6 +159,8 @@ impl Counters {
             apply_batches: self.apply_batches.get(),
             applied_entries: self.applied_entries.get(),
             apply_failures: self.apply_failures.get(),
+            digests_compared: self.digests_compared.get(),
+            digests_differing: self.digests_differing.get(),
             apply_time: Duration::from_nanos(self.apply_nanos.get()),
             messages_received: self.messages_received.get(),
             messages_sent: self.messages_sent.get(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use raft_core::{NodeId, ReadableBytes};
 
+use super::divergence::Divergence;
 use super::exclusion::Exclusion;
 use super::transfers::{TransferDirection, TransferProgress};
 
@@ -72,6 +73,8 @@ pub enum HostFinding {
         /// The bytes that should be free.
         reserve_bytes: u64,
     },
+    /// The state of a peer differs from that of this node.
+    Diverged(Divergence),
 }
 
 /// A part of a host that explains what the node itself cannot know: connections, disk space.
@@ -94,6 +97,7 @@ impl HostFinding {
             Self::QueueFills { .. } => "queues",
             Self::SnapshotTransfer(_) => "snapshots",
             Self::PeerUnconnected { .. } => "peers",
+            Self::Diverged(_) => "state",
         }
     }
 }
@@ -105,6 +109,7 @@ impl fmt::Display for HostFinding {
             Self::DriverSilent { age } => {
                 write!(f, "the driver does not respond; this state is {} ms old", age.as_millis())
             }
+            Self::Diverged(divergence) => write!(f, "{divergence}"),
             Self::Excluded(exclusion) => write!(f, "{exclusion}"),
             Self::LogWrite { elapsed, changes, bytes } => write!(
                 f,

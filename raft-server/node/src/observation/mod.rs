@@ -2,6 +2,7 @@
 
 mod count;
 pub(crate) mod counters;
+pub(crate) mod divergence;
 pub(crate) mod entry_times;
 pub(crate) mod event_log;
 pub(crate) mod event_stream;

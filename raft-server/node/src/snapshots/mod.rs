@@ -15,6 +15,7 @@
 
 mod acceptance;
 mod deliveries;
+pub(crate) mod first_state;
 mod host;
 pub(crate) mod life;
 mod options;

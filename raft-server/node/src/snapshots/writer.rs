@@ -33,7 +33,7 @@ pub(crate) enum SnapshotTask {
 
 /// Why a captured state is no snapshot.
 #[derive(Debug, thiserror::Error)]
-enum WriteError {
+pub(super) enum WriteError {
     #[error("the captured state cannot be read: {0}")]
     Source(#[from] StorageFailure),
     #[error(transparent)]
@@ -80,7 +80,7 @@ impl Snapshots {
     }
 
     /// Copies a captured state into the store. Returns its size in bytes.
-    fn copy(
+    pub(super) fn copy(
         &self,
         captured: Captured,
         membership: (LogIndex, Membership),

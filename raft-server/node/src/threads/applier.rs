@@ -11,6 +11,7 @@ use raft_core::{
     RequestId,
 };
 
+use super::digests::DigestSchedule;
 use super::executor::{Executor, panic_message};
 use crate::capture::{CapturePurpose, Captured};
 use crate::clock::nanos;
@@ -57,6 +58,7 @@ pub(crate) struct Applier {
     /// `None` in a node without a snapshot store.
     snapshots: Option<Arc<Snapshots>>,
     undurable: Undurable,
+    digests: DigestSchedule,
     /// The entry that the state machine applies or flushes, for the message of a panic.
     current: Option<LogIndex>,
 }
@@ -99,6 +101,7 @@ impl Applier {
         position: &Position,
         snapshots: Option<Arc<Snapshots>>,
         policy: &CompactionPolicy,
+        digests: DigestSchedule,
         mailbox: Arc<Mailbox>,
         counters: Arc<Counters>,
     ) -> Self {
@@ -111,6 +114,7 @@ impl Applier {
             flushed: position.applied,
             snapshots,
             undurable: Undurable::new(position.durable, policy),
+            digests,
             current: None,
         }
     }
@@ -181,6 +185,9 @@ impl Applier {
                 // The entries that are not flushed are applied again after a restart.
                 Some(Err(ApplyError::Storage(failure))) => return Err(failure.into()),
             }
+            if self.state == ApplyState::Applying {
+                self.digest(entry.index())?;
+            }
             let unflushed_bytes = self.unflushed.output_bytes + self.state_machine.staged_bytes();
             if unflushed_bytes > UNFLUSHED_BYTES_MAX {
                 self.flush()?;
@@ -189,11 +196,27 @@ impl Applier {
         Ok(())
     }
 
+    /// Reports the digest after this entry, if one is due. That comes before the report of the entry: a leader
+    /// tells its followers that it has all digests up to its applied index.
+    pub(crate) fn digest(&mut self, index: LogIndex) -> Result<(), StorageFailure> {
+        let report = if self.digests.is_due(index) { self.flush_unreported()? } else { None };
+        if let Some(digest) = self.digests.take(index, &mut *self.state_machine)? {
+            self.mailbox.post(|arrivals| arrivals.digests.push((index, digest)));
+        }
+        report.into_iter().for_each(|report| self.report(report));
+        Ok(())
+    }
+
     /// Flushes the applied entries, and then reports their outputs.
     fn flush(&mut self) -> Result<(), StorageFailure> {
+        self.flush_unreported()?.into_iter().for_each(|report| self.report(report));
+        Ok(())
+    }
+
+    fn flush_unreported(&mut self) -> Result<Option<ApplierReport>, StorageFailure> {
         let unflushed = std::mem::take(&mut self.unflushed);
         if unflushed.entries == 0 {
-            return Ok(());
+            return Ok(None);
         }
         self.flushed = unflushed.last;
         let last = unflushed.last.index;
@@ -204,8 +227,7 @@ impl Applier {
         if let Some(snapshots) = &self.snapshots {
             snapshots.on_flushed(last);
         }
-        self.report(ApplierReport::Applied { last, outputs: unflushed.outputs });
-        Ok(())
+        Ok(Some(ApplierReport::Applied { last, outputs: unflushed.outputs }))
     }
 
     /// Replaces the state by a snapshot. Entries that were discarded before are part of it.
@@ -220,6 +242,7 @@ impl Applier {
         restored.map_err(|error| StopReason::Restore { last, error: Arc::new(error) })?;
         self.flushed = last;
         let last = last.index;
+        self.digest(last)?;
         self.report(ApplierReport::Applied { last, outputs: Vec::new() });
         self.snapshot_report(SnapshotReport::Held(self.flushed));
         Ok(())

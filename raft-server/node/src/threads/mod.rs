@@ -1,6 +1,7 @@
 //! The threads that call the ports, which may block. They take work from the driver, and report to the mailbox.
 
 pub(crate) mod applier;
+pub(crate) mod digests;
 pub(crate) mod executor;
 pub(crate) mod log_reader;
 pub(crate) mod persister;

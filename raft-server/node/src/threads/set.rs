@@ -1,9 +1,10 @@
 //! The threads of a node, and the work that a cycle of the driver collects for them.
 
 use bytes::Bytes;
-use raft_core::{CommittedEntries, FetchEntries, LogId, LogIndex, Persist, RequestId};
+use raft_core::{CommittedEntries, LogId, LogIndex, Persist, RequestId};
 
 use super::applier::ApplierTask;
+use super::log_reader::ReadTask;
 use super::persister::LogTask;
 use super::worker::Worker;
 use crate::capture::CapturePurpose;
@@ -15,12 +16,12 @@ use crate::snapshots::writer::SnapshotTask;
 #[derive(Debug)]
 pub(crate) struct Threads {
     persister: Worker<LogTask>,
-    log_reader: Worker<FetchEntries>,
+    log_reader: Worker<ReadTask>,
     applier: Worker<ApplierTask>,
     /// `None` in a node without a snapshot store.
     snapshot_writer: Option<Worker<SnapshotTask>>,
     log_tasks: Vec<LogTask>,
-    fetches: Vec<FetchEntries>,
+    reads: Vec<ReadTask>,
     tasks: Vec<ApplierTask>,
     snapshot_tasks: Vec<SnapshotTask>,
 }
@@ -28,7 +29,7 @@ pub(crate) struct Threads {
 impl Threads {
     pub(crate) const fn new(
         persister: Worker<LogTask>,
-        log_reader: Worker<FetchEntries>,
+        log_reader: Worker<ReadTask>,
         applier: Worker<ApplierTask>,
         snapshot_writer: Option<Worker<SnapshotTask>>,
     ) -> Self {
@@ -38,7 +39,7 @@ impl Threads {
             applier,
             snapshot_writer,
             log_tasks: Vec::new(),
-            fetches: Vec::new(),
+            reads: Vec::new(),
             tasks: Vec::new(),
             snapshot_tasks: Vec::new(),
         }
@@ -53,8 +54,8 @@ impl Threads {
         self.log_tasks.push(LogTask::Compact(up_to));
     }
 
-    pub(crate) fn fetch(&mut self, fetch: FetchEntries) {
-        self.fetches.push(fetch);
+    pub(crate) fn read(&mut self, task: ReadTask) {
+        self.reads.push(task);
     }
 
     pub(crate) fn apply(&mut self, entries: CommittedEntries) {
@@ -90,7 +91,7 @@ impl Threads {
     /// whose disk makes no progress.
     pub(crate) fn submit(&mut self) {
         self.persister.push_all(&mut self.log_tasks);
-        self.log_reader.push_all(&mut self.fetches);
+        self.log_reader.push_all(&mut self.reads);
         self.applier.push_all(&mut self.tasks);
         match &self.snapshot_writer {
             Some(writer) => writer.push_all(&mut self.snapshot_tasks),

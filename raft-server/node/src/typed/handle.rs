@@ -5,10 +5,11 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::Refusal;
+use raft_core::{LogIndex, Refusal, Term};
 use tokio::time::Instant;
 
 use super::machine::TypedMachine;
+use super::stream::TypedStream;
 use crate::encoding::{EncodingError, decode, encode};
 use crate::{Consistency, NodeHandle, ProposeError, ReadError, WaitError};
 
@@ -65,8 +66,38 @@ impl<M: TypedMachine> TypedHandle<M> {
         &self,
         command: &M::Command,
     ) -> Result<M::Output, TypedError<ProposeError>> {
-        let command = Self::encode_command(command).map_err(TypedError::Request)?;
-        Self::output(self.node.propose_within(command, self.time_max).await)
+        Ok(self.propose_for(None, command).await?.1)
+    }
+
+    /// As [`propose`](Self::propose), and also returns the index of the command, for
+    /// [`NodeHandle::wait_for_applied`].
+    ///
+    /// # Errors
+    /// Those of `propose`.
+    pub async fn propose_entry(
+        &self,
+        command: &M::Command,
+    ) -> Result<(LogIndex, M::Output), TypedError<ProposeError>> {
+        self.propose_for(None, command).await
+    }
+
+    /// As [`propose`](Self::propose), for a command that takes effect only in this term
+    /// ([`NodeHandle::propose_in_term`]).
+    ///
+    /// # Errors
+    /// Those of `propose`, and [`ProposeError::OtherTerm`] when the term is over.
+    pub async fn propose_in_term(
+        &self,
+        term: Term,
+        command: &M::Command,
+    ) -> Result<M::Output, TypedError<ProposeError>> {
+        Ok(self.propose_for(Some(term), command).await?.1)
+    }
+
+    /// The committed commands from this index on ([`NodeHandle::commands`]).
+    #[must_use]
+    pub fn commands(&self, from: LogIndex) -> TypedStream<M::Command> {
+        self.node.commands(from).into()
     }
 
     /// Waits for a leader, and proposes several commands as [`NodeHandle::propose_all`] does. None is
@@ -84,7 +115,7 @@ impl<M: TypedMachine> TypedHandle<M> {
         match self.node.wait_for_leader(self.time_max).await {
             Ok(_) => {}
             Err(WaitError::Stopped) => return all(TypedError::Node(ProposeError::Stopped)),
-            Err(WaitError::TimedOut { .. }) => {
+            Err(WaitError::TimedOut { .. } | WaitError::NotApplied { .. }) => {
                 return all(TypedError::Node(Refusal::NoLeader.into()));
             }
         }
@@ -112,6 +143,17 @@ impl<M: TypedMachine> TypedHandle<M> {
         let query = encode(query).map_err(TypedError::Request)?;
         let read = self.node.read_within(query, consistency, self.time_max).await;
         decode(&read.map_err(TypedError::Node)?.output).map_err(TypedError::Response)
+    }
+
+    async fn propose_for(
+        &self,
+        term: Option<Term>,
+        command: &M::Command,
+    ) -> Result<(LogIndex, M::Output), TypedError<ProposeError>> {
+        let command = Self::encode_command(command).map_err(TypedError::Request)?;
+        let applied = self.node.propose_entry_within(command, term, self.time_max).await;
+        let applied = applied.map_err(TypedError::Node)?;
+        Ok((applied.index, Self::output(Ok(applied.output))?))
     }
 
     /// A command in the log that cannot be decoded would stop every node.

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::ports::{
-    ApplyError, QueryError, SnapshotSource, StateCheck, StateMachine, StorageFailure,
+    ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
 };
-use raft_core::{LogId, LogIndex};
+use raft_core::{LogId, LogIndex, Prng};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -15,7 +15,8 @@ use super::machine::TypedMachine;
 use crate::encoding::{decode, encode};
 
 /// Makes a [`StateMachine`] of a [`TypedMachine`]. Every node passes the same initial state at every start;
-/// the latest snapshot and the log restore the rest.
+/// the latest snapshot and the log restore the rest. Members that begin with different states
+/// [report that](crate::NodeHandle::divergences).
 ///
 /// A snapshot is the version and the encoded state. No command is applied while the state is encoded and
 /// checked, which takes memory for two further copies of it.
@@ -41,6 +42,25 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
 
     fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError> {
         self.0.answer_encoded(query)
+    }
+
+    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        Ok(self.0.digest())
+    }
+
+    /// Without a digest of the machine, one of the encoded state that ignores the order of its bytes: a hash map
+    /// has another order at each node.
+    fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        let of_bytes = || {
+            let hashes =
+                encode(&self.0).ok()?.into_iter().map(|byte| Prng::new(byte.into()).next_u64());
+            // The versions of a machine's own digests count up from zero.
+            Some(StateDigest {
+                version: !M::STATE_VERSION,
+                value: hashes.fold(0, u64::wrapping_add),
+            })
+        };
+        Ok(self.0.digest().or_else(of_bytes))
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {

@@ -1,7 +1,7 @@
 //! The logic of a state machine, in its own types.
 
 use bytes::Bytes;
-use raft_core::ports::{ApplyError, QueryError};
+use raft_core::ports::{ApplyError, QueryError, StateDigest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -32,6 +32,12 @@ pub trait TypedMachine: Sized + Send + 'static {
 
     /// Answers a query.
     fn answer(&self, query: Self::Query) -> Self::Answer;
+
+    /// A digest of the state, which members compare
+    /// ([`StateMachine::digest`](raft_core::ports::StateMachine::digest)). The default is none.
+    fn digest(&self) -> Option<StateDigest> {
+        None
+    }
 
     /// The state in a snapshot of an earlier version: [`decode`] the earlier type, and convert it.
     #[must_use]

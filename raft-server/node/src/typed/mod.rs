@@ -13,9 +13,11 @@
 mod handle;
 mod in_memory;
 mod machine;
+mod stream;
 
 pub use handle::{TypedError, TypedHandle};
 pub use in_memory::InMemory;
 pub use machine::TypedMachine;
+pub use stream::TypedStream;
 
 pub use crate::encoding::{EncodingError, decode, encode};

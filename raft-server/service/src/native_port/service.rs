@@ -257,7 +257,7 @@ impl Service {
             }
             ProposeError::Stopped => ResponseBody::Refused(Refusal::Stopped),
             // Nothing says that the command had no effect.
-            _ => ResponseBody::Unknown { leader: None },
+            ProposeError::OtherTerm { .. } | _ => ResponseBody::Unknown { leader: None },
         }
     }
 

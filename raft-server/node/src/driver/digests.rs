@@ -1,0 +1,164 @@
+//! Compares the digests of this node's state with those of its leader, or of its followers.
+//!
+//! A follower sends the digests that its leader has not responded to, and again after a pause: messages get lost,
+//! the leader may not have applied the entry yet, and one of an earlier release never responds.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::ports::{StateDigest, Transport};
+use raft_core::{LogId, LogIndex, Node, NodeId, Timestamp};
+
+use crate::mailbox::arrivals::Arrivals;
+use crate::mailbox::host_message::{Digests, HostMessage};
+use crate::observation::divergence::Divergence;
+use crate::shared::Shared;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::driver::digests";
+
+/// The digests that a node keeps. Members that are further apart compare nothing until they are closer.
+const DIGESTS_MAX: usize = 64;
+
+/// The pauses between messages without a response double from the first of these to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// The digests of this node, and what is known about those of its peers.
+pub(super) struct DigestComparison {
+    shared: Arc<Shared>,
+    /// The latest ones, and that of the initial state.
+    own: BTreeMap<LogIndex, StateDigest>,
+    /// The last leader that was known, which may be this node.
+    leader: Option<NodeId>,
+    /// That leader has responded to the digests up to here.
+    responded_to: LogIndex,
+    send_at: Timestamp,
+    pause: Duration,
+    /// The last index at which the digest of each peer was equal.
+    equal_at: BTreeMap<NodeId, LogIndex>,
+}
+
+impl DigestComparison {
+    pub(super) const fn new(shared: Arc<Shared>) -> Self {
+        Self {
+            shared,
+            own: BTreeMap::new(),
+            leader: None,
+            responded_to: LogIndex::ZERO,
+            send_at: Timestamp(0),
+            pause: PAUSE_MIN,
+            equal_at: BTreeMap::new(),
+        }
+    }
+
+    /// Takes the digests of this node and of peers, and sends those that are due.
+    pub(super) fn take(
+        &mut self,
+        arrivals: &mut Arrivals,
+        now: Timestamp,
+        core: &Node,
+        transport: &dyn Transport,
+    ) {
+        if core.leader().is_some() && core.leader() != self.leader {
+            *self =
+                Self { own: std::mem::take(&mut self.own), ..Self::new(Arc::clone(&self.shared)) };
+            self.leader = core.leader();
+            self.shared.divergences.send_if_modified(|known| !std::mem::take(known).is_empty());
+        }
+        for (index, digest) in arrivals.digests.drain(..) {
+            self.add(index, digest);
+        }
+        let send = |to, digests| {
+            let _ = transport.send_to_host(to, HostMessage::Digests(digests).encode());
+        };
+        let leads = self.leader == Some(self.shared.identity.node);
+        for (from, Digests { leader_applied, digests }) in arrivals.peer_digests.drain(..) {
+            match leader_applied {
+                None if leads && self.shared.membership.borrow().membership.contains(from) => {
+                    let digests = self.compare(from, &digests);
+                    send(from, Digests { leader_applied: Some(core.applied_index()), digests });
+                }
+                Some(applied) if Some(from) == self.leader => {
+                    self.compare(from, &digests);
+                    self.responded_to = self.responded_to.max(applied);
+                }
+                None | Some(_) => {}
+            }
+        }
+        if let Some(leader) = self.leader.filter(|_| !leads)
+            && let Some(request) = self.due_request(now)
+        {
+            send(leader, request);
+        }
+    }
+
+    fn add(&mut self, index: LogIndex, digest: StateDigest) {
+        self.own.insert(index, digest);
+        if self.own.len() > DIGESTS_MAX
+            && let Some((&oldest, _)) = self.own.range(LogId::FIRST_STATE.index.next()..).next()
+        {
+            self.own.remove(&oldest);
+        }
+        // The leader may have been ahead in its last response.
+        self.responded_to = self.responded_to.min(index.previous());
+        (self.send_at, self.pause) = (Timestamp(0), PAUSE_MIN);
+    }
+
+    fn due_request(&mut self, now: Timestamp) -> Option<Digests> {
+        if now < self.send_at || *self.own.last_key_value()?.0 <= self.responded_to {
+            return None;
+        }
+        self.send_at = now.after(self.pause);
+        self.pause = PAUSE_MAX.min(self.pause * 2);
+        let waiting = self.own.iter().filter(|&(&index, _)| index > self.responded_to);
+        let digests = waiting.map(|(&index, &digest)| (index, digest)).collect();
+        Some(Digests { leader_applied: None, digests })
+    }
+
+    /// Compares the digests of a peer, and returns those of this node for the same indexes.
+    fn compare(
+        &mut self,
+        peer: NodeId,
+        theirs: &[(LogIndex, StateDigest)],
+    ) -> Vec<(LogIndex, StateDigest)> {
+        let mut compared = Vec::new();
+        for &(index, theirs) in theirs.iter().take(DIGESTS_MAX) {
+            let Some(&own) = self.own.get(&index) else { continue };
+            if own.version != theirs.version {
+                continue;
+            }
+            compared.push((index, own));
+            self.shared.counters.digests_compared.add(1);
+            if own == theirs {
+                self.on_equal(peer, index);
+            } else {
+                self.on_different(peer, index);
+            }
+        }
+        compared
+    }
+
+    fn on_equal(&mut self, peer: NodeId, index: LogIndex) {
+        let equal_at = self.equal_at.entry(peer).or_insert(index);
+        *equal_at = index.max(*equal_at);
+        self.shared.divergences.send_if_modified(|known| {
+            known.extract_if(.., |found| found.peer == peer && found.index <= index).count() > 0
+        });
+    }
+
+    fn on_different(&self, peer: NodeId, index: LogIndex) {
+        self.shared.counters.digests_differing.add(1);
+        let equal_at = self.equal_at.get(&peer).copied().filter(|&equal_at| equal_at < index);
+        self.shared.divergences.send_if_modified(|known| {
+            let is_new = known.iter().all(|found| found.peer != peer);
+            if is_new {
+                let found = Divergence { peer, index, equal_at };
+                tracing::error!(target: TARGET, "{found}");
+                known.push(found);
+            }
+            is_new
+        });
+    }
+}

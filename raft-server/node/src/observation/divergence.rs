@@ -1,0 +1,36 @@
+//! Members whose states differ.
+
+use std::fmt;
+
+use raft_core::{LogId, LogIndex, NodeId};
+
+/// The state of a peer differs from that of this node. Digests do not tell which one is right: a node that differs
+/// from all others is the one to replace.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
+#[non_exhaustive]
+pub struct Divergence {
+    /// The peer.
+    pub peer: NodeId,
+    /// The first entry after which the states are known to differ. At index 1 they differ before any command.
+    pub index: LogIndex,
+    /// The last entry before it after which they were equal, if that is known. The cause is between the two.
+    pub equal_at: Option<LogIndex>,
+}
+
+impl fmt::Display for Divergence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { peer, index, equal_at } = self;
+        if *index == LogId::FIRST_STATE.index {
+            return write!(
+                f,
+                "this node and node {peer} began with different states, and the log does not carry those: start \
+                 all members with an empty state, or the founders with `bootstrap_from` and the same state"
+            );
+        }
+        write!(f, "the states of this node and of node {peer} differ after entry {index}")?;
+        if let Some(equal_at) = equal_at {
+            write!(f, ", and were equal after entry {equal_at}")?;
+        }
+        write!(f, ": the state machine is not deterministic, or a state is damaged")
+    }
+}

@@ -1,0 +1,110 @@
+//! Members compare digests of their states.
+
+use std::collections::HashMap;
+use std::num::NonZeroU64;
+
+use raft_core::ports::{StateDigest, StateMachine};
+use raft_core::{LogIndex, NodeId};
+use raft_server_node::typed::{InMemory, TypedHandle, TypedMachine};
+use raft_server_node::{Divergence, NodeHandle};
+use raft_transport_mem::Hub;
+use serde::{Deserialize, Serialize};
+
+use super::cluster::{Setup, builder, within};
+
+/// A sum, which is wrong from the command `wrong_at` on.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Sum {
+    sum: u64,
+    wrong_at: Option<u64>,
+    digest_version: u32,
+}
+
+impl TypedMachine for Sum {
+    type Command = u64;
+    type Output = ();
+    type Query = ();
+    type Answer = ();
+
+    fn execute(&mut self, number: u64) {
+        self.sum += number + u64::from(self.wrong_at == Some(number));
+    }
+
+    fn answer(&self, (): ()) {}
+
+    fn digest(&self) -> Option<StateDigest> {
+        Some(StateDigest { version: self.digest_version, value: self.sum })
+    }
+}
+
+/// Has no digest of its own, and an encoding that differs between nodes.
+#[derive(Serialize, Deserialize)]
+struct Table(HashMap<u8, u8>);
+
+impl TypedMachine for Table {
+    type Command = ();
+    type Output = ();
+    type Query = ();
+    type Answer = ();
+
+    fn execute(&mut self, (): ()) {}
+
+    fn answer(&self, (): ()) {}
+}
+
+/// The first node leads.
+async fn start(machines: [impl StateMachine; 3]) -> Vec<NodeHandle> {
+    let (hub, mut nodes) = (Hub::new(), Vec::new());
+    for (id, machine) in (1..).zip(machines) {
+        let node = builder(&Setup::default(), &hub, id, &Default::default(), &Default::default());
+        let node = node.state_machine(machine).digest_interval(NonZeroU64::MIN.saturating_add(3));
+        nodes.push(node.start().await.expect("it starts"));
+    }
+    nodes[0].campaign().await;
+    within(nodes[0].leading()).await.expect("it leads");
+    nodes
+}
+
+async fn divergences(node: &NodeHandle) -> Vec<(NodeId, LogIndex, Option<LogIndex>)> {
+    let parts = |found: &Divergence| (found.peer, found.index, found.equal_at);
+    within(node.divergences().wait_for(|known| !known.is_empty()))
+        .await
+        .expect("the node runs")
+        .iter()
+        .map(parts)
+        .collect()
+}
+
+/// The digests are those of the same index, although all commands are one batch.
+#[tokio::test]
+async fn machine_that_is_not_deterministic_is_noticed_with_the_index() {
+    let other_release = Sum { sum: 7, digest_version: 2, ..Sum::default() };
+    let machines = [Sum::default(), other_release, Sum { wrong_at: Some(10), ..Sum::default() }];
+    let nodes = start(machines.map(InMemory)).await;
+    let commands: Vec<u64> = (2..=18).collect();
+    TypedHandle::<Sum>::new(nodes[0].clone()).propose_all(&commands).await;
+    let (index, equal_at) = (LogIndex(12), Some(LogIndex(8)));
+    assert_eq!(divergences(&nodes[2]).await, [(NodeId(1), index, equal_at)]);
+    assert_eq!(divergences(&nodes[0]).await, [(NodeId(3), index, equal_at)]);
+    let explanation = nodes[0].explain().await.to_string();
+    assert!(
+        explanation.contains("differ after entry 12, and were equal after entry 8"),
+        "{explanation}"
+    );
+    assert_eq!(nodes[1].status().await.counters.digests_compared, 0);
+}
+
+#[tokio::test]
+async fn member_that_lacks_the_initial_state_of_the_founders_is_noticed() {
+    let table = |rows| InMemory(Table((0..rows).map(|row| (row, row)).collect()));
+    let nodes = start([table(50), table(50), table(0)]).await;
+    assert_eq!(divergences(&nodes[2]).await, [(NodeId(1), LogIndex(1), None)]);
+    assert!(nodes[2].explain().await.to_string().contains("bootstrap_from"));
+    within(async {
+        while nodes[1].status().await.counters.digests_compared == 0 {
+            tokio::task::yield_now().await;
+        }
+    })
+    .await;
+    assert_eq!(*nodes[1].divergences().borrow(), []);
+}

@@ -1,0 +1,43 @@
+//! What the rules about fencing, streams of commands, digests and first states need to know.
+
+use std::collections::BTreeMap;
+
+use raft_core::{LogId, NodeId, Term};
+
+/// Part of what all parts of a run share.
+#[derive(Debug, Default)]
+pub(super) struct HandleRecords {
+    /// The term that each fenced command requires, by its digest.
+    pub(super) required_terms: BTreeMap<u64, Term>,
+    /// How far the state machine of the latest process of each node has flushed. The term is zero until its first
+    /// flush or restore.
+    pub(super) flushed: BTreeMap<NodeId, LogId>,
+    /// Whether the cluster began with a state.
+    pub(super) has_first_state: bool,
+    /// The node whose digests differ from those of the others.
+    pub(super) differing: Option<NodeId>,
+    /// Whether the state machine has digests.
+    pub(super) has_digests: bool,
+}
+
+impl HandleRecords {
+    /// A node applies a command. Returns the rule that this violates, and how.
+    pub(super) fn on_applied(
+        &self,
+        node: NodeId,
+        id: LogId,
+        command: u64,
+    ) -> Option<(&'static str, String)> {
+        if let Some(required) = self.required_terms.get(&command).filter(|&&term| term != id.term) {
+            let observed = format!("one for term {required} is entry {id}");
+            return Some(("fenced commands take effect only in their term", observed));
+        }
+        (self.has_first_state && self.flushed(node) == LogId::ORIGIN).then(|| {
+            ("every node has the first state", format!("node {node} applies entry {id} without it"))
+        })
+    }
+
+    pub(super) fn flushed(&self, node: NodeId) -> LogId {
+        self.flushed.get(&node).copied().unwrap_or(LogId::ORIGIN)
+    }
+}
