@@ -6,6 +6,7 @@
 //! samples, and `raft-testkit/fuzz` with the inputs of a coverage-guided fuzzer.
 
 use crate::data_directory::fuzz_target as identity;
+use crate::file_set::fuzz_target as file_set;
 #[cfg(unix)]
 use crate::files::fuzz_target as segment;
 #[cfg(feature = "rocksdb")]
@@ -25,6 +26,7 @@ pub const ALL: &[Target] = &[
     #[cfg(unix)]
     ("log_segment", segment::segment, segment::samples),
     ("snapshot_file", snapshot::file, snapshot::samples),
+    ("file_listing", file_set::listing, file_set::samples),
 ];
 
 #[cfg(test)]

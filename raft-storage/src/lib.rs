@@ -9,6 +9,7 @@
 //! | `FileLogStore` | the same, without RocksDB: fewer bytes are written, the opening reads the whole log | none; Unix |
 //! | [`FileSnapshotStore`] | snapshots in files | none |
 //! | [`MemSnapshotStore`] | snapshots in tests and simulations | none |
+//! | [`file_set`] | a captured state that is a set of files | none |
 //! | `conformance`, `log_store_suite!`, `snapshot_store_suite!` | tests of a store | `conformance` |
 //!
 //! The logs on disk keep the identity of their node: open them with `open_node`, and pass the identity that it
@@ -50,6 +51,7 @@ mod change;
 pub mod conformance;
 pub mod data_directory;
 mod error;
+pub mod file_set;
 #[cfg(unix)]
 mod files;
 mod frame;

@@ -1,10 +1,12 @@
 //! Does to a cluster with a large store what operators do, while clients write 200 values a second, and
 //! prints a table with a row for each step. A step fails if it takes longer than its bound, or if writes
-//! wait longer than theirs meanwhile.
+//! wait longer than theirs meanwhile. The last row is a control without nodes, which writes as much as they did
+//! during the replacement.
 //!
 //! `large [--gib 8]`: three processes on this machine, with default settings.
 #![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
+mod control;
 mod data;
 mod program;
 mod replacement;
@@ -36,6 +38,9 @@ struct Args {
     /// Directory for the nodes' data [default: a temporary directory]
     #[arg(long)]
     dir: Option<PathBuf>,
+    /// The program of the nodes and the commands, such as that of another release [default: of this build]
+    #[arg(long, value_name = "PATH")]
+    server: Option<PathBuf>,
     /// Writers besides the 200 writes a second while a member is replaced
     #[arg(long, default_value_t = 64)]
     writers: usize,
@@ -63,7 +68,14 @@ async fn main() -> anyhow::Result<()> {
         free >> 20,
         needed >> 20
     );
-    let setup = Setup { keys: args.settings.join("\n"), ..Setup::of_this_build(dir.clone())? };
+    let setup = match &args.server {
+        Some(server) => {
+            ensure!(server.is_file(), "--server: {} is no file", server.display());
+            Setup::new(std::path::absolute(server)?, dir.clone())
+        }
+        None => Setup::of_this_build(dir.clone())?,
+    };
+    let setup = Setup { keys: args.settings.join("\n"), ..setup };
     let mut cluster = Cluster::start(&setup).await?;
     let client = cluster.client(Retry::ExactlyOnce)?;
     data.fill(&client).await?;
@@ -71,7 +83,19 @@ async fn main() -> anyhow::Result<()> {
     let program = Program::new(&setup.server, &dir, &cluster)?;
     let background = Background::start(&cluster)?;
     let mut table = Table::new(background, args.only);
-    let mut steps = Steps { cluster: &mut cluster, client, program, data, dir };
+    let mut steps =
+        Steps { cluster: &mut cluster, client, program, data, dir: dir.clone(), replacement: None };
     steps.run_all(&mut table, args.writers).await;
-    table.finish()
+    let (replacement, verdict) = (steps.replacement, table.finish());
+    if let Some(load) = replacement {
+        for place in 0..setup.nodes {
+            if cluster.is_running(place) {
+                cluster.kill(place).await?;
+            }
+        }
+        // What the nodes have left in memory is no part of the control.
+        rustix::fs::syncfs(std::fs::File::open(&dir)?)?;
+        tokio::task::spawn_blocking(move || load.control(&dir)).await??;
+    }
+    verdict
 }

@@ -1,14 +1,16 @@
 //! Replacing a member whose disk was lost, at full load.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use bench::usage::Usage;
 use bench::writers::Writers;
 use raft_server::kv::client::Retry;
 use raft_storage::RocksLogStore;
 use tokio::time::sleep;
 
+use crate::control::Load;
 use crate::steps::Steps;
 
 /// The keys that the writers write in turn.
@@ -25,6 +27,9 @@ impl Steps<'_> {
         let writers = Writers::start(&connections, writers, KEYS)?;
         let leader = self.cluster.leader(&self.client).await?;
         let place = (leader + 1) % 3;
+        let (begun, mut before) = (Instant::now(), self.written_bytes()?);
+        // Its next process begins to count at zero.
+        before[place] = 0;
         self.cluster.kill(place).await?;
         fs::rename(self.cluster.data_directory(place), self.scratch_directory())?;
         self.cluster.start_again(place)?;
@@ -47,7 +52,23 @@ impl Steps<'_> {
             .await
             .context("the member does not vote again")?;
         let figures = writers.figures();
+        let (time, after) = (begun.elapsed(), self.written_bytes()?);
         writers.stop().await?;
-        Ok(format!("beside {:.0} further writes/s", figures.per_second))
+        let written =
+            [leader, place, (leader + 2) % 3].map(|at| after[at].saturating_sub(before[at]));
+        self.replacement = Some(Load { bytes: written.iter().sum(), time });
+        let [leader, new, other] = written.map(|bytes| bytes >> 20);
+        Ok(format!(
+            "beside {:.0} further writes/s; MiB written: leader {leader}, new member {new}, other follower {other}",
+            figures.per_second
+        ))
+    }
+
+    /// What the process of each node has written.
+    fn written_bytes(&self) -> anyhow::Result<[u64; 3]> {
+        let written =
+            self.cluster.process_ids().map(|process| Ok(Usage::of(process)?.written_bytes));
+        let written: Vec<u64> = written.collect::<anyhow::Result<_>>()?;
+        written.try_into().ok().context("a node does not run")
     }
 }

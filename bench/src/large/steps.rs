@@ -13,6 +13,7 @@ use raft_server::loopback_ports::LoopbackPorts;
 use tokio::process::Command;
 use tokio::time::sleep;
 
+use crate::control::Load;
 use crate::data::{Data, PREFIX};
 use crate::program::{Program, run};
 use crate::table::{Bounds, Table};
@@ -35,6 +36,8 @@ pub(crate) struct Steps<'a> {
     pub(crate) program: Program,
     pub(crate) data: Data,
     pub(crate) dir: PathBuf,
+    /// What all nodes wrote during the replacement, once that has succeeded.
+    pub(crate) replacement: Option<Load>,
 }
 
 impl Steps<'_> {

@@ -147,6 +147,19 @@ pub trait SnapshotWriter: Send {
     /// When the disk fails, or the snapshot becomes larger than the sender described it.
     fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotError>;
 
+    /// States that the data is a set of files, which are in this directory until the writer is dropped
+    /// ([`SnapshotSource::files_directory`]). Called before the first write. All bytes are passed to
+    /// [`SnapshotWriter::write`] nevertheless; a store may link the files instead of writing them. The default does
+    /// nothing.
+    fn link_from(&mut self, directory: &str) {
+        let _ = directory;
+    }
+
+    /// What [`SnapshotReader::linked_bytes`] will return; `None` until enough is written to know it.
+    fn linked_bytes(&self) -> Option<u64> {
+        Some(0)
+    }
+
     /// Makes the snapshot durable and publishes it: on return [`SnapshotStore::list`] contains it,
     /// also after a restart. The size and the checksum of a received snapshot are compared with the
     /// metadata of its sender before that; if they differ, the data is removed.
@@ -161,6 +174,11 @@ pub trait SnapshotWriter: Send {
 pub trait SnapshotReader: SnapshotSource {
     /// The snapshot.
     fn metadata(&self) -> &SnapshotMetadata;
+
+    /// The bytes that a restore links out of the store, so that they need no further space. The default is zero.
+    fn linked_bytes(&self) -> u64 {
+        0
+    }
 
     /// Continues at this offset: for a receiver that resumes.
     ///

@@ -167,6 +167,26 @@ pub trait StateMachine: Send + 'static {
     /// captures again later.
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure>;
 
+    /// Names the form of [`StateMachine::capture_files`], for a state machine that has two: files that depend on the
+    /// version of its engine, and bytes that every member reads. `None`, the default, is for one that has only
+    /// [`StateMachine::capture`], which may return files as well. Called once, at the start, after
+    /// [`StateMachine::applied`].
+    ///
+    /// A leader sends files only to a follower that confirms the same name. For any other, also one of a release
+    /// that does not respond, it calls `capture`. [`StateMachine::restore`] and the [`StateCheck`] receive both forms.
+    fn files_format(&self) -> Option<String> {
+        None
+    }
+
+    /// As [`StateMachine::capture`], in the form that [`StateMachine::files_format`] names. Called only for followers,
+    /// and only if that returns a name.
+    ///
+    /// # Errors
+    /// As for [`StateMachine::capture`], which the default calls.
+    fn capture_files(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        self.capture()
+    }
+
     /// Returns how a captured state is checked before this node accepts a snapshot from another one. `None`,
     /// the default, accepts every state.
     ///
@@ -234,6 +254,13 @@ pub trait SnapshotSource: Send {
     /// About how many bytes the state has, before the first read: for operators that wait. The default
     /// is `None`, not known.
     fn size_estimate(&self) -> Option<u64> {
+        None
+    }
+
+    /// If the bytes are exactly a set of files (`raft_storage::file_set`): the directory that has these files while
+    /// the source exists. A caller may link them instead of writing the bytes that it reads. Called after the first
+    /// read. The default is `None`.
+    fn files_directory(&self) -> Option<&str> {
         None
     }
 

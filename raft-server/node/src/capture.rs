@@ -15,12 +15,21 @@ pub(crate) type CaptureSender = oneshot::Sender<Result<CapturedState, SnapshotRe
 #[derive(Debug)]
 pub(crate) enum CapturePurpose {
     /// The core requests a snapshot for a follower.
-    ForFollowers,
+    ForFollowers(Form),
     /// The log must not depend on entries that are only in memory: a state machine that does not
     /// make its state durable itself needs a snapshot.
     Durability,
     /// A caller reads the captured state.
     Caller(CaptureSender),
+}
+
+/// The method of the state machine that captures it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Form {
+    /// `capture`: every member restores it.
+    Common,
+    /// `capture_files`: only members with the same `files_format` restore it.
+    Files,
 }
 
 /// The state machine after its entry `last`.

@@ -29,7 +29,7 @@ use crate::maintenance::counter::CHANGES_PER_TALLY;
 use crate::maintenance::threads::Maintenance;
 use crate::options::KvOptions;
 use crate::read::reader::KvReader;
-use crate::snapshot::{self, CapturedState, Header, Origin, RestoreError};
+use crate::snapshot::{self, CapturedState, CheckpointFiles, Header, Origin, RestoreError};
 use crate::storage::database::Database;
 use crate::storage::directory::StoreDirectory;
 use crate::storage::identity;
@@ -60,7 +60,8 @@ const FLUSH_COMMANDS: u64 = 150_000;
 ///
 /// A captured state is a checkpoint of the database: it shares the table files of the database, and
 /// takes up space of its own once the database has replaced them. A restore builds a second
-/// database beside the current one and then switches to it.
+/// database beside the current one and then switches to it. A follower with the same release of RocksDB gets the files
+/// of the checkpoint instead of its records.
 pub struct KvStateMachine {
     identity: Identity,
     options: KvOptions,
@@ -74,6 +75,7 @@ pub struct KvStateMachine {
     flush_requested: LogIndex,
     maintenance: Maintenance,
     rank: Rank,
+    files_format: Option<String>,
     /// Set once the storage has failed: memory and disk may differ, and the machine refuses to
     /// apply or flush anything further.
     failed: Option<String>,
@@ -98,6 +100,7 @@ impl KvStateMachine {
         let (directory, database) = StoreDirectory::open(dir, &identity)?;
         let path = database.path().to_owned();
         let (database, state) = Database::open(database, options)?;
+        let files_format = snapshot::files_format(&path);
         let store =
             Store::of(database, state).map_err(|source| OpenError::Read { path, source })?;
         let rank = Rank::new(identity.node.get());
@@ -112,8 +115,16 @@ impl KvStateMachine {
             flush_requested: state.applied.index,
             maintenance,
             rank,
+            files_format,
             failed: None,
         })
+    }
+
+    /// Neither sends nor requests snapshots as files, whose bytes differ from run to run: for simulations.
+    #[must_use]
+    pub fn without_files(mut self) -> Self {
+        self.files_format = None;
+        self
     }
 
     /// Checks that a directory, if it exists, has a supported format and belongs to this node. Writes
@@ -292,9 +303,11 @@ impl KvStateMachine {
         Ok(())
     }
 
-    fn capture_written(&mut self) -> Result<CapturedState, ReadError> {
+    fn capture_written(&mut self) -> Result<CapturedState, StorageFailure> {
+        self.check_usable()?;
         let header = Header::new(&self.identity, self.written, self.store.database.is_upgraded());
         CapturedState::new(&self.store.database, self.directory.new_capture(), header)
+            .map_err(|error| StorageFailure { reason: error.to_string() })
     }
 
     /// Replaces the whole state by one that was captured in another cluster, at the entry `applied`:
@@ -460,11 +473,15 @@ impl StateMachine for KvStateMachine {
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        self.check_usable()?;
-        match self.capture_written() {
-            Ok(captured) => Ok(Box::new(captured)),
-            Err(error) => Err(StorageFailure { reason: error.to_string() }),
-        }
+        Ok(Box::new(self.capture_written()?))
+    }
+
+    fn files_format(&self) -> Option<String> {
+        self.files_format.clone()
+    }
+
+    fn capture_files(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        Ok(Box::new(CheckpointFiles::new(self.capture_written()?)?))
     }
 
     fn state_check(&self) -> Option<StateCheck> {

@@ -16,6 +16,7 @@ mod reads;
 mod sessions;
 mod simulated;
 mod snapshot;
+mod snapshot_files;
 mod store;
 mod suite;
 mod txn;

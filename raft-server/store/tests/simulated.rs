@@ -33,7 +33,7 @@ impl Workload for Puts {
         let name = format!("{}-{}", identity.node, identity.incarnation);
         let directory = self.directory.path().join(name);
         match KvStateMachine::open(&directory, identity, &OPTIONS) {
-            Ok(machine) => Ok(Box::new(machine)),
+            Ok(machine) => Ok(Box::new(machine.without_files())),
             Err(error) => Err(StorageFailure { reason: error.to_string() }),
         }
     }

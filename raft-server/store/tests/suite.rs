@@ -74,6 +74,10 @@ impl StateMachine for CrashingStore {
         self.machine().capture()
     }
 
+    fn capture_files(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        self.machine().capture_files()
+    }
+
     fn state_check(&self) -> Option<StateCheck> {
         self.machine.as_ref()?.state_check()
     }

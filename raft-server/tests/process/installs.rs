@@ -26,13 +26,10 @@ const RATE: u64 = 1 << 20;
 /// What a transfer may send at once, and what is lost of an interrupted one.
 const SLACK_BYTES: u64 = 512 << 10;
 
-/// The bytes that a node holds of an incomplete snapshot.
-fn received_bytes(cluster: &Cluster, node: u64) -> u64 {
-    let files = std::fs::read_dir(cluster.data_dir(node).join("snapshots"));
-    let is_received = |file: &std::fs::DirEntry| {
-        file.path().extension().is_some_and(|extension| extension == "received")
-    };
-    let files = files.into_iter().flatten().flatten().filter(is_received);
+/// The bytes that a node holds of its first snapshot. Nodes of one release send the files of their database.
+pub(super) fn received_bytes(cluster: &Cluster, node: u64) -> u64 {
+    let files = std::fs::read_dir(cluster.data_dir(node).join("snapshots/files-0"));
+    let files = files.into_iter().flatten().flatten();
     files.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
 }
 

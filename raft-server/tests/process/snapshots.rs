@@ -7,6 +7,7 @@ use raft_core::LogIndex;
 
 use super::cluster::{BINARY, Cluster};
 use super::full_disk::with_small_file_systems;
+use super::installs::received_bytes;
 use super::operations::until_pinned;
 use super::poll;
 use super::small_logs::{
@@ -54,14 +55,7 @@ fn kill_during_an_install_leaves_the_old_or_the_new_state() {
     runtime.block_on(compact_past(&cluster, &client, at.last_log.index));
 
     cluster.start(away);
-    let snapshots = cluster.data_dir(away).join("snapshots");
-    let received = || {
-        let files = std::fs::read_dir(&snapshots).ok()?.flatten();
-        let mut sizes = files
-            .filter(|file| file.path().extension().is_some_and(|name| name == "received"))
-            .filter_map(|file| file.metadata().ok());
-        sizes.find(|metadata| metadata.len() > 256 << 10).map(drop)
-    };
+    let received = || (received_bytes(&cluster, away) > 256 << 10).then_some(());
     poll::until_blocking(received, || format!("no snapshot arrives: {}", cluster.log(away)));
     cluster.kill(away);
 

@@ -24,7 +24,7 @@ use std::sync::Once;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::{LogStore, SnapshotStore};
+use raft_core::ports::{LogStore, SnapshotStore, StateMachine};
 use raft_core::{
     Body, ClusterSettings, CommitNotification, DeclineReason, FollowerProposals, FollowerReads,
     LeasePolicy, LogIndex, Message, Rpc, TimeoutNowResponse, wire,
@@ -95,6 +95,8 @@ fn own() -> PathBuf {
 /// Copies a directory, without the files that neither a store nor a test reads.
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
+    // A snapshot needs all of its files.
+    let is_snapshot = from.parent().is_some_and(|parent| parent.ends_with("snapshots"));
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -102,7 +104,7 @@ fn copy(from: &Path, to: &Path) {
             ["LOCK", "LOG", "OPTIONS"].iter().any(|left_out| name.starts_with(left_out));
         if entry.file_type().unwrap().is_dir() {
             copy(&entry.path(), &to.join(name));
-        } else if !is_left_out {
+        } else if is_snapshot || !is_left_out {
             fs::copy(entry.path(), to.join(name)).unwrap();
         }
     }
@@ -208,7 +210,9 @@ fn assert_opens(data: &Path, shown: &str) {
     let snapshots = FileSnapshotStore::open(data.join("snapshots"), identity).unwrap();
     for held in snapshots.list() {
         let mut reader = snapshots.open(held.last).unwrap().unwrap();
-        let summary = CapturedSummary::read(&mut *reader).unwrap();
+        let mut restored = KvStateMachine::open(&data.join("restored"), identity, &KV).unwrap();
+        restored.restore(held.last, &mut *reader).unwrap();
+        let summary = CapturedSummary::read(&mut *restored.capture().unwrap()).unwrap();
         // The key that is written last may be part of it.
         assert!((KEYS..=KEYS + 1).contains(&summary.keys), "{shown}: {summary:?}");
         assert!(summary.sessions > 0 && summary.superseded > 0, "{shown}: {summary:?}");

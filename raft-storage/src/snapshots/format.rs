@@ -6,6 +6,8 @@ use raft_core::ports::SnapshotMetadata;
 use raft_core::{LogId, LogIndex, Membership};
 use serde::{Deserialize, Serialize};
 
+use crate::file_set::listing::{LISTING_BYTES_MAX, Listing};
+
 /// Data of one chunk; the last one may have less.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
 /// The checksum of a chunk.
@@ -14,10 +16,12 @@ pub(super) const CRC_BYTES: usize = 4;
 pub(super) const TRAILER_BYTES: usize = 16;
 
 pub(super) const MAGIC: [u8; 8] = *b"raftsnap";
+/// That of a snapshot whose data is a set of files in a directory.
+const FILES_MAGIC: [u8; 8] = *b"raftfile";
 /// Magic, payload length, checksum.
 pub(super) const PREFIX_BYTES: usize = 16;
 /// A damaged length never leads to a large allocation.
-const PAYLOAD_BYTES_MAX: u32 = 1 << 20;
+const PAYLOAD_BYTES_MAX: usize = 1 << 20;
 
 /// What the beginning of a file states about the snapshot.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -26,26 +30,49 @@ pub(super) struct Header {
     pub(super) membership: (LogIndex, Membership),
     /// Size and checksum of the data, if the sender of the snapshot has described them.
     pub(super) expected: Option<(u64, u32)>,
+    /// `None` if the data is in the chunks. Encoded after the other fields.
+    #[serde(skip)]
+    pub(super) files: Option<Files>,
+}
+
+/// Where the data of a set of files is.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Files {
+    /// In the name of the directory.
+    pub(super) number: u64,
+    pub(super) listing: Listing,
 }
 
 impl Header {
     /// The header of a snapshot that another node describes.
     pub(super) fn of_received(metadata: &SnapshotMetadata) -> Self {
         let SnapshotMetadata { last, membership, size_bytes, checksum } = metadata.clone();
-        Self { last, membership, expected: Some((size_bytes, checksum)) }
+        Self { last, membership, expected: Some((size_bytes, checksum)), files: None }
+    }
+
+    /// Whether both are of the same snapshot, wherever its data is.
+    pub(super) fn is_of_same(&self, other: &Self) -> bool {
+        (self.last, &self.membership, self.expected)
+            == (other.last, &other.membership, other.expected)
     }
 
     /// The bytes of the header, and its checksum, which the checksums of the chunks include.
-    pub(super) fn encode(&self) -> (Vec<u8>, u32) {
+    pub(super) fn encode(&self) -> (Vec<u8>, FileStart) {
         let mut bytes = postcard::to_extend(self, vec![0; PREFIX_BYTES])
             .expect("a header always serializes into a growing buffer");
+        if let Some(Files { number, listing }) = &self.files {
+            bytes.extend(number.to_le_bytes());
+            bytes.extend(listing.bytes());
+        }
+        let has_data = self.files.is_none();
         let payload = &bytes[PREFIX_BYTES..];
         let length = u32::try_from(payload.len()).expect("a membership has a limited size");
         let crc = header_checksum(length, payload);
-        bytes[..8].copy_from_slice(&MAGIC);
+        bytes[..8].copy_from_slice(if has_data { &MAGIC } else { &FILES_MAGIC });
         bytes[8..12].copy_from_slice(&length.to_le_bytes());
         bytes[12..PREFIX_BYTES].copy_from_slice(&crc.to_le_bytes());
-        (bytes, crc)
+        let start = FileStart { bytes: bytes.len() as u64, crc, has_data };
+        (bytes, start)
     }
 
     /// Reads a header. Returns it with its length and its checksum.
@@ -53,11 +80,13 @@ impl Header {
         let mut prefix = [0; PREFIX_BYTES];
         file.read_exact(&mut prefix)?;
         let (magic, rest) = prefix.split_at(MAGIC.len());
-        if magic != MAGIC {
+        let has_data = magic == MAGIC;
+        if !has_data && magic != FILES_MAGIC {
             return Err(FormatError::Damaged("it does not begin like a snapshot"));
         }
         let (length, crc) = (u32_at(rest, 0), u32_at(rest, 4));
-        if length > PAYLOAD_BYTES_MAX {
+        let listing_bytes_max = if has_data { 0 } else { LISTING_BYTES_MAX };
+        if length as usize > PAYLOAD_BYTES_MAX + listing_bytes_max {
             return Err(FormatError::Damaged("its header has an impossible length"));
         }
         let mut payload = vec![0; length as usize];
@@ -65,9 +94,19 @@ impl Header {
         if header_checksum(length, &payload) != crc {
             return Err(FormatError::Damaged("the checksum of its header does not match"));
         }
-        let header = postcard::from_bytes(&payload)
-            .map_err(|_| FormatError::Damaged("its header cannot be decoded"))?;
-        Ok((header, FileStart { bytes: PREFIX_BYTES as u64 + u64::from(length), crc }))
+        let header = Self::decode(&payload, has_data)
+            .ok_or(FormatError::Damaged("its header cannot be decoded"))?;
+        Ok((header, FileStart { bytes: PREFIX_BYTES as u64 + u64::from(length), crc, has_data }))
+    }
+
+    fn decode(payload: &[u8], has_data: bool) -> Option<Self> {
+        let (mut header, rest): (Self, _) = postcard::take_from_bytes(payload).ok()?;
+        if !has_data {
+            let (number, listing) = rest.split_first_chunk()?;
+            let (number, listing) = (u64::from_le_bytes(*number), Listing::decode(listing).ok()?);
+            header.files = Some(Files { number, listing });
+        }
+        Some(header)
     }
 }
 
@@ -76,12 +115,15 @@ impl Header {
 pub(super) struct FileStart {
     pub(super) bytes: u64,
     pub(super) crc: u32,
+    /// Whether a chunk has its data after its checksum.
+    pub(super) has_data: bool,
 }
 
 impl FileStart {
     /// The offset in the file of a chunk.
     pub(super) const fn of_chunk(&self, number: u64) -> u64 {
-        self.bytes + number * (CRC_BYTES + CHUNK_BYTES) as u64
+        let data_bytes = if self.has_data { CHUNK_BYTES } else { 0 };
+        self.bytes + number * (CRC_BYTES + data_bytes) as u64
     }
 
     /// The checksum of a chunk: it covers header, position and data, so that a chunk of another
@@ -115,7 +157,7 @@ impl FileStart {
         let chunks = size_bytes.div_ceil(CHUNK_BYTES as u64);
         let expected = chunks
             .checked_mul(CRC_BYTES as u64)
-            .and_then(|bytes| bytes.checked_add(size_bytes))
+            .and_then(|bytes| bytes.checked_add(if self.has_data { size_bytes } else { 0 }))
             .and_then(|bytes| bytes.checked_add(self.bytes + TRAILER_BYTES as u64));
         if expected != Some(file_bytes) {
             return Err(FormatError::Damaged("its length contradicts its trailer"));
@@ -163,14 +205,20 @@ mod tests {
             last: LogId::new(Term(3), LogIndex(70)),
             membership: (LogIndex(9), Membership::of_voters([NodeId(1), NodeId(2)])),
             expected: Some((100_000, 7)),
+            files: None,
         }
     }
 
     #[test]
     fn a_header_is_read_back_and_every_flipped_bit_and_cut_is_detected() {
-        let (bytes, crc) = header().encode();
-        let start = FileStart { bytes: bytes.len() as u64, crc };
-        assert_eq!(Header::read(&mut &bytes[..]).unwrap(), (header(), start));
+        let listing = Listing::new(b"label", vec![("a".to_owned(), 9, true)]).unwrap();
+        check_header(header());
+        check_header(Header { files: Some(Files { number: 4, listing }), ..header() });
+    }
+
+    fn check_header(header: Header) {
+        let (bytes, start) = header.encode();
+        assert_eq!(Header::read(&mut &bytes[..]).unwrap(), (header, start));
         for bit in 0..bytes.len() * 8 {
             let mut damaged = bytes.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
@@ -183,7 +231,7 @@ mod tests {
 
     #[test]
     fn a_trailer_belongs_to_its_header_and_to_the_length_of_the_file() {
-        let start = FileStart { bytes: 40, crc: 5 };
+        let start = FileStart { bytes: 40, crc: 5, has_data: true };
         let size_bytes = CHUNK_BYTES as u64 + 1;
         let file_bytes = 40 + size_bytes + 8 + 16;
         let trailer = start.trailer(size_bytes, 9);

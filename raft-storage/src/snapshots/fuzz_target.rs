@@ -49,7 +49,7 @@ fn sealed(bytes: &[u8]) -> Option<Vec<u8>> {
     let header_bytes = PREFIX_BYTES + usize::try_from(length).ok()?;
     let payload = bytes.get(PREFIX_BYTES..header_bytes)?;
     let crc = header_checksum(length, payload);
-    let start = FileStart { bytes: header_bytes as u64, crc };
+    let start = FileStart { bytes: header_bytes as u64, crc, has_data: true };
     let mut sealed = [&MAGIC[..], &length.to_le_bytes(), &crc.to_le_bytes(), payload].concat();
     let end = bytes.len().checked_sub(TRAILER_BYTES)?;
     let data = bytes.get(header_bytes + 4..end).unwrap_or_default();
@@ -65,7 +65,7 @@ pub(crate) fn samples() -> Vec<Vec<u8>> {
     let sample = |data: &[u8], expected| {
         let last = LogId::new(Term(3), LogIndex(70));
         let membership = (LogIndex(9), membership());
-        let (mut bytes, _) = Header { last, membership, expected }.encode();
+        let (mut bytes, _) = Header { last, membership, expected, files: None }.encode();
         bytes.extend([&[0; 4], data, &[0; TRAILER_BYTES]].concat());
         sealed(&bytes).expect("it has a header and a trailer")
     };

@@ -6,6 +6,7 @@
 //! | `IDENTITY`, `LOCK` | as in the directory of a log |
 //! | `INDEX-TERM.snapshot` | a complete snapshot; the name is its last entry |
 //! | `INDEX-TERM.received` | the beginning of a snapshot that another node sends |
+//! | `files-N` | the files of a snapshot that is a [set of files](crate::file_set) |
 //! | `INDEX-TERM.draft` | an incomplete snapshot of the local state machine |
 //!
 //! A draft is removed when the store is opened. All three have the same form (numbers
@@ -21,6 +22,10 @@
 //! Every chunk but the last has 64 KiB of data. Each checksum continues that of the header, so that
 //! a chunk or trailer of another file is detected.
 //!
+//! For a set of files the header begins with "raftfile", its payload ends with `N: u64` and the listing of the set,
+//! and a chunk is only its checksum. The directory belongs to the file that names it: it is durable before that is
+//! published, and removed after it.
+//!
 //! # Durability
 //! A snapshot is published in four steps: trailer, sync of the file, rename, sync of the directory.
 //! A file of another name is never used as a snapshot. Data is also synced at intervals while it is
@@ -30,6 +35,7 @@
 //! anew: pages that a failed sync has discarded can still verify.
 
 mod file;
+mod file_sets;
 mod format;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz_target;
@@ -38,12 +44,14 @@ mod open;
 mod random_removals;
 mod reader;
 mod receptions;
+mod resumption;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use raft_core::ports::{
@@ -54,12 +62,14 @@ use raft_core::{LogId, LogIndex, Membership};
 pub use file::{SnapshotFileWriter, open_snapshot_file};
 pub use open::DamagedSnapshot;
 
+use self::file_sets::RemovedFiles;
 use crate::data_directory::DirectoryLock;
 use crate::removals::{Removals, Removed};
 
 /// A snapshot store in a directory. The format is documented in `docs/disk-format.md`.
 ///
-/// The directory stays locked until the store and all of its writers are dropped.
+/// The directory stays locked until the store and all of its writers are dropped, and the readers of sets of
+/// files that it has removed.
 #[derive(Debug)]
 pub struct FileSnapshotStore {
     shared: Arc<Shared>,
@@ -72,10 +82,12 @@ struct Shared {
     directory: PathBuf,
     contents: Mutex<Contents>,
     /// Held while complete files are renamed or removed, so that a removal and a publication of the
-    /// same snapshot do not overlap. `contents` stays available meanwhile.
+    /// same snapshot do not overlap, and while one is opened. `contents` stays available meanwhile.
     changes: Mutex<()>,
     removals: Removals,
-    _lock: DirectoryLock,
+    /// The number of the next directory for a set of files.
+    next_files: AtomicU64,
+    lock: Arc<DirectoryLock>,
 }
 
 #[derive(Debug, Default)]
@@ -94,7 +106,14 @@ struct Complete {
 
 /// Shared by the list of snapshots and the readers of one. The last of them lets the space of a large file
 /// be freed after its removal.
-type Pin = Arc<OnceLock<Removed>>;
+type Pin = Arc<Pinned>;
+
+/// What is left of a snapshot after its removal.
+#[derive(Debug, Default)]
+struct Pinned {
+    file: OnceLock<Removed>,
+    files: OnceLock<RemovedFiles>,
+}
 
 impl From<SnapshotMetadata> for Complete {
     fn from(metadata: SnapshotMetadata) -> Self {
@@ -139,7 +158,7 @@ impl SnapshotStore for FileSnapshotStore {
         last: LogId,
         membership: (LogIndex, Membership),
     ) -> Result<Box<dyn SnapshotWriter>, SnapshotError> {
-        let header = format::Header { last, membership, expected: None };
+        let header = format::Header { last, membership, expected: None, files: None };
         let registration = Registration::new(&self.shared, &header)?;
         Ok(Box::new(writer::FileSnapshotWriter::create(registration, header)?))
     }
@@ -160,11 +179,13 @@ impl SnapshotStore for FileSnapshotStore {
     }
 
     fn open(&self, last: LogId) -> Result<Option<Box<dyn SnapshotReader>>, SnapshotError> {
+        // Otherwise the pin could be that of a snapshot which the file replaces.
+        let _changes = lock(&self.shared.changes);
         let Some(pin) = self.shared.pin(last) else { return Ok(None) };
         let path = self.shared.path(last, FileKind::Complete);
         match File::open(&path) {
             Ok(file) => Ok(Some(Box::new(reader::FileSnapshotReader::new(file, path, pin)?))),
-            // It was removed meanwhile.
+            // Its removal has failed after the first step.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(failed("opening", &path, error)),
         }
@@ -176,11 +197,15 @@ impl SnapshotStore for FileSnapshotStore {
         // Open readers keep the data. After an error the snapshot stays in the list, so that its removal can
         // be repeated.
         let path = self.shared.path(last, FileKind::Complete);
+        let files = file_sets::named_by(&path);
         let removed = self.shared.removals.detach(&path);
         if let Some(removed) = removed.map_err(|error| failed("removing", &path, error))? {
-            let _ = pin.set(removed);
+            let _ = pin.file.set(removed);
         }
         self.shared.sync_directory()?;
+        if let Some(number) = files {
+            let _ = pin.files.set(self.shared.removed_files(&path, number));
+        }
         lock(&self.shared.contents).complete.remove(&last);
         Ok(())
     }
@@ -207,17 +232,31 @@ impl Shared {
         let _changes = lock(&self.changes);
         let complete = self.path(metadata.last, FileKind::Complete);
         let replaced = self.removals.before_replacement(&complete);
-        if let (Some(replaced), Some(pin)) = (replaced, self.pin(metadata.last)) {
-            let _ = pin.set(replaced);
+        let (pin, files) =
+            (self.pin(metadata.last).unwrap_or_default(), file_sets::named_by(&complete));
+        if let Some(replaced) = replaced {
+            let _ = pin.file.set(replaced);
         }
         fs::rename(path, &complete).map_err(|error| failed("renaming", path, error))?;
         self.sync_directory()?;
+        if let Some(number) = files {
+            let _ = pin.files.set(self.removed_files(&complete, number));
+        }
         lock(&self.contents).complete.insert(metadata.last, metadata.clone().into());
         Ok(())
     }
 
+    /// Removes an incomplete snapshot, with its directory if it has one.
     fn remove_file(&self, path: &Path) -> Result<(), SnapshotError> {
-        self.removals.remove(path).map_err(|error| failed("removing", path, error))
+        let files = file_sets::named_by(path);
+        self.removals.remove(path).map_err(|error| failed("removing", path, error))?;
+        drop(files.map(|number| self.removed_files(path, number)));
+        Ok(())
+    }
+
+    fn removed_files(&self, snapshot: &Path, number: u64) -> RemovedFiles {
+        let path = file_sets::directory_beside(snapshot, number);
+        RemovedFiles { path, removals: self.removals.clone(), _lock: Arc::clone(&self.lock) }
     }
 
     fn sync_directory(&self) -> Result<(), SnapshotError> {

@@ -1,15 +1,17 @@
 //! Opening a directory of snapshots.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};
 
 use raft_core::Identity;
 use raft_core::ports::SnapshotMetadata;
 
-use super::format::{FileStart, FormatError, Header, TRAILER_BYTES};
-use super::{Contents, FileKind, FileSnapshotStore, Shared, file_name, files_in};
+use super::format::{FileStart, Files, FormatError, Header, TRAILER_BYTES};
+use super::{Contents, FileKind, FileSnapshotStore, Shared, file_name, file_sets, files_in};
 use crate::data_directory::{DirectoryError, Stage};
 use crate::error::OpenError;
 use crate::removals::{Removals, STEP_BYTES};
@@ -57,13 +59,21 @@ impl FileSnapshotStore {
         }
         let removals =
             Removals::with_steps(directory, step_bytes).map_err(io_error("read", directory))?;
-        let (contents, damaged) = read_directory(directory, &removals)?;
+        let (contents, damaged, named) = read_directory(directory, &removals)?;
+        let paths = files_in(directory).map_err(io_error("read", directory))?;
+        // A damaged snapshot may name any of them.
+        if damaged.is_empty() {
+            file_sets::remove_unnamed(&paths, &named, &removals)
+                .map_err(io_error("clean up", directory))?;
+        }
+        let used = paths.iter().filter_map(|path| file_sets::number_of(path)).chain(named).max();
         let shared = Shared {
             directory: directory.to_owned(),
             contents: Mutex::new(contents),
             changes: Mutex::new(()),
             removals,
-            _lock: lock,
+            next_files: AtomicU64::new(used.map_or(0, |number| number.wrapping_add(1))),
+            lock: Arc::new(lock),
         };
         Ok(Self { shared: Arc::new(shared), damaged })
     }
@@ -88,15 +98,17 @@ fn store_directory(directory: &Path) -> StoreDirectory<'_> {
     StoreDirectory::new(directory, KIND, FORMAT)
 }
 
+/// Also returns the numbers of the directories that snapshots name.
 fn read_directory(
     directory: &Path,
     removals: &Removals,
-) -> Result<(Contents, Vec<DamagedSnapshot>), DirectoryError> {
-    let (mut contents, mut damaged) = (Contents::default(), Vec::new());
+) -> Result<(Contents, Vec<DamagedSnapshot>, BTreeSet<u64>), DirectoryError> {
+    let (mut contents, mut damaged, mut named) = (Contents::default(), Vec::new(), BTreeSet::new());
     for path in files_in(directory).map_err(io_error("read", directory))? {
         match FileKind::of(&path) {
             Some(FileKind::Complete) => match read_metadata(&path) {
-                Ok(metadata) => {
+                Ok((metadata, files)) => {
+                    named.extend(files.map(|files| files.number));
                     contents.complete.insert(metadata.last, metadata.into());
                 }
                 Err(FormatError::Io(source)) => return Err(io_error("read", &path)(source)),
@@ -108,30 +120,33 @@ fn read_directory(
             Some(FileKind::Draft) => remove(&path, removals)?,
             Some(FileKind::Received) => {
                 let opened = File::open(&path).map_err(FormatError::from);
-                // A reception that stopped before its header was written.
-                if opened.and_then(|mut file| Header::read(&mut file)).is_err() {
-                    remove(&path, removals)?;
+                match opened.and_then(|mut file| Header::read(&mut file)) {
+                    Ok((header, _)) => named.extend(header.files.map(|files| files.number)),
+                    // A reception that stopped before its header was written.
+                    Err(_) => remove(&path, removals)?,
                 }
             }
             None => {}
         }
     }
-    Ok((contents, damaged))
+    Ok((contents, damaged, named))
 }
 
-fn read_metadata(path: &Path) -> Result<SnapshotMetadata, FormatError> {
-    let (metadata, _) = read_ends(&mut File::open(path)?)?;
+fn read_metadata(path: &Path) -> Result<(SnapshotMetadata, Option<Files>), FormatError> {
+    let (metadata, _, files) = read_ends(&mut File::open(path)?)?;
     let name = file_name(metadata.last, FileKind::Complete);
     if path.file_name().is_some_and(|found| *found == *name) {
-        Ok(metadata)
+        Ok((metadata, files))
     } else {
         Err(FormatError::Damaged("its name is not that of the snapshot in it"))
     }
 }
 
 /// Reads header and trailer of a complete file.
-pub(super) fn read_ends(file: &mut File) -> Result<(SnapshotMetadata, FileStart), FormatError> {
-    let (Header { last, membership, expected }, start) = Header::read(file)?;
+pub(super) fn read_ends(
+    file: &mut File,
+) -> Result<(SnapshotMetadata, FileStart, Option<Files>), FormatError> {
+    let (Header { last, membership, expected, files }, start) = Header::read(file)?;
     let file_bytes = file.metadata()?.len();
     let Some(trailer_at) = file_bytes.checked_sub(TRAILER_BYTES as u64) else {
         return Err(FormatError::Damaged("it ends too early"));
@@ -140,10 +155,12 @@ pub(super) fn read_ends(file: &mut File) -> Result<(SnapshotMetadata, FileStart)
     file.seek(SeekFrom::Start(trailer_at))?;
     file.read_exact(&mut trailer)?;
     let (size_bytes, checksum) = start.check_trailer(trailer, file_bytes)?;
-    if expected.is_some_and(|expected| expected != (size_bytes, checksum)) {
+    if expected.is_some_and(|expected| expected != (size_bytes, checksum))
+        || files.as_ref().is_some_and(|files| files.listing.size_bytes() != size_bytes)
+    {
         return Err(FormatError::Damaged("its trailer contradicts its header"));
     }
-    Ok((SnapshotMetadata { last, membership, size_bytes, checksum }, start))
+    Ok((SnapshotMetadata { last, membership, size_bytes, checksum }, start, files))
 }
 
 fn remove(path: &Path, removals: &Removals) -> Result<(), DirectoryError> {

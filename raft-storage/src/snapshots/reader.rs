@@ -9,7 +9,8 @@ use raft_core::ports::{
 };
 
 use super::format::{CHUNK_BYTES, CRC_BYTES, FileStart, FormatError};
-use super::{Pin, damaged, failed, open};
+use super::{Pin, damaged, failed, file_sets, open};
+use crate::file_set::packer::Packer;
 
 /// Reads a complete file, one chunk in memory at a time. The open file keeps the data readable
 /// after the snapshot is removed.
@@ -19,6 +20,8 @@ pub(super) struct FileSnapshotReader {
     path: PathBuf,
     metadata: SnapshotMetadata,
     start: FileStart,
+    /// Has the data, if that is a set of files.
+    packer: Option<Packer>,
     /// The verified data of the chunk in `loaded`.
     chunk: Vec<u8>,
     loaded: Option<u64>,
@@ -33,16 +36,20 @@ pub(super) struct FileSnapshotReader {
 impl FileSnapshotReader {
     /// Reads and verifies header and trailer.
     pub(super) fn new(mut file: File, path: PathBuf, pin: Pin) -> Result<Self, SnapshotError> {
-        let (metadata, start) = open::read_ends(&mut file).map_err(|error| match error {
+        let (metadata, start, files) = open::read_ends(&mut file).map_err(|error| match error {
             FormatError::Damaged(detail) => damaged(&path, detail),
             FormatError::Io(error) => failed("reading", &path, error),
         })?;
+        let packer = files.map(|files| {
+            Packer::new(files.listing, file_sets::directory_beside(&path, files.number))
+        });
         let (chunk, in_order) = (Vec::new(), (0, 0));
         Ok(Self {
             file,
             path,
             metadata,
             start,
+            packer,
             chunk,
             loaded: None,
             offset: 0,
@@ -61,7 +68,11 @@ impl FileSnapshotReader {
         let mut read = || {
             self.file.seek(SeekFrom::Start(self.start.of_chunk(number)))?;
             self.file.read_exact(&mut crc)?;
-            (&self.file).take(data_bytes).read_to_end(&mut self.chunk)
+            let Some(packer) = &mut self.packer else {
+                return (&self.file).take(data_bytes).read_to_end(&mut self.chunk);
+            };
+            packer.continue_at(first);
+            packer.take(data_bytes).read_to_end(&mut self.chunk)
         };
         read().map_err(|error| failed("reading", &self.path, error))?;
         if self.start.chunk_checksum(number, &self.chunk).to_le_bytes() != crc {
@@ -114,11 +125,19 @@ impl SnapshotSource for FileSnapshotReader {
             StorageFailure { reason }
         })
     }
+
+    fn files_directory(&self) -> Option<&str> {
+        self.packer.as_ref()?.directory().to_str()
+    }
 }
 
 impl SnapshotReader for FileSnapshotReader {
     fn metadata(&self) -> &SnapshotMetadata {
         &self.metadata
+    }
+
+    fn linked_bytes(&self) -> u64 {
+        self.packer.as_ref().map_or(0, |packer| packer.listing().immutable_bytes())
     }
 
     fn seek(&mut self, offset: u64) -> Result<(), SnapshotError> {

@@ -7,7 +7,7 @@ use std::path::Path;
 use raft_core::LogIndex;
 use raft_core::ports::{SnapshotError, SnapshotMetadata};
 
-use super::format::{FormatError, Header};
+use super::format::{CHUNK_BYTES, CRC_BYTES, FormatError, Header};
 use super::{FileKind, Shared, failed, file_name, files_in, lock};
 
 impl Shared {
@@ -67,8 +67,10 @@ fn stored_bytes(path: &Path, header: &Header) -> io::Result<Option<u64>> {
         Err(error) => return Err(error),
     };
     match Header::read(&mut file) {
-        Ok((found, start)) if found == *header => {
-            Ok(Some(file.metadata()?.len().saturating_sub(start.bytes)))
+        Ok((found, start)) if found.is_of_same(header) => {
+            let bytes = file.metadata()?.len().saturating_sub(start.bytes);
+            let in_files = (bytes / CRC_BYTES as u64).saturating_mul(CHUNK_BYTES as u64);
+            Ok(Some(if start.has_data { bytes } else { in_files }))
         }
         Ok(_) | Err(FormatError::Damaged(_)) => Ok(None),
         Err(FormatError::Io(error)) => Err(error),

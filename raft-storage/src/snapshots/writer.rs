@@ -1,16 +1,17 @@
 //! Writing a snapshot file.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::path::{Path, PathBuf};
+use std::io::{Seek, Write};
+use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 
 use raft_core::ports::{SnapshotError, SnapshotMetadata, SnapshotWriter};
 
-use super::format::{CHUNK_BYTES, CRC_BYTES, FileStart, FormatError, Header};
-use super::{FileKind, Registration, damaged, failed};
-
-/// Data that may wait for a sync. A single sync of everything would delay those of the log.
-const UNSYNCED_BYTES_MAX: u64 = 2 << 20;
+use super::format::{CHUNK_BYTES, CRC_BYTES, FileStart, Files, Header};
+use super::resumption::{self, Interrupted, Progress};
+use super::{FileKind, Registration, damaged, failed, file_sets};
+use crate::file_set::listing::{Listing, ListingError};
+use crate::file_set::unpacker::{UNSYNCED_BYTES_MAX, Unpacker};
 
 /// Writes a file that is not visible as a snapshot before it is complete.
 #[derive(Debug)]
@@ -19,6 +20,7 @@ pub(super) struct FileSnapshotWriter {
     path: PathBuf,
     header: Header,
     start: FileStart,
+    data: Data,
     /// Room for a checksum, then the data of the chunk that is not full yet.
     chunk: Vec<u8>,
     /// Data in full chunks and in `chunk`.
@@ -28,6 +30,19 @@ pub(super) struct FileSnapshotWriter {
     unsynced_bytes: u64,
     state: State,
     registration: Registration,
+}
+
+/// Where the data goes.
+#[derive(Debug)]
+enum Data {
+    /// It may be a set of files. Its beginning is in memory, and not counted in `offset`.
+    Undecided {
+        beginning: Vec<u8>,
+        /// The directory from which the files of a captured state are linked.
+        captured: Option<PathBuf>,
+    },
+    InChunks,
+    InFiles(Unpacker),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,9 +60,8 @@ impl FileSnapshotWriter {
         header: Header,
     ) -> Result<Self, SnapshotError> {
         let path = path_of(&registration, &header);
-        let removed = registration.shared.removals.remove(&path);
-        removed.map_err(|error| failed("removing", &path, error))?;
-        let (bytes, crc) = header.encode();
+        registration.shared.remove_file(&path)?;
+        let (bytes, start) = header.encode();
         let create = || {
             // A backup leaves the directory of the node, which protects the other files.
             let mut options = OpenOptions::new();
@@ -59,8 +73,11 @@ impl FileSnapshotWriter {
             Ok(file)
         };
         let file = create().map_err(|error| failed("creating", &path, error))?;
-        let start = FileStart { bytes: bytes.len() as u64, crc };
-        Ok(Self::at(Progress::default(), file, start, registration, header))
+        let mut writer = Self::at(Progress::default(), file, start, registration, header);
+        if writer.header.expected.is_some() {
+            writer.data = Data::Undecided { beginning: Vec::new(), captured: None };
+        }
+        Ok(writer)
     }
 
     /// Continues an interrupted reception of the same snapshot after its last chunk that verifies.
@@ -69,9 +86,11 @@ impl FileSnapshotWriter {
         header: Header,
     ) -> Result<Self, SnapshotError> {
         let path = path_of(&registration, &header);
-        match interrupted(&path, &header) {
-            Ok(Some((file, start, progress))) => {
-                Ok(Self::at(progress, file, start, registration, header))
+        match resumption::interrupted(&path, &header) {
+            Ok(Some(Interrupted { file, start, progress, unpacker })) => {
+                let mut writer = Self::at(progress, file, start, registration, header);
+                writer.data = unpacker.map_or(Data::InChunks, Data::InFiles);
+                Ok(writer)
             }
             Ok(None) => Self::create(registration, header),
             Err(error) => Err(failed("reading", &path, error)),
@@ -92,6 +111,7 @@ impl FileSnapshotWriter {
             path: path_of(&registration, &header),
             header,
             start,
+            data: Data::InChunks,
             chunk,
             offset: progress.chunks * CHUNK_BYTES as u64,
             checksum: progress.checksum,
@@ -101,14 +121,57 @@ impl FileSnapshotWriter {
         }
     }
 
-    fn append(&mut self, mut bytes: &[u8]) -> Result<(), SnapshotError> {
-        let end = self.offset.saturating_add(bytes.len() as u64);
+    fn take(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
+        let end = self.offset().saturating_add(bytes.len() as u64);
         if let Some((size_bytes, _)) = self.header.expected
             && end > size_bytes
         {
             let detail = format!("{end} bytes were received, its sender states {size_bytes}");
             return Err(damaged(&self.path, &detail));
         }
+        let Data::Undecided { beginning, .. } = &mut self.data else { return self.append(bytes) };
+        beginning.extend_from_slice(bytes);
+        match Listing::decode(beginning) {
+            Err(ListingError::Incomplete) => Ok(()),
+            listing => self.decide(listing.ok()),
+        }
+    }
+
+    /// Decides where the data goes, unless that is known. What only begins like a set of files goes into the chunks: a
+    /// store takes any bytes.
+    fn decide(&mut self, listing: Option<Listing>) -> Result<(), SnapshotError> {
+        let Data::Undecided { beginning, captured } = &mut self.data else { return Ok(()) };
+        let (beginning, captured) = (std::mem::take(beginning), captured.take());
+        let expected = self.header.expected;
+        let is_whole =
+            |listing: &Listing| expected.is_none_or(|(size, _)| size == listing.size_bytes());
+        self.data = match listing.filter(is_whole) {
+            Some(listing) => {
+                let mut unpacker = self.begin_files(listing)?;
+                if let Some(captured) = captured {
+                    unpacker.link(&captured, |_| true);
+                }
+                Data::InFiles(unpacker)
+            }
+            None => Data::InChunks,
+        };
+        self.append(&beginning)
+    }
+
+    /// Replaces the header, which nothing follows yet, by one that names a new directory.
+    fn begin_files(&mut self, listing: Listing) -> Result<Unpacker, SnapshotError> {
+        let number = self.registration.shared.next_files.fetch_add(1, Ordering::Relaxed);
+        let files = Some(Files { number, listing: listing.clone() });
+        let bytes;
+        (bytes, self.start) = Header { files, ..self.header.clone() }.encode();
+        let directory = file_sets::directory_beside(&self.path, number);
+        let written = self.file.rewind().and_then(|()| self.file.write_all(&bytes));
+        written
+            .and_then(|()| Unpacker::create(listing, directory))
+            .map_err(|error| failed("writing", &self.path, error))
+    }
+
+    fn append(&mut self, mut bytes: &[u8]) -> Result<(), SnapshotError> {
         while !bytes.is_empty() {
             let room = CRC_BYTES + CHUNK_BYTES - self.chunk.len();
             let (next, rest) = bytes.split_at(room.min(bytes.len()));
@@ -128,6 +191,12 @@ impl FileSnapshotWriter {
         let number = (self.offset - 1) / CHUNK_BYTES as u64;
         let crc = self.start.chunk_checksum(number, &self.chunk[CRC_BYTES..]);
         self.chunk[..CRC_BYTES].copy_from_slice(&crc.to_le_bytes());
+        if let Data::InFiles(unpacker) = &mut self.data {
+            unpacker
+                .write(&self.chunk[CRC_BYTES..])
+                .map_err(|e| failed("writing", &self.path, e))?;
+            self.chunk.truncate(CRC_BYTES);
+        }
         self.file.write_all(&self.chunk).map_err(|e| failed("writing", &self.path, e))?;
         self.unsynced_bytes += self.chunk.len() as u64;
         self.chunk.truncate(CRC_BYTES);
@@ -139,6 +208,7 @@ impl FileSnapshotWriter {
     }
 
     fn complete(&mut self) -> Result<SnapshotMetadata, SnapshotError> {
+        self.decide(None)?;
         let found = (self.offset, self.checksum);
         if let Some(expected) = self.header.expected
             && found != expected
@@ -152,6 +222,9 @@ impl FileSnapshotWriter {
         }
         if self.chunk.len() > CRC_BYTES {
             self.write_chunk()?;
+        }
+        if let Data::InFiles(unpacker) = &self.data {
+            unpacker.finish().map_err(|error| failed("completing", &self.path, error))?;
         }
         let trailer = self.start.trailer(self.offset, self.checksum);
         let written = self.file.write_all(&trailer).and_then(|()| self.file.sync_all());
@@ -178,13 +251,31 @@ impl FileSnapshotWriter {
 
 impl SnapshotWriter for FileSnapshotWriter {
     fn offset(&self) -> u64 {
-        self.offset
+        match &self.data {
+            Data::Undecided { beginning, .. } => beginning.len() as u64,
+            Data::InChunks | Data::InFiles(_) => self.offset,
+        }
+    }
+
+    fn link_from(&mut self, directory: &str) {
+        // A reception may be resumed, and then writes into its files.
+        if self.offset() == 0 && self.header.expected.is_none() {
+            self.data = Data::Undecided { beginning: Vec::new(), captured: Some(directory.into()) };
+        }
+    }
+
+    fn linked_bytes(&self) -> Option<u64> {
+        match &self.data {
+            Data::Undecided { .. } => None,
+            Data::InChunks => Some(0),
+            Data::InFiles(unpacker) => Some(unpacker.listing().immutable_bytes()),
+        }
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
         self.check_usable()?;
         // A failed write may have written a part, so that the file no longer ends at `offset`.
-        self.append(bytes).inspect_err(|_| self.state = State::Failed)
+        self.take(bytes).inspect_err(|_| self.state = State::Failed)
     }
 
     fn finish(mut self: Box<Self>) -> Result<SnapshotMetadata, SnapshotError> {
@@ -204,57 +295,13 @@ impl Drop for FileSnapshotWriter {
             State::Published => true,
         };
         // If this fails, the file is removed when the store is opened or receives a snapshot.
-        if !keeps_file && let Err(error) = self.registration.shared.removals.remove(&self.path) {
+        if !keeps_file && let Err(error) = self.registration.shared.remove_file(&self.path) {
             tracing::debug!(path = %self.path.display(), %error, "cannot remove a snapshot");
         }
     }
 }
 
-/// What of a reception is on disk and verified.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-struct Progress {
-    /// Full chunks.
-    chunks: u64,
-    /// The checksum of their data.
-    checksum: u32,
-}
-
 fn path_of(registration: &Registration, header: &Header) -> PathBuf {
     let kind = if header.expected.is_some() { FileKind::Received } else { FileKind::Draft };
     registration.shared.path(header.last, kind)
-}
-
-/// Opens the file of an interrupted reception behind its last full chunk that verifies. `None` if
-/// there is no file, or one of another snapshot.
-fn interrupted(path: &Path, header: &Header) -> io::Result<Option<(File, FileStart, Progress)>> {
-    let mut file = match OpenOptions::new().read(true).write(true).open(path) {
-        Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    let start = match Header::read(&mut file) {
-        Ok((found, start)) if found == *header => start,
-        Ok(_) | Err(FormatError::Damaged(_)) => return Ok(None),
-        Err(FormatError::Io(error)) => return Err(error),
-    };
-    let size_bytes = header.expected.map_or(0, |(size_bytes, _)| size_bytes);
-    let mut progress = Progress::default();
-    let mut chunk = vec![0; CRC_BYTES + CHUNK_BYTES];
-    while progress.chunks < size_bytes / CHUNK_BYTES as u64 {
-        match file.read_exact(&mut chunk) {
-            Ok(()) => {}
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => break,
-            Err(error) => return Err(error),
-        }
-        let (crc, data) = chunk.split_at(CRC_BYTES);
-        if start.chunk_checksum(progress.chunks, data).to_le_bytes() != *crc {
-            break;
-        }
-        progress.chunks += 1;
-        progress.checksum = crc32c::crc32c_append(progress.checksum, data);
-    }
-    let end = start.of_chunk(progress.chunks);
-    file.set_len(end)?;
-    file.seek(SeekFrom::Start(end))?;
-    Ok(Some((file, start, progress)))
 }

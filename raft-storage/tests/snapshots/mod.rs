@@ -2,6 +2,8 @@
 
 mod damage;
 mod file;
+#[cfg(unix)]
+mod file_sets;
 mod receptions;
 mod removal;
 

@@ -6,16 +6,22 @@ use raft_core::ports::{
 };
 use raft_core::{Identity, LogId, LogIndex};
 
+use super::captured_files;
 use super::workload::Workload;
 
 const NUMBER_BYTES: usize = size_of::<u64>();
 
 /// Appends numbers to a [`Journal`].
-pub(super) struct JournalWorkload;
+pub(super) struct JournalWorkload {
+    /// That of the run.
+    pub(super) seed: u64,
+}
 
 /// The list at one node, in memory: a restart restores it from a snapshot and from the log.
-#[derive(Default)]
-struct Journal(Vec<u64>);
+struct Journal {
+    numbers: Vec<u64>,
+    files_format: Option<&'static str>,
+}
 
 fn encode(number: u64) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
@@ -26,8 +32,9 @@ fn decode(bytes: &[u8]) -> Option<u64> {
 }
 
 impl Workload for JournalWorkload {
-    fn open(&self, _identity: Identity) -> Result<Box<dyn StateMachine>, StorageFailure> {
-        Ok(Box::new(Journal::default()))
+    fn open(&self, identity: Identity) -> Result<Box<dyn StateMachine>, StorageFailure> {
+        let files_format = captured_files::files_format(self.seed, identity.node);
+        Ok(Box::new(Journal { numbers: Vec::new(), files_format }))
     }
 
     fn write(&self, number: u64) -> Bytes {
@@ -59,8 +66,8 @@ impl StateMachine for Journal {
     fn apply(&mut self, _id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
         let number = decode(command)
             .ok_or_else(|| ApplyError::Command { reason: "not a number".to_owned() })?;
-        self.0.push(number);
-        Ok(encode(self.0.len() as u64))
+        self.numbers.push(number);
+        Ok(encode(self.numbers.len() as u64))
     }
 
     fn flush(&mut self, _applied: LogId) -> Result<(), StorageFailure> {
@@ -68,20 +75,32 @@ impl StateMachine for Journal {
     }
 
     fn query(&mut self, _query: &Bytes) -> Result<Bytes, QueryError> {
-        Ok(encode(self.0.len() as u64))
+        Ok(encode(self.numbers.len() as u64))
     }
 
     fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        let value = self.0.iter().fold(0, |digest: u64, number| digest.rotate_left(7) ^ number);
+        let value =
+            self.numbers.iter().fold(0, |digest: u64, number| digest.rotate_left(7) ^ number);
         Ok(Some(StateDigest { version: 1, value }))
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        let mut captured = BytesMut::with_capacity(self.0.len() * NUMBER_BYTES);
-        for number in &self.0 {
+        let mut captured = BytesMut::with_capacity(self.numbers.len() * NUMBER_BYTES);
+        for number in &self.numbers {
             captured.extend_from_slice(&number.to_be_bytes());
         }
         Ok(Box::new(captured.freeze()))
+    }
+
+    fn files_format(&self) -> Option<String> {
+        self.files_format.map(str::to_owned)
+    }
+
+    fn capture_files(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        let format =
+            self.files_format.expect("only a state machine with a format is captured as files");
+        let state = self.capture()?.read_to_end(usize::MAX)?;
+        Ok(Box::new(captured_files::capture(&state, format)?))
     }
 
     fn restore(
@@ -89,8 +108,8 @@ impl StateMachine for Journal {
         _applied: LogId,
         source: &mut dyn SnapshotSource,
     ) -> Result<(), StorageFailure> {
-        let captured = source.read_to_end(usize::MAX)?;
-        self.0 = captured.chunks_exact(NUMBER_BYTES).filter_map(decode).collect();
+        let captured = captured_files::restore(source, self.files_format)?;
+        self.numbers = captured.chunks_exact(NUMBER_BYTES).filter_map(decode).collect();
         Ok(())
     }
 }

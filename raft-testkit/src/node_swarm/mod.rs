@@ -29,7 +29,8 @@
 //! state machines and snapshot stores stay slow. Half of these runs begin with a sequence of faults on a good
 //! network, so that writes are steady meanwhile.
 //!
-//! The state machine is a list of numbers, or one of your own ([`NodeSwarm::workload`]).
+//! The state machine is a list of numbers, or one of your own ([`NodeSwarm::workload`]). In one run in four the list is
+//! captured as a set of files, in `/dev/shm` or the temporary directory; in half of these one node does not accept them.
 //!
 //! # What is checked
 //!
@@ -43,6 +44,7 @@
 //! - A majority that is connected accepts writes soon, whatever the others do.
 //! - Every request has an outcome in time, also while a disk or a state machine hangs.
 //! - A node installs only snapshots that its state machine has checked, and refuses commands at once while it restores one.
+//! - A restore succeeds: no file of its snapshot is missing or altered, or in a format that the node has not accepted.
 //! - A leader with free space keeps the log after a snapshot that it sends. Any other ends the transfer when it compacts that log.
 //! - One captured state at a time waits for the snapshot store. A node that has shut down has freed that store.
 //! - A restore ends once its rounds get no shorter.
@@ -74,6 +76,7 @@
 //! there is a `LossyUdp` network for endpoints of QUIC, too. The tests of `raft-server` run the key-value server,
 //! its client port and its client library in this way.
 
+mod captured_files;
 mod clients;
 mod conditions;
 mod disk;

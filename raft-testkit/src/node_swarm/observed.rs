@@ -55,6 +55,16 @@ impl ObservedMachine {
         let differs = self.shared.records(|all| all.differing) == Some(self.node);
         StateDigest { value: digest.value ^ u64::from(differs), ..digest }
     }
+
+    fn observed(&self, source: Box<dyn SnapshotSource>) -> Box<dyn SnapshotSource> {
+        Box::new(ObservedCapture {
+            node: self.node,
+            shared: Arc::clone(&self.shared),
+            source,
+            stored: Arc::clone(&self.stored),
+            stored_before: Some(self.stored.load(Ordering::Relaxed)),
+        })
+    }
 }
 
 impl StateMachine for ObservedMachine {
@@ -100,13 +110,15 @@ impl StateMachine for ObservedMachine {
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        Ok(Box::new(ObservedCapture {
-            node: self.node,
-            shared: Arc::clone(&self.shared),
-            source: self.machine.capture()?,
-            stored: Arc::clone(&self.stored),
-            stored_before: Some(self.stored.load(Ordering::Relaxed)),
-        }))
+        self.machine.capture().map(|source| self.observed(source))
+    }
+
+    fn files_format(&self) -> Option<String> {
+        self.machine.files_format()
+    }
+
+    fn capture_files(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        self.machine.capture_files().map(|source| self.observed(source))
     }
 
     fn state_check(&self) -> Option<StateCheck> {
@@ -124,7 +136,14 @@ impl StateMachine for ObservedMachine {
         applied: LogId,
         source: &mut dyn SnapshotSource,
     ) -> Result<(), StorageFailure> {
-        self.machine.restore(applied, source).inspect(|()| self.on_flushed(applied))
+        self.machine.restore(applied, source).inspect(|()| self.on_flushed(applied)).inspect_err(
+            |failure| {
+                if !failure.reason.contains(SIMULATED_FAULT) {
+                    let observed = format!("node {} fails at {applied}: {failure}", self.node);
+                    self.shared.violate("snapshots are restored as they were captured", &observed);
+                }
+            },
+        )
     }
 }
 
@@ -142,5 +161,9 @@ impl SnapshotSource for ObservedCapture {
 
     fn size_estimate(&self) -> Option<u64> {
         self.source.size_estimate()
+    }
+
+    fn files_directory(&self) -> Option<&str> {
+        self.source.files_directory()
     }
 }

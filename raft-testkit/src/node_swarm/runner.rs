@@ -22,7 +22,8 @@ use crate::trace::record::Trace;
 #[derive(Clone)]
 pub struct NodeSwarm {
     seeds: Range<u64>,
-    workload: Arc<dyn Fn() -> Arc<dyn Workload> + Send + Sync>,
+    /// Makes that of the run with a seed.
+    workload: Arc<dyn Fn(u64) -> Arc<dyn Workload> + Send + Sync>,
 }
 
 /// A run in which a rule was violated.
@@ -44,7 +45,7 @@ impl NodeSwarm {
     /// One run for each of these seeds.
     #[must_use]
     pub fn of_seeds(seeds: Range<u64>) -> Self {
-        Self { seeds, workload: Arc::new(|| Arc::new(JournalWorkload)) }
+        Self { seeds, workload: Arc::new(|seed| Arc::new(JournalWorkload { seed })) }
     }
 
     /// Runs nodes around a state machine of your own. `workload` makes the one of a run.
@@ -53,7 +54,7 @@ impl NodeSwarm {
         mut self,
         workload: impl Fn() -> W + Send + Sync + 'static,
     ) -> Self {
-        self.workload = Arc::new(move || Arc::new(workload()));
+        self.workload = Arc::new(move |_| Arc::new(workload()));
         self
     }
 
@@ -81,7 +82,7 @@ impl NodeSwarm {
         let failed = lowest_failure(&self.seeds, |seed| {
             let plan = NodePlan::of_seed(seed);
             let Outcome { statistics, violation, events, trace, .. } =
-                run::run(&plan, (self.workload)(), false);
+                run::run(&plan, (self.workload)(plan.seed), false);
             let (total, failures) = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
             total.merge(&statistics);
             let Some(violation) = violation else { return true };
@@ -108,7 +109,7 @@ impl NodeSwarm {
     /// A rule is violated.
     pub fn carry_out(&self, plan: NodePlan) -> Result<NodeStatistics, Box<NodeFailure>> {
         let Outcome { statistics, violation, events, trace, .. } =
-            run::run(&plan, (self.workload)(), true);
+            run::run(&plan, (self.workload)(plan.seed), true);
         match violation {
             None => Ok(statistics),
             Some(violation) => Err(Box::new(NodeFailure { plan, violation, events, trace })),
@@ -118,14 +119,14 @@ impl NodeSwarm {
     /// Carries out a plan and returns everything that happened.
     #[must_use]
     pub fn trace(&self, plan: &NodePlan) -> Trace {
-        run::run(plan, (self.workload)(), true).trace
+        run::run(plan, (self.workload)(plan.seed), true).trace
     }
 
     /// Finds a shorter run that violates the same rule. It takes up to a minute.
     #[must_use]
     pub fn shrink(&self, failure: NodeFailure) -> NodeFailure {
         let plan = shrink(failure.plan.clone(), |plan| {
-            let violation = run::run(plan, (self.workload)(), false).violation?;
+            let violation = run::run(plan, (self.workload)(plan.seed), false).violation?;
             Some(rule_of(&violation).to_owned())
         });
         self.carry_out(plan).err().map_or(failure, |shorter| *shorter)
@@ -134,7 +135,7 @@ impl NodeSwarm {
     /// Runs one seed and returns a number that only equal runs have in common.
     #[must_use]
     pub fn digest(&self, seed: u64) -> u64 {
-        run::run(&NodePlan::of_seed(seed), (self.workload)(), false).digest
+        run::run(&NodePlan::of_seed(seed), (self.workload)(seed), false).digest
     }
 }
 

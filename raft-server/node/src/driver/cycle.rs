@@ -175,6 +175,7 @@ impl Driver {
         self.step_messages(&mut arrivals);
         self.forwarding.take(&mut arrivals, &self.core, &*self.transport);
         self.digests.take(&mut arrivals, self.now, &self.core, &*self.transport);
+        self.snapshots.on_files_messages(&mut arrivals.files_messages, self.now, &*self.transport);
         self.step_requests(&mut arrivals);
         self.step_tick();
         self.snapshots.capture(&mut self.threads);
@@ -224,7 +225,9 @@ impl Driver {
                     self.snapshots.on_compacted(up_to.index, &*self.transport, &mut self.threads);
                 }
                 Effect::TakeSnapshot => self.snapshots.take(),
-                Effect::SendSnapshot(message) => self.snapshots.send(message, &*self.transport),
+                Effect::SendSnapshot(message) => {
+                    self.snapshots.send(message, self.now, &*self.transport)
+                }
                 Effect::RestoreSnapshot(last) => self.threads.restore(last),
                 Effect::Respond(response) => {
                     if let Some(query) = self.requests.respond(response) {

@@ -3,6 +3,7 @@
 mod ages;
 mod cycle;
 mod digests;
+mod files_questions;
 mod forwarding;
 mod next_batch;
 mod pauses;

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
-use raft_core::ports::Transport;
+use raft_core::ports::{NotSent, Transport};
 use raft_core::{
-    Body, Input, LogId, LogIndex, Message, NodeId, RoleKind, SendOutcome, SnapshotTaken,
+    Body, Input, LogId, LogIndex, Message, NodeId, RoleKind, SendOutcome, SnapshotTaken, Timestamp,
 };
 
+use super::files_questions::FilesQuestions;
 use crate::capture::{CapturePurpose, Captured, CapturedState, Unwanted};
 use crate::mailbox::Mailbox;
+use crate::mailbox::host_message::{FilesMessage, HostMessage};
 use crate::mailbox::snapshot_report::{CompactionSender, SnapshotReport, SnapshotRequest};
 use crate::snapshot_error::SnapshotRequestError;
 use crate::snapshots::Snapshots;
@@ -30,6 +32,7 @@ pub(crate) struct SnapshotDispatch {
     life: SnapshotLife,
     /// The followers to which a transfer is in progress, each with the last entry of its snapshot.
     sending: BTreeMap<NodeId, LogId>,
+    questions: FilesQuestions,
     /// Callers that wait until the entries up to an index, which are applied, are durable outside of the
     /// log.
     compactions: Vec<(LogIndex, CompactionSender)>,
@@ -44,6 +47,7 @@ impl SnapshotDispatch {
             mailbox,
             life: SnapshotLife::default(),
             sending: BTreeMap::new(),
+            questions: FilesQuestions::default(),
             compactions: Vec::new(),
             compacted: Vec::new(),
         }
@@ -59,10 +63,72 @@ impl SnapshotDispatch {
         }
     }
 
-    /// Sends the snapshot that this message installs.
-    pub(crate) fn send(&mut self, message: Message, transport: &dyn Transport) {
+    /// Sends the snapshot that this message installs. If that may be files, the follower is asked first.
+    pub(crate) fn send(&mut self, message: Message, now: Timestamp, transport: &dyn Transport) {
         let Body::InstallSnapshot(install) = message.body() else { return };
         let (to, last) = (message.to, install.last);
+        let format = self.snapshots.as_deref().and_then(Snapshots::files_format);
+        let asks = self.life.may_be_files(last) && !self.life.is_unreadable(last);
+        let Some(format) = format.filter(|_| asks) else {
+            return self.begin_transfer(message, last, transport);
+        };
+        match self.questions.ask((message, last), format, now, transport) {
+            Ok(()) => {}
+            Err(NotSent::Unsupported) => self.on_declined(to, last),
+            Err(NotSent::Unreachable) => self.report_not_sent(to, last),
+        }
+    }
+
+    /// Answers the questions of leaders, and begins or ends the transfers that wait for answers.
+    pub(crate) fn on_files_messages(
+        &mut self,
+        messages: &mut Vec<(NodeId, FilesMessage)>,
+        now: Timestamp,
+        transport: &dyn Transport,
+    ) {
+        for (from, message) in messages.drain(..) {
+            match message {
+                FilesMessage::Question { id, format } => {
+                    let answer =
+                        FilesMessage::Answer { id, accepts: self.files_format() == Some(&format) };
+                    // Without an answer the leader sends the common form.
+                    let _ = transport.send_to_host(from, HostMessage::Files(answer).encode());
+                }
+                FilesMessage::Answer { id, accepts } => {
+                    match self.questions.take_answered(from, id) {
+                        Some(waiting) if accepts => {
+                            self.begin_transfer(waiting.message, waiting.last, transport)
+                        }
+                        Some(waiting) => self.on_declined(from, waiting.last),
+                        None => {}
+                    }
+                }
+            }
+        }
+        for waiting in self.questions.take_unanswered(now) {
+            self.on_declined(waiting.message.to, waiting.last);
+        }
+    }
+
+    fn files_format(&self) -> Option<&str> {
+        self.snapshots.as_deref()?.files_format()
+    }
+
+    /// The core sends again after a pause.
+    fn on_declined(&mut self, to: NodeId, last: LogId) {
+        tracing::info!(target: TARGET, %to, %last, "the follower does not confirm the format of the files: it gets a stream");
+        self.life.on_declined(last);
+        self.report_not_sent(to, last);
+    }
+
+    fn report_not_sent(&self, to: NodeId, last: LogId) {
+        if let Some(snapshots) = &self.snapshots {
+            snapshots.report_sent(to, last, SendOutcome::Failed);
+        }
+    }
+
+    fn begin_transfer(&mut self, message: Message, last: LogId, transport: &dyn Transport) {
+        let to = message.to;
         let Some(snapshots) = &self.snapshots else { return };
         let transfer = (!self.life.is_unreadable(last)).then(|| snapshots.transfer(message));
         match transfer.flatten() {
@@ -87,7 +153,7 @@ impl SnapshotDispatch {
     /// The log is compacted: snapshots that end before its base can neither be sent nor restored. A
     /// follower that received one would need another one at once, so their transfers end.
     pub(crate) fn on_compacted(
-        &self,
+        &mut self,
         base: LogIndex,
         transport: &dyn Transport,
         threads: &mut Threads,
@@ -95,6 +161,9 @@ impl SnapshotDispatch {
         for (&to, last) in self.sending.iter().filter(|(_, last)| last.index < base) {
             tracing::warn!(target: TARGET, %to, %last, %base, "the log is compacted past a snapshot that is being sent");
             transport.cancel_snapshot(to);
+        }
+        for waiting in self.questions.take(|waiting| waiting.last.index < base) {
+            self.report_not_sent(waiting.message.to, waiting.last);
         }
         if self.snapshots.is_some() {
             threads.snapshot(SnapshotTask::RemoveBefore(base));
@@ -118,6 +187,9 @@ impl SnapshotDispatch {
         if role != RoleKind::Leader {
             for to in mem::take(&mut self.sending).into_keys() {
                 transport.cancel_snapshot(to);
+            }
+            for waiting in self.questions.take(|_| true) {
+                self.report_not_sent(waiting.message.to, waiting.last);
             }
         }
     }
@@ -191,7 +263,7 @@ impl SnapshotDispatch {
 
     /// Begins a capture, if one is wanted and none is in progress.
     pub(crate) fn capture(&mut self, threads: &mut Threads) {
-        if let Some(purpose) = self.life.begin_capture() {
+        if let Some(purpose) = self.life.begin_capture(self.files_format().is_some()) {
             threads.capture(purpose);
         }
     }
@@ -253,7 +325,7 @@ impl SnapshotDispatch {
             (purpose, Some(membership)) => {
                 threads.snapshot(SnapshotTask::Write(Captured { purpose, ..captured }, membership));
             }
-            (CapturePurpose::ForFollowers | CapturePurpose::Durability, None) => {
+            (CapturePurpose::ForFollowers(_) | CapturePurpose::Durability, None) => {
                 tracing::info!(target: TARGET, %last, missing, "captured state discarded");
                 threads.snapshot(SnapshotTask::Free(Unwanted(captured.source)));
                 self.report(SnapshotReport::NotTaken(missing.to_owned()));

@@ -7,7 +7,7 @@ use raft_core::{
 };
 use tokio::sync::oneshot;
 
-use super::host_message::{Digests, LeaderResponse};
+use super::host_message::{Digests, FilesMessage, LeaderResponse};
 use super::request::{
     AdminCommand, EntriesRequest, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal,
     QueuedRead, QueuedTransfer,
@@ -36,6 +36,8 @@ pub(crate) struct Arrivals {
     pub(crate) leader_requests: Vec<QueuedLeaderRequest>,
     /// From the hosts of peers.
     pub(crate) host_messages: Vec<(NodeId, Bytes)>,
+    /// Those of them that concern snapshots, once they are decoded.
+    pub(crate) files_messages: Vec<(NodeId, FilesMessage)>,
     pub(crate) admin_commands: Vec<AdminCommand>,
     pub(crate) entries_requests: Vec<EntriesRequest>,
     pub(crate) snapshot_requests: Vec<SnapshotRequest>,

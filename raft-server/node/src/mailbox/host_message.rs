@@ -30,6 +30,7 @@ pub(crate) enum HostMessage {
     /// For the services of the key-value server, which define its content.
     Service(Vec<u8>),
     Digests(Digests),
+    Files(FilesMessage),
 }
 
 /// Digests of the sender's state, ascending by index. A follower sends them, and its leader responds.
@@ -38,6 +39,20 @@ pub(crate) struct Digests {
     /// In a response: how far the leader has applied. It has no other digests for the request up to there.
     pub(crate) leader_applied: Option<LogIndex>,
     pub(crate) digests: Vec<(LogIndex, StateDigest)>,
+}
+
+/// Whether a follower restores snapshots that are files.
+#[derive(PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) enum FilesMessage {
+    /// With the [`files_format`](raft_core::ports::StateMachine::files_format) of the leader.
+    Question {
+        id: u64,
+        format: String,
+    },
+    Answer {
+        id: u64,
+        accepts: bool,
+    },
 }
 
 /// What only a leader can do.
@@ -132,6 +147,11 @@ mod tests {
             (request, [&[0][..], &ID, &[2, 5, 1, 3, 4, 1, 6]].concat()),
             (HostMessage::Digests(digests), vec![3, 1, 9, 1, 8, 2, 7]),
             (response, [&[1][..], &ID, &[3, 7]].concat()),
+            (
+                HostMessage::Files(FilesMessage::Question { id: 5, format: "a".to_owned() }),
+                vec![4, 0, 5, 1, b'a'],
+            ),
+            (HostMessage::Files(FilesMessage::Answer { id: 5, accepts: true }), vec![4, 1, 5, 1]),
         ] {
             assert_eq!(message.encode(), bytes);
             assert_eq!(HostMessage::decode(&bytes), Ok(message));

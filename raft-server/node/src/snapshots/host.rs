@@ -32,6 +32,8 @@ pub(crate) struct Snapshots {
     applied: AtomicU64,
     /// That of the state machine, from its opening on.
     state_check: OnceLock<Option<StateCheck>>,
+    /// That of the state machine, if it has one.
+    files_format: OnceLock<String>,
     /// The last field, so that its receivers are told after the store is dropped.
     exists: watch::Sender<()>,
 }
@@ -55,6 +57,7 @@ impl Snapshots {
             spare_space,
             applied,
             state_check: OnceLock::new(),
+            files_format: OnceLock::new(),
             exists: watch::Sender::new(()),
         }
     }
@@ -100,6 +103,15 @@ impl Snapshots {
     /// The state machine is open. Snapshots are received later.
     pub(super) fn on_opened(&self, check: Option<StateCheck>) {
         let _ = self.state_check.set(check);
+    }
+
+    /// The state machine captures files too, in this format.
+    pub(super) fn set_files_format(&self, format: String) {
+        let _ = self.files_format.set(format);
+    }
+
+    pub(crate) fn files_format(&self) -> Option<&str> {
+        self.files_format.get().map(String::as_str)
     }
 
     pub(super) fn state_check(&self) -> Option<&StateCheck> {

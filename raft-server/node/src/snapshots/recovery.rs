@@ -39,6 +39,9 @@ pub(crate) fn recover(
     let diverged = || StartError::Diverged { applied, first: base.index.next(), last: last.index };
     if let Some(snapshots) = snapshots {
         snapshots.on_opened(state_machine.state_check());
+        if let Some(format) = state_machine.files_format() {
+            snapshots.set_files_format(format);
+        }
         snapshots.remove_unusable(terms);
         snapshots.sample_space();
     }

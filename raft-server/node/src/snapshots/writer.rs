@@ -98,10 +98,16 @@ impl Snapshots {
                 self.options.check_space(CHECKED_BYTES)?;
                 checked = Some(writer.offset());
             }
-            match source.read(&mut buffer)? {
-                0 => return Ok(writer.finish()?.size_bytes),
-                length => writer.write(&buffer[..length])?,
+            let length = source.read(&mut buffer)?;
+            if length == 0 {
+                return Ok(writer.finish()?.size_bytes);
             }
+            if writer.offset() == 0
+                && let Some(directory) = source.files_directory()
+            {
+                writer.link_from(directory);
+            }
+            writer.write(&buffer[..length])?;
         }
     }
 
@@ -127,5 +133,43 @@ impl Snapshots {
             let error: &dyn std::error::Error = &error;
             tracing::warn!(target: TARGET, %index, error, "old snapshots cannot be removed");
         }
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::MetadataExt;
+    use std::sync::Arc;
+
+    use raft_core::{ClusterId, GroupId, Identity, Incarnation, NodeId, Term};
+    use raft_storage::FileSnapshotStore;
+    use raft_storage::file_set::CapturedFiles;
+
+    use super::super::options::SnapshotOptions;
+    use super::*;
+    use crate::capture::CapturePurpose;
+    use crate::mailbox::Mailbox;
+    use crate::mailbox::queue_limits::QueueLimits;
+
+    #[test]
+    fn captured_files_are_linked_into_the_store() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name| directory.path().join(name);
+        let (cluster, group, incarnation) = (ClusterId(1), GroupId(0), Incarnation(1));
+        let identity = Identity { cluster, group, node: NodeId(1), incarnation };
+        let options =
+            SnapshotOptions::new(FileSnapshotStore::open(path("store"), identity).unwrap());
+        let mailbox = Arc::new(Mailbox::new(QueueLimits::default()));
+        let snapshots = Snapshots::new(options, mailbox, Arc::default());
+        fs::write(path("table"), "rows").unwrap();
+        fs::create_dir(path("captured")).unwrap();
+        fs::hard_link(path("table"), path("captured/table")).unwrap();
+        let source = Box::new(CapturedFiles::new(path("captured"), b"", |_| true).unwrap());
+        let (last, purpose) = (LogId::new(Term(1), LogIndex(5)), CapturePurpose::Durability);
+        let membership = (LogIndex::ZERO, Membership::default());
+        snapshots.copy(Captured { last, source, purpose }, membership, || false).unwrap();
+        assert!(!path("captured").exists());
+        assert_eq!(fs::metadata(path("table")).unwrap().nlink(), 2);
     }
 }

@@ -13,7 +13,7 @@ use raft_core::{
 
 use super::digests::DigestSchedule;
 use super::executor::{Executor, panic_message};
-use crate::capture::{CapturePurpose, Captured};
+use crate::capture::{CapturePurpose, Captured, Form};
 use crate::clock::nanos;
 use crate::consistency::AppliedCommand;
 use crate::error::StopReason;
@@ -270,7 +270,12 @@ impl Applier {
             self.snapshot_report(SnapshotReport::Secured(last.index));
             return Ok(());
         }
-        let source = match self.state_machine.capture() {
+        let captured = if matches!(purpose, CapturePurpose::ForFollowers(Form::Files)) {
+            self.state_machine.capture_files()
+        } else {
+            self.state_machine.capture()
+        };
+        let source = match captured {
             Ok(source) => source,
             Err(failure) => {
                 self.capture_failed(purpose, &failure);
@@ -292,7 +297,7 @@ impl Applier {
             snapshots.on_capture_failed(self.flushed, failure);
         }
         match purpose {
-            CapturePurpose::ForFollowers | CapturePurpose::Durability => {
+            CapturePurpose::ForFollowers(_) | CapturePurpose::Durability => {
                 self.snapshot_report(SnapshotReport::NotTaken(failure.to_string()));
             }
             CapturePurpose::Caller(outcome) => {

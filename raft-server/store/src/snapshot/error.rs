@@ -35,6 +35,8 @@ pub(crate) enum RestoreError {
     Truncated { at: u64 },
     #[error("the captured state is damaged before byte {at}: {detail}")]
     Damaged { at: u64, detail: String },
+    #[error("the files of the captured state are not of the entry that their label states")]
+    OtherFiles,
     #[error("a store that skips {skipped} revisions has none left: skip fewer")]
     NoRevisions { skipped: u64 },
     #[error(transparent)]

@@ -2,6 +2,7 @@
 
 mod error;
 mod etcd;
+mod files;
 mod format;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz_target;
@@ -16,6 +17,7 @@ mod writer;
 
 pub(crate) use error::RestoreError;
 pub use etcd::{EtcdSnapshot, EtcdSnapshotError, ExportedFile, ImportedState, ImportedSummary};
+pub(crate) use files::{CheckpointFiles, files_format};
 pub(crate) use format::Header;
 pub use inspect::CapturedSummary;
 pub(crate) use restore::{Origin, check_beginning, restore};

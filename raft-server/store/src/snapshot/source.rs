@@ -1,6 +1,7 @@
 //! A captured state: a checkpoint of the database, which is read on another thread.
 
 use std::fmt;
+use std::path::Path;
 
 use raft_core::ports::{SnapshotSource, StorageFailure};
 use rocksdb::{BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, Options};
@@ -80,6 +81,15 @@ impl CapturedState {
             checkpoint: None,
             directory,
         })
+    }
+
+    pub(super) const fn header(&self) -> &Header {
+        &self.header
+    }
+
+    /// The directory of the checkpoint.
+    pub(super) fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     /// Encodes the next piece, unless the state is at its end.

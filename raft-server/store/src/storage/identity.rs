@@ -10,7 +10,7 @@ use crate::error::OpenError;
 /// The first word of the identity file.
 const KIND: &str = "raft-kv";
 /// The layout of an upgraded store.
-const FORMAT: u32 = 4;
+pub(crate) const FORMAT: u32 = 4;
 /// The layout until then, which release 0.1.0 reads.
 const FIRST_FORMAT: u32 = 3;
 /// The directory of the first database.

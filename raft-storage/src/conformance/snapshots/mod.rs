@@ -23,6 +23,7 @@
 //! # raft_storage::conformance::snapshots::run(InMemory::default);
 //! ```
 
+mod file_sets;
 mod publication;
 mod random;
 mod reception;
@@ -30,6 +31,7 @@ mod samples;
 
 use raft_core::ports::SnapshotStore;
 
+pub use file_sets::*;
 pub use publication::*;
 pub use random::any_sequence_of_snapshot_operations_matches_the_model;
 pub use reception::*;
@@ -74,6 +76,8 @@ macro_rules! __each_snapshot_store_rule {
             preparation_counts_its_own_reception_and_removes_others
             received_data_that_differs_from_its_description_is_refused
             reception_keeps_the_complete_snapshots
+            set_of_files_is_stored_as_its_bytes
+            bytes_that_only_begin_like_a_set_of_files_are_stored
             any_sequence_of_snapshot_operations_matches_the_model
         }
     };

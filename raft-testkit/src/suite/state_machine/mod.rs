@@ -59,6 +59,7 @@ macro_rules! state_machine_suite {
             captured_state_replaces_an_existing_state
             restored_machine_continues_like_the_original
             restored_machine_can_be_captured
+            captured_files_are_restored_like_the_common_form
             captured_state_is_that_at_its_capture
             captured_states_are_independent
             captured_state_remains_readable_after_a_restore

@@ -5,7 +5,7 @@ use std::panic::AssertUnwindSafe;
 use std::thread;
 
 use bytes::Bytes;
-use raft_core::ports::{SnapshotSource, StateMachine, StorageFailure};
+use raft_core::ports::{STATE_CHECK_BYTES, SnapshotSource, StateMachine, StorageFailure};
 use raft_core::{LogIndex, Prng};
 
 use super::calls::assert_same;
@@ -157,6 +157,28 @@ pub fn restored_machine_can_be_captured<F: StateMachineFactory>(mut fresh: impl 
     third.restore(&second.capture());
     assert_same(&third.observed(), &original.observed(), "the restored state differs");
     assert_same(&third.run(COUNT), &original.run(COUNT), "an output differs after two restores");
+}
+
+/// What [`StateMachine::capture_files`] returns is the state at its capture, too. It passes the check, replaces
+/// another state, and can be captured again in the common form. By default it is that form.
+pub fn captured_files_are_restored_like_the_common_form<F: StateMachineFactory>(
+    mut fresh: impl FnMut() -> F,
+) {
+    let mut original = Node::after(fresh(), COUNT);
+    let common = original.capture();
+    let mut source = original.machine().capture_files().expect("files can be captured");
+    let outputs = original.run(COUNT);
+    let files = Captured { bytes: read(&mut *source, 64 << 10), ..common };
+    let mut node = Node::after(fresh(), COUNT / 2);
+    if let Some(check) = node.machine().state_check() {
+        let beginning = &files.bytes[..files.bytes.len().min(STATE_CHECK_BYTES)];
+        check(files.last, beginning).expect("captured files pass the check");
+    }
+    node.restore(&files);
+    assert_same(&node.observed(), &files.observed, "the restored state differs");
+    let again = node.capture();
+    expect_state(&mut fresh, &files, again.bytes);
+    assert_same(&node.run(COUNT), &outputs, "an output differs after a restore of files");
 }
 
 /// The state is captured while commands are applied: later commands are not part of it, whether

@@ -386,6 +386,7 @@ fn every_defect_is_found_by_its_rule() {
         captured_state_replaces_an_existing_state: RestoreMerges,
         restored_machine_continues_like_the_original: CapturesNoCount,
         restored_machine_can_be_captured: CapturesTheStateOfTheLastFlush,
+        captured_files_are_restored_like_the_common_form: CaptureReadsLater,
         captured_state_is_that_at_its_capture: CaptureReadsLater,
         captured_states_are_independent: OneCaptureAtATime,
         captured_state_remains_readable_after_a_restore: RestoreEndsCaptures,

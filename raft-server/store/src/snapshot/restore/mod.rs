@@ -6,10 +6,12 @@ use bytes::Bytes;
 use raft_core::ports::SnapshotSource;
 use raft_core::{Identity, LogId};
 use raft_server_protocol::commands::Revision;
+use raft_storage::file_set;
 use rocksdb::WriteBatch;
 
 use self::table_files::TableFiles;
 use super::error::RestoreError;
+use super::files::Peeked;
 use super::format::{Header, Section};
 use super::reader::Reader;
 use super::version_key;
@@ -64,7 +66,19 @@ pub(crate) fn restore(
     directory: OwnedDirectory,
     options: &KvOptions,
 ) -> Result<(Database, State), RestoreError> {
-    let mut reader = Reader::new(source);
+    let mut source = Peeked::new(source)?;
+    // A backup is never files, and a new cluster changes the state record.
+    if origin == Origin::SameCluster && file_set::is_file_set(&source.beginning) {
+        let label = file_set::restore(&mut source, directory.path())?;
+        let header = checked_header(&label, identity, applied)?;
+        let (database, state) = Database::open(directory, options)?;
+        return if state == header.state {
+            Ok((database, state))
+        } else {
+            Err(RestoreError::OtherFiles)
+        };
+    }
+    let mut reader = Reader::new(&mut source);
     let header = reader.header()?;
     check(&header, (identity, origin), applied)?;
     let (database, _) = Database::open(directory, options)?;
@@ -84,8 +98,19 @@ pub(crate) fn check_beginning(
     identity: &Identity,
     applied: LogId,
 ) -> Result<(), RestoreError> {
-    let header = Reader::new(&mut Bytes::copy_from_slice(beginning)).header()?;
-    check(&header, (identity, Origin::SameCluster), applied)
+    let is_files = file_set::is_file_set(beginning);
+    let header = if is_files { file_set::label(beginning)? } else { beginning };
+    checked_header(header, identity, applied).map(drop)
+}
+
+fn checked_header(
+    bytes: &[u8],
+    identity: &Identity,
+    applied: LogId,
+) -> Result<Header, RestoreError> {
+    let header = Reader::new(&mut Bytes::copy_from_slice(bytes)).header()?;
+    check(&header, (identity, Origin::SameCluster), applied)?;
+    Ok(header)
 }
 
 fn check(
