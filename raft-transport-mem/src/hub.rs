@@ -39,7 +39,9 @@ impl Hub {
     /// new transport replaces the earlier one, which then neither sends nor receives.
     #[must_use]
     pub fn join(&self, node: impl Into<MemNode>, inbox: Arc<dyn Inbox>) -> MemTransport {
-        let identity = node.into();
+        let mut identity = node.into();
+        identity.bootstrap_fingerprint =
+            identity.bootstrap_fingerprint.or_else(|| Some(inbox.bootstrap_fingerprint()?.0));
         let (join, earlier) = self.write().join(identity, Arc::new(Link::new(inbox)));
         if let Some(earlier) = earlier {
             earlier.link.close();

@@ -17,7 +17,7 @@ pub struct MemNode {
     /// Its incarnation, which peers compare with the one that they admit; `None` is not compared.
     pub incarnation: Option<Incarnation>,
     /// Identifies the membership that it was bootstrapped with; nodes whose values differ refuse
-    /// each other. `None` is not compared.
+    /// each other. With `None` that of its inbox counts, if it has one.
     pub bootstrap_fingerprint: Option<u64>,
 }
 

@@ -26,7 +26,8 @@ pub struct QuicConfig {
     /// not compared.
     pub incarnation: Option<Incarnation>,
     /// Identifies the membership that the cluster was bootstrapped with: two nodes whose values
-    /// differ refuse each other. With `None` the transport adopts that of the first peer that has one.
+    /// differ refuse each other. With `None` the transport states that of its inbox, which a node of
+    /// `raft-server` provides. Without that, it adopts that of the first peer that has one.
     pub bootstrap_fingerprint: Option<u64>,
     /// The UDP address to listen on and to dial from.
     pub listen: SocketAddr,

@@ -53,10 +53,15 @@ impl QuicTransport {
     /// # Errors
     /// When the socket cannot be bound, the system refuses a thread, a setting is invalid, or the
     /// certificate is not the one of this node.
-    pub fn start(config: QuicConfig, inbox: Arc<dyn Inbox>) -> Result<Arc<Self>, TransportError> {
+    pub fn start(
+        mut config: QuicConfig,
+        inbox: Arc<dyn Inbox>,
+    ) -> Result<Arc<Self>, TransportError> {
         let runtime = Handle::try_current().map_err(|_| TransportError::NoRuntime)?;
         config.check()?;
         check_certificate(&config)?;
+        config.bootstrap_fingerprint =
+            config.bootstrap_fingerprint.or_else(|| Some(inbox.bootstrap_fingerprint()?.0));
         let transport_config = tuning::transport_config(&config)?;
         let mut client_config = tls::client_config(&config.tls, Protocol::Peer)?;
         client_config.transport_config(transport_config.clone());
@@ -118,8 +123,8 @@ impl QuicTransport {
         self.shared.peers().values().filter_map(|peer| peer.status()).collect()
     }
 
-    /// The bootstrap fingerprint: that of the [configuration](QuicConfig::bootstrap_fingerprint) or, if
-    /// it has none, that of the first peer that stated one.
+    /// The bootstrap fingerprint: that of the [configuration](QuicConfig::bootstrap_fingerprint), else
+    /// that of the inbox, else that of the first peer that stated one.
     #[must_use]
     pub fn bootstrap_fingerprint(&self) -> Option<u64> {
         self.shared.bootstrap_fingerprint()

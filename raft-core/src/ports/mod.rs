@@ -4,6 +4,7 @@
 //! documentation of each trait states its threads, which calls may overlap, and what is durable on
 //! return.
 
+mod bootstrap_fingerprint;
 mod log_store;
 mod membership_versions;
 mod rate_limit;
@@ -12,6 +13,7 @@ mod snapshot_transfer;
 mod state_machine;
 mod transport;
 
+pub use bootstrap_fingerprint::BootstrapFingerprint;
 pub use log_store::{
     BrokenMark, HardState, LogReader, LogReset, LogStore, Persist, Recovered, StoreError,
 };

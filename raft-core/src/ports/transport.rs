@@ -8,6 +8,7 @@ use core::pin::Pin;
 
 use bytes::Bytes;
 
+use super::bootstrap_fingerprint::BootstrapFingerprint;
 use super::membership_versions::MembershipVersions;
 use super::snapshot_transfer::{
     SnapshotOffer, SnapshotOutcome, SnapshotRefusal, SnapshotResponse, SnapshotTransfer,
@@ -213,6 +214,14 @@ pub trait Inbox: Send + Sync + 'static {
         let _ = (from, offer);
         let reason = String::from("this node takes no snapshots");
         SnapshotResponse::Refuse(SnapshotRefusal::Failed(reason))
+    }
+
+    /// The fingerprint of this node, which does not change while it runs. A transport that compares fingerprints
+    /// asks when it starts, unless its own configuration has one. It connects no two nodes whose fingerprints
+    /// differ, and reports [`PeerRefusal::OtherBootstrap`] at both. The default is none, which is not compared; an
+    /// inbox that wraps another one passes it on.
+    fn bootstrap_fingerprint(&self) -> Option<BootstrapFingerprint> {
+        None
     }
 
     /// Takes several messages that arrived together. Override it to wake the host once for all.

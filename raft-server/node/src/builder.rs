@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::ports::{
-    Inbox, LogStore, PeerAddress, SnapshotSource, StateMachine, StorageFailure, Transport,
+    BootstrapFingerprint, Inbox, LogStore, PeerAddress, SnapshotSource, StateMachine,
+    StorageFailure, Transport,
 };
 use raft_core::{
     Config, ConfigError, FirstElection, FollowerProposals, FollowerReads, Identity, LogIndex,
@@ -165,7 +166,8 @@ impl NodeBuilder {
 
     /// Makes an empty log store that of a member of a new cluster, whose first configuration is this
     /// one: the same at every initial member ([`Persist::bootstrap`](raft_core::Persist::bootstrap)).
-    /// A store that holds anything is not changed: the configuration in the log counts.
+    /// A store that holds anything is not changed: the configuration in the log counts. Nodes that were
+    /// bootstrapped differently refuse each other ([`BootstrapFingerprint::of_log`]).
     ///
     /// Without this, a node with an empty store waits for a leader that adds it. The store of a node
     /// that has lost its data is empty, too: it needs a later incarnation, which the members admit.
@@ -350,8 +352,9 @@ impl NodeBuilder {
             starter.start_threads(store, self.bootstrap, state_machine, digests).await?;
         let started = span.in_scope(|| {
             let clock = Clock::start(starter.host.clone());
+            let fingerprint = BootstrapFingerprint::of_log(&opened.recovered);
             let mut core = starter.create_core(config.clone(), opened, &clock)?;
-            let transport = starter.start_transport(transport, &config)?;
+            let transport = starter.start_transport(transport, &config, fingerprint)?;
             if let Some(message_bytes_max) = transport.message_bytes_max() {
                 core.limit_messages(message_bytes_max);
             }

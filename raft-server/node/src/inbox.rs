@@ -3,7 +3,9 @@
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use raft_core::ports::{Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse};
+use raft_core::ports::{
+    BootstrapFingerprint, Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse,
+};
 use raft_core::{Message, NodeId};
 
 use crate::mailbox::Mailbox;
@@ -25,6 +27,7 @@ pub(crate) struct NodeInbox {
     pub(crate) refusals: Arc<PeerRefusals>,
     /// `None` in a node without a snapshot store. A transport that outlives the node must not keep the store locked.
     pub(crate) snapshots: Option<Weak<Snapshots>>,
+    pub(crate) fingerprint: Option<BootstrapFingerprint>,
 }
 
 impl Inbox for NodeInbox {
@@ -45,6 +48,10 @@ impl Inbox for NodeInbox {
         let dropped =
             self.mailbox.deliver(weighed.into_iter().map(|(bytes, message)| (message, bytes)));
         self.counters.inbox_dropped.add(dropped);
+    }
+
+    fn bootstrap_fingerprint(&self) -> Option<BootstrapFingerprint> {
+        self.fingerprint
     }
 
     fn deliver_from_host(&self, from: NodeId, payload: Bytes) {
@@ -113,7 +120,13 @@ mod tests {
 
     fn inbox(limits: QueueLimits) -> NodeInbox {
         let mailbox = Arc::new(Mailbox::new(limits));
-        NodeInbox { mailbox, counters: Arc::default(), refusals: Arc::default(), snapshots: None }
+        NodeInbox {
+            mailbox,
+            counters: Arc::default(),
+            refusals: Arc::default(),
+            snapshots: None,
+            fingerprint: None,
+        }
     }
 
     #[test]

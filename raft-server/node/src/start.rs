@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use raft_core::ports::{Inbox, LogReader, LogStore, StateMachine, Transport};
+use raft_core::ports::{BootstrapFingerprint, Inbox, LogReader, LogStore, StateMachine, Transport};
 use raft_core::{CompactionPolicy, Config, HardState, LogId, LogIndex, Recovered, TermRuns};
 use tokio::sync::oneshot;
 
@@ -62,7 +62,7 @@ pub(crate) struct Starter {
 
 /// The content of the log store and of the state machine.
 pub(crate) struct Opened {
-    recovered: Recovered,
+    pub(crate) recovered: Recovered,
     position: Position,
 }
 
@@ -165,11 +165,12 @@ impl Starter {
         &self,
         start: StartTransport,
         config: &Config,
+        fingerprint: Option<BootstrapFingerprint>,
     ) -> Result<Arc<dyn Transport>, StartError> {
         let (mailbox, counters) = (Arc::clone(&self.mailbox), Arc::clone(&self.counters));
         let refusals = Arc::clone(&self.refusals);
         let snapshots = self.snapshots.as_ref().map(Arc::downgrade);
-        let inbox = NodeInbox { mailbox, counters, refusals, snapshots };
+        let inbox = NodeInbox { mailbox, counters, refusals, snapshots, fingerprint };
         let transport = start(Arc::new(inbox)).map_err(StartError::Transport)?;
         if let Some(message_bytes_max) = transport.message_bytes_max() {
             config.check_transport(message_bytes_max)?;

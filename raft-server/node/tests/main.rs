@@ -1,6 +1,7 @@
 //! `Node` and `NodeHandle`, over in-memory ports.
 
 mod batches;
+mod bootstrap;
 mod cluster;
 mod command_stream;
 mod digests;

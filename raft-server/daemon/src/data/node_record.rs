@@ -1,11 +1,13 @@
 //! The identity file of a data directory: to which node the directory belongs, and how that node
 //! became a member.
 
+use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use raft_core::{Identity, LogId, LogIndex, NodeId, Term};
+use raft_core::ports::BootstrapFingerprint;
+use raft_core::{Identity, LogId, LogIndex, MemberInfo, Membership, NodeId, Term};
 use raft_storage::data_directory::{DirectoryError, IdentityFile, IdentityRecord, Stage};
 
 use crate::config::Member;
@@ -105,7 +107,11 @@ impl NodeRecord {
     /// one missed a recovery of the cluster, refuse each other.
     pub(crate) fn fingerprint(&self) -> Option<u64> {
         let bootstrap = self.bootstrap?;
-        Some(if self.epoch == 0 { bootstrap } else { fnv(bootstrap, &self.epoch.to_be_bytes()) })
+        Some(if self.epoch == 0 {
+            bootstrap
+        } else {
+            extended(bootstrap, &self.epoch.to_be_bytes())
+        })
     }
 
     fn parse(record: &IdentityRecord) -> Result<Self, String> {
@@ -143,12 +149,21 @@ fn log_id(text: &str) -> Option<LogId> {
     Some(LogId::new(Term(term.parse().ok()?), LogIndex(index.parse().ok()?)))
 }
 
-/// The fingerprint of the membership that consists of these members: FNV-1a over a line for each,
-/// as the flag `--members` has it, in ascending order.
+/// The configuration of a new cluster of these members: every member votes.
+pub(crate) fn first_membership(members: &[Member]) -> Membership {
+    let info = |member: &Member| MemberInfo {
+        peer_address: member.peer.clone(),
+        client_address: member.client.clone(),
+        ..MemberInfo::default()
+    };
+    let nodes: BTreeMap<_, _> =
+        members.iter().map(|member| (NodeId(member.id), info(member))).collect();
+    Membership { voters: nodes.keys().copied().collect(), nodes, ..Membership::default() }
+}
+
+/// The fingerprint of a new cluster of these members.
 pub fn fingerprint_of(members: &[Member]) -> u64 {
-    const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
-    let lines: String = members.iter().map(|member| format!("{member}\n")).collect();
-    fnv(BASIS, lines.as_bytes())
+    BootstrapFingerprint::of(&first_membership(members)).0
 }
 
 /// The fingerprint of a cluster that was restored from a snapshot. Members that skip another number of revisions
@@ -156,14 +171,14 @@ pub fn fingerprint_of(members: &[Member]) -> u64 {
 pub(crate) fn restored_fingerprint(members: &[Member], skipped_revisions: u64) -> u64 {
     match skipped_revisions {
         0 => fingerprint_of(members),
-        skipped => fnv(fingerprint_of(members), &skipped.to_be_bytes()),
+        skipped => extended(fingerprint_of(members), &skipped.to_be_bytes()),
     }
 }
 
 /// The fingerprint of a cluster that was imported from a snapshot of etcd with this hash. The databases of two
 /// members of etcd may be at different revisions, so nodes that import different files must refuse each other.
 pub(crate) fn imported_fingerprint(members: &[Member], skipped_revisions: u64, hash: &[u8]) -> u64 {
-    fnv(restored_fingerprint(members, skipped_revisions), hash)
+    extended(restored_fingerprint(members, skipped_revisions), hash)
 }
 
 /// Whether a restore into a data directory has begun and is not complete. The record comes last.
@@ -171,9 +186,8 @@ pub(crate) fn is_restoring(data_dir: &Path) -> bool {
     data_dir.join(DRAFT_DIRECTORY).exists() && !data_dir.join(IDENTITY_FILE).exists()
 }
 
-fn fnv(basis: u64, bytes: &[u8]) -> u64 {
-    const PRIME: u64 = 0x0100_0000_01b3;
-    bytes.iter().fold(basis, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(PRIME))
+fn extended(fingerprint: u64, bytes: &[u8]) -> u64 {
+    BootstrapFingerprint(fingerprint).with(bytes).0
 }
 
 fn file(data_dir: &Path) -> IdentityFile {

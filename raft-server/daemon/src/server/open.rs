@@ -1,11 +1,10 @@
 //! The data of a node: its identity, the log, the key-value store and the snapshots in its data
 //! directory.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use raft_core::{Identity, MemberInfo, Membership, NodeId};
+use raft_core::{Identity, Membership};
 use raft_server_store::{KvOptions, KvStateMachine};
 use raft_storage::data_directory::{self, DirectoryLock, Stage, wait_until_unlocked};
 use raft_storage::{FileSnapshotStore, OpenError, new_identity};
@@ -15,7 +14,7 @@ use super::member_list::{MembersOf, difference};
 use super::moved_members;
 use super::recovered_log::RecoveredLog;
 use crate::config::Config;
-use crate::data::node_record::{NodeRecord, fingerprint_of, is_restoring};
+use crate::data::node_record::{NodeRecord, fingerprint_of, first_membership, is_restoring};
 use crate::data::{node_log, ownership, permissions};
 use crate::process::exit::{Exit, Failure};
 
@@ -88,7 +87,7 @@ impl Opened {
         match record.stage {
             Stage::Creating => {
                 if record.bootstrap.is_some() {
-                    log.bootstrap(first_membership(config)).map_err(unreadable)?;
+                    log.bootstrap(first_membership(&config.members)).map_err(unreadable)?;
                 }
                 record.stage = Stage::Ready;
                 write(&record, &config.data_dir)?;
@@ -223,19 +222,6 @@ fn check_same_creation(config: &Config, record: &NodeRecord) -> Result<(), Failu
         config.data_dir.display()
     );
     Err(Failure::new(Exit::Config, message))
-}
-
-/// The configuration of a new cluster: every member votes.
-pub(super) fn first_membership(config: &Config) -> Membership {
-    let info = |member: &crate::config::Member| MemberInfo {
-        incarnation: None,
-        peer_address: member.peer.clone(),
-        client_address: member.client.clone(),
-        priority: raft_core::Priority::DEFAULT,
-    };
-    let nodes: BTreeMap<_, _> =
-        config.members.iter().map(|member| (NodeId(member.id), info(member))).collect();
-    Membership { voters: nodes.keys().copied().collect(), nodes, ..Membership::default() }
 }
 
 fn read(data_dir: &Path) -> Result<Option<NodeRecord>, Failure> {

@@ -13,10 +13,10 @@ use raft_storage::data_directory::{self, DirectoryLock, LOCK_FILE, Stage};
 use raft_storage::open_snapshot_file;
 
 use super::failure::{open_failure, store_failure};
-use super::open::{LOG_DIRECTORY, STORE_DIRECTORY, first_membership, new_record};
+use super::open::{LOG_DIRECTORY, STORE_DIRECTORY, new_record};
 use crate::config::Config;
 use crate::data::node_record::{
-    DRAFT_DIRECTORY, IDENTITY_FILE, is_restoring, restored_fingerprint,
+    DRAFT_DIRECTORY, IDENTITY_FILE, first_membership, is_restoring, restored_fingerprint,
 };
 use crate::data::ownership::{KeptOwner, LOST_AND_FOUND};
 use crate::data::{node_log, ownership};
@@ -140,7 +140,7 @@ pub(super) fn write(
 
 /// The first change of a log that begins after a snapshot. It is the same on every member.
 fn beginning_after(last: LogId, config: &Config) -> Persist {
-    let membership = (last.index, first_membership(config));
+    let membership = (last.index, first_membership(&config.members));
     Persist {
         id: PersistId(1),
         hard_state: Some(HardState { term: last.term, voted_for: None, commit: last.index }),

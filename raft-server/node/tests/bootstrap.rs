@@ -1,0 +1,68 @@
+//! The bootstrap fingerprint that a node gives its transport.
+
+use std::path::Path;
+use std::sync::{Arc, mpsc};
+
+use raft_core::ports::{BootstrapFingerprint, PeerRefusal};
+use raft_core::{ClusterId, Membership, NodeId};
+use raft_server_node::{Node, NodeHandle};
+use raft_storage::{FileLogOptions, FileLogStore};
+use raft_transport_mem::Hub;
+
+use super::cluster::{WAIT_MAX, bytes, within};
+use super::machine::MachinePort;
+
+fn voters(count: u64) -> Membership {
+    Membership::of_voters((1..=count).map(NodeId))
+}
+
+/// Returns the node, and the fingerprint that its transport was given.
+async fn start(
+    (hub, directory): (&Hub, &Path),
+    node: u64,
+    founders: Membership,
+) -> (NodeHandle, Option<BootstrapFingerprint>) {
+    let (log, hub) = (directory.join(node.to_string()), hub.clone());
+    let (store, identity) =
+        FileLogStore::open_node(log, ClusterId(1), NodeId(node), FileLogOptions::default())
+            .expect("the log opens");
+    let (stated, fingerprint) = mpsc::channel();
+    let builder = Node::builder()
+        .identity(identity, Node::settings())
+        .bootstrap(founders)
+        .state_machine(MachinePort(Arc::default()))
+        .store(store)
+        .connect(move |inbox| {
+            stated.send(inbox.bootstrap_fingerprint())?;
+            Ok(hub.join(identity, inbox))
+        });
+    let node = builder.start().await.expect("the node starts");
+    (node, fingerprint.try_recv().expect("the transport was started"))
+}
+
+#[tokio::test]
+async fn founders_of_different_memberships_refuse_each_other() {
+    let (hub, directory) = (Hub::new(), tempfile::tempdir().unwrap());
+    let (one, _) = start((&hub, directory.path()), 1, voters(2)).await;
+    let (two, _) = start((&hub, directory.path()), 2, voters(3)).await;
+    // The hub reports a refusal before the start returns.
+    for (node, by) in [(one, NodeId(2)), (two, NodeId(1))] {
+        let refusal = node.status().await.refused_by.get(&by).map(|by| by.refusal);
+        assert_eq!(refusal, Some(PeerRefusal::OtherBootstrap), "by node {by}");
+    }
+}
+
+/// A program may pass its present members to `bootstrap` at each start.
+#[tokio::test]
+async fn restart_takes_the_fingerprint_from_the_log() {
+    let (hub, directory) = (Hub::new(), tempfile::tempdir().unwrap());
+    let (one, first) = start((&hub, directory.path()), 1, voters(2)).await;
+    let (_two, _) = start((&hub, directory.path()), 2, voters(2)).await;
+    one.propose_within(bytes("a"), WAIT_MAX).await.unwrap();
+    within(one.membership().wait_for(|it| it.membership.incarnation(NodeId(2)).is_some()))
+        .await
+        .unwrap();
+    within(one.shutdown()).await;
+    let (_one, second) = start((&hub, directory.path()), 1, voters(3)).await;
+    assert_eq!([first, second], [Some(BootstrapFingerprint::of(&voters(2))); 2]);
+}
