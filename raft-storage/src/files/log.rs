@@ -18,6 +18,9 @@ use crate::summary::LogSummary;
 /// A segment is full when it has less than this left, or than a quarter of a small one. A larger batch
 /// makes the file grow.
 const RESERVE_BYTES: u64 = 1 << 20;
+/// A segment grows by this many zeros beyond a batch, or by a quarter of a small one. The syncs of the batches
+/// that overwrite them write no metadata of the file system.
+const GROWTH_BYTES: u64 = 256 << 10;
 
 /// The log as the writer needs it.
 #[derive(Debug, Default)]
@@ -33,6 +36,8 @@ pub(super) struct Log {
     pub(super) segments: VecDeque<Arc<Segment>>,
     /// Where the next batch begins in the last segment, in bytes.
     pub(super) offset: u64,
+    /// The length of the last segment's file.
+    pub(super) file_bytes: u64,
     /// Segments that hold no part of the log, the longest unused one first.
     pub(super) unused: VecDeque<Segment>,
     /// The number of the next file.
@@ -113,6 +118,14 @@ impl Log {
         let entries = change.entries.iter().copied();
         let (bytes, runs) = self.writer.encode(shared.mark, self.sequence, head, entries)?;
         let segment = self.segments.back().expect("a recovered log has a segment");
+        let end = self.offset + bytes.len() as u64;
+        // The segments of a longer log are removed again: zeros would double what is written.
+        let is_kept = self.segments.len() <= self.options.segments_min;
+        if end > self.file_bytes && is_kept {
+            let segment_bytes = self.options.segment_bytes;
+            self.file_bytes = (end + GROWTH_BYTES.min(segment_bytes / 4)).min(segment_bytes);
+            segment.write_zeros(self.offset, self.file_bytes)?;
+        }
         segment.write(bytes, self.offset)?;
         segment.sync()?;
         shared.last_sync.record(self.sequence)?;
@@ -126,7 +139,7 @@ impl Log {
         if let Some(record) = &change.base {
             index.set_base(record.base.index);
         }
-        self.offset += bytes.len() as u64;
+        (self.offset, self.file_bytes) = (end, self.file_bytes.max(end));
         self.sequence += 1;
         Ok(())
     }
@@ -137,7 +150,7 @@ impl Log {
             Some(segment) => segment,
             None => {
                 self.next_number += 1;
-                Segment::create(&shared.segments(), self.next_number - 1, 0)?
+                Segment::create(&shared.segments(), self.next_number - 1)?
             }
         };
         let head = Head::Beginning {
@@ -157,6 +170,7 @@ impl Log {
                 self.writer.encode(shared.mark, self.sequence, &Head::End, iter::empty())?;
             full.write(bytes, self.offset)?;
         }
+        self.file_bytes = segment.len_bytes()?;
         self.segments.push_back(Arc::new(segment));
         self.offset = written_bytes;
         self.sequence += 1;

@@ -8,9 +8,9 @@
 //! | `segments/NUMBER` | a segment of the log |
 //!
 //! # Segments
-//! A segment is a file of zeros that is overwritten. Its size and its place on the disk do not change,
-//! so a sync writes the new bytes and no metadata of the file system. Once no entry of a segment is part
-//! of the log any more, the file is used again, the longest unused one first.
+//! A segment is a file that grows in steps of zeros, which batches overwrite. So most syncs write the new bytes
+//! and no metadata of the file system. Once no entry of a segment is part of the log any more, the file is used
+//! again, the longest unused one first. A file is created only if none is unused.
 //!
 //! # Batches
 //! A segment contains batches. Numbers are little-endian, and a batch begins at a multiple of 8 bytes:

@@ -64,7 +64,7 @@ impl FileLogStore {
             None if segments.exists() => {
                 return Err(damaged("there are segments, but no identity file"));
             }
-            Some(Stage::Creating) | None => create(&file, identity, &segments, options)?,
+            Some(Stage::Creating) | None => create(&file, identity, &segments)?,
         };
         let shared = Shared {
             index: Mutex::new(Index::default()),
@@ -115,28 +115,19 @@ fn store_directory(directory: &Path) -> StoreDirectory<'_> {
 }
 
 /// Creates an empty log. What an interrupted creation has left is removed.
-fn create(
-    file: &IdentityFile,
-    identity: Identity,
-    segments: &Path,
-    options: FileLogOptions,
-) -> Result<Mark, OpenError> {
+fn create(file: &IdentityFile, identity: Identity, segments: &Path) -> Result<Mark, OpenError> {
     let mark = Mark(RandomState::new().hash_one(0));
     let facts = vec![(MARK.to_owned(), mark.0.to_string())];
     let mut record = IdentityRecord { identity, stage: Stage::Creating, facts };
     file.write_record(&record)?;
-    create_segments(mark, segments, options)
+    create_first_segment(mark, segments)
         .map_err(|source| OpenError::Store { path: segments.to_owned(), source })?;
     record.stage = Stage::Ready;
     file.write_record(&record)?;
     Ok(mark)
 }
 
-fn create_segments(
-    mark: Mark,
-    directory: &Path,
-    options: FileLogOptions,
-) -> Result<(), StoreError> {
+fn create_first_segment(mark: Mark, directory: &Path) -> Result<(), StoreError> {
     let make_directory = || {
         if directory.exists() {
             fs::remove_dir_all(directory)?;
@@ -154,11 +145,7 @@ fn create_segments(
     };
     let mut writer = BatchWriter::default();
     let (bytes, _) = writer.encode(mark, 1, &head, iter::empty())?;
-    let first = Segment::create(directory, 0, options.segment_bytes)?;
+    let first = Segment::create(directory, 0)?;
     first.write(bytes, 0)?;
-    first.sync()?;
-    for number in 1..options.segments_min as u64 {
-        Segment::create(directory, number, options.segment_bytes)?;
-    }
-    Ok(())
+    first.sync()
 }

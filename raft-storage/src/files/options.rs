@@ -5,8 +5,8 @@
 pub struct FileLogOptions {
     /// The size of a segment. Space is freed in units of this.
     pub segment_bytes: u64,
-    /// Segments that exist from the beginning and are never removed. A log within their size is written
-    /// at full speed; further segments grow while they are written for the first time.
+    /// Segments that are kept for reuse once the log has needed them. A log within their size is written at
+    /// full speed; further segments are removed when they hold no entry any more.
     pub segments_min: usize,
 }
 

@@ -62,7 +62,9 @@ pub(super) fn recover(
     // The last batch may be in memory only: its process may have ended before the sync, or the sync may have
     // failed. After that the system takes it for written, and a sync alone would not write it.
     if let Some(segment) = log.segments.back() {
-        segment.write(&segment.read(last_batch_at, offset)?, last_batch_at)?;
+        log.file_bytes = segment.len_bytes()?;
+        // A file that grows may end within the padding of the batch.
+        segment.write(&segment.read(last_batch_at, offset.min(log.file_bytes))?, last_batch_at)?;
         segment.sync()?;
     }
     log.outline = LogOutline { terms: recovered.terms.clone(), hard_state: recovered.hard_state };

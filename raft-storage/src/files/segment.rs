@@ -1,7 +1,7 @@
 //! The files of a log.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use raft_core::ports::StoreError;
 
 /// Zeros that are written at a time: a page. After larger writes the kernel keeps the file in larger units,
 /// and counts a whole one as written for each small change.
-const CHUNK_BYTES: u64 = 4 << 10;
+static ZEROS: [u8; 4 << 10] = [0; 4 << 10];
 
 /// A file that holds a part of the log, or a part of an earlier one.
 #[derive(Debug)]
@@ -21,20 +21,11 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// Creates the file with this number, which must not exist. Its length and place on the disk are
-    /// durable on return if `zeros` is not 0; otherwise it grows while it is written.
-    pub(super) fn create(directory: &Path, number: u64, zeros: u64) -> Result<Self, StoreError> {
+    /// Creates the empty file with this number, which must not exist. Its name is durable on return.
+    pub(super) fn create(directory: &Path, number: u64) -> Result<Self, StoreError> {
         let path = directory.join(format!("{number:08}"));
         let create = || {
-            let mut options = OpenOptions::new();
-            let mut file = options.read(true).write(true).create_new(true).open(&path)?;
-            let chunk = vec![0; usize::try_from(zeros.min(CHUNK_BYTES)).unwrap_or(0)];
-            let mut left = zeros;
-            while left > 0 {
-                let count = usize::try_from(left).unwrap_or(chunk.len()).min(chunk.len());
-                file.write_all(&chunk[..count])?;
-                left -= count as u64;
-            }
+            let file = OpenOptions::new().read(true).write(true).create_new(true).open(&path)?;
             file.sync_all()?;
             File::open(directory)?.sync_all()?;
             Ok(file)
@@ -67,15 +58,13 @@ impl Segment {
         &self.path
     }
 
+    pub(super) fn len_bytes(&self) -> Result<u64, StoreError> {
+        Ok(self.file.metadata().map_err(|error| self.failed("reading", error))?.len())
+    }
+
     /// The whole content.
     pub(super) fn read_all(&self) -> Result<Vec<u8>, StoreError> {
-        let read = || {
-            let length = usize::try_from(self.file.metadata()?.len()).unwrap_or(usize::MAX);
-            let mut bytes = vec![0; length];
-            self.file.read_exact_at(&mut bytes, 0)?;
-            Ok(bytes)
-        };
-        read().map_err(|error| self.failed("reading", error))
+        self.read(0, self.len_bytes()?)
     }
 
     /// The bytes from `from` to `to`.
@@ -89,6 +78,17 @@ impl Segment {
 
     pub(super) fn write(&self, bytes: &[u8], at: u64) -> Result<(), StoreError> {
         self.file.write_all_at(bytes, at).map_err(|error| self.failed("writing", error))
+    }
+
+    /// Writes zeros from `from` to `to`.
+    pub(super) fn write_zeros(&self, mut from: u64, to: u64) -> Result<(), StoreError> {
+        while from < to {
+            let end = (from + 1).next_multiple_of(ZEROS.len() as u64).min(to);
+            let count = usize::try_from(end - from).expect("at most a page");
+            self.write(&ZEROS[..count], from)?;
+            from = end;
+        }
+        Ok(())
     }
 
     /// Makes everything durable that was written.

@@ -1,6 +1,6 @@
 //! The log in files of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -29,7 +29,9 @@ fn torn(before: &Files, after: &Files, generator: &mut Prng) -> (Files, bool) {
     // It is written after the sync.
     files.retain(|path, _| !path.ends_with("SYNCED"));
     for (path, bytes) in &mut files {
-        let Some(old) = before.get(path) else { continue };
+        let Some(mut old) = before.get(path).cloned() else { continue };
+        // What a file has grown by reads as zeros until it is written.
+        old.resize(bytes.len(), 0);
         for (sector, old) in bytes.chunks_mut(SECTOR_BYTES).zip(old.chunks(SECTOR_BYTES)) {
             if sector != old && generator.below(2) == 0 {
                 sector.copy_from_slice(old);
@@ -87,6 +89,52 @@ fn files_are_used_again_and_their_number_stays_bounded() {
     assert!(bytes < 8 * (16 << 10), "{bytes} bytes for 600 entries");
     let entries = store.reader().read(LogIndex(3_400), LogIndex(4_000), u64::MAX).unwrap();
     assert_eq!(entries.len(), 601);
+}
+
+fn segment_lengths(directory: &Path) -> Vec<u64> {
+    let files = fs::read_dir(directory.join("segments")).unwrap();
+    files.map(|file| file.unwrap().metadata().unwrap().len()).collect()
+}
+
+/// A sync is quick only if the length of its file stays.
+#[test]
+fn new_log_takes_space_in_few_small_steps() {
+    let directory = directory_in_memory();
+    let mut lengths = BTreeSet::new();
+    for first in (1..40_000).step_by(4_000) {
+        let options = FileLogOptions::default();
+        let mut store = FileLogStore::open(directory.path(), IDENTITY, options).expect("opens");
+        assert_eq!(store.recover().expect("recovers").terms.last().index.get(), first - 1);
+        for first in (first..first + 4_000).step_by(100) {
+            lengths.insert(segment_lengths(directory.path()).iter().sum::<u64>());
+            store.persist(&[append(1, first, first + 99)]).expect("persists");
+        }
+    }
+    let lengths = Vec::from_iter(lengths);
+    assert!(lengths[0] < 1 << 10 && lengths.len() > 3, "{lengths:?}");
+    let is_step = |pair: &[u64]| (256 << 10..300 << 10).contains(&(pair[1] - pair[0]));
+    assert!(lengths.windows(2).all(is_step), "{lengths:?}");
+}
+
+/// Releases 0.1.0 and 0.1.1 create all segments with the log.
+#[test]
+fn log_that_began_with_segments_of_zeros_continues_in_them() {
+    let directory = directory_in_memory();
+    drop(open(directory.path(), 16 << 10));
+    for name in ["segments/00000000", "segments/00000001"] {
+        let file =
+            fs::OpenOptions::new().append(true).create(true).open(directory.path().join(name));
+        file.unwrap().set_len(16 << 10).unwrap();
+    }
+    let mut store = open(directory.path(), 16 << 10);
+    store.recover().expect("recovers");
+    for first in (1..2_000).step_by(10) {
+        store.persist(&[append(1, first, first + 9)]).expect("persists");
+        store.compact(id(1, first)).expect("compacts");
+        assert_eq!(segment_lengths(directory.path()), [16 << 10; 2]);
+    }
+    drop(store);
+    assert_eq!(open(directory.path(), 16 << 10).recover().unwrap().terms.last(), id(1, 2_000));
 }
 
 #[test]
@@ -157,7 +205,7 @@ fn damage_before_the_last_batch_fails_the_recovery() {
         let recovered = recover(&mut |segments| {
             let path = segments.join(name);
             let mut bytes = fs::read(&path).unwrap();
-            let at = usize::try_from(generator.below(bytes.len() as u64 - 2_000)).unwrap();
+            let at = usize::try_from(generator.below(bytes.len() as u64)).unwrap();
             bytes[at] ^= 1;
             fs::write(path, bytes).unwrap();
         });

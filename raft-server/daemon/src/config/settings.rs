@@ -256,7 +256,7 @@ settings! {
     }
     "Storage" {
         /// How a new data directory stores the log. `files` writes fewer bytes than `rocksdb` and syncs
-        /// sooner, but takes 128 MiB at once and reads the whole log at a start. An existing log keeps its
+        /// sooner, but reads the whole log at a start. An existing log keeps its
         /// store: to change it, replace the members one at a time.
         log_store: LogStoreKind, "RAFT_SERVER_LOG_STORE", LogStore, value("rocksdb"),
             "`rocksdb` or `files`";
