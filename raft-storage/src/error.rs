@@ -70,11 +70,11 @@ pub enum OpenError {
     },
     /// The directory belongs to another node.
     #[error(
-        "{} holds the log of {}, but this is {}; use the directory that belongs to this node, or \
-         an empty one with a new incarnation",
+        "{} holds the data of {}, but this is {}; {}",
         path.display(),
         name(found),
-        name(expected)
+        name(expected),
+        advice(found, expected)
     )]
     OtherIdentity {
         /// The file that contains it.
@@ -133,6 +133,17 @@ impl From<DirectoryError> for OpenError {
 
 fn holder(pid: Option<u32>) -> String {
     pid.map_or_else(|| "another process".to_owned(), |pid| format!("process {pid}"))
+}
+
+/// The incarnation comes from the log, so other data with an earlier one has outlived its log.
+fn advice(found: &Identity, expected: &Identity) -> &'static str {
+    let is_same_node = Identity { incarnation: expected.incarnation, ..*found } == *expected;
+    if is_same_node && found.incarnation < expected.incarnation {
+        "if the log of this node was lost, move this directory and its other data away without deleting \
+         them, and replace the member; otherwise use the directories that belong together"
+    } else {
+        "use the directory that belongs to this node, or an empty one with a new incarnation"
+    }
 }
 
 /// An identity as operators write it.

@@ -226,8 +226,10 @@ pub enum StartError {
     /// The applied index of the state machine is not in the log, and no snapshot restores it: one of
     /// the two was lost or replaced.
     #[error(
-        "the state machine has applied up to entry {applied}, but the log holds {first} to {last}, \
-         and no snapshot connects the two: data of this node is lost, so replace the member"
+        "the state machine has applied up to entry {applied}, but the log {}, and no snapshot \
+         connects the two: data of this node is lost, so move the rest away without deleting it, \
+         and replace the member",
+        extent(*first, *last)
     )]
     Diverged {
         /// The applied index of the state machine.
@@ -338,4 +340,15 @@ pub enum StopReason {
         /// The message of the panic.
         message: String,
     },
+}
+
+/// Which entries a log holds, in words.
+fn extent(first: LogIndex, last: LogIndex) -> String {
+    if first <= last {
+        format!("holds entries {first} to {last}")
+    } else if last == LogIndex::ZERO {
+        "is empty".to_owned()
+    } else {
+        format!("is compacted up to entry {last}")
+    }
 }

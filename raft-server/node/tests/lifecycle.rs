@@ -66,6 +66,8 @@ async fn a_node_whose_state_machine_is_ahead_of_its_log_does_not_start() {
         ),
         "{refused:?}"
     );
+    let message = refused.unwrap_err().to_string();
+    assert!(message.contains("entry 7, but the log is empty"), "{message}");
 }
 
 #[tokio::test]

@@ -34,8 +34,8 @@ fn data_of_another_node_is_refused() {
     let cluster = Cluster::new(3);
     let data = with_data();
     let flag = format!("--data-dir={}", data.data_dir(1).display());
-    serve(&cluster, &[&flag]).expect(78, &["holds the log of", "node 1"]);
-    check(&cluster, &[&flag]).expect(78, &["holds the log of", "node 1"]);
+    serve(&cluster, &[&flag]).expect(78, &["holds the data of", "node 1"]);
+    check(&cluster, &[&flag]).expect(78, &["holds the data of", "node 1"]);
     let mut command = cluster.serve(2);
     command.arg(flag);
     run(command, b"").expect(78, &["node 1", "node 2"]);

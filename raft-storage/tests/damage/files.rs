@@ -39,7 +39,7 @@ fn log_of_another_node_is_refused_and_not_changed() {
     let other = Identity { node: NodeId(2), ..IDENTITY };
     let error = open(directory.path(), other).unwrap_err();
     assert!(matches!(error, OpenError::OtherIdentity { .. }), "{error}");
-    assert!(error.to_string().contains("holds the log of node 1 (incarnation 1)"), "{error}");
+    assert!(error.to_string().contains("holds the data of node 1 (incarnation 1)"), "{error}");
     assert_eq!(content(directory.path()), before, "nothing was written");
     assert_eq!(FileLogStore::identity_of(directory.path()).unwrap(), Some(IDENTITY));
 }

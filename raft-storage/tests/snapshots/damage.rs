@@ -325,6 +325,10 @@ fn directory_of_another_node_is_refused_and_not_changed() {
     assert!(matches!(error, OpenError::OtherIdentity { .. }), "{error}");
     let error = FileSnapshotStore::open(directory.path(), other).unwrap_err();
     assert!(matches!(error, OpenError::OtherIdentity { .. }), "{error}");
+    assert!(!error.to_string().contains("the log"), "{error}");
+    let with_a_new_log = Identity { incarnation: raft_core::Incarnation(u64::MAX), ..IDENTITY };
+    let error = FileSnapshotStore::open(directory.path(), with_a_new_log).unwrap_err().to_string();
+    assert!(error.contains("if the log of this node was lost"), "{error}");
     let store = open(directory.path());
     assert_eq!(store.list().len(), 1);
     let error = FileSnapshotStore::open(directory.path(), IDENTITY).unwrap_err();

@@ -174,7 +174,7 @@ fn log_of_another_node_is_refused_with_both_names_and_not_changed() {
             RocksLogStore::open(directory.path(), other, RocksOptions::default()).unwrap_err();
         assert!(matches!(error, OpenError::OtherIdentity { .. }), "{error}");
         let error = error.to_string();
-        assert!(error.contains("holds the log of node 1 (incarnation 1)"), "{error}");
+        assert!(error.contains("holds the data of node 1 (incarnation 1)"), "{error}");
         assert!(error.contains(named), "{error}");
     }
     assert_eq!(content(directory.path()), before, "nothing was written");
