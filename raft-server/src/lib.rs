@@ -10,6 +10,7 @@
 //! | none | the node | Rust only |
 //! | `certificates` | `certificates`, an authority for tests and small clusters | QUIC and TLS |
 //! | `client` | `kv::client`, the client library of the key-value server, and its protocol | QUIC and TLS |
+//! | `metrics` | `metrics`, the status of a node as text for Prometheus | Rust only |
 //! | `server` (default) | all of these, the key-value server and the program `raft-server` | RocksDB |
 //!
 //! This crate re-exports smaller ones: `raft-server-node`, `raft-server-client` and others. Its README lists them, and has
@@ -70,7 +71,7 @@ struct ClientDoctests;
 #[doc = include_str!("../../docs/coordination.md")]
 struct CoordinationDoctests;
 
-#[cfg(all(doctest, feature = "client"))]
+#[cfg(all(doctest, feature = "client", feature = "metrics"))]
 #[doc = include_str!("../../docs/embedding.md")]
 struct EmbeddingDoctests;
 

@@ -77,6 +77,8 @@ mod handle;
 mod host;
 mod inbox;
 mod mailbox;
+#[cfg(feature = "metrics")]
+pub mod metrics;
 mod observation;
 mod peers;
 mod running_clock;

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::SystemTime;
 
+use raft_server_node::metrics::Page;
 use raft_transport_quic::tls::TlsIdentity;
 
-use super::encode::Page;
 use crate::http::watched::unix_seconds;
 
 /// The ends of the validities and the present time, in seconds since 1970.

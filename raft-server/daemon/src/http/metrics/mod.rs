@@ -4,13 +4,12 @@
 //! show it.
 
 mod certificates;
-mod encode;
 #[cfg(test)]
 mod monitoring_files;
 mod process;
 mod scrape;
 mod services;
-mod snapshots;
 mod voters;
 
-pub(crate) use scrape::{CONTENT_TYPE, page};
+pub(crate) use raft_server_node::metrics::CONTENT_TYPE;
+pub(crate) use scrape::page;

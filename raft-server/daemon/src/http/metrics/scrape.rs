@@ -2,26 +2,17 @@
 
 use std::fmt;
 
-use prometheus_client::collector::Collector;
-use prometheus_client::encoding::DescriptorEncoder;
-use prometheus_client::encoding::text::encode;
-use prometheus_client::metrics::MetricType;
-use prometheus_client::registry::Registry;
-use raft_core::RoleKind;
 use raft_server_node::NodeStatus;
+use raft_server_node::metrics::{Page, text_of};
 use raft_server_protocol::space::SpaceReport;
 use raft_server_service::native_port::ClientApiStatus;
 use raft_server_service::service::ServicesStatus;
 use raft_transport_quic::{AcceptCounts, PeerCounts, PeerStatus};
 
 use super::certificates::Expiries;
-use super::encode::Page;
 use super::process::Process;
-use super::{services, snapshots, voters};
+use super::{services, voters};
 use crate::http::watched::Watched;
-
-/// The media type of the page.
-pub(crate) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// The page with the present values.
 pub(crate) async fn page(watched: &Watched) -> Result<String, fmt::Error> {
@@ -40,11 +31,7 @@ pub(crate) async fn page(watched: &Watched) -> Result<String, fmt::Error> {
 
 impl Scrape {
     fn text(self) -> Result<String, fmt::Error> {
-        let mut registry = Registry::default();
-        registry.register_collector(Box::new(self));
-        let mut text = String::new();
-        encode(&mut text, &registry)?;
-        Ok(text)
+        text_of(move |page| self.write(page))
     }
 }
 
@@ -62,167 +49,37 @@ struct Scrape {
     process: Process,
 }
 
-impl Collector for Scrape {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let mut page = Page { encoder: &mut encoder };
-        self.server(&mut page)?;
-        self.node(&mut page)?;
-        self.expiries.write(&mut page)?;
-        voters::write(&mut page, &self.status, &self.peers)?;
-        self.node_counters(&mut page)?;
-        snapshots::write(&mut page, &self.status, &self.peers)?;
-        self.space(&mut page)?;
-        self.peers(&mut page)?;
-        self.clients(&mut page)?;
-        self.services.iter().try_for_each(|status| services::write(&mut page, status))?;
-        self.process(&mut page)
-    }
-}
-
 impl Scrape {
-    /// Metrics with etcd's names.
-    fn server(&self, page: &mut Page<'_, '_>) -> fmt::Result {
-        let raft = &self.status.raft;
-        let counters = &self.status.counters;
-        let has_leader = u64::from(raft.leader.is_some());
-        page.gauge("etcd_server_has_leader", "1 if a leader is known", has_leader)?;
-        let is_leader = u64::from(raft.role == RoleKind::Leader);
-        page.gauge("etcd_server_is_leader", "1 if this node is the leader", is_leader)?;
-        page.counter(
-            "etcd_server_leader_changes_seen",
-            "Leaders that this node has learned of, each after another one or after none",
-            counters.leaders_seen,
+    fn write(&self, page: &mut Page<'_, '_>) -> fmt::Result {
+        page.node(&self.status)?;
+        self.expiries.write(page)?;
+        voters::write(page, &self.status, &self.peers)?;
+        self.peer_snapshots(page)?;
+        self.space(page)?;
+        self.peers(page)?;
+        self.clients(page)?;
+        self.services.iter().try_for_each(|status| services::write(page, status))?;
+        self.process(page)
+    }
+
+    /// The data of snapshots. As with etcd, the label of a peer is `To` for what this node sends and `From` for
+    /// what it receives.
+    fn peer_snapshots(&self, page: &mut Page<'_, '_>) -> fmt::Result {
+        let sent = self.peers.iter().map(|peer| (peer.node, peer.counts.snapshot_bytes_sent));
+        page.counters(
+            "raft_peer_snapshot_sent_bytes",
+            "Bytes of snapshots sent to a peer",
+            "To",
+            sent,
         )?;
-        page.counter(
-            "etcd_server_proposals_committed",
-            "Index of the last committed entry",
-            raft.commit_index.get(),
-        )?;
-        page.counter(
-            "etcd_server_proposals_applied",
-            "Index of the last applied entry",
-            raft.applied_index.get(),
-        )?;
-        let pending = self.status.queues.proposals + self.status.queues.pending_proposals;
-        page.gauge(
-            "etcd_server_proposals_pending",
-            "Proposals without a response",
-            pending as u64,
-        )?;
-        page.counter(
-            "etcd_server_proposals_failed",
-            "Proposals without an output, except those that were refused as busy or redirected to the leader",
-            counters.proposals_failed_otherwise,
-        )?;
-        page.histogram(
-            "etcd_disk_wal_fsync_duration_seconds",
-            "Time to make a batch of log entries durable",
-            &counters.persist_time,
-            &counters.long_persists,
+        let received =
+            self.peers.iter().map(|peer| (peer.node, peer.counts.snapshot_bytes_received));
+        page.counters(
+            "raft_peer_snapshot_received_bytes",
+            "Bytes of snapshots received from a peer",
+            "From",
+            received,
         )
-    }
-
-    /// The present state of the node.
-    fn node(&self, page: &mut Page<'_, '_>) -> fmt::Result {
-        let raft = &self.status.raft;
-        let queues = &self.status.queues;
-        for (name, help, value) in [
-            ("raft_term", "Current term", raft.term.get()),
-            (
-                "raft_membership_version",
-                "Index of the membership in force",
-                raft.membership_version.get(),
-            ),
-            (
-                "raft_leader_id",
-                "Node id of the leader, 0 if unknown",
-                raft.leader.map_or(0, |l| l.0),
-            ),
-            ("raft_log_first_index", "Index of the first entry in the log", raft.first_index.get()),
-            (
-                "raft_log_last_index",
-                "Index of the last entry in the log",
-                raft.last_log.index.get(),
-            ),
-            (
-                "raft_log_persisted_index",
-                "Index of the last durable entry",
-                raft.persisted_index.get(),
-            ),
-            (
-                "raft_unapplied_bytes",
-                "Bytes of commands that were proposed at this node and are not applied",
-                raft.unapplied_bytes,
-            ),
-            (
-                "raft_storage_waiting_milliseconds",
-                "Time since the last progress of the disk of the log, 0 if no write is outstanding",
-                u64::try_from(raft.storage_waiting.as_millis()).unwrap_or(u64::MAX),
-            ),
-            ("raft_tail_bytes", "Bytes of log entries in memory", raft.tail_bytes),
-            (
-                "raft_apply_failed",
-                "1 if the state machine failed at an entry",
-                u64::from(raft.apply_failed_at.is_some()),
-            ),
-            (
-                "raft_inbox_messages",
-                "Messages from peers that wait to be processed",
-                queues.inbox as u64,
-            ),
-        ] {
-            page.gauge(name, help, value)?;
-        }
-        Ok(())
-    }
-
-    /// Counters of the node since its start.
-    fn node_counters(&self, page: &mut Page<'_, '_>) -> fmt::Result {
-        let counters = &self.status.counters;
-        for (name, help, value) in [
-            ("raft_proposals", "Proposals accepted from callers", counters.proposals),
-            (
-                "raft_proposals_busy",
-                "Proposals refused because a budget was used up",
-                counters.proposals_busy,
-            ),
-            (
-                "raft_proposals_redirected",
-                "Proposals refused because another node leads",
-                counters.proposals_redirected,
-            ),
-            ("raft_reads", "Reads accepted from callers", counters.reads),
-            ("raft_reads_failed", "Reads without a result", counters.reads_failed),
-            (
-                "raft_storage_stalls",
-                "Times that leadership or a candidacy ended because of a stalled disk",
-                counters.storage_stalls,
-            ),
-            ("raft_persist_changes", "Changes to the log made durable", counters.persists),
-            ("raft_applied_entries", "Entries applied since the start", counters.applied_entries),
-            (
-                "raft_apply_failures",
-                "Entries at which the state machine failed",
-                counters.apply_failures,
-            ),
-            ("raft_messages_received", "Messages received from peers", counters.messages_received),
-            ("raft_messages_sent", "Messages sent to peers", counters.messages_sent),
-            ("raft_messages_refused", "Messages refused as invalid", counters.messages_refused),
-            (
-                "raft_acknowledgements_fell",
-                "Times that a follower had lost entries that it had acknowledged",
-                counters.acknowledgements_fell,
-            ),
-            (
-                "raft_inbox_dropped",
-                "Messages dropped because the inbox was full",
-                counters.inbox_dropped,
-            ),
-        ] {
-            page.counter(name, help, value)?;
-        }
-        let apply = counters.apply_time.as_secs_f64();
-        page.counter_f64("raft_apply_seconds", "Time spent in the state machine", apply)
     }
 
     /// The free space of the disk.
@@ -276,7 +133,7 @@ impl Scrape {
         for (label, counters) in labelled {
             for (name, help, count) in counters {
                 let values = self.peers.iter().map(|peer| (peer.node, count(&peer.counts)));
-                page.family(name, help, (MetricType::Counter, label), values)?;
+                page.counters(name, help, label, values)?;
             }
         }
         let accepts = &self.accepts;
@@ -306,12 +163,7 @@ impl Scrape {
             page.counter(name, help, value)?;
         }
         let connected = self.peers.iter().map(|peer| (peer.node, u64::from(peer.connected)));
-        page.family(
-            "raft_peer_connected",
-            "1 if a peer is connected",
-            (MetricType::Gauge, "To"),
-            connected,
-        )
+        page.gauges("raft_peer_connected", "1 if a peer is connected", "To", connected)
     }
 
     /// The port for clients.
@@ -384,7 +236,8 @@ mod tests {
 The page `/metrics` of the HTTP port and of the [port for clients of etcd](etcd.md), in the OpenMetrics
 text format. A metric with the same meaning
 as one of etcd has the name of etcd's. Counters start at zero with the process, except those that are
-an index of the log. A test compares this document with the code.
+an index of the log. An [embedded node](embedding.md#metrics) exports the rows up to `raft_snapshots_restored_total`.
+A test compares this document with the code.
 
 | metric | type | unit | meaning |
 | --- | --- | --- | --- |

@@ -2,11 +2,9 @@
 
 use std::fmt;
 
-use prometheus_client::metrics::MetricType;
+use raft_server_node::metrics::Page;
 use raft_server_service::service::ServicesStatus;
 use raft_server_store::etcd_types::Code;
-
-use super::encode::Page;
 
 /// Writes the metrics of the services.
 pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
@@ -42,10 +40,10 @@ pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Re
         "Reads and writes at both ports that have taken slow_request_time or longer",
         status.slow_requests,
     )?;
-    page.family(
+    page.counters(
         "raft_etcd_requests",
         "Requests to the port for clients of etcd, by their code in gRPC. A stream counts once, when it opens",
-        (MetricType::Counter, "grpc_code"),
+        "grpc_code",
         status.requests.iter().map(|(code, count)| (name_of(*code), *count)),
     )
 }

@@ -1,32 +1,22 @@
-//! Metrics of the voters: how many there are, and how many this node reaches.
+//! The metric of the voters that this node reaches.
 
 use std::fmt;
 
-use raft_core::ports::PeerRefusal;
-use raft_core::{NodeId, Participation, Status};
+use raft_core::{NodeId, Status};
 use raft_server_node::NodeStatus;
+use raft_server_node::metrics::Page;
 use raft_transport_quic::PeerStatus;
 
-use super::encode::Page;
-
-/// Writes the metrics from which a monitor derives how many further failures the cluster tolerates.
+/// Writes the metric from which a monitor derives how many further failures the cluster tolerates.
 pub(super) fn write(
     page: &mut Page<'_, '_>,
     status: &NodeStatus,
     peers: &[PeerStatus],
 ) -> fmt::Result {
-    let raft = &status.raft;
-    let voters = raft.membership.voters.len() as u64;
-    page.gauge("raft_voters", "Voters in the membership in force", voters)?;
     page.gauge(
         "raft_voters_connected",
         "Voters that this node is connected to, itself included if it is one",
-        connected(raft, peers),
-    )?;
-    page.gauge(
-        "raft_not_admitted",
-        "1 if this node has a new data directory that the cluster has not admitted",
-        u64::from(is_not_admitted(status)),
+        connected(&status.raft, peers),
     )
 }
 
@@ -37,18 +27,10 @@ fn connected(raft: &Status, peers: &[PeerStatus]) -> u64 {
     raft.membership.voters.iter().filter(is_connected).count() as u64
 }
 
-/// A node without data knows no membership, and learns this only from the refusals of its peers. Once
-/// it has a leader, a refusal may be older than its admission.
-fn is_not_admitted(status: &NodeStatus) -> bool {
-    let is_refused =
-        status.refused_by.values().any(|by| by.refusal == PeerRefusal::WrongIncarnation);
-    matches!(status.raft.participation, Participation::NotAdmitted { .. })
-        || (is_refused && status.raft.leader.is_none())
-}
-
 #[cfg(test)]
 mod tests {
-    use raft_server_node::RefusedBy;
+    use raft_core::ports::PeerRefusal;
+    use raft_server_node::{RefusedBy, metrics};
 
     use super::*;
     use crate::http::sample;
@@ -74,7 +56,8 @@ mod tests {
             let mut status = sample::healthy_node();
             status.raft.leader = leader;
             status.refused_by.insert(NodeId(3), RefusedBy { refusal, reason: String::new() });
-            assert_eq!(is_not_admitted(&status), expected, "{refusal:?} {leader:?}");
+            let is_not_admitted = metrics::text(&status).contains("\nraft_not_admitted 1\n");
+            assert_eq!(is_not_admitted, expected, "{refusal:?} {leader:?}");
         }
     }
 }

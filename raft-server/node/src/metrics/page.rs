@@ -7,32 +7,59 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
-use raft_server_node::{DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations};
 
-/// Writes metrics, one after another.
-pub(super) struct Page<'page, 'encoder> {
+use crate::observation::histogram::{
+    DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations,
+};
+
+/// Writes metrics, one after another. Each has a name and a text that describes it.
+#[derive(Debug)]
+pub struct Page<'page, 'encoder> {
     pub(super) encoder: &'page mut DescriptorEncoder<'encoder>,
 }
 
 impl Page<'_, '_> {
-    pub(super) fn gauge(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
+    /// A number that rises and falls.
+    pub fn gauge(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
         let gauge = ConstGauge::new(value);
         gauge.encode(self.encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
     }
 
-    pub(super) fn counter(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
+    /// A number that only rises. Its name gets the suffix `_total`.
+    pub fn counter(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
         let counter = ConstCounter::new(value);
         counter.encode(self.encoder.encode_descriptor(name, help, None, MetricType::Counter)?)
     }
 
-    pub(super) fn counter_f64(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
+    /// As [`counter`](Self::counter), for a fraction.
+    pub fn counter_f64(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
         let counter = ConstCounter::new(value);
         counter.encode(self.encoder.encode_descriptor(name, help, None, MetricType::Counter)?)
     }
 
-    /// One number for each value of a label. As with etcd, the label of a peer is `To` for what this node
-    /// sends and `From` for what it receives.
-    pub(super) fn family(
+    /// A gauge for each value of a label.
+    pub fn gauges(
+        &mut self,
+        name: &str,
+        help: &str,
+        label: &'static str,
+        values: impl Iterator<Item = (impl fmt::Display, u64)>,
+    ) -> fmt::Result {
+        self.family(name, help, (MetricType::Gauge, label), values)
+    }
+
+    /// A counter for each value of a label.
+    pub fn counters(
+        &mut self,
+        name: &str,
+        help: &str,
+        label: &'static str,
+        values: impl Iterator<Item = (impl fmt::Display, u64)>,
+    ) -> fmt::Result {
+        self.family(name, help, (MetricType::Counter, label), values)
+    }
+
+    fn family(
         &mut self,
         name: &str,
         help: &str,
@@ -53,7 +80,8 @@ impl Page<'_, '_> {
         Ok(())
     }
 
-    pub(super) fn histogram(
+    /// A distribution of times.
+    pub fn histogram(
         &mut self,
         name: &str,
         help: &str,

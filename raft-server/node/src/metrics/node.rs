@@ -1,0 +1,210 @@
+//! The metrics of a node's status.
+
+use std::fmt;
+
+use raft_core::ports::PeerRefusal;
+use raft_core::{Participation, ProgressKind, RoleKind};
+
+use super::page::Page;
+use crate::observation::status::NodeStatus;
+
+impl Page<'_, '_> {
+    /// Writes the metrics of a node.
+    pub fn node(&mut self, status: &NodeStatus) -> fmt::Result {
+        shared_with_etcd(self, status)?;
+        state(self, status)?;
+        membership(self, status)?;
+        counters(self, status)?;
+        snapshots(self, status)
+    }
+}
+
+/// Metrics with etcd's names.
+fn shared_with_etcd(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
+    let raft = &status.raft;
+    let counters = &status.counters;
+    let has_leader = u64::from(raft.leader.is_some());
+    page.gauge("etcd_server_has_leader", "1 if a leader is known", has_leader)?;
+    let is_leader = u64::from(raft.role == RoleKind::Leader);
+    page.gauge("etcd_server_is_leader", "1 if this node is the leader", is_leader)?;
+    page.counter(
+        "etcd_server_leader_changes_seen",
+        "Leaders that this node has learned of, each after another one or after none",
+        counters.leaders_seen,
+    )?;
+    page.counter(
+        "etcd_server_proposals_committed",
+        "Index of the last committed entry",
+        raft.commit_index.get(),
+    )?;
+    page.counter(
+        "etcd_server_proposals_applied",
+        "Index of the last applied entry",
+        raft.applied_index.get(),
+    )?;
+    let pending = status.queues.proposals + status.queues.pending_proposals;
+    page.gauge("etcd_server_proposals_pending", "Proposals without a response", pending as u64)?;
+    page.counter(
+            "etcd_server_proposals_failed",
+            "Proposals without an output, except those that were refused as busy or redirected to the leader",
+            counters.proposals_failed_otherwise,
+        )?;
+    page.histogram(
+        "etcd_disk_wal_fsync_duration_seconds",
+        "Time to make a batch of log entries durable",
+        &counters.persist_time,
+        &counters.long_persists,
+    )
+}
+
+/// The present state of the node.
+fn state(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
+    let raft = &status.raft;
+    let queues = &status.queues;
+    for (name, help, value) in [
+        ("raft_term", "Current term", raft.term.get()),
+        (
+            "raft_membership_version",
+            "Index of the membership in force",
+            raft.membership_version.get(),
+        ),
+        ("raft_leader_id", "Node id of the leader, 0 if unknown", raft.leader.map_or(0, |l| l.0)),
+        ("raft_log_first_index", "Index of the first entry in the log", raft.first_index.get()),
+        ("raft_log_last_index", "Index of the last entry in the log", raft.last_log.index.get()),
+        ("raft_log_persisted_index", "Index of the last durable entry", raft.persisted_index.get()),
+        (
+            "raft_unapplied_bytes",
+            "Bytes of commands that were proposed at this node and are not applied",
+            raft.unapplied_bytes,
+        ),
+        (
+            "raft_storage_waiting_milliseconds",
+            "Time since the last progress of the disk of the log, 0 if no write is outstanding",
+            u64::try_from(raft.storage_waiting.as_millis()).unwrap_or(u64::MAX),
+        ),
+        ("raft_tail_bytes", "Bytes of log entries in memory", raft.tail_bytes),
+        (
+            "raft_apply_failed",
+            "1 if the state machine failed at an entry",
+            u64::from(raft.apply_failed_at.is_some()),
+        ),
+        (
+            "raft_inbox_messages",
+            "Messages from peers that wait to be processed",
+            queues.inbox as u64,
+        ),
+    ] {
+        page.gauge(name, help, value)?;
+    }
+    Ok(())
+}
+
+/// Counters of the node since its start.
+fn counters(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
+    let counters = &status.counters;
+    for (name, help, value) in [
+        ("raft_proposals", "Proposals accepted from callers", counters.proposals),
+        (
+            "raft_proposals_busy",
+            "Proposals refused because a budget was used up",
+            counters.proposals_busy,
+        ),
+        (
+            "raft_proposals_redirected",
+            "Proposals refused because another node leads",
+            counters.proposals_redirected,
+        ),
+        ("raft_reads", "Reads accepted from callers", counters.reads),
+        ("raft_reads_failed", "Reads without a result", counters.reads_failed),
+        (
+            "raft_storage_stalls",
+            "Times that leadership or a candidacy ended because of a stalled disk",
+            counters.storage_stalls,
+        ),
+        ("raft_persist_changes", "Changes to the log made durable", counters.persists),
+        ("raft_applied_entries", "Entries applied since the start", counters.applied_entries),
+        (
+            "raft_apply_failures",
+            "Entries at which the state machine failed",
+            counters.apply_failures,
+        ),
+        ("raft_messages_received", "Messages received from peers", counters.messages_received),
+        ("raft_messages_sent", "Messages sent to peers", counters.messages_sent),
+        ("raft_messages_refused", "Messages refused as invalid", counters.messages_refused),
+        (
+            "raft_acknowledgements_fell",
+            "Times that a follower had lost entries that it had acknowledged",
+            counters.acknowledgements_fell,
+        ),
+        (
+            "raft_inbox_dropped",
+            "Messages dropped because the inbox was full",
+            counters.inbox_dropped,
+        ),
+    ] {
+        page.counter(name, help, value)?;
+    }
+    let apply = counters.apply_time.as_secs_f64();
+    page.counter_f64("raft_apply_seconds", "Time spent in the state machine", apply)
+}
+
+/// The voters, and whether this node counts.
+fn membership(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
+    let voters = status.raft.membership.voters.len() as u64;
+    page.gauge("raft_voters", "Voters in the membership in force", voters)?;
+    page.gauge(
+        "raft_not_admitted",
+        "1 if this node has a new data directory that the cluster has not admitted",
+        u64::from(is_not_admitted(status)),
+    )
+}
+
+/// A node without data knows no membership, and learns this only from the refusals of its peers. Once
+/// it has a leader, a refusal may be older than its admission.
+fn is_not_admitted(status: &NodeStatus) -> bool {
+    let is_refused =
+        status.refused_by.values().any(|by| by.refusal == PeerRefusal::WrongIncarnation);
+    matches!(status.raft.participation, Participation::NotAdmitted { .. })
+        || (is_refused && status.raft.leader.is_none())
+}
+
+/// Compaction and snapshots.
+fn snapshots(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
+    let NodeStatus { raft, counters, snapshots, .. } = status;
+    let installing =
+        raft.progress.values().filter(|progress| progress.kind == ProgressKind::Snapshot).count();
+    let bytes: u64 = snapshots.iter().map(|snapshot| snapshot.size_bytes).sum();
+    let latest = snapshots.last().map_or(0, |snapshot| snapshot.last.index.get());
+    for (name, help, value) in [
+        ("raft_log_bytes", "Approximate bytes of the entries in the log", raft.log_bytes),
+        (
+            "raft_durably_applied_index",
+            "Index of the last entry whose effect is durable outside of the log",
+            raft.durably_applied_index.get(),
+        ),
+        ("raft_snapshots", "Snapshots on the disk", snapshots.len() as u64),
+        ("raft_snapshots_bytes", "Bytes of the snapshots on the disk", bytes),
+        ("raft_snapshot_last_index", "Last entry of the latest snapshot, 0 without one", latest),
+        (
+            "raft_followers_installing",
+            "Followers that need or install a snapshot, for which the log is kept",
+            installing as u64,
+        ),
+    ] {
+        page.gauge(name, help, value)?;
+    }
+    for (name, help, value) in [
+        ("raft_snapshots_taken", "Snapshots taken", counters.snapshots_taken),
+        ("raft_snapshots_failed", "Snapshots that could not be taken", counters.snapshots_failed),
+        ("raft_snapshots_sent", "Snapshots delivered to followers", counters.snapshots_sent),
+        ("raft_snapshots_received", "Snapshots received completely", counters.snapshots_received),
+        (
+            "raft_snapshots_restored",
+            "Restores of the state machine from a snapshot",
+            counters.snapshots_restored,
+        ),
+    ] {
+        page.counter(name, help, value)?;
+    }
+    Ok(())
+}
