@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use raft_core::ports::{Inbox, PeerAddress};
 use raft_core::{ClusterId, NodeId};
-use raft_testkit::suite::transport::{TestNode, TransportFactory};
+use raft_testkit::suite::transport::{TestNode, TransportFactory, peer_rules};
 use raft_transport_mem::{Hub, MemNode, MemTransport};
 
 struct OneHub {
@@ -45,3 +45,13 @@ impl TransportFactory for OneHub {
 }
 
 raft_testkit::transport_suite!(OneHub::new());
+
+/// The groups that demand more if they are named.
+mod named {
+    raft_testkit::transport_suite!(super::OneHub::new(); host_messages, bootstrap);
+}
+
+#[test]
+fn configured_fingerprint_replaces_that_of_the_inbox() {
+    peer_rules::configured_fingerprint_replaces_that_of_the_inbox(OneHub::new());
+}

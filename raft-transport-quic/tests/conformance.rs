@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use raft_core::ports::{Inbox, PeerAddress};
 use raft_core::{ClusterId, NodeId};
-use raft_testkit::suite::transport::{TestNode, TransportFactory, WAIT_MAX};
+use raft_testkit::suite::transport::{TestNode, TransportFactory, WAIT_MAX, peer_rules};
 use raft_transport_quic::{QuicConfig, QuicTransport};
 use tokio::runtime::Runtime;
 
@@ -39,6 +39,8 @@ impl TransportFactory for Loopback {
     const CLUSTER: ClusterId = CLUSTER;
     /// The default of [`QuicConfig`].
     const SNAPSHOTS_INCOMING_MAX: usize = 2;
+    /// Its idle timeout is 5 seconds.
+    const PATIENCE: Duration = Duration::from_secs(15);
 
     fn start(&mut self, test_node: TestNode, inbox: Arc<dyn Inbox>) -> Arc<QuicTransport> {
         let node = test_node.node;
@@ -86,4 +88,12 @@ impl TransportFactory for Loopback {
     }
 }
 
-raft_testkit::transport_suite!(Loopback::new());
+raft_testkit::transport_suite!(
+    Loopback::new();
+    messages, peers, host_messages, snapshots, bootstrap, admission, priority, incoming_limit
+);
+
+#[test]
+fn configured_fingerprint_replaces_that_of_the_inbox() {
+    peer_rules::configured_fingerprint_replaces_that_of_the_inbox(Loopback::new());
+}

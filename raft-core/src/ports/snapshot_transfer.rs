@@ -12,6 +12,8 @@ use alloc::string::String;
 use core::fmt;
 use core::num::NonZeroU64;
 
+use serde::{Deserialize, Serialize};
+
 use super::state_machine::StorageFailure;
 use crate::message::Message;
 use crate::types::LogId;
@@ -20,10 +22,13 @@ use crate::types::LogId;
 ///
 /// Two offers describe the same data if `last`, `size_bytes` and `checksum` are equal. Only then
 /// may a receiver resume a transfer that was broken.
-#[derive(Clone, PartialEq, Eq, Debug)]
+///
+/// In its serde form the message is the bytes of [`wire::encode`](crate::wire::encode).
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SnapshotOffer {
     /// The message that installs the snapshot. Its envelope names the sender and the receiver. No
     /// transport delivers it.
+    #[serde(with = "encoded")]
     pub message: Message,
     /// The last entry that the snapshot contains.
     pub last: LogId,
@@ -124,8 +129,8 @@ impl fmt::Debug for SnapshotResponse {
     }
 }
 
-/// Why a receiver does not take a snapshot.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+/// Why a receiver does not take a snapshot. The order of the variants is part of its serde form.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 pub enum SnapshotRefusal {
     /// The receiver takes other snapshots. The sender may offer it again later.
     #[error("the receiver takes other snapshots")]
@@ -166,4 +171,25 @@ pub enum SnapshotOutcome {
     /// The release of the peer, or this transport, does not support transfers of snapshots.
     #[error("transfers of snapshots are not supported")]
     Unsupported,
+}
+
+/// A message in its wire format, which checks it when it is read.
+mod encoded {
+    use alloc::vec::Vec;
+
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use crate::message::Message;
+    use crate::wire;
+
+    pub(super) fn serialize<S: Serializer>(message: &Message, to: S) -> Result<S::Ok, S::Error> {
+        let mut bytes = Vec::new();
+        wire::encode(message, &mut bytes);
+        bytes.serialize(to)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Message, D::Error> {
+        wire::decode(&Vec::<u8>::deserialize(from)?.into()).map_err(D::Error::custom)
+    }
 }

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use core::pin::Pin;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 
 use super::bootstrap_fingerprint::BootstrapFingerprint;
 use super::membership_versions::MembershipVersions;
@@ -35,8 +36,9 @@ impl PeerAddress {
     }
 }
 
-/// Why two nodes use no connection although both are reachable.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
+/// Why two nodes use no connection although both are reachable. The order of the variants is part of its
+/// serde form.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum PeerRefusal {
     /// This node is not in the peer set of the other node.
@@ -69,6 +71,9 @@ pub trait Transport: Send + Sync + 'static {
     /// Sends a message to `message.to`. Never blocks. May drop the message without a report, but
     /// delivers none incomplete or altered. Messages of one kind between two nodes keep their order
     /// for the lifetime of a connection.
+    ///
+    /// What waits for a peer is bounded, by 256 MiB at most. To a connected peer, a burst of 10,000 messages or
+    /// 8 MiB is not dropped.
     fn send(&self, message: Message);
 
     /// As [`send`](Self::send), for a message whose receiver needs none of those before it. It keeps
@@ -89,7 +94,8 @@ pub trait Transport: Send + Sync + 'static {
     }
 
     /// Replaces the set of peers: the nodes that are connected. Connections to other nodes are closed,
-    /// with one exception.
+    /// with one exception. The transport connects to each peer without waiting for a message, and tries
+    /// again until it succeeds.
     ///
     /// `membership_version` is the index of the configuration that the set follows from; `None` if
     /// the log of this node has no configuration. Nodes state it to each other when they connect. A
@@ -97,14 +103,17 @@ pub trait Transport: Send + Sync + 'static {
     /// set ([`MembershipVersions::accepts_outsider`]) or is listed with another incarnation
     /// ([`MembershipVersions::may_lack`]): it may be the leader that has what this node lacks, the
     /// configuration in which it leads included (thesis §4.1). For the same reason this node is not
-    /// refused by the set of such a node.
+    /// refused by the set of such a node. Messages to a node that has connected and is accepted reach it,
+    /// although the set has no address of it or a wrong one: that leader needs the responses.
+    ///
+    /// A transport may ignore incarnations, because the core checks those of each message.
     ///
     /// A host that knows which configurations are committed calls
     /// [`set_peers_of`](Self::set_peers_of).
     ///
     /// May be called at any time. A changed address replaces the connection to that peer; messages
-    /// in flight on it may be lost. A changed incarnation closes the connection to a peer that has
-    /// another one. The connections of all other peers are not affected.
+    /// in flight on it may be lost. In a transport that compares incarnations, a changed one closes
+    /// the connection to a peer that has another one. The connections of all other peers are not affected.
     fn set_peers(&self, peers: &[PeerAddress], membership_version: Option<LogIndex>);
 
     /// As [`set_peers`](Self::set_peers), with the last committed configuration. With it a transport
@@ -117,6 +126,9 @@ pub trait Transport: Send + Sync + 'static {
     /// Starts to send the data of a snapshot to the peer `transfer.offer.message.to`, beside the
     /// messages, which it neither delays nor blocks. Never blocks. A transfer to the same peer that
     /// is in progress is cancelled.
+    ///
+    /// It reads at most 32 MiB ahead of the receiving host. The transfer breaks when the peer leaves the
+    /// set or cannot be reached.
     ///
     /// The host learns the end from
     /// [`OutgoingSnapshot::ended`](super::OutgoingSnapshot::ended). The default supports no
@@ -201,7 +213,8 @@ pub trait Inbox: Send + Sync + 'static {
 
     /// A peer refuses this node for a reason that only an operator or a change of the membership
     /// removes. `reason` is a text for logs; for another incarnation it names the admitted one.
-    /// Called once for each change of the refusal, and again after a connection was in use.
+    /// Called once for each change of the refusal, and again after a connection was in use. A transport
+    /// need not call it; the node then cannot tell its operator why it has no peers.
     fn refused_by_peer(&self, peer: NodeId, refusal: PeerRefusal, reason: &str) {
         let _ = (peer, refusal, reason);
     }

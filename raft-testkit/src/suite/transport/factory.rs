@@ -6,6 +6,8 @@ use std::time::Duration;
 use raft_core::ports::{Inbox, PeerAddress, Transport};
 use raft_core::{ClusterId, Incarnation, NodeId};
 
+use super::wait::Patience;
+
 /// A node of a test, as its transport is started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TestNode {
@@ -13,7 +15,7 @@ pub struct TestNode {
     pub node: NodeId,
     /// The incarnation that it states to its peers.
     pub incarnation: Option<Incarnation>,
-    /// The bootstrap fingerprint that it states to its peers.
+    /// The bootstrap fingerprint that it states to its peers. Its inbox returns the same one.
     pub bootstrap_fingerprint: Option<u64>,
 }
 
@@ -31,8 +33,12 @@ pub trait TransportFactory {
     /// The cluster that all nodes belong to.
     const CLUSTER: ClusterId;
 
-    /// The most snapshots that a node receives at the same time.
-    const SNAPSHOTS_INCOMING_MAX: usize;
+    /// The most snapshots that a node receives at the same time, for the group `incoming_limit`.
+    const SNAPSHOTS_INCOMING_MAX: usize = 1;
+
+    /// How long a rule waits while nothing arrives, before it fails: 5 seconds. It must exceed the time in
+    /// which the transport gives up a peer that does not respond, and its pause between two dials.
+    const PATIENCE: Duration = Patience::USUAL.0;
 
     /// Starts the transport of a node, without peers. A node that was stopped starts at the same
     /// address again.

@@ -5,11 +5,11 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::{Inbox, PeerRefusal, SnapshotOffer, SnapshotResponse};
+use raft_core::ports::{BootstrapFingerprint, Inbox, PeerRefusal, SnapshotOffer, SnapshotResponse};
 use raft_core::{GroupId, Message, NodeId};
 
 use super::snapshot_host::Received;
-use super::wait::WAIT_MAX;
+use super::wait::Patience;
 
 /// The group of probes: messages that test whether two nodes are connected.
 pub(super) const PROBES: GroupId = GroupId(u64::MAX);
@@ -21,6 +21,8 @@ pub struct RecordingInbox {
     changed: Condvar,
     /// The receiving host of snapshots.
     pub(super) snapshots: Received,
+    pub(super) patience: Patience,
+    fingerprint: Option<BootstrapFingerprint>,
 }
 
 /// The record of an inbox.
@@ -45,22 +47,26 @@ impl Record {
 }
 
 impl RecordingInbox {
+    pub(super) fn new(patience: Patience, fingerprint: Option<u64>) -> Self {
+        let (snapshots, fingerprint) =
+            (Received::new(patience), fingerprint.map(BootstrapFingerprint));
+        Self { snapshots, patience, fingerprint, ..Self::default() }
+    }
+
     pub(super) fn record(&self) -> MutexGuard<'_, Record> {
         self.record.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until `wanted` returns true for the record. `what` describes it in the failure.
     pub(super) fn wait_until(&self, what: &str, wanted: impl Fn(&Record) -> bool) {
-        let record = self.record();
-        let (record, outcome) = self
-            .changed
-            .wait_timeout_while(record, WAIT_MAX, |record| !wanted(record))
-            .unwrap_or_else(PoisonError::into_inner);
+        let arrived = |record: &Record| (record.messages.len() + record.host_messages.len()) as u64;
+        let (record, in_time) = self.patience.wait(&self.changed, self.record(), wanted, arrived);
         let (messages, unreachable) = (record.messages.len(), record.unreachable.clone());
         drop(record);
         assert!(
-            !outcome.timed_out(),
-            "not within {WAIT_MAX:?}: {what}; {messages} messages, unreachable {unreachable:?}"
+            in_time,
+            "not within {:?}: {what}; {messages} messages, unreachable {unreachable:?}",
+            self.patience.0
         );
     }
 
@@ -69,7 +75,7 @@ impl RecordingInbox {
         const REPEAT_AFTER: Duration = Duration::from_millis(5);
         let count = |record: &Record| record.probes.get(&from).copied().unwrap_or(0);
         let before = count(&self.record());
-        for _ in 0..WAIT_MAX.as_millis() / REPEAT_AFTER.as_millis() {
+        for _ in 0..self.patience.0.as_millis() / REPEAT_AFTER.as_millis() {
             send();
             let (record, _) = self
                 .changed
@@ -79,7 +85,7 @@ impl RecordingInbox {
                 return;
             }
         }
-        panic!("no probe of node {from} arrives");
+        panic!("not within {:?}: a message of node {from} has arrived", self.patience.0);
     }
 }
 
@@ -98,6 +104,10 @@ impl Inbox for RecordingInbox {
     fn deliver_from_host(&self, from: NodeId, payload: Bytes) {
         self.record().host_messages.push((from, payload));
         self.changed.notify_all();
+    }
+
+    fn bootstrap_fingerprint(&self) -> Option<BootstrapFingerprint> {
+        self.fingerprint
     }
 
     fn peer_unreachable(&self, peer: NodeId) {

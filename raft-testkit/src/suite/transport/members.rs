@@ -8,9 +8,13 @@ use raft_core::{ClusterId, Message, NodeId};
 use super::factory::{TestNode, TransportFactory};
 use super::inbox::RecordingInbox;
 use super::messages::probe;
+use super::snapshot_host::ReleaseAtFailure;
+use super::wait::Patience;
 
 /// A node of a test.
 pub(super) struct Member<T> {
+    /// Dropped before the transport, which may wait for the calls of its host.
+    _release: ReleaseAtFailure,
     pub(super) node: NodeId,
     pub(super) inbox: Arc<RecordingInbox>,
     pub(super) transport: Arc<T>,
@@ -57,9 +61,20 @@ pub(super) fn start<F: TransportFactory>(
     factory: &mut F,
     node: impl Into<TestNode>,
 ) -> Member<F::Transport> {
-    let (node, inbox) = (node.into(), Arc::new(RecordingInbox::default()));
+    let node = node.into();
+    start_with_fingerprint(factory, node, node.bootstrap_fingerprint)
+}
+
+/// Starts a node whose inbox returns this fingerprint.
+pub(super) fn start_with_fingerprint<F: TransportFactory>(
+    factory: &mut F,
+    node: TestNode,
+    fingerprint: Option<u64>,
+) -> Member<F::Transport> {
+    let inbox = Arc::new(RecordingInbox::new(Patience(F::PATIENCE), fingerprint));
     let transport = factory.start(node, inbox.clone());
-    Member { node: node.node, inbox, transport }
+    let _release = ReleaseAtFailure(inbox.snapshots.clone());
+    Member { _release, node: node.node, inbox, transport }
 }
 
 pub(super) fn set_peers<F: TransportFactory>(

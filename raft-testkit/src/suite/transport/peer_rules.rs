@@ -5,7 +5,7 @@ use raft_core::ports::{MembershipVersions, PeerAddress, PeerRefusal, Transport};
 use raft_core::{Incarnation, LogIndex, NodeId};
 
 use super::factory::{TestNode, TransportFactory};
-use super::members::{connected, set_peers, start};
+use super::members::{Member, connected, set_peers, start, start_with_fingerprint};
 use super::messages::vote;
 
 const ONE: NodeId = NodeId(1);
@@ -83,6 +83,29 @@ pub fn disconnects_a_peer_whose_incarnation_is_no_longer_admitted<F: TransportFa
 pub fn nodes_of_different_bootstraps_refuse_each_other<F: TransportFactory>(mut factory: F) {
     let one = start(&mut factory, bootstrapped(ONE, 0xaaaa));
     let two = start(&mut factory, bootstrapped(TWO, 0xbbbb));
+    only_equal_fingerprints_connect(factory, one, two);
+}
+
+/// A node of `raft-server` states its fingerprint through its inbox, and through no configuration.
+pub fn takes_the_fingerprint_from_its_inbox<F: TransportFactory>(mut factory: F) {
+    let one = start_with_fingerprint(&mut factory, ONE.into(), Some(0xaaaa));
+    let two = start_with_fingerprint(&mut factory, TWO.into(), Some(0xbbbb));
+    only_equal_fingerprints_connect(factory, one, two);
+}
+
+/// A cluster whose program has always configured a fingerprint keeps it while it is upgraded. In no group: it is
+/// for transports with such a configuration.
+pub fn configured_fingerprint_replaces_that_of_the_inbox<F: TransportFactory>(mut factory: F) {
+    let one = start_with_fingerprint(&mut factory, bootstrapped(ONE, 0xaaaa), Some(0xcccc));
+    let two = start_with_fingerprint(&mut factory, bootstrapped(TWO, 0xbbbb), Some(0xcccc));
+    only_equal_fingerprints_connect(factory, one, two);
+}
+
+fn only_equal_fingerprints_connect<F: TransportFactory>(
+    mut factory: F,
+    one: Member<F::Transport>,
+    two: Member<F::Transport>,
+) {
     let three = start(&mut factory, THREE);
     set_peers(&mut factory, &one, &[TWO, THREE]);
     set_peers(&mut factory, &two, &[ONE]);
@@ -110,6 +133,17 @@ pub fn reports_that_a_node_is_not_a_peer<F: TransportFactory>(mut factory: F) {
     one.transport.set_peers(&[], None);
     two.inbox.wait_until("node 2 has learned of it", |r| r.is_refused(ONE, PeerRefusal::NotAPeer));
     assert!(one.inbox.record().refusals.is_empty(), "node 1 was not refused");
+}
+
+/// A node that was down while the members changed may not have the leader in its peer set. It accepts that
+/// leader, and responds to it without an address.
+pub fn responds_to_a_leader_that_it_does_not_know<F: TransportFactory>(mut factory: F) {
+    let behind = start(&mut factory, ONE);
+    let leader = start(&mut factory, TWO);
+    behind.transport.set_peers(&[], Some(LogIndex(3)));
+    leader.transport.set_peers(&[factory.address(ONE)], Some(LogIndex(7)));
+    leader.reach(F::CLUSTER, &behind);
+    behind.reach(F::CLUSTER, &leader);
 }
 
 /// A node that was down while the members changed has an old configuration, which may lack the leader
@@ -213,9 +247,7 @@ pub fn follows_a_peer_to_its_new_address<F: TransportFactory>(mut factory: F) {
     set_peers(&mut factory, &one, &[TWO, THREE]);
     one.reach(F::CLUSTER, &new);
     new.reach(F::CLUSTER, &one);
-    let lost = |at: &super::members::Member<F::Transport>, of: NodeId| {
-        at.inbox.record().unreachable_count(of)
-    };
+    let lost = |at: &Member<F::Transport>, of: NodeId| at.inbox.record().unreachable_count(of);
     assert!(lost(&one, TWO) <= 1, "one reconnect");
     assert_eq!((lost(&one, THREE), lost(&three, ONE)), (0, 0), "node 3 was disconnected");
 }

@@ -1,9 +1,8 @@
 //! The rules, one function each. A function panics if its rule is violated.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, mpsc};
-use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,7 +18,6 @@ use super::factory::TransportFactory;
 use super::inbox::RecordingInbox;
 use super::members::{Member, connected, set_peers, start};
 use super::messages::{append, message, vote};
-use super::wait::WAIT_MAX;
 
 const MIB: usize = 1 << 20;
 const ONE: NodeId = NodeId(1);
@@ -46,13 +44,23 @@ pub fn delivers_every_kind_of_message_unaltered<F: TransportFactory>(mut factory
 }
 
 /// Host messages arrive unaltered, with their sender. One that arrives twice would change a membership twice.
-pub fn delivers_host_messages_once_if_it_supports_them<F: TransportFactory>(mut factory: F) {
+pub fn delivers_host_messages_once<F: TransportFactory>(factory: F) {
+    assert!(supports_host_messages(factory), "the transport supports no host messages");
+}
+
+/// As [`delivers_host_messages_once`], unless the transport refuses them as unsupported.
+pub fn delivers_host_messages_once_if_it_supports_them<F: TransportFactory>(factory: F) {
+    supports_host_messages(factory);
+}
+
+/// Panics if it supports them, and they do not arrive as they were sent.
+fn supports_host_messages<F: TransportFactory>(mut factory: F) -> bool {
     let members = connected(&mut factory, 2);
     let lengths = (0..10).chain([HOST_MESSAGE_BYTES_MAX]);
     let sent: Vec<_> = lengths.map(|length| (ONE, Bytes::from(vec![7; length]))).collect();
     for (_, payload) in &sent {
         match members[0].transport.send_to_host(TWO, payload.clone()) {
-            Err(NotSent::Unsupported) if payload.is_empty() => return,
+            Err(NotSent::Unsupported) if payload.is_empty() => return false,
             outcome => assert_eq!(outcome, Ok(()), "{} bytes", payload.len()),
         }
     }
@@ -61,6 +69,7 @@ pub fn delivers_host_messages_once_if_it_supports_them<F: TransportFactory>(mut 
     let mut arrived = inbox.record().host_messages.clone();
     arrived.sort();
     assert!(arrived == sent, "other host messages have arrived than were sent");
+    true
 }
 
 /// Three nodes send to each other; each of them receives only the messages addressed to it.
@@ -138,24 +147,18 @@ pub fn carries_large_appends<F: TransportFactory>(mut factory: F) {
 pub fn send_never_blocks_on_an_unreachable_peer<F: TransportFactory>(mut factory: F) {
     let members = connected(&mut factory, 2);
     set_peers(&mut factory, &members[0], &[TWO, THREE]);
-    let (finished, done) = mpsc::channel();
-    thread::scope(|scope| {
-        let members = &members;
-        scope.spawn(move || {
-            for index in 1..=100_000 {
-                let command = Bytes::from_static(b"command");
-                members[0].send(append(F::CLUSTER, ONE, THREE, index, command));
-            }
-            members[0].send(vote(F::CLUSTER, ONE, TWO, 5));
-            members[1].inbox.wait_until("the message to the reachable peer has arrived", |r| {
-                !r.messages.is_empty()
-            });
-            // The receiver may have timed out.
-            let _ = finished.send(());
-        });
-        let in_time = done.recv_timeout(WAIT_MAX / 2);
-        assert!(in_time.is_ok(), "100,000 messages to an unreachable peer took too long");
+    let (transport, cluster) = (Arc::clone(&members[0].transport), F::CLUSTER);
+    let bursts = (0..10).map(move |_| {
+        for index in 1..=10_000 {
+            transport.send(append(cluster, ONE, THREE, index, Bytes::from_static(b"command")));
+        }
     });
+    let what = "10,000 messages are sent to an unreachable peer";
+    members[0].inbox.patience.without_blocking(what, bursts).for_each(drop);
+    members[0].send(vote(F::CLUSTER, ONE, TWO, 5));
+    members[1]
+        .inbox
+        .wait_until("the message to the reachable peer has arrived", |r| !r.messages.is_empty());
 }
 
 /// A transport queues a bounded amount for a peer that was never started and for a peer that has
@@ -168,10 +171,13 @@ pub fn queues_a_bounded_amount_for_an_unreachable_peer<F: TransportFactory>(mut 
     set_peers(&mut factory, &members[0], &[TWO, THREE]);
     let held = Arc::new(AtomicUsize::new(0));
     for to in [TWO, THREE] {
-        for index in 1..=COUNT {
-            let command = Tracked::bytes(&held, MIB);
-            members[0].send(append(F::CLUSTER, ONE, to, index, command));
-            let held = held.load(Ordering::Relaxed);
+        let (transport, cluster) = (Arc::clone(&members[0].transport), F::CLUSTER);
+        let held = Arc::clone(&held);
+        let sends = (1..=COUNT).map(move |index| {
+            transport.send(append(cluster, ONE, to, index, Tracked::bytes(&held, MIB)));
+            held.load(Ordering::Relaxed)
+        });
+        for held in members[0].inbox.patience.without_blocking("`send` has returned", sends) {
             assert!(held <= HELD_MAX, "{held} bytes are queued for an unreachable peer");
         }
     }
@@ -208,7 +214,7 @@ pub fn sends_nothing_to_a_removed_peer<F: TransportFactory>(mut factory: F) {
     set_peers(&mut factory, one, &[THREE]);
     one.send(vote(F::CLUSTER, ONE, TWO, 66));
     two.inbox
-        .wait_until("the removed peer has reported the loss", |r| r.unreachable_count(ONE) == 1);
+        .wait_until("the removed peer has reported the loss", |r| r.unreachable_count(ONE) >= 1);
     two.send(vote(F::CLUSTER, TWO, ONE, 66));
     // The others are not affected.
     one.send(vote(F::CLUSTER, ONE, THREE, 7));

@@ -9,7 +9,7 @@ use raft_core::ports::{
     SnapshotResponse, StorageFailure,
 };
 
-use super::wait::WAIT_MAX;
+use super::wait::{Patience, WAIT_MAX};
 
 /// The byte of every snapshot's data at an offset.
 pub(super) fn byte_at(offset: u64) -> u8 {
@@ -28,9 +28,14 @@ fn fill(offset: u64, buffer: &mut [u8]) {
 struct Watched<T> {
     state: Mutex<T>,
     changed: Condvar,
+    patience: Patience,
 }
 
-impl<T> Watched<T> {
+impl<T: Default> Watched<T> {
+    fn new(patience: Patience) -> Arc<Self> {
+        Arc::new(Self { patience, ..Self::default() })
+    }
+
     fn lock(&self) -> MutexGuard<'_, T> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -42,15 +47,17 @@ impl<T> Watched<T> {
     }
 
     /// Waits until `wanted` returns true. Returns whether it did in time.
-    fn wait(&self, wanted: impl Fn(&T) -> bool) -> (MutexGuard<'_, T>, bool) {
-        let waited = self.changed.wait_timeout_while(self.lock(), WAIT_MAX, |state| !wanted(state));
-        let (state, timeout) = waited.unwrap_or_else(PoisonError::into_inner);
-        (state, !timeout.timed_out())
+    fn wait(
+        &self,
+        wanted: impl Fn(&T) -> bool,
+        progress: impl Fn(&T) -> u64,
+    ) -> (MutexGuard<'_, T>, bool) {
+        self.patience.wait(&self.changed, self.lock(), wanted, progress)
     }
 }
 
 /// What the sending host of a transfer observes.
-#[derive(Clone, Default, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Sent(Arc<Watched<SentState>>);
 
 #[derive(Default, Debug)]
@@ -61,13 +68,18 @@ struct SentState {
 }
 
 impl Sent {
+    pub(super) fn new(patience: Patience) -> Self {
+        Self(Watched::new(patience))
+    }
+
     pub(super) fn data(&self) -> Box<dyn OutgoingSnapshot> {
         Box::new(Data(self.clone()))
     }
 
     /// Waits until the transfer has ended.
     pub(super) fn outcome(&self) -> SnapshotOutcome {
-        let (state, in_time) = self.0.wait(|state| !state.outcomes.is_empty());
+        let read_end = |state: &SentState| state.read.map_or(0, |(_, end)| end);
+        let (state, in_time) = self.0.wait(|state| !state.outcomes.is_empty(), read_end);
         assert!(in_time, "the transfer did not end: {state:?}");
         assert_eq!(state.outcomes.len(), 1, "reports of one transfer: {:?}", state.outcomes);
         state.outcomes[0].clone()
@@ -130,6 +142,10 @@ pub(super) struct ReceivedState {
 }
 
 impl Received {
+    pub(super) fn new(patience: Patience) -> Self {
+        Self(Watched::new(patience))
+    }
+
     pub(super) fn state(&self) -> MutexGuard<'_, ReceivedState> {
         self.0.lock()
     }
@@ -140,8 +156,8 @@ impl Received {
 
     /// Waits until `wanted` returns true. `what` describes it in the failure.
     pub(super) fn wait_until(&self, what: &str, wanted: impl Fn(&ReceivedState) -> bool) {
-        let (state, in_time) = self.0.wait(wanted);
-        assert!(in_time, "not within {WAIT_MAX:?}: {what}; {state:?}");
+        let (state, in_time) = self.0.wait(wanted, |state| state.received_bytes);
+        assert!(in_time, "not within {:?}: {what}; {state:?}", self.0.patience.0);
     }
 
     pub(super) fn offered(&self, from: NodeId, offer: &SnapshotOffer) -> SnapshotResponse {
@@ -167,6 +183,17 @@ impl Received {
     }
 }
 
+/// Ends the wait of a receiver when its test fails.
+pub(super) struct ReleaseAtFailure(pub(super) Received);
+
+impl Drop for ReleaseAtFailure {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.0.change(|state| state.hold_at = None);
+        }
+    }
+}
+
 struct Sink {
     host: Received,
     offer: SnapshotOffer,
@@ -179,8 +206,9 @@ impl IncomingSnapshot for Sink {
         let mut expected = vec![0; chunk.len()];
         fill(offset, &mut expected);
         let wrong = expected.iter().zip(chunk).position(|(one, other)| one != other);
+        let is_released = |state: &ReceivedState| state.hold_at.is_none_or(|hold| offset < hold);
         let (state, in_time) =
-            self.host.0.wait(|state| state.hold_at.is_none_or(|hold| offset < hold));
+            Patience(WAIT_MAX).wait(&self.host.0.changed, self.host.state(), is_released, |_| 0);
         assert!(in_time, "the test has not ended the wait of the receiver: {state:?}");
         drop(state);
         self.host.0.change(|state| {

@@ -33,7 +33,7 @@ fn offer(cluster: ClusterId, to: NodeId, index: u64, size_bytes: u64) -> Snapsho
 
 /// Starts a transfer from node 1 without a limit of the rate.
 fn send<T: Transport>(from: &Member<T>, offer: SnapshotOffer) -> Sent {
-    let sent = Sent::default();
+    let sent = Sent::new(from.inbox.patience);
     let data = sent.data();
     from.transport.send_snapshot(SnapshotTransfer { offer, data, bytes_per_second_max: None });
     sent
@@ -228,7 +228,7 @@ pub fn rate_limit_of_a_snapshot_holds<F: TransportFactory>(mut factory: F) {
     const RATE: u64 = 256 * 1024;
     const SIZE: u64 = RATE / 2;
     let members = connected(&mut factory, 2);
-    let sent = Sent::default();
+    let sent = Sent::new(members[0].inbox.patience);
     let started = factory.now();
     members[0].transport.send_snapshot(SnapshotTransfer {
         offer: offer(F::CLUSTER, TWO, 9, SIZE),
@@ -244,7 +244,7 @@ pub fn rate_limit_of_a_snapshot_holds<F: TransportFactory>(mut factory: F) {
 /// The host receives no call after its transport was stopped, and the sender learns of the loss.
 pub fn snapshot_reaches_no_host_after_shutdown<F: TransportFactory>(mut factory: F) {
     let mut members = connected(&mut factory, 2);
-    let sent = Sent::default();
+    let sent = Sent::new(members[0].inbox.patience);
     members[0].transport.send_snapshot(SnapshotTransfer {
         offer: offer(F::CLUSTER, TWO, 9, LARGE),
         data: sent.data(),
