@@ -1,0 +1,4 @@
+//! The example, alone and below whole nodes.
+
+mod nodes;
+mod suite;
