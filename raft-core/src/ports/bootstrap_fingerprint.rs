@@ -4,7 +4,7 @@ use alloc::format;
 
 use super::log_store::Recovered;
 use crate::membership::Membership;
-use crate::types::{LogId, LogIndex};
+use crate::types::LogId;
 
 /// Identifies the membership that a cluster was bootstrapped with. Nodes whose fingerprints differ must not
 /// connect: their logs have the same ids for different entries.
@@ -27,7 +27,8 @@ impl BootstrapFingerprint {
         })
     }
 
-    /// The fingerprint that a node states which starts from this log: that of the configuration at index 0.
+    /// The fingerprint that a node states which starts from this log: that of the configuration with which the
+    /// log was bootstrapped. A cluster that [begins with a state](LogId::FIRST_STATE) has another one than an empty one.
     ///
     /// `None` if the node has joined a running cluster, or its log is compacted. Also `None` if the next
     /// configuration in the log has another fingerprint. Members share that one, and their bootstraps may have
@@ -38,8 +39,12 @@ impl BootstrapFingerprint {
         let fingerprint = Self::of(first);
         let is_confirmed =
             log.memberships.get(1).is_none_or(|(_, next)| Self::of(next) == fingerprint);
-        let is_bootstrap = *index == LogIndex::ZERO && log.base == LogId::ORIGIN;
-        (is_bootstrap && is_confirmed).then_some(fingerprint)
+        let stated = match log.base {
+            LogId::ORIGIN => fingerprint,
+            LogId::FIRST_STATE => fingerprint.with(b"first state\n"),
+            _ => return None,
+        };
+        (*index == log.base.index && is_confirmed).then_some(stated)
     }
 
     /// The fingerprint of a cluster whose members must also agree on these bytes.
@@ -56,7 +61,7 @@ mod tests {
 
     use super::*;
     use crate::membership::MemberInfo;
-    use crate::types::{Incarnation, NodeId, Term};
+    use crate::types::{Incarnation, LogIndex, NodeId, Term};
 
     fn voters(count: u64) -> Membership {
         Membership::of_voters((1..=count).map(NodeId))
@@ -80,6 +85,15 @@ mod tests {
     fn learner_does_not_pass_for_a_voter() {
         let with_learner = Membership { learners: [NodeId(2)].into(), ..voters(1) };
         assert_ne!(BootstrapFingerprint::of(&with_learner), BootstrapFingerprint::of(&voters(2)));
+    }
+
+    #[test]
+    fn cluster_that_begins_with_a_state_has_its_own_fingerprint() {
+        let base = LogId::FIRST_STATE;
+        let log =
+            Recovered { base, memberships: vec![(base.index, voters(3))], ..Recovered::default() };
+        let empty = BootstrapFingerprint::of(&voters(3));
+        assert!(BootstrapFingerprint::of_log(&log).is_some_and(|it| it != empty));
     }
 
     #[test]

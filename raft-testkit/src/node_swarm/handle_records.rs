@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use raft_core::ports::BootstrapFingerprint;
 use raft_core::{LogId, NodeId, Term};
 
 /// Part of what all parts of a run share.
@@ -14,6 +15,8 @@ pub(super) struct HandleRecords {
     pub(super) flushed: BTreeMap<NodeId, LogId>,
     /// Whether the cluster began with a state.
     pub(super) has_first_state: bool,
+    /// The bootstrap fingerprint that the nodes have stated.
+    pub(super) fingerprint: Option<BootstrapFingerprint>,
     /// The node whose digests differ from those of the others.
     pub(super) differing: Option<NodeId>,
     /// Whether the state machine has digests.

@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use raft_core::ports::Transport;
+use raft_core::ports::{BootstrapFingerprint, Transport};
 use raft_core::{
     ClusterId, Config, GroupId, Identity, Incarnation, MemberInfo, Membership, NodeId, RoleKind,
 };
@@ -184,7 +184,7 @@ impl Nodes {
             Ok(opened) => opened,
             Err(error) => return self.shared.violate("state machines open", &error.to_string()),
         };
-        let shared = Arc::clone(&self.shared);
+        let (shared, records) = (Arc::clone(&self.shared), Arc::clone(&self.shared));
         let (snapshot_options, snapshots) = disks.open_snapshots(node);
         let started = self
             .builder(disks.incarnation)
@@ -205,6 +205,7 @@ impl Nodes {
                 stored: Arc::default(),
             })
             .transport(move |inbox| {
+                check_fingerprint(&records, identity, inbox.bootstrap_fingerprint());
                 Ok(Arc::new(network.join(identity, machine, inbox)) as Arc<dyn Transport>)
             })
             .start()
@@ -314,6 +315,24 @@ impl Nodes {
 
     fn process(&self, node: NodeId) -> MutexGuard<'_, Process> {
         self.places[&node].process.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The first founder that connects has no entries, and so has a fingerprint. A transport would refuse a later
+/// process that states another one.
+fn check_fingerprint(
+    shared: &Shared,
+    (node, incarnation): (NodeId, Incarnation),
+    stated: Option<BootstrapFingerprint>,
+) {
+    let first = shared.records(|all| {
+        all.fingerprint = all.fingerprint.or(stated);
+        all.fingerprint
+    });
+    let is_missing = first.is_none() && incarnation == FIRST_INCARNATION;
+    if is_missing || (stated.is_some() && stated != first) {
+        let observed = format!("node {node} states {stated:?}, the first founder {first:?}");
+        shared.violate("a cluster has one bootstrap fingerprint", &observed);
     }
 }
 
