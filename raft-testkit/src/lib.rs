@@ -148,6 +148,8 @@ mod condition_tracker;
 mod core_records;
 mod counter;
 mod difference;
+#[cfg(feature = "nodes")]
+mod endpoints;
 pub mod explore;
 pub mod features;
 #[cfg(any(test, fuzzing))]

@@ -81,7 +81,6 @@ mod clients;
 mod conditions;
 mod disk;
 mod embedder;
-mod endpoints;
 mod faults;
 mod handle_records;
 mod inputs;

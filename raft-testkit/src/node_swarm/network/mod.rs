@@ -17,9 +17,9 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::conditions::{Conditions, random_delay};
-use super::endpoints::{Endpoints, Notice};
 use super::observer::Observer;
 use super::shared::Shared;
+use crate::endpoints::{Endpoints, Notice};
 use crate::trace::record::{Loss, RecordKind};
 
 /// The size of the chunks of a snapshot: small, so that transfers are interrupted.

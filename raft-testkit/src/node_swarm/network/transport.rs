@@ -11,8 +11,8 @@ use raft_core::{Incarnation, LogIndex, Message, NodeId};
 use tokio::sync::watch;
 
 use super::{Network, NetworkEvent, SnapshotLink};
+use crate::endpoints::Endpoint;
 use crate::node_swarm::conditions::Conditions;
-use crate::node_swarm::endpoints::Endpoint;
 use crate::node_swarm::machine::Machine;
 
 /// The transport of one process.

@@ -11,13 +11,13 @@ use raft_core::{Incarnation, NodeId};
 
 /// The processes that have joined.
 #[derive(Default)]
-pub(super) struct Endpoints(BTreeMap<NodeId, Endpoint>);
+pub(crate) struct Endpoints(BTreeMap<NodeId, Endpoint>);
 
 /// A process, and the peers that its host has set.
-pub(super) struct Endpoint {
+pub(crate) struct Endpoint {
     /// Distinguishes the processes of a node.
-    pub(super) start: u64,
-    pub(super) inbox: Arc<dyn Inbox>,
+    pub(crate) start: u64,
+    pub(crate) inbox: Arc<dyn Inbox>,
     incarnation: Incarnation,
     /// Each with the incarnation that is accepted, if only one is.
     peers: BTreeMap<NodeId, Option<Incarnation>>,
@@ -28,16 +28,16 @@ pub(super) struct Endpoint {
 
 /// A change that the host of node `at` learns of.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Notice {
-    pub(super) at: NodeId,
-    pub(super) peer: NodeId,
+pub(crate) struct Notice {
+    pub(crate) at: NodeId,
+    pub(crate) peer: NodeId,
     /// `None` if the connection is lost.
-    pub(super) refusal: Option<PeerRefusal>,
+    pub(crate) refusal: Option<PeerRefusal>,
 }
 
 impl Endpoint {
     /// A process whose host has not set its peers yet.
-    pub(super) fn new(start: u64, inbox: Arc<dyn Inbox>, incarnation: Incarnation) -> Self {
+    pub(crate) fn new(start: u64, inbox: Arc<dyn Inbox>, incarnation: Incarnation) -> Self {
         Self {
             start,
             inbox,
@@ -64,31 +64,31 @@ impl Endpoint {
 }
 
 impl Endpoints {
-    pub(super) fn get(&self, node: NodeId) -> Option<&Endpoint> {
+    pub(crate) fn get(&self, node: NodeId) -> Option<&Endpoint> {
         self.0.get(&node)
     }
 
-    pub(super) fn nodes(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.0.keys().copied()
     }
 
     /// A process joins, in the place of an earlier one of the node.
-    pub(super) fn join(&mut self, node: NodeId, endpoint: Endpoint) {
+    pub(crate) fn join(&mut self, node: NodeId, endpoint: Endpoint) {
         self.0.insert(node, endpoint);
     }
 
-    pub(super) fn leave(&mut self, node: NodeId) {
+    pub(crate) fn leave(&mut self, node: NodeId) {
         self.0.remove(&node);
     }
 
     /// Whether both processes run, and neither refuses the other.
-    pub(super) fn accept_each_other(&self, one: NodeId, other: NodeId) -> bool {
+    pub(crate) fn accept_each_other(&self, one: NodeId, other: NodeId) -> bool {
         let (Some(first), Some(second)) = (self.get(one), self.get(other)) else { return false };
         first.refusal_of(other, second).is_none() && second.refusal_of(one, first).is_none()
     }
 
     /// The host of a process sets its peers. Returns what the hosts learn.
-    pub(super) fn set_peers(
+    pub(crate) fn set_peers(
         &mut self,
         node: NodeId,
         start: u64,
