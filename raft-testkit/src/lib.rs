@@ -4,6 +4,7 @@
 //! | to | see |
 //! | --- | --- |
 //! | control messages, disks, crashes, links and time | [`Cluster`] |
+//! | do the same with whole nodes: their threads, snapshots and handles | `Cluster::whole_nodes` |
 //! | select messages | [`Selector`] |
 //! | wait for a state or a message | [`Condition`] |
 //! | know the rules that are checked after every event | [`Rule`] |
@@ -163,6 +164,7 @@ mod network;
 mod node_clock;
 #[cfg(feature = "nodes")]
 pub mod node_swarm;
+mod port_call;
 pub mod preload;
 mod reception;
 mod recorder;
@@ -176,14 +178,19 @@ mod snapshot;
 pub mod suite;
 pub mod swarm;
 pub mod trace;
+#[cfg(feature = "nodes")]
+mod whole_node;
 
 pub use check::{Observation, Rule, Rules, Violation};
+#[cfg(feature = "nodes")]
+pub use cluster::Spawned;
 pub use cluster::{Cluster, Crash, CutOff, Expectation, RequestHandle, SectionNotes, Timers};
 pub use condition::{
     Condition, all_handled, all_sent, applied_at, commit_at, commit_sent, election_settled,
     follows, handled, handled_times, leader_is, log_at, sent, sent_times,
 };
 pub use counter::Counter;
+pub use port_call::PortCall;
 pub use raft_storage::{MemLogStore, log_store_suite};
 pub use selector::{
     Selector, any, append, append_response, heartbeat, install_snapshot, pre_vote,

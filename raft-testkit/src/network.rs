@@ -95,9 +95,16 @@ impl Network {
         self.push(message, cause, None);
     }
 
-    /// Puts a message into its sender's outbox with the data of the snapshot that it installs.
-    pub(crate) fn emit_snapshot(&mut self, message: Message, transfer: Transfer, cause: u64) {
+    /// Puts a message into its sender's outbox with the data of the snapshot that it installs. Returns its
+    /// number.
+    pub(crate) fn emit_snapshot(
+        &mut self,
+        message: Message,
+        transfer: Transfer,
+        cause: u64,
+    ) -> u64 {
         self.push(message, Some(cause), Some(transfer));
+        self.last_id
     }
 
     fn push(&mut self, message: Message, cause: Option<u64>, transfer: Option<Transfer>) {

@@ -23,6 +23,12 @@ impl NodeClock {
         *self = Self { rate, since: now, shown: self.at(now) };
     }
 
+    /// Sets the clock to zero at this virtual time.
+    #[cfg(feature = "nodes")]
+    pub(crate) const fn restart(&mut self, now: Timestamp) {
+        (self.since, self.shown) = (now, Timestamp(0));
+    }
+
     /// What the clock shows at this virtual time.
     pub(crate) fn at(&self, now: Timestamp) -> Timestamp {
         let passed = u128::from(now.0.saturating_sub(self.since.0));

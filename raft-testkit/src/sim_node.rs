@@ -44,6 +44,15 @@ pub(crate) enum CommandFault {
     Matching(Bytes),
 }
 
+impl CommandFault {
+    pub(crate) fn hits(&self, command: &Bytes) -> bool {
+        match self {
+            Self::Every => true,
+            Self::Matching(target) => target == command,
+        }
+    }
+}
+
 /// A node with its disk and its state machine.
 #[derive(Clone)]
 pub(crate) struct SimNode<M, S> {
@@ -54,7 +63,8 @@ pub(crate) struct SimNode<M, S> {
     pub(crate) core: Option<Node>,
     /// `None` only during a restart.
     pub(crate) store: Option<S>,
-    pub(crate) machine: M,
+    /// `None` only during a restart.
+    pub(crate) machine: Option<M>,
     pub(crate) liveness: Liveness,
     pub(crate) side: Side,
     /// The status after the last step.
@@ -118,6 +128,10 @@ impl<M: StateMachine, S: LogStore> SimNode<M, S> {
         let current = other.config.identity().incarnation;
         membership.contains(other.id)
             && membership.incarnation(other.id).is_none_or(|pinned| pinned == current)
+    }
+
+    pub(crate) const fn machine_mut(&mut self) -> &mut M {
+        self.machine.as_mut().expect("a state machine is absent only while its node restarts")
     }
 
     /// Whether the node takes inputs.
@@ -190,7 +204,7 @@ impl<M: StateMachine, S: LogStore> SimNode<M, S> {
             }
         }
         if let Some(last) = result.done.last() {
-            self.machine.flush(last.entry.id)?;
+            self.machine_mut().flush(last.entry.id)?;
         }
         for AppliedEntry { entry, .. } in &result.done {
             let command = match &entry.payload {
@@ -210,20 +224,15 @@ impl<M: StateMachine, S: LogStore> SimNode<M, S> {
 
     fn apply_one(&mut self, entry: &Entry) -> Result<Option<Bytes>, ApplyError> {
         let Payload::Command(command) = &entry.payload else { return Ok(None) };
-        let fails = match &self.command_fault {
-            None => false,
-            Some(CommandFault::Every) => true,
-            Some(CommandFault::Matching(target)) => target == command,
-        };
-        if fails {
+        if self.command_fault.as_ref().is_some_and(|fault| fault.hits(command)) {
             return Err(ApplyError::Command { reason: "the test injected a failure".to_owned() });
         }
-        self.machine.apply(entry.id, command).map(Some)
+        self.machine_mut().apply(entry.id, command).map(Some)
     }
 
     /// Captures the state machine for a snapshot.
     pub(crate) fn capture(&mut self) -> Option<Snapshot> {
-        self.snapshots.capture(&mut self.machine)
+        self.snapshots.capture(self.machine.as_mut()?)
     }
 
     /// Stops the process: its state in memory is lost. The first `keep` waiting changes become

@@ -6,6 +6,7 @@ mod explore;
 #[cfg(feature = "nodes")]
 mod node_swarm;
 mod outputs;
+mod pauses;
 mod readme;
 mod records;
 mod scenario_files;
@@ -14,3 +15,5 @@ mod scenario_registry;
 mod seeds;
 mod swarm;
 mod trace;
+#[cfg(feature = "nodes")]
+mod whole_nodes;

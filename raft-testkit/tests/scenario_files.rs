@@ -171,3 +171,27 @@ fn a_file_that_is_no_text_is_an_error_with_the_line() {
     let Err(error) = script::run_file(&path) else { panic!("it is not UTF-8") };
     assert!(error.to_string().contains("line 2 is not valid UTF-8"), "{error}");
 }
+
+#[test]
+fn a_request_may_have_the_name_of_an_expectation() {
+    for name in ["last", "leader", "no", "converged", "applied", "explain", "progress"] {
+        let text = format!("elect 1 ; propose 1: add 1 as {name} ; expect {name} pending\n");
+        let scenario = Scenario::parse(&text).unwrap_or_else(|error| panic!("{error}"));
+        scenario.run("named").unwrap_or_else(|failure| panic!("{failure}"));
+    }
+}
+
+#[test]
+fn wrong_expectations_of_progress_and_processes_fail_with_what_is_found() {
+    for (statement, found) in [
+        ("expect progress 1 -> 2 probe", "but is Replicate at 1"),
+        ("expect progress 1 -> 2 replicate at 2", "but is Replicate at 1"),
+        ("expect progress 2 -> 1 replicate", "node 2 should replicate to node 1, but does not"),
+        ("crash 2 ; expect up 2", "node 2 should be up, but it has crashed"),
+        ("pause 2 ; expect up 2", "node 2 should be up, but it is paused"),
+    ] {
+        let scenario = Scenario::parse(&format!("elect 1 ; deliver all ; {statement}")).unwrap();
+        let Err(failure) = scenario.run("wrong_progress") else { panic!("{statement} passes") };
+        assert!(failure.report.contains(found), "{failure}");
+    }
+}

@@ -4,6 +4,7 @@ use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use raft_core::{Effect, Input};
@@ -60,6 +61,18 @@ pub trait SimulatedHost: Send + Sync + 'static {
     /// How long the next work of this thread takes, in the time of the runtime. Its port is called at the
     /// end of that time.
     fn work_time(&self, thread: NodeThread) -> Duration;
+
+    /// Whether this thread may call its port for the work that it has taken. While the result is pending, the
+    /// node behaves as if that call did not return. By default it is ready.
+    fn poll_work(&self, _thread: NodeThread, _context: &mut Context<'_>) -> Poll<()> {
+        Poll::Ready(())
+    }
+
+    /// Whether the core gets the tick that is due; by default it does. A host that withholds ticks must not wake
+    /// the node for them either: [`time_until`](Self::time_until) returns [`Duration::MAX`].
+    fn may_tick(&self) -> bool {
+        true
+    }
 
     /// Runs a task until it ends, or until the machine crashes: then the task is dropped.
     fn spawn(&self, task: NodeTask);

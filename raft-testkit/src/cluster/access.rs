@@ -23,7 +23,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// The state machine of a node.
     #[must_use]
     pub fn machine(&self, node: u64) -> &M {
-        &self.node(node).machine
+        let machine = self.node(node).machine.as_ref();
+        machine.expect("a state machine is absent only while its node restarts")
     }
 
     /// The log store of a node.

@@ -10,7 +10,7 @@ use crate::selector::Selector;
 use crate::trace::record::{Loss, RecordKind};
 
 /// The number of chunks in which the data of a snapshot is sent.
-const CHUNKS: usize = 4;
+pub(super) const CHUNKS: usize = 4;
 
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Sends the selected snapshots and passes the next quarter of the data of each to the host of its
@@ -44,6 +44,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         };
         let Some(Transfer { snapshot, .. }) = &in_flight.transfer else { return false };
         let (in_flight, bytes_max) = (in_flight.clone(), snapshot.data.len().div_ceil(CHUNKS));
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            self.pass_whole_chunk(&in_flight);
+            return true;
+        }
         let to = slot_of(in_flight.message.to);
         let received = match self.loss_of(&in_flight) {
             Some(why) => Err(why),
@@ -88,6 +93,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// The host of the receiver takes the remaining data of a snapshot and makes it durable.
     pub(super) fn receive_snapshot(&mut self, to: usize, in_flight: &InFlight) -> Result<(), Loss> {
         let Some(Transfer { snapshot, .. }) = &in_flight.transfer else { return Ok(()) };
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.pass_whole_snapshot(in_flight);
+        }
         self.receive_data(to, in_flight, usize::MAX)?;
         let node = &mut self.nodes[to];
         if let Some(data) = node.receptions.complete(transfer_id(in_flight)) {

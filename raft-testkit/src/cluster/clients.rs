@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft_core::ports::{LogStore, StateMachine};
 use raft_core::{
-    Input, NodeId, Outcome, Proposal, ReadConsistency, Refusal, RequestId, Response, RoleKind,
-    Timestamp,
+    Input, LogIndex, NodeId, Outcome, Proposal, ReadConsistency, Refusal, RequestId, Response,
+    RoleKind, Timestamp,
 };
 
 use super::requests::{Request, RequestHandle};
@@ -172,6 +172,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let id = request.get();
         if self.nodes[at].is_up() {
             let input = input(request);
+            #[cfg(feature = "nodes")]
+            if self.is_whole() {
+                self.submit_to_handle(at, input, id, started);
+                return RequestHandle(id);
+            }
             if let Input::Propose(proposals) = &input {
                 for Proposal { id, command } in proposals {
                     self.checker.on_proposed(*id, command, started);
@@ -205,7 +210,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         (RequestId(id), started)
     }
 
-    fn on_read_submitted(
+    pub(super) fn on_read_submitted(
         &mut self,
         at: usize,
         request: RequestId,
@@ -247,12 +252,24 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     }
 
     pub(super) fn on_response(&mut self, at: usize, response: Response, record: u64) {
+        let floor = self.clients.get_mut(response.id.get()).map(|request| request.floor);
+        let outcome = self.check_response(at, response, floor, record);
+        self.record_outcome(at, response.id.get(), outcome, record);
+    }
+
+    /// Checks a response of a core. `floor` is what a read must see.
+    pub(super) fn check_response(
+        &mut self,
+        at: usize,
+        response: Response,
+        floor: Option<(LogIndex, u64)>,
+        record: u64,
+    ) -> CommandOutcome {
         let outcome = match response.outcome {
             Outcome::Unknown { .. } => CommandOutcome::Unknown,
             Outcome::MembershipChanged { version } => CommandOutcome::MembershipChanged(version),
             Outcome::ReadReady { read_index } => {
-                if let Some(request) = self.clients.get_mut(response.id.get()) {
-                    let floor = request.floor;
+                if let Some(floor) = floor {
                     self.checker.on_read_ready(at, floor, read_index, record);
                 }
                 self.checker.on_read_response(response.id, record);
@@ -275,7 +292,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             }
         };
         self.checker.on_read_ended(at, response.id);
-        self.record_outcome(at, response.id.get(), outcome, record);
+        outcome
     }
 
     pub(super) fn on_applied(&mut self, at: usize, id: RequestId, output: Bytes, record: u64) {
@@ -290,7 +307,13 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.record_outcome(at, id.get(), CommandOutcome::ApplyFailed(why), record);
     }
 
-    fn record_outcome(&mut self, at: usize, id: u64, outcome: CommandOutcome, cause: u64) {
+    pub(super) fn record_outcome(
+        &mut self,
+        at: usize,
+        id: u64,
+        outcome: CommandOutcome,
+        cause: u64,
+    ) {
         let kind = RecordKind::CommandResponded { command: id, outcome: outcome.clone() };
         let record = self.record_at(at, kind, Some(cause));
         if let Some(request) = self.clients.get_mut(id)
@@ -314,7 +337,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
 }
 
 /// The outcome of a refused request.
-fn refused(refusal: Refusal) -> CommandOutcome {
+pub(super) fn refused(refusal: Refusal) -> CommandOutcome {
     match refusal {
         Refusal::NotLeader { leader } => CommandOutcome::Redirect(leader),
         Refusal::NoLeader

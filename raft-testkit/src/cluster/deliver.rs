@@ -70,6 +70,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// After 20,000 messages and 200 more for each message that waited.
     pub fn deliver_all(&mut self) -> u64 {
         self.start();
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            // Time may have passed, and links may have opened for host messages.
+            self.settle_whole();
+        }
         let outboxes = self.network.outboxes.iter().map(|outbox| outbox.len() as u64);
         let waiting = self.network.wire.len() as u64 + outboxes.sum::<u64>();
         let events_max = EVENTS_MAX + 200 * waiting;
@@ -308,6 +313,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             self.end_transfer(&in_flight, SendOutcome::Failed, lost);
             return;
         }
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.pass_to_inbox(to, &in_flight);
+        }
         self.checker.on_received(in_flight.as_sent());
         let input = Input::Message(in_flight.message.clone());
         let handled = self.step_with(to, input, RecordKind::MessageHandled, in_flight.cause, view);
@@ -323,6 +332,12 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         } else if self.network.link_of(&in_flight.message) == Link::Losing {
             Some(Loss::CutOff)
         } else {
+            #[cfg(feature = "nodes")]
+            if let Some(whole) = &self.whole
+                && whole.refuse_each_other(in_flight.message.from, in_flight.message.to)
+            {
+                return Some(Loss::CutOff);
+            }
             None
         }
     }

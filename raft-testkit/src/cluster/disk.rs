@@ -4,10 +4,15 @@ use std::time::Duration;
 
 use raft_core::ports::{LogStore, StateMachine};
 use raft_core::{Input, Persist, PersistId};
+#[cfg(feature = "nodes")]
+use raft_server_node::NodeThread;
 
 use super::sim_cluster::Cluster;
 use crate::sim_node::{CommandFault, Completion};
 use crate::trace::record::{RecordKind, command_text};
+
+/// Why a test cannot separate a write of a whole node from its report.
+const REPORTS_ITS_WRITES: &str = "they report their writes themselves; use complete_persists";
 
 /// Which of the changes that are not durable survive a crash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -52,6 +57,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     pub fn apply_by_hand(&mut self, node: u64) {
         let at = self.slot(node);
         self.nodes[at].apply_completion = Completion::Manual;
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            self.forget_apply_time(at);
+        }
     }
 
     /// From now on the node's state machine applies at once, including the batches that wait.
@@ -63,12 +72,14 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
 
     /// Makes the first `count` waiting changes durable, without a report to the node.
     pub fn write_persists(&mut self, node: u64, count: usize) {
+        self.require_cores("write_persists", REPORTS_ITS_WRITES);
         let at = self.slot(node);
         self.write_persists_at(at, count);
     }
 
     /// Reports to the node the last change that is durable.
     pub fn report_persisted(&mut self, node: u64) {
+        self.require_cores("report_persisted", REPORTS_ITS_WRITES);
         let at = self.slot(node);
         self.report_persisted_at(at);
         self.settle(at);
@@ -79,6 +90,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// # Panics
     /// Also if the change was not reported before.
     pub fn report_again(&mut self, node: u64, persist: u64) {
+        self.require_cores("report_again", REPORTS_ITS_WRITES);
         let at = self.slot(node);
         let known = self.nodes[at].last_reported;
         let persist = PersistId(persist);
@@ -89,6 +101,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
 
     /// Makes the first `count` waiting changes durable and reports that to the node.
     pub fn complete_persists(&mut self, node: u64, count: usize) {
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            let at = self.slot(node);
+            return self.release_persists(at, count);
+        }
         self.write_persists(node, count);
         self.report_persisted(node);
     }
@@ -103,6 +120,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Completes the node's oldest request for entries of its store.
     pub fn complete_fetch(&mut self, node: u64) {
         let at = self.slot(node);
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            self.release_thread(at, NodeThread::Read);
+            return;
+        }
         self.complete_fetch_at(at);
         self.settle(at);
     }
@@ -110,6 +132,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Applies the oldest batch that waits for the node's state machine.
     pub fn complete_apply(&mut self, node: u64) {
         let at = self.slot(node);
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            self.release_thread(at, NodeThread::Apply);
+            return;
+        }
         self.apply_batch(at);
         self.settle(at);
     }
@@ -121,7 +148,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.nodes[at].write_fault = true;
     }
 
-    /// The node's next read of entries fails: it returns none, and the node retries later.
+    /// The node's next read of entries fails: it returns none, and the node retries later. A whole node
+    /// stops.
     pub fn fail_next_read(&mut self, node: u64) {
         let at = self.slot(node);
         self.nodes[at].read_fault = true;

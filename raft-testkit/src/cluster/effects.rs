@@ -5,6 +5,7 @@ use raft_core::{Effect, Event, HaltReason, Input, Persist, RoleCause, RoleKind};
 
 use super::sim_cluster::Cluster;
 use crate::core_records::{cause_text, event_kind, persist_kind};
+use crate::model::NotPossible;
 use crate::recorder::NewRecord;
 use crate::sim_node::{AppliedEntry, ApplyWork, Completion};
 use crate::trace::record::{Liveness, RecordKind};
@@ -12,19 +13,7 @@ use crate::trace::record::{Liveness, RecordKind};
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Queues the effects of one step.
     pub(super) fn dispatch_effects(&mut self, at: usize, effects: &mut Vec<Effect>, record: u64) {
-        let explained = self.checker.explain_step(at, effects, &self.nodes[at].status);
-        // The checker needs the log before the messages and the commit index that depend on it.
-        for effect in effects.iter() {
-            if let Effect::Persist(change) = effect {
-                let commit = self.nodes[at].status.commit_index;
-                self.checker.on_persist(at, change, commit, record);
-            }
-        }
-        self.observe_lease(at);
-        self.checker.observe(at, &self.nodes[at].status, record);
-        let node = &self.nodes[at];
-        self.checker.check_settings(at, &node.config, &node.status, record);
-        self.checker.check_notified(at, effects, &node.status, record);
+        let explained = self.check_step(at, effects, record);
         for effect in effects.drain(..) {
             match effect {
                 Effect::Persist(change) => self.start_persist(at, change, record),
@@ -51,6 +40,29 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.checker.check_explained(at, explained, record);
     }
 
+    /// Checks the state after a step. Returns why the model does not permit the step.
+    pub(super) fn check_step(
+        &mut self,
+        at: usize,
+        effects: &[Effect],
+        record: u64,
+    ) -> Result<(), NotPossible> {
+        let explained = self.checker.explain_step(at, effects, &self.nodes[at].status);
+        // The checker needs the log before the messages and the commit index that depend on it.
+        for effect in effects {
+            if let Effect::Persist(change) = effect {
+                let commit = self.nodes[at].status.commit_index;
+                self.checker.on_persist(at, change, commit, record);
+            }
+        }
+        self.observe_lease(at);
+        self.checker.observe(at, &self.nodes[at].status, record);
+        let node = &self.nodes[at];
+        self.checker.check_settings(at, &node.config, &node.status, record);
+        self.checker.check_notified(at, effects, &node.status, record);
+        explained
+    }
+
     /// Notifies the checker when the lease of a node ends, in virtual time.
     pub(super) fn observe_lease(&mut self, at: usize) {
         let node = &self.nodes[at];
@@ -58,7 +70,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.checker.observe_lease(at, self.now, end);
     }
 
-    fn start_persist(&mut self, at: usize, change: Persist, record: u64) {
+    pub(super) fn start_persist(&mut self, at: usize, change: Persist, record: u64) {
         let started = if self.recorder.is_enabled() {
             self.record_at(at, persist_kind(&change), Some(record))
         } else {
@@ -67,7 +79,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.nodes[at].persists.push_back((change, started));
     }
 
-    fn on_event(&mut self, at: usize, event: Event, record: u64) {
+    pub(super) fn on_event(&mut self, at: usize, event: Event, record: u64) {
         if let Event::RoleChanged { role, cause, .. } = event {
             return self.on_role_changed(at, role, cause, record);
         }
@@ -105,7 +117,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.recorder.push(self.now, new);
     }
 
-    fn on_halt(&mut self, at: usize, reason: &HaltReason, record: u64) {
+    pub(super) fn on_halt(&mut self, at: usize, reason: &HaltReason, record: u64) {
         self.nodes[at].liveness = Liveness::Halted;
         let reason = reason.to_string();
         self.record_at(at, RecordKind::Halted { reason }, Some(record));
@@ -113,6 +125,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
 
     /// Completes the work that is not controlled by the test, until none is left.
     pub(crate) fn settle(&mut self, at: usize) {
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.settle_whole();
+        }
         while self.checker.violation().is_none() {
             let node = &self.nodes[at];
             let disk_at_once = node.disk_completion == Completion::Immediate && node.core.is_some();

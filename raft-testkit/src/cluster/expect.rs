@@ -1,8 +1,8 @@
 //! Expectations about nodes and requests. A failure panics with a report.
 
 use bytes::Bytes;
-use raft_core::RoleKind;
 use raft_core::ports::{LogStore, StateMachine};
+use raft_core::{NodeId, ProgressKind, RoleKind};
 
 use super::requests::RequestHandle;
 use super::sim_cluster::Cluster;
@@ -71,6 +71,38 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let found = cluster_settings(&self.status(node).membership.settings);
         if found != settings {
             self.fail(&format!("node {node} should have settings {settings}, but has {found}"));
+        }
+    }
+
+    /// Expects that the process of the node runs: it has not crashed or stopped, and is not paused.
+    pub fn expect_up(&self, node: u64) {
+        let found = match self.node(node).liveness {
+            Liveness::Up => return,
+            Liveness::Blocked => "it is paused",
+            Liveness::Down => "it has crashed",
+            Liveness::Halted => "it has stopped",
+        };
+        self.fail(&format!("node {node} should be up, but {found}"));
+    }
+
+    /// Expects how a leader replicates to a follower, and the follower's match index there if it is given.
+    pub fn expect_progress(
+        &self,
+        leader: u64,
+        follower: u64,
+        kind: ProgressKind,
+        match_index: impl Into<Option<u64>>,
+    ) {
+        let Some(found) = self.status(leader).progress.get(&NodeId(follower)) else {
+            self.fail(&format!("node {leader} should replicate to node {follower}, but does not"));
+        };
+        let match_index = match_index.into().unwrap_or_else(|| found.match_index.get());
+        if (found.kind, found.match_index.get()) != (kind, match_index) {
+            self.fail(&format!(
+                "the progress of node {follower} at node {leader} should be {kind:?} at {match_index}, \
+                 but is {:?} at {}",
+                found.kind, found.match_index
+            ));
         }
     }
 

@@ -23,6 +23,8 @@ mod snapshot_counts;
 mod snapshots;
 mod step;
 mod timers;
+#[cfg(feature = "nodes")]
+mod whole;
 
 pub use self::disk::Crash;
 pub use self::expect::Expectation;
@@ -31,3 +33,5 @@ pub use self::requests::RequestHandle;
 pub use self::sections::SectionNotes;
 pub use self::settings::Timers;
 pub use self::sim_cluster::Cluster;
+#[cfg(feature = "nodes")]
+pub use self::whole::Spawned;

@@ -123,6 +123,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     pub fn tick(&mut self, node: u64) {
         let at = self.slot(node);
         if self.nodes[at].is_up() {
+            #[cfg(feature = "nodes")]
+            if self.is_whole() {
+                return self.cause_input(at, Input::Tick, None);
+            }
             self.step(at, Input::Tick, RecordKind::TimerFired, None);
             self.settle(at);
         }
@@ -138,6 +142,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let at = self.slot(node);
         if !self.nodes[at].is_up() {
             self.fail(&format!("node {node} cannot {what}: it is not up"));
+        }
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.cause_input(at, input, Some(what));
         }
         let kind = RecordKind::TestAction { action: what.to_owned() };
         self.step(at, input, kind, None);
@@ -174,6 +182,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             let kind = RecordKind::MessageLost { why: Loss::SenderDown };
             self.record_with(at, kind, Some(record), view);
         }
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.end_process(at);
+        }
         self.break_transfers(at);
     }
 
@@ -196,28 +208,25 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// # Panics
     /// If its store or its state machine cannot be opened.
     pub fn try_restart(&mut self, node: u64) -> Result<(), RecoveryError> {
-        let at = self.slot(node);
-        if self.nodes[at].liveness != Liveness::Down {
-            self.crash(node, Crash::LoseUnsynced);
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.restart_process(node);
         }
+        let at = self.slot(node);
+        self.reopen(at);
         let slot = &mut self.nodes[at];
-        let store = slot.store.take().expect("a store is absent only while its node restarts");
-        let mut store = (self.factory.reopen)(node, store);
+        let store = slot.store.as_mut().expect("it was opened");
         let recovered = store.recover().expect("the store opens again");
-        slot.store = Some(store);
-        slot.machine = (self.factory.machine)(node);
-        let mut applied = slot.machine.applied().expect("the state machine opens again");
+        let machine = slot.machine.as_mut().expect("it was opened");
+        let mut applied = machine.applied().expect("the state machine opens again");
         let base = recovered.base.index;
         let snapshot = slot.snapshots.on_restart(applied, &recovered.terms);
         if let Some(snapshot) = snapshot.as_ref().filter(|held| held.last.index > applied) {
-            snapshot.restore(&mut slot.machine).expect("a snapshot restores a new state machine");
+            snapshot.restore(machine).expect("a snapshot restores a new state machine");
             slot.snapshots.on_restored(snapshot);
             applied = snapshot.last.index;
         }
         assert!(applied >= base, "a host holds a snapshot of the entries that its log lacks");
-        // A restarted node draws other random numbers than before.
-        let seed = slot.config.seed().wrapping_add(0xD1B5_4A32_D192_ED03);
-        slot.config = slot.config.clone().with_seed(seed);
         let now = slot.clock.at(self.now);
         let core = Node::new(slot.config.clone(), recovered, now)?;
         slot.status = core.status();
@@ -240,8 +249,43 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         Ok(())
     }
 
-    /// Pauses the node: it handles and sends nothing until [`Cluster::unblock`]. Messages to it
-    /// wait on the wire.
+    /// Crashes a node unless it is down, and opens its store and a new state machine for its next process.
+    pub(super) fn reopen(&mut self, at: usize) {
+        let node = self.nodes[at].id.get();
+        self.crash(node, Crash::LoseUnsynced);
+        let slot = &mut self.nodes[at];
+        let store = slot.store.take().expect("a store is absent only while its node restarts");
+        slot.store = Some((self.factory.reopen)(node, store));
+        // The earlier one may hold a lock on its files.
+        slot.machine = None;
+        slot.machine = Some((self.factory.machine)(node));
+        // A restarted node draws other random numbers than before.
+        let seed = slot.config.seed().wrapping_add(0xD1B5_4A32_D192_ED03);
+        slot.config = slot.config.clone().with_seed(seed);
+    }
+
+    /// Pauses the process of the node until [`Cluster::resume`]: it handles and sends nothing, and its timers
+    /// do not fire. Messages to it wait on the wire, and its clock advances.
+    pub fn pause(&mut self, node: u64) {
+        self.block(node);
+    }
+
+    /// Ends [`Cluster::pause`]. The node notices the pause ([`Node::resume`]), and waits for another election
+    /// timeout before it campaigns or steps down. A whole node notices a long pause by itself.
+    pub fn resume(&mut self, node: u64) {
+        let at = self.slot(node);
+        let is_told = self.nodes[at].liveness == Liveness::Blocked && !self.is_whole();
+        let slot = &mut self.nodes[at];
+        if is_told && let Some(core) = &mut slot.core {
+            core.resume(slot.clock.at(self.now));
+            slot.status = core.status();
+            self.record_at(at, RecordKind::TestAction { action: "resume".to_owned() }, None);
+        }
+        self.unblock(node);
+    }
+
+    /// Blocks the node: it handles and sends nothing until [`Cluster::unblock`]. Messages to it wait on
+    /// the wire. Unlike after a [pause](Cluster::pause), a core does not learn of that.
     pub fn block(&mut self, node: u64) {
         let at = self.slot(node);
         if self.nodes[at].is_up() {

@@ -192,7 +192,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self
     }
 
-    fn assert_not_started(&self) {
+    pub(super) fn assert_not_started(&self) {
         assert!(self.nodes.is_empty(), "options are set before the cluster starts");
     }
 }

@@ -26,6 +26,8 @@ use crate::sim_node::{Completion, SimNode};
 use crate::situations::Situations;
 use crate::snapshot::SnapshotStore;
 use crate::trace::record::{Liveness, RecordKind, Side};
+#[cfg(feature = "nodes")]
+use crate::whole_node::WholeNodes;
 
 /// A cluster of real [`raft_core::Node`]s in one thread and virtual time.
 ///
@@ -58,6 +60,9 @@ pub struct Cluster<M: StateMachine = Counter, S: LogStore = MemLogStore> {
     pub(crate) input_classes: Option<Box<InputClasses>>,
     /// Reused from step to step.
     pub(super) effects: Vec<Effect>,
+    /// `None` in a cluster of cores.
+    #[cfg(feature = "nodes")]
+    pub(super) whole: Option<Box<WholeNodes<M, S>>>,
 }
 
 impl Cluster {
@@ -74,8 +79,8 @@ impl Cluster {
 
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// A cluster of `size` voters with your state machine and your store. Both functions get the id
-    /// of the node. `machine` is called again at every restart; the store is kept, see
-    /// [`Cluster::reopening`].
+    /// of the node. `machine` is called again at every restart, after the earlier one is dropped; the
+    /// store is kept, see [`Cluster::reopening`].
     ///
     /// Stores and state machines must be empty when the cluster starts.
     ///
@@ -110,6 +115,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             situations: None,
             input_classes: None,
             effects: Vec::new(),
+            #[cfg(feature = "nodes")]
+            whole: None,
         }
     }
 
@@ -136,6 +143,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         for at in 0..self.size() {
             self.record_at(at, RecordKind::Started, None);
         }
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            self.start_processes();
+        }
     }
 
     fn build(&self, at: usize) -> SimNode<M, S> {
@@ -145,8 +156,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let mut machine = (self.factory.machine)(id.get());
         let recovered = store.recover().expect("a new store opens");
         assert!(recovered == Recovered::default(), "a cluster begins with empty stores");
-        let applied = machine.applied().expect("a new state machine opens");
-        assert!(applied == LogIndex::ZERO, "a cluster begins with empty state machines");
+        // A whole node makes this call itself, and there is only one.
+        if !self.is_whole() {
+            let applied = machine.applied().expect("a new state machine opens");
+            assert!(applied == LogIndex::ZERO, "a cluster begins with empty state machines");
+        }
         let recovered = if self.membership.contains(id) {
             let bootstrap = Persist::bootstrap(self.membership.clone());
             store.persist(&[bootstrap]).expect("a new store is bootstrapped");
@@ -165,7 +179,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             status,
             core: Some(core),
             store: Some(store),
-            machine,
+            machine: Some(machine),
             liveness: Liveness::Up,
             side: Side::Majority,
             disk_completion: Completion::Immediate,
@@ -211,6 +225,19 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         Config::new(identity, seed, settings).expect("the settings are valid")
     }
 
+    /// Whether the nodes are whole nodes, which execute the effects of their cores themselves.
+    pub(super) const fn is_whole(&self) -> bool {
+        #[cfg(feature = "nodes")]
+        return self.whole.is_some();
+        #[cfg(not(feature = "nodes"))]
+        false
+    }
+
+    /// Refuses an action that a whole node cannot do.
+    pub(super) fn require_cores(&self, action: &str, why: &str) {
+        assert!(!self.is_whole(), "{action} is not for whole nodes: {why}");
+    }
+
     /// The position of a node in the list. Starts the cluster if it is not started.
     pub(crate) fn slot(&mut self, node: u64) -> usize {
         self.start();
@@ -236,8 +263,12 @@ fn pinned_voters(ids: &[NodeId]) -> Membership {
 
 impl<M: StateMachine + Clone, S: LogStore + Clone> Cluster<M, S> {
     /// A copy of the cluster. Both continue independently.
+    ///
+    /// # Panics
+    /// If the nodes are whole nodes.
     #[must_use]
     pub fn fork(&self) -> Self {
+        self.require_cores("fork", "their tasks cannot be copied; build the cluster twice");
         let mut recorder = self.recorder.clone();
         recorder.header.scenario.push_str("_fork");
         if !recorder.header.title.is_empty() {
@@ -258,6 +289,8 @@ impl<M: StateMachine + Clone, S: LogStore + Clone> Cluster<M, S> {
             situations: self.situations.clone(),
             input_classes: self.input_classes.clone(),
             effects: Vec::new(),
+            #[cfg(feature = "nodes")]
+            whole: None,
         }
     }
 }

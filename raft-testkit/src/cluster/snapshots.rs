@@ -15,7 +15,8 @@ use crate::trace::record::RecordKind;
 /// Actions.
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Takes a snapshot of the node's state machine, makes it durable and reports it: from now on
-    /// the entries that it covers are durably applied. Has no effect if nothing is applied.
+    /// the entries that it covers are durably applied. Has no effect if nothing is applied. A whole
+    /// node also compacts its log, as with [`Cluster::compact`].
     ///
     /// # Panics
     /// If there is no such node, or it is not up.
@@ -23,6 +24,9 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let at = self.slot(node);
         if !self.nodes[at].is_up() {
             self.fail(&format!("node {node} cannot take a snapshot: it is not up"));
+        }
+        if self.is_whole() {
+            return self.compact(node);
         }
         if let Some(snapshot) = self.nodes[at].capture() {
             self.publish_snapshot(at, snapshot, None);
@@ -37,6 +41,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// # Panics
     /// If there is no such node, or it is not up.
     pub fn flush(&mut self, node: u64) {
+        self.require_cores("flush", "their state machines report what is durable");
         let at = self.slot(node);
         if let Some(state) = self.nodes[at].capture() {
             let index = state.last.index;
@@ -46,7 +51,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         }
     }
 
-    /// Compacts the node's log now: it removes the durably applied entries that no follower needs.
+    /// Compacts the node's log now: it removes the durably applied entries that no follower needs. A
+    /// whole node first makes all applied entries durable, by a snapshot unless its state machine does it.
     ///
     /// # Panics
     /// If there is no such node, or it is not up.
@@ -60,6 +66,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// # Panics
     /// If there is no such node.
     pub fn limit_log_for_snapshots(&mut self, node: u64, bytes_max: Option<u64>) {
+        self.require_cores("limit_log_for_snapshots", "set a disk with snapshot_options");
         let at = self.slot(node);
         if let Some(core) = &mut self.nodes[at].core {
             core.limit_log_for_snapshots(bytes_max);
@@ -74,6 +81,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     pub fn snapshots_by_hand(&mut self, node: u64) {
         let at = self.slot(node);
         self.nodes[at].capture_completion = Completion::Manual;
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            self.forget_snapshot_time(at);
+        }
     }
 
     /// From now on the node's snapshots are taken at once, including one that is requested.
@@ -86,6 +97,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Takes the snapshot that the node has requested.
     pub fn complete_snapshot(&mut self, node: u64) {
         let at = self.slot(node);
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.release_snapshot(at, false);
+        }
         self.complete_capture(at);
         self.settle(at);
     }
@@ -93,6 +108,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Reports to the node that the snapshot that it has requested cannot be taken.
     pub fn fail_snapshot(&mut self, node: u64) {
         let at = self.slot(node);
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.release_snapshot(at, true);
+        }
         if self.nodes[at].is_up()
             && let Some(record) = self.nodes[at].captures.pop_front()
         {
@@ -124,6 +143,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// The last entries of the durable snapshots that a node holds, ascending.
     #[must_use]
     pub fn held_snapshots(&self, node: u64) -> Vec<LogId> {
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.stored_snapshots(slot_of(self.node(node).id));
+        }
         self.node(node).snapshots.held()
     }
 
@@ -228,7 +251,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Reports how much of the state machine is durable by itself, if that has increased.
     pub(super) fn report_durably_applied(&mut self, at: usize, record: u64) {
         let node = &mut self.nodes[at];
-        let durable = match node.machine.durable_applied() {
+        let durable = match node.machine_mut().durable_applied() {
             Ok(durable) => durable,
             Err(failure) => return self.stop_applying(at, &failure.into(), record),
         };
@@ -247,7 +270,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.checker.on_snapshot(at, &snapshot, record);
         self.checker.on_restore(at, last, record);
         let node = &mut self.nodes[at];
-        if let Err(failure) = snapshot.restore(&mut node.machine) {
+        if let Err(failure) = snapshot.restore(node.machine_mut()) {
             return self.stop_applying(at, &failure.into(), record);
         }
         node.snapshots.on_restored(&snapshot);
@@ -260,6 +283,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
 
     /// A transfer has ended: its sender is notified, if it is still the same process.
     pub(super) fn end_transfer(&mut self, in_flight: &InFlight, outcome: SendOutcome, record: u64) {
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.close_transfer(in_flight.id, outcome);
+        }
         self.end_reception(in_flight, outcome);
         let Some(Transfer { starts: Some(starts), .. }) = in_flight.transfer else { return };
         let Some(last) = snapshot_of(&in_flight.message) else { return };

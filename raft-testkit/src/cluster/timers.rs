@@ -29,10 +29,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         assert!(self.settings.timers == Timers::On, "run_for needs .timers(Timers::On)");
         let end = self.now.after(duration);
         self.deliver_all();
-        while let Some((due, event)) = self.next_event()
-            && due <= end
-        {
-            self.run_timed_event(due, event);
+        while self.run_next_event(end) {
             self.deliver_all();
         }
         self.now = end;
@@ -49,11 +46,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let end = self.now.after(duration);
         self.deliver_all();
         while !holds(self) {
-            match self.next_event() {
-                Some((due, event)) if due <= end => self.run_timed_event(due, event),
-                Some(_) | None => {
-                    self.fail(&format!("the condition does not hold after {duration:?}"));
-                }
+            if !self.run_next_event(end) {
+                self.fail(&format!("the condition does not hold after {duration:?}"));
             }
             self.deliver_all();
         }
@@ -87,11 +81,20 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         writes.chain(timers).min_by_key(|&(due, _)| due)
     }
 
-    fn run_timed_event(&mut self, due: Timestamp, event: TimedEvent) {
+    /// Runs the next event of the clock. Returns false if there is none until `end`.
+    fn run_next_event(&mut self, end: Timestamp) -> bool {
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.run_next_task(end);
+        }
+        let Some((due, event)) = self.next_event().filter(|&(due, _)| due <= end) else {
+            return false;
+        };
         match event {
             TimedEvent::Write(at) => self.end_slow_write(at),
             TimedEvent::Timer(at) => self.fire_timer(at, due),
         }
+        true
     }
 
     /// The node with the earliest timer; of several, the one with the lowest id.

@@ -21,6 +21,10 @@ impl Expectation {
         match self {
             Self::Converged => cluster.expect_converged(),
             Self::Explained { node, text } => cluster.expect_explained(*node, text),
+            Self::Up(node) => cluster.expect_up(*node),
+            Self::Progress { leader, follower, kind, match_index } => {
+                cluster.expect_progress(*leader, *follower, *kind, *match_index);
+            }
             Self::NoLeader => cluster.expect_no_leader(),
             Self::SomeLeader => cluster.expect_some_leader(),
             Self::Members { node, members } => cluster.expect_members(*node, members),

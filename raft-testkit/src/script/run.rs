@@ -5,10 +5,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::error::Failure;
 use super::scenario::{Line, Scenario};
-use super::statement::{BulkAction, Fault, MessageAction, Statement};
+use super::statement::{BulkAction, Fault, MessageAction, Statement, WholeNodeFault};
 use crate::cluster::{Cluster, RequestHandle};
 use crate::selector::Selector;
 use crate::trace::files;
+
+#[cfg(not(feature = "nodes"))]
+const WITHOUT_NODES: &str = "whole nodes need the feature `nodes` of raft-testkit";
 
 /// A scenario that runs.
 struct ScenarioRun {
@@ -24,6 +27,11 @@ impl Scenario {
     /// The first statement that fails, with the report. The trace is then written in every format
     /// into the directory for failures.
     pub fn run(&self, name: &str) -> Result<Cluster, Failure> {
+        #[cfg(not(feature = "nodes"))]
+        if self.options.has_whole_nodes {
+            let (statement, report) = ("cluster".to_owned(), WITHOUT_NODES.to_owned());
+            return Err(Failure { line: 1, statement, report });
+        }
         let mut run = ScenarioRun { cluster: self.cluster(name), named: BTreeMap::new() };
         for Line { number, text, statement } in &self.statements {
             let outcome = catch_unwind(AssertUnwindSafe(|| run.execute(statement)));
@@ -69,6 +77,10 @@ impl Scenario {
         }
         if let Some(entries) = options.keep {
             cluster = cluster.keep(entries);
+        }
+        #[cfg(feature = "nodes")]
+        if options.has_whole_nodes {
+            cluster = cluster.whole_nodes();
         }
         cluster
     }
@@ -178,6 +190,11 @@ fn inject(cluster: &mut Cluster, fault: &Fault) {
         Fault::Wipe(node) => cluster.wipe(*node),
         Fault::Block(node) => cluster.block(*node),
         Fault::Unblock(node) => cluster.unblock(*node),
+        Fault::Pause(node) => cluster.pause(*node),
+        Fault::Resume(node) => cluster.resume(*node),
+        Fault::Unreachable { node, peer } => cluster.peer_unreachable(*node, *peer),
+        Fault::SlowDisk(node, time) => cluster.disk_takes(*node, *time),
+        Fault::OfWholeNode(node, fault) => inject_into_whole_node(cluster, *node, *fault),
         Fault::SetTerm(node, term) => cluster.set_term(*node, *term),
         Fault::Disk { node, by_hand: true } => cluster.disk_by_hand(*node),
         Fault::Disk { node, by_hand: false } => cluster.disk_at_once(*node),
@@ -196,4 +213,20 @@ fn inject(cluster: &mut Cluster, fault: &Fault) {
         Fault::ClearCommandFailures(node) => cluster.clear_command_failures(*node),
         Fault::MarkFixed(node) => drop(cluster.mark_fixed(*node)),
     }
+}
+
+#[cfg(feature = "nodes")]
+fn inject_into_whole_node(cluster: &mut Cluster, node: u64, fault: WholeNodeFault) {
+    match fault {
+        WholeNodeFault::SlowMachine(time) => cluster.apply_takes(node, time),
+        WholeNodeFault::SlowSnapshots(time) => cluster.snapshots_take(node, time),
+        WholeNodeFault::FailNext(call) => cluster.fail_next(node, call),
+        WholeNodeFault::DamageSnapshot => cluster.damage_snapshot(node),
+        WholeNodeFault::DeleteSnapshot => cluster.delete_snapshot(node),
+    }
+}
+
+#[cfg(not(feature = "nodes"))]
+fn inject_into_whole_node(cluster: &mut Cluster, _node: u64, _fault: WholeNodeFault) {
+    cluster.fail(WITHOUT_NODES);
 }

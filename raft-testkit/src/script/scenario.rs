@@ -53,6 +53,13 @@ impl Scenario {
         &self.title
     }
 
+    /// The same scenario with whole nodes, as with the option `whole_nodes` of its cluster.
+    #[must_use]
+    pub const fn whole_nodes(mut self) -> Self {
+        self.options.has_whole_nodes = true;
+        self
+    }
+
     /// Whether it does anything besides naming what would follow.
     pub(super) fn has_step(&self) -> bool {
         self.statements.iter().any(|line| match line.statement {

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use raft_core::{
-    ApplyFailurePolicy, ClusterSettings, FollowerProposals, FollowerReads, PromoteWhen,
-    ReadConsistency, RoleKind,
+    ApplyFailurePolicy, ClusterSettings, FollowerProposals, FollowerReads, ProgressKind,
+    PromoteWhen, ReadConsistency, RoleKind,
 };
 
 use crate::cluster::{Crash, CutOff, Timers};
 use crate::condition::Condition;
+use crate::port_call::PortCall;
 use crate::selector::Selector;
 
 /// The options of the `cluster` line.
@@ -31,6 +32,7 @@ pub(super) struct ClusterOptions {
     pub(super) keep: Option<u64>,
     pub(super) apply_failure: ApplyFailurePolicy,
     pub(super) seed: u64,
+    pub(super) has_whole_nodes: bool,
 }
 
 impl Default for ClusterOptions {
@@ -48,6 +50,7 @@ impl Default for ClusterOptions {
             keep: None,
             apply_failure: ApplyFailurePolicy::Halt,
             seed: 0,
+            has_whole_nodes: false,
         }
     }
 }
@@ -133,6 +136,11 @@ pub(super) enum Fault {
     Wipe(u64),
     Block(u64),
     Unblock(u64),
+    Pause(u64),
+    Resume(u64),
+    Unreachable { node: u64, peer: u64 },
+    SlowDisk(u64, Duration),
+    OfWholeNode(u64, WholeNodeFault),
     SetTerm(u64, u64),
     Disk { node: u64, by_hand: bool },
     Machine { node: u64, by_hand: bool },
@@ -147,6 +155,17 @@ pub(super) enum Fault {
     MarkFixed(u64),
 }
 
+/// A fault that only a whole node can have.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(not(feature = "nodes"), expect(dead_code, reason = "they are parsed, and refused"))]
+pub(super) enum WholeNodeFault {
+    SlowMachine(Duration),
+    SlowSnapshots(Duration),
+    FailNext(PortCall),
+    DamageSnapshot,
+    DeleteSnapshot,
+}
+
 /// What an `expect` statement checks.
 #[derive(Clone, Debug)]
 pub(super) enum Expectation {
@@ -155,6 +174,8 @@ pub(super) enum Expectation {
     Members { node: u64, members: String },
     Notified { node: u64, members: String },
     Settings { node: u64, settings: String },
+    Up(u64),
+    Progress { leader: u64, follower: u64, kind: ProgressKind, match_index: Option<u64> },
     NoLeader,
     SomeLeader,
     Commit { node: u64, index: u64 },

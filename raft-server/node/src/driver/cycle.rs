@@ -296,7 +296,8 @@ impl Driver {
     }
 
     fn step_tick(&mut self) {
-        if self.core.deadline() <= self.now {
+        let simulation = self.clock.host().simulation();
+        if self.core.deadline() <= self.now && simulation.is_none_or(|host| host.may_tick()) {
             // A leader compacts its log with its ticks.
             self.snapshots.limit_log(&mut self.core);
             self.step(Input::Tick);

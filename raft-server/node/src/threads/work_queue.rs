@@ -86,6 +86,9 @@ impl<T> WorkQueue<T> {
         {
             tokio::time::sleep(time).await;
         }
+        if has_items && let Some(simulation) = self.host.simulation() {
+            poll_fn(|context| simulation.poll_work(self.thread, context)).await;
+        }
         has_items
     }
 

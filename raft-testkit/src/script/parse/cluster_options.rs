@@ -50,6 +50,7 @@ pub(in crate::script) fn cluster_options(
                 options.window = Some((entries, tokens.count("a number of appends")?));
             }
             "bootstrap" => options.bootstraps_each_start = true,
+            "whole_nodes" => options.has_whole_nodes = true,
             "spares" => options.spares = tokens.count("a number of nodes")?,
             "keep" => options.keep = Some(tokens.number("a number of entries")?),
             "retry" => options.apply_failure = ApplyFailurePolicy::Retry,

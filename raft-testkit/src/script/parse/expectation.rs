@@ -1,8 +1,8 @@
 //! What `expect` statements check.
 
-use raft_core::RoleKind;
+use raft_core::{ProgressKind, RoleKind};
 
-use super::keywords::{EXPECTATIONS, OUTCOMES, ROLES};
+use super::keywords::{EXPECTATIONS, OUTCOMES, PROGRESS, ROLES};
 use crate::script::error::ParseError;
 use crate::script::statement::{Expectation, Outcome, ParticipationKind};
 use crate::script::tokens::Tokens;
@@ -11,6 +11,12 @@ use crate::script::tokens::Tokens;
 pub(super) fn expectation(tokens: &mut Tokens<'_>) -> Result<Expectation, ParseError> {
     let first = tokens.take("an expectation")?;
     Ok(match first {
+        // A request may have the name of an expectation: none of these continues with an outcome.
+        name if tokens.peek().is_some_and(|next| OUTCOMES.contains(&next)) => {
+            Expectation::Outcome { name: name.to_owned(), outcome: outcome(tokens, name)? }
+        }
+        "up" => Expectation::Up(tokens.number("a node")?),
+        "progress" => progress(tokens)?,
         "converged" => Expectation::Converged,
         "no" => {
             tokens.expect("leader")?;
@@ -35,21 +41,7 @@ pub(super) fn expectation(tokens: &mut Tokens<'_>) -> Result<Expectation, ParseE
             tokens.expect("term")?;
             Expectation::Last { node, index, term: tokens.number("a term")? }
         }
-        "members" => {
-            let node = tokens.number("a node")?;
-            tokens.expect(":")?;
-            Expectation::Members { node, members: tokens.rest().to_owned() }
-        }
-        "notified" => {
-            let node = tokens.number("a node")?;
-            tokens.expect(":")?;
-            Expectation::Notified { node, members: tokens.rest().to_owned() }
-        }
-        "settings" => {
-            let node = tokens.number("a node")?;
-            tokens.expect(":")?;
-            Expectation::Settings { node, settings: tokens.rest().to_owned() }
-        }
+        "members" | "notified" | "settings" => configuration(tokens, first)?,
         "total" => {
             let node = tokens.number("a node")?;
             Expectation::Total { node, total: total(tokens)? }
@@ -83,6 +75,33 @@ fn index(tokens: &mut Tokens<'_>, kind: &str) -> Result<Expectation, ParseError>
         "durable" => Expectation::Durable { node, index },
         _ => Expectation::Base { node, index },
     })
+}
+
+/// `members NODE: TEXT`, and the same of other parts of the configuration.
+fn configuration(tokens: &mut Tokens<'_>, kind: &str) -> Result<Expectation, ParseError> {
+    let node = tokens.number("a node")?;
+    tokens.expect(":")?;
+    let text = tokens.rest().to_owned();
+    Ok(match kind {
+        "members" => Expectation::Members { node, members: text },
+        "notified" => Expectation::Notified { node, members: text },
+        _ => Expectation::Settings { node, settings: text },
+    })
+}
+
+/// `LEADER -> FOLLOWER KIND [at INDEX]`
+fn progress(tokens: &mut Tokens<'_>) -> Result<Expectation, ParseError> {
+    let leader = tokens.number("a node")?;
+    tokens.expect("->")?;
+    let follower = tokens.number("a node")?;
+    let kind = match tokens.take("a kind of progress")? {
+        "probe" => ProgressKind::Probe,
+        "replicate" => ProgressKind::Replicate,
+        "snapshot" => ProgressKind::Snapshot,
+        other => return Err(tokens.unknown("kind of progress", other, PROGRESS)),
+    };
+    let match_index = if tokens.take_if("at") { Some(tokens.number("an index")?) } else { None };
+    Ok(Expectation::Progress { leader, follower, kind, match_index })
 }
 
 fn total(tokens: &mut Tokens<'_>) -> Result<i64, ParseError> {

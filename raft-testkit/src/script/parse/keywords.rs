@@ -1,5 +1,7 @@
 //! The keywords of scenario files, for hints in errors and for the check of the documentation.
 
+use crate::port_call::PortCall;
+
 /// The first word of every statement.
 pub(super) const STATEMENTS: &[&str] = &[
     "apply",
@@ -14,7 +16,9 @@ pub(super) const STATEMENTS: &[&str] = &[
     "crash",
     "cut",
     "cut_off",
+    "damage_snapshot",
     "delay",
+    "delete_snapshot",
     "deliver",
     "disk",
     "drop",
@@ -23,6 +27,7 @@ pub(super) const STATEMENTS: &[&str] = &[
     "expect",
     "fail_command",
     "fail_commands",
+    "fail_next",
     "fetch",
     "flush",
     "handle",
@@ -33,6 +38,7 @@ pub(super) const STATEMENTS: &[&str] = &[
     "machine",
     "mark_fixed",
     "partition",
+    "pause",
     "persist",
     "propose",
     "read",
@@ -40,6 +46,7 @@ pub(super) const STATEMENTS: &[&str] = &[
     "release",
     "remark",
     "restart",
+    "resume",
     "run",
     "send",
     "set_term",
@@ -52,6 +59,7 @@ pub(super) const STATEMENTS: &[&str] = &[
     "tick",
     "transfer",
     "unblock",
+    "unreachable",
     "uses",
     "wipe",
 ];
@@ -69,6 +77,7 @@ pub(super) const OPTIONS: &[&str] = &[
     "seed",
     "spares",
     "timers",
+    "whole_nodes",
     "window",
 ];
 
@@ -129,9 +138,11 @@ pub(super) const EXPECTATIONS: &[&str] = &[
     "members",
     "no",
     "notified",
+    "progress",
     "settings",
     "some",
     "total",
+    "up",
 ];
 
 /// The roles, and the parts that the membership gives to a node.
@@ -146,6 +157,9 @@ pub(super) const ROLES: &[&str] = &[
     "removed",
     "voter",
 ];
+
+/// How a leader replicates to a follower.
+pub(super) const PROGRESS: &[&str] = &["probe", "replicate", "snapshot"];
 
 /// The outcomes of a request.
 pub(super) const OUTCOMES: &[&str] = &[
@@ -179,9 +193,9 @@ const OTHERS: &[&str] = &[
     "if",
     "joint",
     "keep",
-    "leased",
     "learner",
     "learners",
+    "leased",
     "local",
     "members",
     "nothing",
@@ -191,6 +205,7 @@ const OTHERS: &[&str] = &[
     "once",
     "replacing",
     "settled",
+    "takes",
     "trace",
     "until",
     "up",
@@ -214,7 +229,9 @@ pub fn keywords() -> Vec<&'static str> {
         JOINS,
         EXPECTATIONS,
         ROLES,
+        PROGRESS,
         OUTCOMES,
+        &PortCall::NAMED.map(|(name, _)| name),
         OTHERS,
     ];
     let mut all = lists.concat();

@@ -10,8 +10,9 @@ use super::keywords::STATEMENTS;
 use super::membership::change;
 use super::selector::selector;
 use crate::cluster::{Crash, CutOff};
+use crate::port_call::PortCall;
 use crate::script::error::ParseError;
-use crate::script::statement::{BulkAction, Fault, MessageAction, Statement};
+use crate::script::statement::{BulkAction, Fault, MessageAction, Statement, WholeNodeFault};
 use crate::script::tokens::Tokens;
 
 /// Parses a statement other than `cluster`.
@@ -75,9 +76,16 @@ fn fault(tokens: &mut Tokens<'_>, keyword: &str) -> Result<Fault, ParseError> {
         "block" => Fault::Block(node(tokens)?),
         "unblock" => Fault::Unblock(node(tokens)?),
         "set_term" => Fault::SetTerm(node(tokens)?, tokens.number("a term")?),
-        "disk" => Fault::Disk { node: node(tokens)?, by_hand: by_hand(tokens)? },
-        "machine" => Fault::Machine { node: node(tokens)?, by_hand: by_hand(tokens)? },
-        "snapshots" => Fault::Snapshots { node: node(tokens)?, by_hand: by_hand(tokens)? },
+        "pause" => Fault::Pause(node(tokens)?),
+        "resume" => Fault::Resume(node(tokens)?),
+        "unreachable" => {
+            let (node, peer) = link(tokens)?;
+            Fault::Unreachable { node, peer }
+        }
+        "disk" | "machine" | "snapshots" => pace(tokens, keyword)?,
+        "fail_next" => Fault::OfWholeNode(node(tokens)?, WholeNodeFault::FailNext(call(tokens)?)),
+        "damage_snapshot" => Fault::OfWholeNode(node(tokens)?, WholeNodeFault::DamageSnapshot),
+        "delete_snapshot" => Fault::OfWholeNode(node(tokens)?, WholeNodeFault::DeleteSnapshot),
         "snapshot" => Fault::Snapshot { node: node(tokens)?, fails: tokens.take_if("failed") },
         "persist" => {
             let node = node(tokens)?;
@@ -192,6 +200,32 @@ fn crash(tokens: &mut Tokens<'_>) -> Result<Fault, ParseError> {
     Ok(Fault::Crash(node, crash))
 }
 
+/// `NODE (takes MILLISECONDS | by hand | at once)`, after the word for a port.
+fn pace(tokens: &mut Tokens<'_>, port: &str) -> Result<Fault, ParseError> {
+    let node = node(tokens)?;
+    if tokens.take_if("takes") {
+        let time = milliseconds(tokens)?;
+        return Ok(match port {
+            "disk" => Fault::SlowDisk(node, time),
+            "machine" => Fault::OfWholeNode(node, WholeNodeFault::SlowMachine(time)),
+            _ => Fault::OfWholeNode(node, WholeNodeFault::SlowSnapshots(time)),
+        });
+    }
+    let by_hand = by_hand(tokens)?;
+    Ok(match port {
+        "disk" => Fault::Disk { node, by_hand },
+        "machine" => Fault::Machine { node, by_hand },
+        _ => Fault::Snapshots { node, by_hand },
+    })
+}
+
+fn call(tokens: &mut Tokens<'_>) -> Result<PortCall, ParseError> {
+    let word = tokens.take("a call")?;
+    let found = PortCall::NAMED.into_iter().find(|(name, _)| *name == word);
+    let unknown = || tokens.unknown("call", word, &PortCall::NAMED.map(|(name, _)| name));
+    found.map(|(_, call)| call).ok_or_else(unknown)
+}
+
 /// `by hand | at once`
 fn by_hand(tokens: &mut Tokens<'_>) -> Result<bool, ParseError> {
     if tokens.take_all_if(&["by", "hand"]) {
@@ -199,6 +233,7 @@ fn by_hand(tokens: &mut Tokens<'_>) -> Result<bool, ParseError> {
     } else if tokens.take_all_if(&["at", "once"]) {
         Ok(false)
     } else {
-        Err(tokens.error_at_next("\"by hand\" or \"at once\" is missing", "by hand, at once"))
+        Err(tokens
+            .error_at_next("\"by hand\" or \"at once\" is missing", "by hand, at once, takes"))
     }
 }

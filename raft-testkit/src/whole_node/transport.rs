@@ -1,0 +1,57 @@
+//! The transport of a whole node: it passes every call to the cluster.
+
+use std::pin::Pin;
+
+use bytes::Bytes;
+use raft_core::ports::{
+    HOST_MESSAGE_BYTES_MAX, MembershipVersions, NotSent, PeerAddress, SnapshotTransfer, Transport,
+};
+use raft_core::{LogIndex, Message, NodeId};
+
+/// A call of [`Transport`].
+pub(crate) enum TransportCall {
+    Send(Message),
+    SendToHost(NodeId, Bytes),
+    SetPeers(Vec<PeerAddress>, MembershipVersions),
+    SendSnapshot(SnapshotTransfer),
+    CancelSnapshot(NodeId),
+    FreeResources,
+}
+
+/// Passes each call to a function.
+pub(super) struct ReportingTransport<F>(pub(super) F);
+
+impl<F: Fn(TransportCall) + Send + Sync + 'static> Transport for ReportingTransport<F> {
+    fn send(&self, message: Message) {
+        self.0(TransportCall::Send(message));
+    }
+
+    fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {
+        if payload.len() > HOST_MESSAGE_BYTES_MAX {
+            return Err(NotSent::Unsupported);
+        }
+        self.0(TransportCall::SendToHost(to, payload));
+        Ok(())
+    }
+
+    fn set_peers(&self, peers: &[PeerAddress], membership_version: Option<LogIndex>) {
+        self.set_peers_of(peers, MembershipVersions::in_force(membership_version));
+    }
+
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
+        self.0(TransportCall::SetPeers(peers.to_vec(), versions));
+    }
+
+    fn send_snapshot(&self, transfer: SnapshotTransfer) {
+        self.0(TransportCall::SendSnapshot(transfer));
+    }
+
+    fn cancel_snapshot(&self, to: NodeId) {
+        self.0(TransportCall::CancelSnapshot(to));
+    }
+
+    fn free_resources(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        self.0(TransportCall::FreeResources);
+        Box::pin(async {})
+    }
+}
