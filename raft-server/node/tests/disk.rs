@@ -22,8 +22,6 @@ pub(crate) struct Disk {
     pub(crate) log: MemLogStore,
     pub(crate) snapshots: MemSnapshotStore,
     pub(crate) receptions: Arc<Gate>,
-    pub(crate) creations: Arc<Gate>,
-    pub(crate) has_damaged_snapshots: Arc<AtomicBool>,
     pub(crate) fails: AtomicBool,
     pub(crate) panics: AtomicBool,
     /// Which thread wrote last.
@@ -68,8 +66,6 @@ impl Disk {
         let store = HeldSnapshots {
             store: self.snapshots.restarted(),
             receptions: Arc::clone(&self.receptions),
-            creations: Arc::clone(&self.creations),
-            is_damaged: Arc::clone(&self.has_damaged_snapshots),
         };
         let options = SnapshotOptions::new(store);
         if !measures_disk {

@@ -33,7 +33,6 @@ struct MachineState {
     flush_fails: bool,
     restore_fails: bool,
     capture_fails: bool,
-    captures: usize,
     refuses_states: bool,
     /// Which thread applied the last command.
     applied_on: Option<ThreadId>,
@@ -154,11 +153,6 @@ impl Machine {
         self.state().staged_bytes_per_command = bytes;
     }
 
-    /// How often its state was captured.
-    pub(crate) fn captures(&self) -> usize {
-        self.state().captures
-    }
-
     /// The number of commands in the largest flush.
     pub(crate) fn flush_len_max(&self) -> usize {
         self.state().flush_len_max
@@ -251,7 +245,6 @@ impl StateMachine for MachinePort {
         if self.0.state().capture_fails {
             return Err(StorageFailure { reason: "injected capture failure".to_owned() });
         }
-        self.0.state().captures += 1;
         let mut captured = Vec::new();
         for command in &self.0.state().commands {
             captured.extend_from_slice(command);

@@ -1,6 +1,5 @@
-//! A snapshot store that a test holds up or damages.
+//! A snapshot store that a test holds up.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 
 use raft_core::ports::{
@@ -49,9 +48,6 @@ impl Gate {
 pub(crate) struct HeldSnapshots {
     pub(crate) store: MemSnapshotStore,
     pub(crate) receptions: Arc<Gate>,
-    pub(crate) creations: Arc<Gate>,
-    /// Whether the snapshots cannot be opened, until another one is created.
-    pub(crate) is_damaged: Arc<AtomicBool>,
 }
 
 impl SnapshotStore for HeldSnapshots {
@@ -64,8 +60,6 @@ impl SnapshotStore for HeldSnapshots {
         last: LogId,
         membership: (LogIndex, Membership),
     ) -> Result<Box<dyn SnapshotWriter>, SnapshotError> {
-        self.creations.wait();
-        self.is_damaged.store(false, Ordering::SeqCst);
         self.store.create(last, membership)
     }
 
@@ -78,10 +72,6 @@ impl SnapshotStore for HeldSnapshots {
     }
 
     fn open(&self, last: LogId) -> Result<Option<Box<dyn SnapshotReader>>, SnapshotError> {
-        if self.is_damaged.load(Ordering::SeqCst) {
-            let (what, detail) = (last.to_string(), "injected damage".to_owned());
-            return Err(SnapshotError::Corrupt { what, detail });
-        }
         self.store.open(last)
     }
 
