@@ -21,8 +21,11 @@ pub(super) struct Member<T> {
 }
 
 impl<T: Transport> Member<T> {
+    /// Fails if the call blocks. Costs a thread, so bursts call the transport itself.
     pub(super) fn send(&self, message: Message) {
-        self.transport.send(message);
+        let transport = Arc::clone(&self.transport);
+        let call = std::iter::once_with(move || transport.send(message));
+        self.inbox.patience.without_blocking("`send` has returned", call).for_each(drop);
     }
 
     /// Sends probes to another node until one arrives.

@@ -109,8 +109,8 @@ pub fn keeps_the_order_of_messages_of_a_kind<F: TransportFactory>(mut factory: F
     let members = connected(&mut factory, 2);
     for number in 1..=COUNT {
         let command = Bytes::from(number.to_string());
-        members[0].send(append(F::CLUSTER, ONE, TWO, number, command));
-        members[0].send(vote(F::CLUSTER, ONE, TWO, number));
+        members[0].transport.send(append(F::CLUSTER, ONE, TWO, number, command));
+        members[0].transport.send(vote(F::CLUSTER, ONE, TWO, number));
     }
     let all = usize::try_from(2 * COUNT).expect("a small number");
     members[1].inbox.wait_until("the burst has arrived", |r| r.messages.len() >= all);
@@ -194,9 +194,9 @@ pub fn large_appends_do_not_delay_votes<F: TransportFactory>(mut factory: F) {
     for round in 1..=ROUNDS {
         two.inbox.record().messages.clear();
         for index in 1..=COUNT as u64 {
-            one.send(append(F::CLUSTER, ONE, TWO, index, command.clone()));
+            one.transport.send(append(F::CLUSTER, ONE, TWO, index, command.clone()));
         }
-        one.send(vote(F::CLUSTER, ONE, TWO, 1 + round));
+        one.transport.send(vote(F::CLUSTER, ONE, TWO, 1 + round));
         let arrived = two.inbox.record().messages.len();
         two.inbox.wait_until("appends and vote have arrived", |r| r.messages.len() > COUNT);
         let record = two.inbox.record();
