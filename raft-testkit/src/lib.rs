@@ -159,6 +159,7 @@ pub mod history;
 mod input_classes;
 #[cfg(feature = "nodes")]
 mod input_table;
+mod machine_disks;
 mod model;
 mod network;
 mod node_clock;
@@ -190,6 +191,7 @@ pub use condition::{
     follows, handled, handled_times, leader_is, log_at, sent, sent_times,
 };
 pub use counter::Counter;
+pub use machine_disks::{MachineDisks, MachineOnDisk};
 pub use port_call::PortCall;
 pub use raft_storage::{MemLogStore, log_store_suite};
 pub use selector::{

@@ -3,6 +3,7 @@
 mod compaction;
 mod control;
 mod explore;
+mod machine_disks;
 #[cfg(feature = "nodes")]
 mod node_swarm;
 mod outputs;

@@ -13,6 +13,7 @@ mod leading;
 mod membership_actions;
 mod network_actions;
 mod node_actions;
+mod on_disks;
 mod options;
 mod report;
 mod requests;
