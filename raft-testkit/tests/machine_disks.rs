@@ -22,9 +22,9 @@ impl FileCounter {
         let (file, mut counter) = (directory.join("below/counter"), Counter::default());
         if let Some((index, state)) = fs::read(&file).unwrap_or_default().split_first_chunk() {
             let applied = LogId::new(Term(1), LogIndex(u64::from_le_bytes(*index)));
-            counter.restore(applied, &mut Bytes::copy_from_slice(state)).unwrap();
+            counter.restore(applied, &mut Bytes::copy_from_slice(state)).expect("its own state");
         }
-        let durable = counter.applied().unwrap();
+        let durable = counter.applied().expect("it cannot fail");
         Ok(Self { counter, file, flushes: 0, durable })
     }
 }

@@ -2,10 +2,11 @@
 
 use alloc::boxed::Box;
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
+use core::error::Error;
 
 use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};
@@ -55,6 +56,53 @@ pub struct StorageFailure {
 pub struct QueryError {
     /// The cause, for the caller.
     pub reason: String,
+}
+
+impl StorageFailure {
+    /// The failure for an error of a storage engine, or for a text: `.map_err(StorageFailure::of)?`. Its
+    /// reason includes the causes of the error.
+    ///
+    /// There is no `From` for every error, because this type is one itself. `?` converts a boxed error.
+    pub fn of(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+        let error = error.into();
+        let mut reason = error.to_string();
+        let causes = core::iter::successors(error.source(), |&cause| cause.source());
+        for cause in causes.take(CAUSES_MAX).map(ToString::to_string) {
+            // Many errors repeat their cause.
+            if !reason.contains(&cause) {
+                reason = format!("{reason}: {cause}");
+            }
+        }
+        Self { reason }
+    }
+}
+
+/// The causes of an error that a reason includes.
+const CAUSES_MAX: usize = 8;
+
+impl From<Box<dyn Error + Send + Sync>> for StorageFailure {
+    fn from(error: Box<dyn Error + Send + Sync>) -> Self {
+        Self::of(error)
+    }
+}
+
+/// A boxed `ApplyError` is itself again. Every other error is a failure of the storage.
+impl From<Box<dyn Error + Send + Sync>> for ApplyError {
+    fn from(error: Box<dyn Error + Send + Sync>) -> Self {
+        error.downcast().map_or_else(|other| Self::Storage(other.into()), |own| *own)
+    }
+}
+
+impl From<Box<dyn Error + Send + Sync>> for QueryError {
+    fn from(error: Box<dyn Error + Send + Sync>) -> Self {
+        StorageFailure::of(error).into()
+    }
+}
+
+impl From<StorageFailure> for QueryError {
+    fn from(StorageFailure { reason }: StorageFailure) -> Self {
+        Self { reason }
+    }
 }
 
 /// The replicated state machine. It is deterministic: the same commands in the same order give the
@@ -310,6 +358,17 @@ mod tests {
         assert_eq!(source.read(&mut buffer), Ok(3));
         assert_eq!(&buffer[..3], b"red");
         assert_eq!(source.read(&mut buffer), Ok(0));
+    }
+
+    /// The error of an engine often names only the operation.
+    #[test]
+    fn failure_names_each_cause_once() {
+        #[derive(Debug, thiserror::Error)]
+        #[error("{0}")]
+        struct Outer(&'static str, #[source] QueryError);
+        let outer = |text| Outer(text, QueryError { reason: "disk full".into() });
+        assert_eq!(StorageFailure::of(outer("commit")).reason, "commit: disk full");
+        assert_eq!(StorageFailure::of(outer("commit (disk full)")).reason, "commit (disk full)");
     }
 
     /// A source of another state machine must not exhaust the memory.
