@@ -10,7 +10,7 @@ use std::{fs, io};
 
 use bytes::Bytes;
 use raft_core::ports::{
-    ApplyError, QueryError, SnapshotSource, StateCheck, StateMachine, StorageFailure,
+    ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
 };
 use raft_core::{LogId, LogIndex};
 use tempfile::TempDir;
@@ -168,6 +168,23 @@ impl<M: StateMachine> StateMachine for MachineOnDisk<M> {
         self.on_captured(source)
     }
 
+    fn files_format(&self) -> Option<String> {
+        self.machine.files_format()
+    }
+
+    fn capture_files(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        let source = self.machine.capture_files()?;
+        self.on_captured(source)
+    }
+
+    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        self.machine.digest()
+    }
+
+    fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        self.machine.initial_digest()
+    }
+
     fn state_check(&self) -> Option<StateCheck> {
         self.machine.state_check()
     }
@@ -189,6 +206,10 @@ impl SnapshotSource for CaptureOnDisk {
 
     fn size_estimate(&self) -> Option<u64> {
         self.source.size_estimate()
+    }
+
+    fn files_directory(&self) -> Option<&str> {
+        self.source.files_directory()
     }
 }
 

@@ -142,7 +142,6 @@ fn whole_nodes_drop_a_machine_and_its_captured_states_before_they_open_the_next(
         }
     }
 
-    let swarm = NodeSwarm::of_seeds(0..SEEDS).workload(|| Increments(MachineDisks::default()));
+    let swarm = NodeSwarm::of_seeds(0..100).workload(|| Increments(MachineDisks::default()));
     assert!(swarm.run().writes > 0);
 }
-const SEEDS: u64 = 100;

@@ -85,6 +85,7 @@ mod running_clock;
 mod shared;
 mod snapshot_error;
 mod snapshots;
+mod source_io;
 mod start;
 mod threads;
 pub mod typed;
@@ -113,3 +114,4 @@ pub use observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDe
 pub use observation::transfers::{TransferDirection, TransferProgress};
 pub use snapshot_error::{RestoreError, SnapshotRequestError, TooLittleSpace};
 pub use snapshots::SnapshotOptions;
+pub use source_io::{SourceReader, WrittenSource};

@@ -6,6 +6,7 @@ mod cluster;
 mod command_stream;
 mod digests;
 mod disk;
+mod disk_machine;
 mod explain;
 mod failures;
 mod fencing;

@@ -74,6 +74,12 @@ impl NodeHandle {
         Self { inner: Arc::new(LastHandle { shared }) }
     }
 
+    /// The identity of this node, with the incarnation that a `Replace` of it needs.
+    #[must_use]
+    pub fn identity(&self) -> raft_core::Identity {
+        self.shared().identity
+    }
+
     /// Replicates a command and returns the output of this node's state machine, once the command
     /// is committed and applied here.
     ///

@@ -120,9 +120,30 @@ impl NodeHandle {
         consistency: Consistency,
         time_max: Duration,
     ) -> Result<ReadOutput, ReadError> {
+        self.repeat_read(time_max, || self.read(query.clone(), consistency)).await
+    }
+
+    /// Waits as [`read_within`](Self::read_within) does, and runs no query.
+    pub(crate) async fn wait_until_fresh(
+        &self,
+        consistency: Consistency,
+        time_max: Duration,
+    ) -> Result<(), ReadError> {
+        match consistency.confirmation() {
+            Some(kind) => self.repeat_read(time_max, || self.read_barrier(kind)).await.map(drop),
+            None if self.shared().mailbox.is_stopping() => Err(ReadError::Stopped),
+            None => Ok(()),
+        }
+    }
+
+    async fn repeat_read<T, F: Future<Output = Result<T, ReadError>>>(
+        &self,
+        time_max: Duration,
+        read: impl Fn() -> F,
+    ) -> Result<T, ReadError> {
         let mut attempts = Attempts::within(time_max);
         loop {
-            let outcome = timeout(attempts.left(), self.read(query.clone(), consistency)).await;
+            let outcome = timeout(attempts.left(), read()).await;
             let outcome = outcome.map_err(|_| ReadError::TimedOut)?;
             let serves = |settings: &Settings| settings.follower_reads == FollowerReads::ReadIndex;
             let passes = if let Err(ReadError::Refused(refusal)) = outcome {

@@ -8,10 +8,11 @@ use bytes::Bytes;
 use raft_core::{LogIndex, Refusal, Term};
 use tokio::time::Instant;
 
-use super::machine::TypedMachine;
+use super::readers::Readers;
+use super::requests::{RequestTypes, answer_encoded};
 use super::stream::TypedStream;
 use crate::encoding::{EncodingError, decode, encode};
-use crate::{Consistency, NodeHandle, ProposeError, ReadError, WaitError};
+use crate::{BoxError, Consistency, NodeHandle, ProposeError, ReadError, WaitError};
 
 /// How long a request may take by default.
 const TIME_MAX: Duration = Duration::from_secs(10);
@@ -20,6 +21,7 @@ const TIME_MAX: Duration = Duration::from_secs(10);
 pub struct TypedHandle<M> {
     node: NodeHandle,
     time_max: Duration,
+    readers: Option<Readers>,
     machine: PhantomData<fn(M)>,
 }
 
@@ -37,11 +39,11 @@ pub enum TypedError<E> {
     Response(EncodingError),
 }
 
-impl<M: TypedMachine> TypedHandle<M> {
+impl<M: RequestTypes> TypedHandle<M> {
     /// A handle whose requests take at most 10 seconds.
     #[must_use]
     pub const fn new(node: NodeHandle) -> Self {
-        Self { node, time_max: TIME_MAX, machine: PhantomData }
+        Self { node, time_max: TIME_MAX, readers: None, machine: PhantomData }
     }
 
     /// Sets how long a request may take, with all its attempts. One attempt takes at most
@@ -49,6 +51,26 @@ impl<M: TypedMachine> TypedHandle<M> {
     #[must_use]
     pub const fn time_max(mut self, time_max: Duration) -> Self {
         self.time_max = time_max;
+        self
+    }
+
+    /// Answers the queries of this handle and its clones with `answer`, on at most `threads_max` of Tokio's
+    /// blocking threads, while the state machine applies commands. Reads keep their consistency.
+    ///
+    /// `answer` reads the storage of this node's state machine. It must see every commit and restore that
+    /// has returned, and no part of a command. A query that exceeds the time limit keeps its thread until it
+    /// returns. What `answer` holds is freed with the last handle, not by the shutdown of the node.
+    ///
+    /// # Panics
+    /// If `threads_max` is zero.
+    #[must_use]
+    pub fn queries_beside(
+        mut self,
+        threads_max: u16,
+        answer: impl Fn(M::Query) -> Result<M::Answer, BoxError> + Send + Sync + 'static,
+    ) -> Self {
+        let answer = move |query: &[u8]| answer_encoded(query, |query| Ok(answer(query)?));
+        self.readers = Some(Readers::new(threads_max, answer));
         self
     }
 
@@ -141,8 +163,12 @@ impl<M: TypedMachine> TypedHandle<M> {
         consistency: Consistency,
     ) -> Result<M::Answer, TypedError<ReadError>> {
         let query = encode(query).map_err(TypedError::Request)?;
-        let read = self.node.read_within(query, consistency, self.time_max).await;
-        decode(&read.map_err(TypedError::Node)?.output).map_err(TypedError::Response)
+        let (node, time_max) = (&self.node, self.time_max);
+        let answer = match &self.readers {
+            Some(readers) => readers.read(node, query, consistency, time_max).await,
+            None => node.read_within(query, consistency, time_max).await.map(|read| read.output),
+        };
+        decode(&answer.map_err(TypedError::Node)?).map_err(TypedError::Response)
     }
 
     async fn propose_for(
@@ -170,7 +196,7 @@ impl<M: TypedMachine> TypedHandle<M> {
 
 impl<M> Clone for TypedHandle<M> {
     fn clone(&self) -> Self {
-        Self { node: self.node.clone(), ..*self }
+        Self { node: self.node.clone(), readers: self.readers.clone(), ..*self }
     }
 }
 

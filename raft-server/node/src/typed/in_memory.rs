@@ -1,6 +1,5 @@
 //! A typed state machine whose state is a value in memory.
 
-use std::fmt::Display;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -12,6 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::machine::TypedMachine;
+use super::state_version::readable;
 use crate::encoding::{decode, encode};
 
 /// Makes a [`StateMachine`] of a [`TypedMachine`]. Every node passes the same initial state at every start;
@@ -64,7 +64,7 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        let captured = encode(&(M::STATE_VERSION, &self.0)).map_err(failure)?;
+        let captured = encode(&(M::STATE_VERSION, &self.0)).map_err(StorageFailure::of)?;
         // The snapshot replaces the log. Some types are encoded without an error, and cannot be decoded.
         state_in::<M>(&captured)?;
         Ok(Box::new(captured))
@@ -87,25 +87,18 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
 fn state_in<M: TypedMachine + DeserializeOwned>(captured: &[u8]) -> Result<M, StorageFailure> {
     let (version, state) = split_version::<M>(captured)?;
     if version == M::STATE_VERSION {
-        return decode(state).map_err(failure);
+        return decode(state).map_err(StorageFailure::of);
     }
     M::migrate(version, state).ok_or_else(|| {
-        failure(format!("`TypedMachine::migrate` cannot read a state of version {version}"))
+        StorageFailure::of(format!(
+            "`TypedMachine::migrate` cannot read a state of version {version}"
+        ))
     })
 }
 
 /// The version of a captured state, unless a later program has written it, and the bytes after it.
 fn split_version<M: TypedMachine>(captured: &[u8]) -> Result<(u32, &[u8]), StorageFailure> {
-    let (version, state) = postcard::take_from_bytes(captured).map_err(failure)?;
-    let own = M::STATE_VERSION;
-    if version > own {
-        return Err(failure(format!(
-            "the state has version {version}, and this program reads up to {own}: upgrade it"
-        )));
-    }
-    Ok((version, state))
-}
-
-fn failure(reason: impl Display) -> StorageFailure {
-    StorageFailure { reason: reason.to_string() }
+    let (version, state) = postcard::take_from_bytes(captured)
+        .map_err(|error| StorageFailure::of(error.to_string()))?;
+    Ok((readable(version, M::STATE_VERSION)?, state))
 }

@@ -5,14 +5,13 @@ use raft_core::ports::{ApplyError, QueryError, StateDigest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::encoding::{decode, encode};
+use super::requests::{RequestTypes, answer_encoded, execute_encoded};
 
 /// A state machine with typed commands and queries. The rules of
 /// [`StateMachine`](raft_core::ports::StateMachine) apply: above all it is deterministic.
 ///
-/// [`InMemory`](super::InMemory) does the rest for a state that fits into memory. A machine with storage of
-/// its own also implements `StateMachine`, with [`execute_encoded`](Self::execute_encoded) and
-/// [`answer_encoded`](Self::answer_encoded).
+/// [`InMemory`](super::InMemory) does the rest for a state that fits into memory. For a machine with storage of
+/// its own see [`DiskMachine`](super::DiskMachine).
 pub trait TypedMachine: Sized + Send + 'static {
     /// What changes the state.
     type Command: Serialize + DeserializeOwned;
@@ -39,7 +38,7 @@ pub trait TypedMachine: Sized + Send + 'static {
         None
     }
 
-    /// The state in a snapshot of an earlier version: [`decode`] the earlier type, and convert it.
+    /// The state in a snapshot of an earlier version: [`decode`](super::decode) the earlier type, and convert it.
     #[must_use]
     fn migrate(version: u32, state: &[u8]) -> Option<Self> {
         let _ = (version, state);
@@ -52,9 +51,7 @@ pub trait TypedMachine: Sized + Send + 'static {
     /// # Errors
     /// [`ApplyError::Unsupported`] when the command cannot be decoded.
     fn execute_encoded(&mut self, command: &[u8]) -> Result<Bytes, ApplyError> {
-        let command = decode(command)
-            .map_err(|error| ApplyError::Unsupported { reason: error.to_string() })?;
-        Ok(encode(&self.execute(command)).unwrap_or_default())
+        execute_encoded(command, |command| Ok(self.execute(command)))
     }
 
     /// Decodes a query, answers it, and encodes the answer.
@@ -62,7 +59,13 @@ pub trait TypedMachine: Sized + Send + 'static {
     /// # Errors
     /// When the query cannot be decoded, or the answer cannot be encoded.
     fn answer_encoded(&self, query: &[u8]) -> Result<Bytes, QueryError> {
-        let answer = decode(query).and_then(|query| encode(&self.answer(query)));
-        answer.map_err(|error| QueryError { reason: error.to_string() })
+        answer_encoded(query, |query| Ok(self.answer(query)))
     }
+}
+
+impl<M: TypedMachine> RequestTypes for M {
+    type Command = M::Command;
+    type Output = M::Output;
+    type Query = M::Query;
+    type Answer = M::Answer;
 }

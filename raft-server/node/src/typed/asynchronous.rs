@@ -1,0 +1,151 @@
+//! A state machine in a storage engine with an asynchronous API.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+
+use raft_core::ports::StateDigest;
+use raft_core::{LogId, LogIndex};
+use tokio::runtime::Handle;
+use tokio::task::coop::unconstrained;
+
+use super::capture::{Capture, IncomingState};
+use super::disk_machine::DiskMachine;
+use super::requests::RequestTypes;
+use crate::error::BoxError;
+
+/// A [`DiskMachine`] whose methods are `async fn`, with the same rules. [`Blocking`] runs them one at a time on
+/// the thread of the state machine, so their futures need not be `Send`, and may block.
+pub trait AsyncDiskMachine: RequestTypes + Send + 'static {
+    /// As [`DiskMachine::STATE_VERSION`].
+    const STATE_VERSION: u32 = 1;
+
+    /// As [`DiskMachine::applied`].
+    fn applied(&mut self) -> impl Future<Output = Result<LogIndex, BoxError>>;
+
+    /// As [`DiskMachine::execute`].
+    fn execute(
+        &mut self,
+        id: LogId,
+        command: Self::Command,
+    ) -> impl Future<Output = Result<Self::Output, BoxError>>;
+
+    /// As [`DiskMachine::commit`].
+    fn commit(
+        &mut self,
+        applied: LogIndex,
+        sync: bool,
+    ) -> impl Future<Output = Result<(), BoxError>>;
+
+    /// As [`DiskMachine::answer`].
+    fn answer(
+        &mut self,
+        query: Self::Query,
+    ) -> impl Future<Output = Result<Self::Answer, BoxError>>;
+
+    /// As [`DiskMachine::capture`]. The function of a [`Capture::stream`] may call [`Handle::block_on`].
+    fn capture(&mut self) -> impl Future<Output = Result<Capture, BoxError>>;
+
+    /// As [`DiskMachine::restore`].
+    fn restore(
+        &mut self,
+        applied: LogIndex,
+        state: IncomingState<'_>,
+    ) -> impl Future<Output = Result<(), BoxError>>;
+
+    /// As [`DiskMachine::digest`].
+    fn digest(&mut self) -> impl Future<Output = Result<Option<StateDigest>, BoxError>> {
+        async { Ok(None) }
+    }
+
+    /// As [`DiskMachine::staged_bytes`].
+    fn staged_bytes(&self) -> u64 {
+        0
+    }
+}
+
+/// Makes a [`DiskMachine`] of an [`AsyncDiskMachine`]: `OnDisk::new(Blocking::new(machine, Handle::current()))`.
+#[derive(Debug)]
+pub struct Blocking<M> {
+    machine: M,
+    runtime: Handle,
+}
+
+impl<M: AsyncDiskMachine> Blocking<M> {
+    /// `runtime` has the timers, sockets and tasks of the machine. It may be that of the node. The testkit
+    /// calls state machines on the thread of the test: give it a runtime with threads of its own.
+    pub const fn new(machine: M, runtime: Handle) -> Self {
+        Self { machine, runtime }
+    }
+
+    /// The state machine.
+    pub const fn machine(&self) -> &M {
+        &self.machine
+    }
+}
+
+impl<M: AsyncDiskMachine> RequestTypes for Blocking<M> {
+    type Command = M::Command;
+    type Output = M::Output;
+    type Query = M::Query;
+    type Answer = M::Answer;
+}
+
+impl<M: AsyncDiskMachine> DiskMachine for Blocking<M> {
+    const STATE_VERSION: u32 = M::STATE_VERSION;
+
+    fn applied(&mut self) -> Result<LogIndex, BoxError> {
+        wait(&self.runtime, async { self.machine.applied().await })
+    }
+
+    fn execute(&mut self, id: LogId, command: M::Command) -> Result<M::Output, BoxError> {
+        wait(&self.runtime, async { self.machine.execute(id, command).await })
+    }
+
+    fn commit(&mut self, applied: LogIndex, sync: bool) -> Result<(), BoxError> {
+        wait(&self.runtime, async { self.machine.commit(applied, sync).await })
+    }
+
+    fn answer(&mut self, query: M::Query) -> Result<M::Answer, BoxError> {
+        wait(&self.runtime, async { self.machine.answer(query).await })
+    }
+
+    fn capture(&mut self) -> Result<Capture, BoxError> {
+        wait(&self.runtime, async { self.machine.capture().await })
+    }
+
+    fn restore(&mut self, applied: LogIndex, state: IncomingState<'_>) -> Result<(), BoxError> {
+        wait(&self.runtime, async { self.machine.restore(applied, state).await })
+    }
+
+    fn digest(&mut self) -> Result<Option<StateDigest>, BoxError> {
+        wait(&self.runtime, async { self.machine.digest().await })
+    }
+
+    fn staged_bytes(&self) -> u64 {
+        self.machine.staged_bytes()
+    }
+}
+
+/// `Handle::block_on` would panic in a simulated node, which calls its state machine from a task.
+fn wait<T>(runtime: &Handle, future: impl Future<Output = T>) -> T {
+    let _entered = runtime.enter();
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    // The budget of that task is not renewed while it waits here.
+    let mut future = pin!(unconstrained(future));
+    loop {
+        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            Poll::Ready(output) => return output,
+            Poll::Pending => thread::park(),
+        }
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}

@@ -1,0 +1,77 @@
+//! The logic of a state machine in a storage engine, in its own types.
+
+use raft_core::ports::StateDigest;
+use raft_core::{LogId, LogIndex};
+
+use super::capture::{Capture, IncomingState};
+use super::requests::RequestTypes;
+use crate::error::BoxError;
+
+/// A state machine in a storage engine, which stores its applied index with its data: a restart applies only
+/// the entries after it. Pass it to the builder as [`OnDisk`](super::OnDisk).
+///
+/// The rules of [`StateMachine`](raft_core::ports::StateMachine) apply: above all it is deterministic. One
+/// thread calls all methods. `?` converts the errors of the engine.
+pub trait DiskMachine: RequestTypes + Send + 'static {
+    /// The version of captured states. Raise it when their format changes, and keep reading earlier ones in
+    /// [`restore`](Self::restore). A node refuses snapshots of a higher version.
+    const STATE_VERSION: u32 = 1;
+
+    /// The index that is stored with the data; zero in a new store. Called once, at the start.
+    ///
+    /// # Errors
+    /// The node does not start.
+    fn applied(&mut self) -> Result<LogIndex, BoxError>;
+
+    /// Executes a committed command. It sees the effects of all earlier ones. Its own effects reach the disk
+    /// only together with an index: in the next [`commit`](Self::commit), or at once with `id.index`.
+    ///
+    /// # Errors
+    /// Only for a failure of this node, which then stops; a restart executes the command again. A rejection
+    /// that every node has is an output. An [`ApplyError`](raft_core::ports::ApplyError) keeps its meaning.
+    fn execute(&mut self, id: LogId, command: Self::Command) -> Result<Self::Output, BoxError>;
+
+    /// Writes the effects of the commands since the last call and `applied`, atomically. With `sync` this
+    /// and all earlier writes survive a power failure once it returns. There may be no command since the
+    /// last call, and `applied` may be the same.
+    ///
+    /// # Errors
+    /// The node stops.
+    fn commit(&mut self, applied: LogIndex, sync: bool) -> Result<(), BoxError>;
+
+    /// Answers a query, between two batches. For queries that do not delay commands see
+    /// [`TypedHandle::queries_beside`](super::TypedHandle::queries_beside).
+    ///
+    /// # Errors
+    /// The caller gets the error, and the node continues.
+    fn answer(&mut self, query: Self::Query) -> Result<Self::Answer, BoxError>;
+
+    /// Fixes the state of the last commit for a snapshot. No command is executed meanwhile, so it leaves long
+    /// work to the function of the [`Capture`]. That stays usable after later commands and restores.
+    ///
+    /// # Errors
+    /// The node continues, and captures again later.
+    fn capture(&mut self) -> Result<Capture, BoxError>;
+
+    /// Replaces all data by a captured state, and the stored index by `applied`, atomically. It reads the
+    /// state to its end before it replaces anything. A commit with `sync` follows.
+    ///
+    /// # Errors
+    /// The earlier state must remain. The node stops, and a restart restores the same snapshot.
+    fn restore(&mut self, applied: LogIndex, state: IncomingState<'_>) -> Result<(), BoxError>;
+
+    /// A digest of the data at the last commit, which members compare
+    /// ([`StateMachine::digest`](raft_core::ports::StateMachine::digest)). The default is none.
+    ///
+    /// # Errors
+    /// The node stops.
+    fn digest(&mut self) -> Result<Option<StateDigest>, BoxError> {
+        Ok(None)
+    }
+
+    /// The memory that effects take until the next commit, if it can be much more than their commands. The
+    /// node commits early when this and the commands exceed its limit.
+    fn staged_bytes(&self) -> u64 {
+        0
+    }
+}

@@ -1,0 +1,63 @@
+//! Directories for the files of captures and restores.
+
+use std::ops::Deref;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// A directory for the files of captures and restores. Put it on the file system of the state machine and of
+/// the snapshot store, so that files can be linked.
+#[derive(Debug)]
+pub struct Scratch {
+    directory: PathBuf,
+    paths: u64,
+}
+
+/// The path of a directory in a [`Scratch`]. What is there is removed when this is dropped.
+#[derive(Debug)]
+pub struct ScratchPath(PathBuf);
+
+impl Scratch {
+    /// Creates the directory `scratch` in `parent`, and removes what a crash has left in it. Open the engine
+    /// first, if its lock keeps a second process out.
+    ///
+    /// # Errors
+    /// When the directory cannot be emptied or created.
+    pub fn within(parent: &Path) -> io::Result<Self> {
+        let directory = parent.join("scratch");
+        let named = |error: io::Error| {
+            io::Error::new(error.kind(), format!("cannot empty {}: {error}", directory.display()))
+        };
+        if directory.exists() {
+            fs::remove_dir_all(&directory).map_err(named)?;
+        }
+        fs::create_dir_all(&directory).map_err(named)?;
+        Ok(Self { directory, paths: 0 })
+    }
+
+    /// A path at which nothing exists yet.
+    pub fn path(&mut self) -> ScratchPath {
+        self.paths += 1;
+        ScratchPath(self.directory.join(self.paths.to_string()))
+    }
+}
+
+impl Deref for ScratchPath {
+    type Target = Path;
+
+    fn deref(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl AsRef<Path> for ScratchPath {
+    fn as_ref(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for ScratchPath {
+    fn drop(&mut self) {
+        // The next start removes what remains.
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
