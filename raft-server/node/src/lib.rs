@@ -80,6 +80,8 @@ mod mailbox;
 #[cfg(feature = "metrics")]
 pub mod metrics;
 mod observation;
+#[cfg(feature = "quic")]
+mod over_quic;
 mod peers;
 mod running_clock;
 mod shared;

@@ -1,0 +1,6 @@
+//! Tests of the replicated SQLite.
+
+mod kit;
+mod nodes;
+mod processes;
+mod statements;

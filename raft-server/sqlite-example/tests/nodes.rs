@@ -1,0 +1,59 @@
+//! Nodes over QUIC in one process.
+
+use std::net::{SocketAddr, UdpSocket};
+use std::path::Path;
+use std::time::Duration;
+
+use raft_core::ports::PeerAddress;
+use raft_core::{ClusterId, MemberInfo, MembershipChange, NodeId};
+use raft_server::certificates::{node_files, write_cluster};
+use raft_server::typed::TypedHandle;
+use raft_server::{BoxError, Node};
+use sqlite_example::{Database, Value};
+
+use crate::kit::statement;
+
+/// Fails a test that would wait for ever.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(60);
+
+pub(crate) fn free_addresses<const COUNT: usize>() -> [SocketAddr; COUNT] {
+    let sockets = [(); COUNT].map(|()| UdpSocket::bind("127.0.0.1:0").expect("a port is free"));
+    sockets.each_ref().map(|socket| socket.local_addr().expect("it is bound"))
+}
+
+/// Node 1 is the only founder, and keeps no entry that it need not keep.
+async fn start(
+    root: &Path,
+    node: u64,
+    listen: SocketAddr,
+    founder: SocketAddr,
+) -> Result<TypedHandle<Database>, BoxError> {
+    let (data, tls) = (root.join(node.to_string()), node_files(root, NodeId(node)));
+    let mut settings = Node::settings();
+    (settings.compaction.kept_entries_max, settings.compaction.follower_bytes_max) = (0, 0);
+    let founders = [PeerAddress::new(NodeId(1), founder.to_string())];
+    let builder = Node::over_quic(&data, &tls, listen, founders, settings)?;
+    let node = builder.state_machine(Database::open(&data)?).start().await?;
+    let database = TypedHandle::new(node).time_max(WAIT_MAX);
+    Ok(database.queries_beside(1, move |query| Database::query(&data, query)))
+}
+
+#[tokio::test]
+async fn new_member_gets_the_database_as_a_file() -> Result<(), BoxError> {
+    let (root, [one, two]) = (tempfile::tempdir()?, free_addresses());
+    write_cluster(&root, ClusterId(1), [1, 2].map(NodeId))?;
+    let founder = start(root.path(), 1, one, one).await?;
+    let insert = ("INSERT INTO t VALUES (?)".to_owned(), vec![Value(vec![0, 255].into())]);
+    founder.propose(&vec![statement("CREATE TABLE t (a)"), insert.clone()]).await??;
+    founder.node().compact().await?;
+
+    let member = start(root.path(), 2, two, one).await?;
+    let info = MemberInfo { peer_address: two.to_string(), ..MemberInfo::default() };
+    let add = MembershipChange::AddLearner { node: NodeId(2), info };
+    founder.node().change_membership_within(add, None, WAIT_MAX).await?;
+    assert_eq!(member.read(&statement("SELECT a FROM t")).await?, [insert.1]);
+    assert!(member.node().status().await.counters.snapshots_restored > 0);
+    member.node().shutdown().await;
+    founder.node().shutdown().await;
+    Ok(())
+}
