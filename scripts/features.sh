@@ -14,7 +14,7 @@ forbid() {
     fi
 }
 
-forbid '^(rocksdb|axum|clap|mimalloc) ' -p raft-server --no-default-features --features certificates,client,metrics
+forbid '^(rocksdb|axum|clap|mimalloc) ' -p raft-server --no-default-features --features certificates,client,metrics,quic
 forbid '^(rocksdb|quinn|prometheus-client) ' -p raft-server --no-default-features
 forbid '^(rocksdb|quinn) ' -p raft-server --no-default-features --features metrics
 forbid '^(rocksdb|rcgen|raft-server-node) ' -p raft-server-client
@@ -31,6 +31,6 @@ if ! diff <(features_of -p same-features -e normal,build) <(features_of --worksp
 fi
 
 "$cargo" clippy -p downstream-example --all-targets -- -D warnings
-for features in "" certificates client metrics; do
+for features in "" certificates client metrics quic; do
     "$cargo" clippy -p raft-server --no-default-features --features "$features" -- -D warnings
 done

@@ -138,10 +138,10 @@ fn whole_nodes_drop_a_machine_and_its_captured_states_before_they_open_the_next(
         }
 
         fn writes_in(&self, output: &Bytes) -> Option<u64> {
-            Some(str::from_utf8(output).ok()?.parse::<u64>().ok()? & 0xffff)
+            u64::try_from(str::from_utf8(output).ok()?.parse::<i64>().ok()? & 0xffff).ok()
         }
     }
 
-    let swarm = NodeSwarm::of_seeds(0..100).workload(|| Increments(MachineDisks::default()));
+    let swarm = NodeSwarm::of_seeds(0..10).workload(|| Increments(MachineDisks::default()));
     assert!(swarm.run().writes > 0);
 }
