@@ -164,9 +164,11 @@ fn paused_node_does_nothing() {
 fn no_timer_fires_while_timers_are_off() {
     let mut c = led_by_node_1(Cluster::new(3));
     c.advance(secs(3));
-    let follower = c.node_handle(2);
-    assert_eq!(c.block_on(follower.status()).raft.role, RoleKind::Follower);
+    let leader = c.node_handle(1);
+    c.block_on(leader.status());
     assert_eq!(c.deliver_all(), 0);
+    c.tick(1);
+    assert!(c.deliver_all() > 0, "heartbeats are due");
 }
 
 #[test]
