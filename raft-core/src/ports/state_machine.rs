@@ -189,17 +189,17 @@ pub trait StateMachine: Send + 'static {
     ///
     /// # Errors
     /// When the state cannot be read: the node stops.
-    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
         Ok(None)
     }
 
     /// A digest of the state before the first command. It reveals members that begin with different states.
-    /// Called at most once. The default is [`StateMachine::digest`].
+    /// Called at most once. The default is [`StateMachine::state_digest`].
     ///
     /// # Errors
     /// When the state cannot be read: the node stops.
     fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        self.digest()
+        self.state_digest()
     }
 
     /// Captures the state at the last flush or restore for a snapshot (Raft §7). Returns quickly,
@@ -249,6 +249,9 @@ pub trait StateMachine: Send + 'static {
     /// Replaces the whole state by a captured one. `applied` is the entry at which it was captured,
     /// perhaps on another node and by another release; entries after it are applied next. The
     /// restored state gives the same outputs for them as the captured one.
+    ///
+    /// The state with which a cluster begins was captured elsewhere, and is restored as
+    /// [`LogId::FIRST_STATE`]. So take the applied index from `applied`, not from the captured bytes.
     ///
     /// The source returns the bytes that were captured: the host has verified a checksum of them.
     /// It need not be read to its end after an error.

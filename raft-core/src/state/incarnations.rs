@@ -74,14 +74,14 @@ impl Incarnations {
         message: &Message,
         membership: &Membership,
         last_log: LogId,
+        had_leader: bool,
     ) -> Result<IncarnationChange, MessageRefusal> {
         let (peer, sender) = (message.from, message.from_incarnation);
         let current = self.current(peer);
         if let Some(current) = current.filter(|&current| current > sender) {
             return Err(MessageRefusal::SupersededSender { sender, current });
         }
-        // A log without entries shows no leader: until the first one, voters acknowledge nothing.
-        let had_leader = last_log != LogId::ORIGIN;
+        // Until the first leader, voters acknowledge nothing.
         // Also if an earlier request of this incarnation was accepted: that does not admit it.
         let is_met_voter = had_leader && membership.is_voter(peer);
         let admitted = membership.incarnation(peer).or_else(|| current.filter(|_| is_met_voter));

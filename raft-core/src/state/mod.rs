@@ -22,6 +22,7 @@ mod compaction;
 mod effects;
 mod failed_leaderships;
 mod fetches;
+pub(crate) mod first_state;
 mod freshness;
 mod incarnations;
 pub(crate) mod insight;

@@ -10,6 +10,7 @@ use super::compaction::{Compaction, CompactionCause, Retention};
 use super::effects::Effects;
 use super::failed_leaderships::FailedLeaderships;
 use super::fetches::Fetches;
+use super::first_state::base_for;
 use super::freshness::Freshness;
 use super::incarnations::Incarnations;
 use super::memberships::Memberships;
@@ -392,7 +393,8 @@ impl NodeState {
 
     /// See [`Snapshots::begin_transfer`].
     pub(crate) fn begin_snapshot_transfer(&mut self, to: NodeId) -> Option<LogId> {
-        self.snapshots.begin_transfer(to, self.log.terms(), self.apply.applied(), &mut self.effects)
+        let (base, applied) = (base_for(to, &self.log, &self.memberships), self.apply.applied());
+        self.snapshots.begin_transfer(to, self.log.terms(), base..=applied, &mut self.effects)
     }
 
     /// The store reported the result of a fetch. Returns the followers that waited for it.

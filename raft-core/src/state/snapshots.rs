@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use super::compaction::Retention;
 use super::effects::Effects;
@@ -66,20 +67,21 @@ impl Snapshots {
     }
 
     /// Begins a transfer to a follower, and returns the snapshot to send. `None` if an earlier transfer to it
-    /// has not ended, or if there is no snapshot: then one is requested, unless a capture is pending.
+    /// has not ended, or if there is no snapshot: then one is requested, unless a capture is pending. `useful` goes from
+    /// the last entry that the follower cannot get from the log to the applied index.
     pub(super) fn begin_transfer(
         &mut self,
         to: NodeId,
         terms: &TermRuns,
-        applied: LogIndex,
+        useful: RangeInclusive<LogIndex>,
         effects: &mut Effects,
     ) -> Option<LogId> {
         if self.transfers.contains_key(&to) {
             return None;
         }
-        let Some(last) = self.usable(terms) else {
-            if self.capturing_from.is_none() {
-                self.capturing_from = Some(applied);
+        let Some(last) = self.usable(terms).filter(|last| last.index >= *useful.start()) else {
+            if self.capturing_from.is_none() && !useful.is_empty() {
+                self.capturing_from = Some(*useful.end());
                 effects.push(Effect::TakeSnapshot);
             }
             return None;

@@ -1,5 +1,6 @@
 //! What the configurations in the log make of this node, and which candidates they admit.
 
+use super::first_state::is_before_first_leader;
 use super::memberships::Memberships;
 use crate::config::{Config, FirstElection};
 use crate::log::Log;
@@ -75,13 +76,7 @@ impl Voting<'_> {
     /// as in a new cluster, or after the loss of its store.
     pub(crate) fn needs_every_voter(&self) -> bool {
         self.config.first_election == FirstElection::EveryVoter
-            && (self.log.last() == LogId::ORIGIN || self.has_only_a_first_state())
-    }
-
-    /// The first entry of a leader is empty: only a bootstrap puts a configuration there.
-    fn has_only_a_first_state(&self) -> bool {
-        let first = LogId::FIRST_STATE;
-        self.log.last() == first && self.memberships.version() == first.index
+            && is_before_first_leader(self.log, self.memberships)
     }
 
     /// Whether this node may vote for a candidate whose log ends with `last_log`.

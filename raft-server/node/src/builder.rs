@@ -192,7 +192,8 @@ impl NodeBuilder {
     /// the snapshot up to entry 1, to which the state machine is restored. Nodes that join receive it.
     ///
     /// Every founder passes the same state; [`NodeHandle::divergences`] reports those that do not, if the state
-    /// machine has digests. A founder that lacks the state calls neither this nor `bootstrap`.
+    /// machine has digests. A founder that lacks the state calls neither this nor `bootstrap`. A node that replaces
+    /// a founder may call it: the leader replaces its state by a snapshot.
     #[must_use]
     pub fn bootstrap_from(
         mut self,
@@ -205,7 +206,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Members compare the [digests](StateMachine::digest) of their states after each entry whose index is a
+    /// Members compare the [digests](StateMachine::state_digest) of their states after each entry whose index is a
     /// multiple of this. The default is 10,000. Each digest ends a batch of the state machine.
     #[must_use]
     pub const fn digest_interval(mut self, entries: NonZeroU64) -> Self {
@@ -213,8 +214,8 @@ impl NodeBuilder {
         self
     }
 
-    /// Keeps the log from the index `from` on, within a budget, until a [stream](NodeHandle::commands) begins there
-    /// or earlier. Otherwise a node that restarts may compact what its consumer has not processed, before that can
+    /// Keeps the log from the index `from` on, within a budget, until a [stream](NodeHandle::commands) has read
+    /// past it. Otherwise a node that restarts may compact what its consumer has not processed, before that can
     /// open its stream.
     #[must_use]
     pub const fn keep_commands(mut self, from: LogIndex, bytes_max: u64) -> Self {

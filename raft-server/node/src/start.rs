@@ -283,9 +283,14 @@ const CHOSEN_INCARNATION_MAX: u64 = 1 << 20;
 /// Warns if an empty log is used under an incarnation that the program seems to have chosen: if the node had
 /// another log under it, it votes as if it still had those entries.
 fn warn_of_constant_incarnation(config: &Config, recovered: &Recovered) {
+    const FIRST: LogId = LogId::FIRST_STATE;
     let incarnation = config.identity().incarnation;
-    let is_new =
-        recovered.terms.last() == LogId::ORIGIN && recovered.hard_state == HardState::default();
+    let is_new = recovered.terms.last() == LogId::ORIGIN
+        && recovered.hard_state == HardState::default()
+        || recovered
+            .memberships
+            .first()
+            .is_some_and(|first| (first.0, recovered.terms.last()) == (FIRST.index, FIRST));
     if is_new && incarnation.get() <= CHOSEN_INCARNATION_MAX {
         tracing::warn!(
             target: TARGET, %incarnation,

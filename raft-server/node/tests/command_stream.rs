@@ -71,6 +71,11 @@ async fn node_keeps_the_log_after_a_restart_until_its_consumer_is_back() {
     member.handle.campaign().await;
     within(member.handle.leading()).await.unwrap();
     assert_eq!(write_and_compact(&member, &["two"]).await, 2);
-    assert_eq!(next(&mut member.handle.commands(LogIndex(2))).await, Ok((2, "one".into())));
-    assert_eq!(write_and_compact(&member, &["three"]).await, 6);
+    let mut stream = member.handle.commands(LogIndex(2));
+    assert_eq!(next(&mut stream).await, Ok((2, "one".into())));
+    assert_eq!(next(&mut stream).await, Ok((4, "two".into())));
+    member.propose("three").await.unwrap();
+    assert_eq!(next(&mut stream).await, Ok((5, "three".into())));
+    drop(stream);
+    assert_eq!(write_and_compact(&member, &[]).await, 6);
 }

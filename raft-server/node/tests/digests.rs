@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::num::NonZeroU64;
 
 use raft_core::ports::{StateDigest, StateMachine};
-use raft_core::{LogIndex, NodeId};
+use raft_core::{LogIndex, MembershipChange, NodeId};
 use raft_server_node::typed::{InMemory, TypedHandle, TypedMachine};
 use raft_server_node::{Divergence, NodeHandle};
 use raft_transport_mem::Hub;
@@ -32,7 +32,7 @@ impl TypedMachine for Sum {
 
     fn answer(&self, (): ()) {}
 
-    fn digest(&self) -> Option<StateDigest> {
+    fn state_digest(&self) -> Option<StateDigest> {
         Some(StateDigest { version: self.digest_version, value: self.sum })
     }
 }
@@ -107,4 +107,9 @@ async fn member_that_lacks_the_initial_state_of_the_founders_is_noticed() {
     })
     .await;
     assert_eq!(*nodes[1].divergences().borrow(), []);
+
+    assert_eq!(divergences(&nodes[0]).await, [(NodeId(3), LogIndex(1), None)]);
+    let removal = MembershipChange::Remove { node: NodeId(3) };
+    within(nodes[0].change_membership(removal, None)).await.unwrap();
+    within(nodes[0].divergences().wait_for(Vec::is_empty)).await.unwrap();
 }

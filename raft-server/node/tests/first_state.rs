@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use raft_core::ports::{SnapshotSource, StateMachine, StorageFailure};
-use raft_core::{Config, FirstElection, LogIndex, NodeId, RoleKind};
+use raft_core::{
+    Config, FirstElection, Identity, Incarnation, LogIndex, MembershipChange, NodeId, RoleKind,
+};
 use raft_server_node::{Node, NodeBuilder, StartError};
 use raft_transport_mem::Hub;
 
@@ -111,4 +113,34 @@ async fn first_election_after_a_first_state_needs_every_voter() {
     first.handle.campaign().await;
     within(first.handle.leading()).await.unwrap();
     drop((second, third));
+}
+
+/// Its log and that of the leader begin with the same entry, and its state is another one.
+#[tokio::test]
+async fn founder_that_lost_its_disk_and_bootstraps_again_gets_a_snapshot() {
+    let (setup, hub) = (setup(3), Hub::new());
+    let mut founders = Vec::new();
+    for id in 1..=2 {
+        founders.push(
+            start(&setup, &hub, id, |it| it.bootstrap_from(setup.membership(), imported)).await,
+        );
+    }
+    let leader = &founders[0];
+    leader.handle.campaign().await;
+    within(leader.handle.leading()).await.unwrap();
+    let (node, incarnation) = (NodeId(3), Incarnation(2));
+    within(leader.handle.change_membership(MembershipChange::Replace { node, incarnation }, None))
+        .await
+        .unwrap();
+
+    let config = setup.config(3);
+    let config =
+        Config::new(Identity { incarnation, ..config.identity() }, 3, (*config).clone()).unwrap();
+    let again = |it: NodeBuilder| {
+        it.config(config).bootstrap_from(setup.membership(), |_| Ok(Box::new(bytes("other\n"))))
+    };
+    let replaced = start(&setup, &hub, 3, again).await;
+    let later = within(leader.handle.propose_entry(bytes("later"))).await.unwrap();
+    replaced.handle.wait_for_applied(later.index, WAIT_MAX).await.unwrap();
+    assert_eq!(replaced.machine.commands(), ["imported", "later"]);
 }

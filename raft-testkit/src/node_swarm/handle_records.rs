@@ -1,6 +1,6 @@
 //! What the rules about fencing, streams of commands, digests and first states need to know.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::ports::BootstrapFingerprint;
 use raft_core::{LogId, NodeId, Term};
@@ -17,6 +17,10 @@ pub(super) struct HandleRecords {
     pub(super) has_first_state: bool,
     /// The bootstrap fingerprint that the nodes have stated.
     pub(super) fingerprint: Option<BootstrapFingerprint>,
+    /// The nodes that have lost their disks. They bootstrap again, with a state that counts as another one.
+    pub(super) latecomers: BTreeSet<NodeId>,
+    /// The nodes whose state machine has the first state.
+    with_first_state: BTreeSet<NodeId>,
     /// The node whose digests differ from those of the others.
     pub(super) differing: Option<NodeId>,
     /// Whether the state machine has digests.
@@ -35,9 +39,18 @@ impl HandleRecords {
             let observed = format!("one for term {required} is entry {id}");
             return Some(("fenced commands take effect only in their term", observed));
         }
-        (self.has_first_state && self.flushed(node) == LogId::ORIGIN).then(|| {
+        (self.has_first_state && !self.with_first_state.contains(&node)).then(|| {
             ("every node has the first state", format!("node {node} applies entry {id} without it"))
         })
+    }
+
+    /// The state machine of a node was opened at this entry, or restored to it.
+    pub(super) fn on_state(&mut self, node: NodeId, last: LogId) {
+        self.flushed.insert(node, last);
+        self.with_first_state.remove(&node);
+        if last.index.get() > u64::from(self.latecomers.contains(&node)) {
+            self.with_first_state.insert(node);
+        }
     }
 
     pub(super) fn flushed(&self, node: NodeId) -> LogId {

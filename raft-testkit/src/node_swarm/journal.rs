@@ -78,7 +78,7 @@ impl StateMachine for Journal {
         Ok(encode(self.numbers.len() as u64))
     }
 
-    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
         let value =
             self.numbers.iter().fold(0, |digest: u64, number| digest.rotate_left(7) ^ number);
         Ok(Some(StateDigest { version: 1, value }))

@@ -229,9 +229,9 @@ impl Nodes {
         let builder = Node::builder().digest_interval(interval);
         let membership = bootstrap_membership(self.places.len() as u64);
         match self.workload.first_state().filter(|_| has_first_state) {
-            _ if incarnation != FIRST_INCARNATION => builder,
             Some(state) => builder.bootstrap_from(membership, |_| Ok(Box::new(state))),
-            None => builder.bootstrap(membership),
+            None if incarnation == FIRST_INCARNATION => builder.bootstrap(membership),
+            None => builder,
         }
     }
 
@@ -281,6 +281,7 @@ impl Nodes {
         let mut disks = self.places[&node].disks.lock().await;
         self.crash(node);
         *disks = Disks::empty(Incarnation(disks.incarnation.0 + 1));
+        self.shared.records(|all| all.latecomers.insert(node));
         self.observer.on_wiped(node, disks.incarnation);
         disks.incarnation
     }

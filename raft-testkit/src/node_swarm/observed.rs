@@ -47,10 +47,6 @@ pub(super) fn digest_of(command: &Bytes) -> u64 {
 }
 
 impl ObservedMachine {
-    fn on_flushed(&self, last: LogId) {
-        self.shared.records(|all| all.flushed.insert(self.node, last));
-    }
-
     fn skewed(&self, digest: StateDigest) -> StateDigest {
         let differs = self.shared.records(|all| all.differing) == Some(self.node);
         StateDigest { value: digest.value ^ u64::from(differs), ..digest }
@@ -70,7 +66,7 @@ impl ObservedMachine {
 impl StateMachine for ObservedMachine {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         let index = self.machine.applied()?;
-        self.on_flushed(LogId { index, ..LogId::ORIGIN });
+        self.shared.records(|all| all.on_state(self.node, LogId { index, ..LogId::ORIGIN }));
         Ok(index)
     }
 
@@ -88,11 +84,13 @@ impl StateMachine for ObservedMachine {
     }
 
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {
-        self.machine.flush(applied).inspect(|()| self.on_flushed(applied))
+        self.machine.flush(applied)?;
+        self.shared.records(|all| all.flushed.insert(self.node, applied));
+        Ok(())
     }
 
-    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        let Some(digest) = self.machine.digest()? else { return Ok(None) };
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        let Some(digest) = self.machine.state_digest()? else { return Ok(None) };
         self.shared.records(|all| all.has_digests = true);
         Ok(Some(self.skewed(digest)))
     }
@@ -136,14 +134,15 @@ impl StateMachine for ObservedMachine {
         applied: LogId,
         source: &mut dyn SnapshotSource,
     ) -> Result<(), StorageFailure> {
-        self.machine.restore(applied, source).inspect(|()| self.on_flushed(applied)).inspect_err(
-            |failure| {
+        self.machine
+            .restore(applied, source)
+            .inspect(|()| self.shared.records(|all| all.on_state(self.node, applied)))
+            .inspect_err(|failure| {
                 if !failure.reason.contains(SIMULATED_FAULT) {
                     let observed = format!("node {} fails at {applied}: {failure}", self.node);
                     self.shared.violate("snapshots are restored as they were captured", &observed);
                 }
-            },
-        )
+            })
     }
 }
 

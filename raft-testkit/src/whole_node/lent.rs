@@ -148,8 +148,8 @@ impl<M: StateMachine> StateMachine for Lent<M> {
         self.with(|machine| machine.query(query))
     }
 
-    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        self.with(M::digest)
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        self.with(M::state_digest)
     }
 
     fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {

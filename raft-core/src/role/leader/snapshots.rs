@@ -7,6 +7,7 @@ use crate::event::Event;
 use crate::input::{SendOutcome, SnapshotSent};
 use crate::message::{Body, InstallSnapshot};
 use crate::progress::{Progress, ReplicationMode, Stage};
+use crate::state::first_state::base_for;
 use crate::state::{NodeState, Retention};
 use crate::types::{LogId, LogIndex, NodeId, Round};
 
@@ -21,7 +22,7 @@ pub(super) fn replicate_by_snapshot(
     progress: &mut Progress,
     round: Round,
 ) -> bool {
-    let needs_compacted = progress.next_index <= state.log().base().index;
+    let needs_compacted = progress.next_index <= base_for(peer, state.log(), &state.memberships);
     if needs_compacted && !matches!(progress.mode, ReplicationMode::Snapshot(_)) {
         progress.begin_snapshot();
     }

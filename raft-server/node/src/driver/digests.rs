@@ -32,6 +32,8 @@ pub(super) struct DigestComparison {
     own: BTreeMap<LogIndex, StateDigest>,
     /// The last leader that was known, which may be this node.
     leader: Option<NodeId>,
+    /// The version of the membership.
+    membership: LogIndex,
     /// That leader has responded to the digests up to here.
     responded_to: LogIndex,
     send_at: Timestamp,
@@ -46,6 +48,7 @@ impl DigestComparison {
             shared,
             own: BTreeMap::new(),
             leader: None,
+            membership: LogIndex::ZERO,
             responded_to: LogIndex::ZERO,
             send_at: Timestamp(0),
             pause: PAUSE_MIN,
@@ -61,12 +64,7 @@ impl DigestComparison {
         core: &Node,
         transport: &dyn Transport,
     ) {
-        if core.leader().is_some() && core.leader() != self.leader {
-            *self =
-                Self { own: std::mem::take(&mut self.own), ..Self::new(Arc::clone(&self.shared)) };
-            self.leader = core.leader();
-            self.shared.divergences.send_if_modified(|known| !std::mem::take(known).is_empty());
-        }
+        self.forget_outdated(core);
         for (index, digest) in arrivals.digests.drain(..) {
             self.add(index, digest);
         }
@@ -91,6 +89,22 @@ impl DigestComparison {
             && let Some(request) = self.due_request(now)
         {
             send(leader, request);
+        }
+    }
+
+    /// With another leader or other members the comparison begins again. A restore replaces the compared state.
+    fn forget_outdated(&mut self, core: &Node) {
+        let is_restored = core.restoring_to().is_some()
+            && self.own.keys().any(|&index| index < core.log_base().index);
+        if is_restored {
+            self.own = self.own.split_off(&core.log_base().index);
+        }
+        let leader = core.leader().or(self.leader);
+        let membership = self.shared.membership.borrow().version;
+        if is_restored || (leader, membership) != (self.leader, self.membership) {
+            let own = std::mem::take(&mut self.own);
+            *self = Self { own, leader, membership, ..Self::new(Arc::clone(&self.shared)) };
+            self.shared.divergences.send_if_modified(|known| !std::mem::take(known).is_empty());
         }
     }
 

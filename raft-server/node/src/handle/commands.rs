@@ -43,8 +43,8 @@ impl NodeHandle {
     pub fn commands(&self, from: LogIndex) -> CommandStream {
         let shared = Arc::clone(self.shared());
         let read_to = LogIndex(from.get().saturating_sub(1));
-        let retention = Retention { after: read_to, bytes_max: KEPT_BYTES_MAX };
-        let hold = shared.log_holds.hold(retention);
+        let mut retention = Retention { after: read_to, bytes_max: KEPT_BYTES_MAX };
+        let hold = shared.log_holds.hold(&mut retention);
         CommandStream { shared, read_to, commands: VecDeque::new(), reading: None, retention, hold }
     }
 }

@@ -74,9 +74,9 @@ impl NodeHandle {
     }
 
     /// A receiver for the members whose state differs from that of this node, as their
-    /// [digests](raft_core::ports::StateMachine::digest) show. A follower compares its state with that of its
-    /// leader, and both learn the result. An entry ends when later digests agree, or another node leads: then the
-    /// comparison begins again.
+    /// [digests](raft_core::ports::StateMachine::state_digest) show. A follower compares its state with that of its
+    /// leader, and both learn the result. An entry ends when later digests agree, or the leader or the members
+    /// change: then the comparison begins again.
     #[must_use]
     pub fn divergences(&self) -> watch::Receiver<Vec<Divergence>> {
         self.shared().divergences.subscribe()

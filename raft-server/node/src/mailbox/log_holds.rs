@@ -15,7 +15,7 @@ pub(crate) struct LogHolds {
 
 #[derive(Debug)]
 struct State {
-    /// From the start of the node until a stream begins there, or earlier.
+    /// From the start of the node until a stream has read past it.
     at_start: Option<Retention>,
     of_streams: BTreeMap<u64, Retention>,
     last_id: u64,
@@ -34,11 +34,14 @@ impl LogHolds {
         Self { state: Mutex::new(state), has_changed: AtomicBool::new(at_start.is_some()) }
     }
 
-    pub(crate) fn hold(self: &Arc<Self>, retention: Retention) -> LogHold {
+    /// A stream that continues the hold of the start gets at least its budget.
+    pub(crate) fn hold(self: &Arc<Self>, retention: &mut Retention) -> LogHold {
         let id = self.change(|state| {
-            state.at_start.take_if(|at_start| retention.after <= at_start.after);
+            if let Some(at_start) = state.at_start.filter(|it| retention.after <= it.after) {
+                retention.bytes_max = retention.bytes_max.max(at_start.bytes_max);
+            }
             state.last_id += 1;
-            state.of_streams.insert(state.last_id, retention);
+            state.of_streams.insert(state.last_id, *retention);
             state.last_id
         });
         LogHold { holds: Arc::clone(self), id }
@@ -62,7 +65,10 @@ impl LogHolds {
 
 impl LogHold {
     pub(crate) fn set(&self, retention: Retention) {
-        self.holds.change(|state| state.of_streams.insert(self.id, retention));
+        self.holds.change(|state| {
+            let Some(before) = state.of_streams.insert(self.id, retention) else { return };
+            state.at_start.take_if(|it| (before.after..retention.after).contains(&it.after));
+        });
     }
 }
 

@@ -31,6 +31,7 @@ impl fmt::Display for Divergence {
         if let Some(equal_at) = equal_at {
             write!(f, ", and were equal after entry {equal_at}")?;
         }
-        write!(f, ": the state machine is not deterministic, or a state is damaged")
+        f.write_str(": the state machine is not deterministic, or a state is damaged")?;
+        f.write_str(if equal_at.is_none() { ", or they began with different states" } else { "" })
     }
 }

@@ -34,6 +34,13 @@ impl Snapshots {
         let source = open(state_machine).map_err(|error| failed(&error))?;
         let captured = Captured { last, source, purpose: CapturePurpose::Durability };
         self.copy(captured, (last.index, membership), || false).map_err(|error| failed(&error))?;
-        self.restore(last, state_machine).map_err(|error| failed(&error))
+        self.restore(last, state_machine).map_err(|error| failed(&error))?;
+        match state_machine.durable_applied()? {
+            durable if durable > last.index => Err(failed(&format_args!(
+                "the state machine reports entry {durable} as applied after a restore to entry {last}: its \
+                 `restore` must take the index from its argument"
+            ))),
+            _ => Ok(()),
+        }
     }
 }

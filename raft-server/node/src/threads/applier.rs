@@ -169,7 +169,11 @@ impl Applier {
             self.undurable.add(entry.weight_bytes());
             let output = match &entry.payload {
                 Payload::Command(command) => Some(self.state_machine.apply(entry.id, command)),
-                Payload::Empty | Payload::Membership(_) => None,
+                Payload::Empty => None,
+                Payload::Membership(_) => {
+                    self.digests.membership = entry.index();
+                    None
+                }
             };
             match output {
                 Some(Ok(output)) => self.unflushed.add(entry.id, request, Some(output)),

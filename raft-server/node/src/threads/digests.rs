@@ -8,23 +8,26 @@ use raft_core::{LogId, LogIndex};
 /// The index of the initial state. Its entry carries no command.
 const INITIAL: LogIndex = LogId::FIRST_STATE.index;
 
-/// The digests of one state machine: of its initial state, and after each entry whose index is a multiple of the
-/// interval.
+/// The digests of one state machine: of its initial state, after each entry whose index is a multiple of the
+/// interval, and after each change of the membership, so that a new member is compared at once.
 #[derive(Debug)]
 pub(crate) struct DigestSchedule {
     /// `None` once the state machine has returned no digest.
     interval: Option<NonZeroU64>,
+    /// The last change of the membership that was applied.
+    pub(crate) membership: LogIndex,
 }
 
 impl DigestSchedule {
     pub(crate) const fn new(interval: NonZeroU64) -> Self {
-        Self { interval: Some(interval) }
+        Self { interval: Some(interval), membership: LogIndex::ZERO }
     }
 
     /// Whether the state is to be flushed after this entry, for [`take`](Self::take). The initial state needs no
     /// flush.
     pub(crate) fn is_due(&self, index: LogIndex) -> bool {
-        index > INITIAL && self.interval.is_some_and(|interval| index.get() % interval == 0)
+        let is_due = |interval| index.get() % interval == 0 || index == self.membership;
+        index > INITIAL && self.interval.is_some_and(is_due)
     }
 
     /// The digest of the state after this entry, if one is due.
@@ -39,7 +42,7 @@ impl DigestSchedule {
         if !self.is_due(index) {
             return Ok(None);
         }
-        let digest = machine.digest()?;
+        let digest = machine.state_digest()?;
         self.interval = self.interval.filter(|_| digest.is_some());
         Ok(digest)
     }

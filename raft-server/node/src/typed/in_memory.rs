@@ -16,7 +16,7 @@ use crate::encoding::{decode, encode};
 
 /// Makes a [`StateMachine`] of a [`TypedMachine`]. Every node passes the same initial state at every start;
 /// the latest snapshot and the log restore the rest. Members that begin with different states
-/// [report that](crate::NodeHandle::divergences).
+/// [report that](crate::NodeHandle::divergences), unless their encodings differ only in the order of the bytes.
 ///
 /// A snapshot is the version and the encoded state. No command is applied while the state is encoded and
 /// checked, which takes memory for two further copies of it.
@@ -44,8 +44,8 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
         self.0.answer_encoded(query)
     }
 
-    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        Ok(self.0.digest())
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        Ok(self.0.state_digest())
     }
 
     /// Without a digest of the machine, one of the encoded state that ignores the order of its bytes: a hash map
@@ -60,7 +60,7 @@ impl<M: TypedMachine + Serialize + DeserializeOwned> StateMachine for InMemory<M
                 value: hashes.fold(0, u64::wrapping_add),
             })
         };
-        Ok(self.0.digest().or_else(of_bytes))
+        Ok(self.0.state_digest().or_else(of_bytes))
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {

@@ -33,8 +33,9 @@ pub trait TypedMachine: Sized + Send + 'static {
     fn answer(&self, query: Self::Query) -> Self::Answer;
 
     /// A digest of the state, which members compare
-    /// ([`StateMachine::digest`](raft_core::ports::StateMachine::digest)). The default is none.
-    fn digest(&self) -> Option<StateDigest> {
+    /// ([`StateMachine::state_digest`](raft_core::ports::StateMachine::state_digest)). The default is none. A type that implements
+    /// `StateMachine` itself returns this one there.
+    fn state_digest(&self) -> Option<StateDigest> {
         None
     }
 

@@ -18,6 +18,7 @@ use crate::message::{
     AppendEntries, AppendEntriesResponse, AppendOutcome, Body, LogSlice, MessageRefusal,
 };
 use crate::progress::{Departure, Progress, ReplicationMode};
+use crate::state::first_state::base_for;
 use crate::state::{NodeState, Retention};
 use crate::types::{LogId, LogIndex, NodeId, Round};
 
@@ -175,7 +176,7 @@ impl Replication {
                 if match_index > state.log().last().index {
                     return Err(MessageRefusal::UnexpectedResponse);
                 }
-                let base = state.log().base().index;
+                let base = base_for(from, state.log(), &state.memberships);
                 let last = progress.last_permitted(state.log().last().index);
                 progress.on_matched(match_index, base, last, self.round);
                 let timeout = state.config().election_timeout_min;
@@ -193,7 +194,7 @@ impl Replication {
                 // Above the hint the logs cannot agree; at or below it they may (Raft §5.3).
                 let agreeing = state.log().terms().highest_at_most(hint.index, hint.term);
                 let agrees_to = if agreeing == hint { hint.index } else { LogIndex::ZERO };
-                let base = state.log().base().index;
+                let base = base_for(from, state.log(), &state.memberships);
                 let rejection =
                     Rejection { round: response.round, prev_index, last_index, agrees_to, base };
                 match rejection_cause(progress, &rejection) {
