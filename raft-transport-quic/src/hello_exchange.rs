@@ -115,7 +115,10 @@ pub(crate) async fn receive_hello(
     let hello = Hello::decode(frame).ok_or(HelloError::NoHello)?;
     let version = SUPPORTED.agree(hello.versions)?;
     claims::check(shared, peer, &hello.claims)?;
-    shared.adopt_fingerprint(hello.claims.bootstrap_fingerprint);
+    // A peer that is behind may be a new member that was bootstrapped by mistake.
+    if hello.claims.membership_version >= shared.membership_versions().stated() {
+        shared.adopt_fingerprint(hello.claims.bootstrap_fingerprint);
+    }
     if hello.frame_bytes_max < shared.config.frame_bytes_max {
         tracing::warn!(
             node = %shared.config.node, ours = shared.config.frame_bytes_max,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use quinn::Endpoint;
 use raft_core::ports::{PeerAddress, Transport};
-use raft_core::{ClusterId, Message, NodeId, wire};
+use raft_core::{ClusterId, LogIndex, Message, NodeId, wire};
 use raft_transport_quic::tls::{PeerIdentity, Protocol, TlsError, TlsIdentity, client_config};
 use raft_transport_quic::{CloseCode, PeerStatus, QuicTransport, TransportError};
 
@@ -256,4 +256,28 @@ fn load_errors_name_the_file() {
     let files = raft_transport_quic::tls::TlsFiles { ca, certificate, key };
     let error = TlsIdentity::load(&files).unwrap_err().to_string();
     assert!(error.contains("ca.pem") && error.contains("os error 2"), "{error}");
+}
+
+/// With the fingerprint of a new member that was bootstrapped by mistake, a node would refuse its own cluster.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fingerprint_is_taken_only_from_a_peer_that_is_not_behind() {
+    let ca = Authority::new("ours");
+    for (version, taken) in [(0, None), (7, Some(0xf00d))] {
+        let (two, inbox) = start(TWO, ca.node(TWO));
+        two.set_peers(&[PeerAddress::new(ONE, "127.0.0.1:1")], Some(LogIndex(7)));
+        let mut founder = config(ONE, ca.node(ONE));
+        founder.bootstrap_fingerprint = Some(0xf00d);
+        let one = QuicTransport::start(founder, Arc::new(Counting::default())).unwrap();
+        one.set_peers(
+            &[PeerAddress::new(TWO, two.local_addr().to_string())],
+            Some(LogIndex(version)),
+        );
+        let arrives = |_| {
+            one.send(vote(ONE, TWO));
+            inbox.wait_at_most(WAIT_MAX / 3_000, |seen| seen.messages > 0);
+            inbox.messages() > 0
+        };
+        assert!((0..3_000).any(arrives), "no message arrives");
+        assert_eq!(two.bootstrap_fingerprint(), taken);
+    }
 }

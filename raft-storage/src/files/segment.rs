@@ -46,6 +46,9 @@ impl Segment {
             let file = file.map_err(|error| failed("opening", &path, error))?;
             segments.push(Self { file, path, number });
         }
+        // A process may have ended between the creation of a file and the sync of its name.
+        let synced = File::open(directory).and_then(|directory| directory.sync_all());
+        synced.map_err(|error| failed("syncing", directory, error))?;
         segments.sort_unstable_by_key(|segment| segment.number);
         Ok(segments)
     }
