@@ -177,8 +177,8 @@ impl<M: StateMachine> StateMachine for MachineOnDisk<M> {
         self.on_captured(source)
     }
 
-    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        self.machine.digest()
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        self.machine.state_digest()
     }
 
     fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {

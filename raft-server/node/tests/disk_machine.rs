@@ -72,7 +72,7 @@ impl<const VERSION: u32> DiskMachine for List<VERSION> {
         Ok(self.stored.lock().expect("no test has panicked").texts.clone())
     }
 
-    fn digest(&mut self) -> Result<Option<StateDigest>, BoxError> {
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, BoxError> {
         Ok(Some(StateDigest { version: 0, value: self.answer(())?.len() as u64 }))
     }
 
@@ -273,6 +273,7 @@ impl AsyncDiskMachine for AsyncList {
     }
 
     async fn execute(&mut self, id: LogId, text: String) -> Result<LogIndex, BoxError> {
+        tokio::task::yield_now().await;
         self.0.execute(id, tokio::spawn(async move { text.to_uppercase() }).await?)
     }
 
@@ -284,8 +285,8 @@ impl AsyncDiskMachine for AsyncList {
         self.0.answer(())
     }
 
-    async fn digest(&mut self) -> Result<Option<StateDigest>, BoxError> {
-        self.0.digest()
+    async fn state_digest(&mut self) -> Result<Option<StateDigest>, BoxError> {
+        self.0.state_digest()
     }
 
     async fn capture(&mut self) -> Result<Capture, BoxError> {
@@ -321,5 +322,5 @@ fn asynchronous_machine_can_be_called_from_a_task() {
     let mut restored = asynchronous(own.handle().clone());
     restored.restore(id(300), &mut captured(&mut machine)).unwrap();
     assert_eq!(texts(&mut restored), ["A"; 300]);
-    assert_eq!(restored.digest(), Ok(Some(StateDigest { version: 0, value: 300 })));
+    assert_eq!(restored.state_digest(), Ok(Some(StateDigest { version: 0, value: 300 })));
 }

@@ -5,7 +5,7 @@ use std::{path::Path, time::Duration, time::UNIX_EPOCH};
 
 use raft_core::{ClusterId, NodeId, ports::PeerAddress};
 use raft_server::certificates::{node_files, write_cluster};
-use raft_server::{BoxError, Node, typed::TypedHandle};
+use raft_server::{BoxError, Node, StopReason, typed::TypedHandle};
 use sqlite_example::{Database, Rows, Value};
 
 const USAGE: &str = "usage: sqlite-example DIRECTORY [NODE ADDRESS_1 ADDRESS_2 ADDRESS_3]";
@@ -24,8 +24,7 @@ async fn main() -> Result<(), BoxError> {
     let (data, tls) = (Path::new(root).join(id.to_string()), node_files(root, NodeId(id.into())));
     let builder = Node::over_quic(&data, &tls, listen, founders, Node::settings())?;
     let node = builder.state_machine(Database::open(&data)?).start().await?;
-    let database = TypedHandle::<Database>::new(node)
-        .queries_beside(4, move |query| Database::query(&data, query));
+    let database = TypedHandle::new(node).queries_beside(4, move |it| Database::query(&data, it));
 
     tokio::spawn(keep_clock(database.clone()));
     tokio::spawn(print_changes(database.clone()));
@@ -62,10 +61,14 @@ async fn keep_clock(database: TypedHandle<Database>) -> Result<(), BoxError> {
     }
 }
 
-/// Prints every command that is committed from now on, also one that SQLite rejects.
+/// Prints every command that is committed from now on, also one that SQLite rejects. Ends the
+/// process when the node has stopped.
 async fn print_changes(database: TypedHandle<Database>) {
     let mut changes = database.commands(database.node().status().await.raft.applied_index.next());
     while let Ok((id, command)) = changes.next().await.inspect_err(|error| eprintln!("{error}")) {
         println!("change {}: {command:?}", id.index);
     }
+    let reason = database.node().stopped().await;
+    eprintln!("the node has stopped: {reason}");
+    std::process::exit(i32::from(!matches!(reason, StopReason::Shutdown)));
 }

@@ -64,10 +64,10 @@ fn rows_of(connection: &Connection, (sql, parameters): &Statement) -> Result<Row
 fn authorize(context: AuthContext<'_>) -> Authorization {
     match (context.action, context.database_name) {
         (Attach { .. } | Pragma { .. } | Transaction { .. } | Savepoint { .. }, _) => Deny,
-        (Recursive | Unknown { .. } | CreateVtable { .. }, _) => Deny,
-        (Read { table_name: "dbstat", .. } | CreateTable { table_name: "sqlite_stat1" }, _) => Deny,
-        (Insert { table_name: "sqlite_sequence" }, _) | (Insert { .. }, Some("temp")) => Deny,
-        (Update { table_name: "sqlite_sequence", column_name: "seq" }, _) => Deny,
+        (Recursive | Function { function_name: "sqlite_add_constraint" }, _) => Deny,
+        (CreateTable { table_name: "sqlite_stat1" | "sqlite_sequence" }, _) => Deny,
+        (Unknown { .. } | CreateVtable { .. }, _) | (Insert { .. }, Some("temp")) => Deny,
+        (Read { table_name, .. }, _) if table_name.eq_ignore_ascii_case("dbstat") => Deny,
         (_, _) => Authorization::Allow,
     }
 }

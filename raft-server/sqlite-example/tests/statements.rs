@@ -21,7 +21,7 @@ fn statement_that_could_differ_between_nodes_is_rejected_with_its_whole_command(
     let directory = tempfile::tempdir().unwrap();
     let mut database = Database::open(directory.path()).unwrap();
     let schema = [
-        "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, a)",
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, a)",
         "CREATE TABLE dated (a, at DEFAULT CURRENT_TIMESTAMP)",
         "CREATE TABLE child (parent REFERENCES t DEFERRABLE INITIALLY DEFERRED)",
     ];
@@ -37,8 +37,9 @@ fn statement_that_could_differ_between_nodes_is_rejected_with_its_whole_command(
         ("INSERT INTO t (a) VALUES (sqlite_version())", DIFFERS),
         ("INSERT INTO dated (a) VALUES (1)", DIFFERS),
         ("INSERT INTO t (id) VALUES (9223372036854775807), (NULL)", "largest rowid"),
-        ("UPDATE sqlite_sequence SET seq = 9223372036854775807", DENIED),
-        ("INSERT INTO sqlite_sequence VALUES ('t', 1)", DENIED),
+        ("CREATE TABLE counted (id INTEGER PRIMARY KEY AUTOINCREMENT)", DENIED),
+        ("ALTER TABLE t ADD CONSTRAINT lucky CHECK (random() > 0)", DENIED),
+        ("SELECT count(*) FROM DBSTAT", DENIED),
         (&format!("ATTACH '{other}' AS other"), DENIED),
         (&format!("ATTACH '{other}' || '2' AS other"), DENIED),
         (&format!("VACUUM INTO '{other}'"), "within a transaction"),
@@ -74,7 +75,7 @@ fn statement_that_could_differ_between_nodes_is_rejected_with_its_whole_command(
 fn usual_statements_are_executed() {
     let directory = tempfile::tempdir().unwrap();
     let statements = [
-        "CREATE TABLE t (id INTEGER PRIMARY KEY AUTOINCREMENT, a)",
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, a)",
         "CREATE INDEX by_a ON t (lower(a))",
         "CREATE TRIGGER r AFTER INSERT ON t BEGIN UPDATE t SET a = upper(a); END",
         "INSERT INTO t (a) VALUES (json_extract('[\"x\"]', '$[0]'))",

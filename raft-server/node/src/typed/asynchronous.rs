@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
+use std::time::Duration;
 
 use raft_core::ports::StateDigest;
 use raft_core::{LogId, LogIndex};
@@ -54,8 +55,8 @@ pub trait AsyncDiskMachine: RequestTypes + Send + 'static {
         state: IncomingState<'_>,
     ) -> impl Future<Output = Result<(), BoxError>>;
 
-    /// As [`DiskMachine::digest`].
-    fn digest(&mut self) -> impl Future<Output = Result<Option<StateDigest>, BoxError>> {
+    /// As [`DiskMachine::state_digest`].
+    fn state_digest(&mut self) -> impl Future<Output = Result<Option<StateDigest>, BoxError>> {
         async { Ok(None) }
     }
 
@@ -119,8 +120,8 @@ impl<M: AsyncDiskMachine> DiskMachine for Blocking<M> {
         wait(&self.runtime, async { self.machine.restore(applied, state).await })
     }
 
-    fn digest(&mut self) -> Result<Option<StateDigest>, BoxError> {
-        wait(&self.runtime, async { self.machine.digest().await })
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, BoxError> {
+        wait(&self.runtime, async { self.machine.state_digest().await })
     }
 
     fn staged_bytes(&self) -> u64 {
@@ -137,7 +138,9 @@ fn wait<T>(runtime: &Handle, future: impl Future<Output = T>) -> T {
     loop {
         match future.as_mut().poll(&mut Context::from_waker(&waker)) {
             Poll::Ready(output) => return output,
-            Poll::Pending => thread::park(),
+            // A wake may never arrive here: a future that blocks consumes it, and Tokio defers that of `yield_now`
+            // until the calling task returns.
+            Poll::Pending => thread::park_timeout(Duration::from_millis(1)),
         }
     }
 }

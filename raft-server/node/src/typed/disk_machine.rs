@@ -61,11 +61,11 @@ pub trait DiskMachine: RequestTypes + Send + 'static {
     fn restore(&mut self, applied: LogIndex, state: IncomingState<'_>) -> Result<(), BoxError>;
 
     /// A digest of the data at the last commit, which members compare
-    /// ([`StateMachine::digest`](raft_core::ports::StateMachine::digest)). The default is none.
+    /// ([`StateMachine::state_digest`](raft_core::ports::StateMachine::state_digest)). The default is none.
     ///
     /// # Errors
     /// The node stops.
-    fn digest(&mut self) -> Result<Option<StateDigest>, BoxError> {
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, BoxError> {
         Ok(None)
     }
 

@@ -115,8 +115,8 @@ impl<M: DiskMachine> StateMachine for OnDisk<M> {
         answer_encoded(query, |query| Ok(self.machine.answer(query)?))
     }
 
-    fn digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        Ok(self.machine.digest()?)
+    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
+        Ok(self.machine.state_digest()?)
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
