@@ -155,11 +155,6 @@ pub trait SnapshotWriter: Send {
         let _ = directory;
     }
 
-    /// What [`SnapshotReader::linked_bytes`] will return; `None` until enough is written to know it.
-    fn linked_bytes(&self) -> Option<u64> {
-        Some(0)
-    }
-
     /// Makes the snapshot durable and publishes it: on return [`SnapshotStore::list`] contains it,
     /// also after a restart. The size and the checksum of a received snapshot are compared with the
     /// metadata of its sender before that; if they differ, the data is removed.
@@ -174,11 +169,6 @@ pub trait SnapshotWriter: Send {
 pub trait SnapshotReader: SnapshotSource {
     /// The snapshot.
     fn metadata(&self) -> &SnapshotMetadata;
-
-    /// The bytes that a restore links out of the store, so that they need no further space. The default is zero.
-    fn linked_bytes(&self) -> u64 {
-        0
-    }
 
     /// Continues at this offset: for a receiver that resumes.
     ///

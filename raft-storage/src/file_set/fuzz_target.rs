@@ -22,7 +22,6 @@ fn decode(bytes: &[u8]) {
         assert_eq!(components, [Component::Normal(file.name.as_ref())]);
         files.push((file.name.clone(), file.size_bytes(), file.is_immutable));
     }
-    assert!(listing.immutable_bytes() < listing.size_bytes());
     assert_eq!(Listing::new(listing.label(), files).as_ref(), Ok(&listing));
 }
 

@@ -163,11 +163,6 @@ impl Listing {
         self.files.last().map_or(self.bytes.len() as u64, |file| file.end)
     }
 
-    /// The bytes of the files that a restore may link.
-    pub(crate) fn immutable_bytes(&self) -> u64 {
-        self.files.iter().filter(|file| file.is_immutable).map(ListedFile::size_bytes).sum()
-    }
-
     /// What is at an offset of the set.
     pub(crate) fn at(&self, offset: u64) -> Part<'_> {
         let in_listing = usize::try_from(offset).ok().and_then(|offset| self.bytes.get(offset..));

@@ -62,10 +62,6 @@ impl Unpacker {
         Self { listing, directory, offset, states, open: None, unsynced_bytes: 0 }
     }
 
-    pub(crate) const fn listing(&self) -> &Listing {
-        &self.listing
-    }
-
     /// Links the selected files from a directory that has the set, before the first write. A file that cannot be
     /// linked is written.
     pub(crate) fn link(&mut self, from: &Path, is_selected: impl Fn(&ListedFile) -> bool) {

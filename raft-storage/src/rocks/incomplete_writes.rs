@@ -40,7 +40,9 @@ pub fn remove_incomplete_writes(database: &Path) -> Result<(), OpenError> {
     // Its name is in this file. Without it the opening fails.
     let Ok(name) = fs::read_to_string(database.join("CURRENT")) else { return Ok(()) };
     let manifest = database.join(name.trim_end());
-    if manifest.is_file() {
+    // The files may be those of another node. RocksDB refuses any other name.
+    let number = name.trim_end().strip_prefix("MANIFEST-");
+    if number.is_some_and(|number| number.parse::<u64>().is_ok()) && manifest.is_file() {
         // Several of its records are written with one sync, so that RocksDB has to decide about damage.
         remove_last(&manifest)?;
     }
@@ -172,4 +174,21 @@ impl Part {
 fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> OpenError + use<> {
     let path = path.to_owned();
     move |source| OpenError::Io { action, path, source }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A database that is restored from files has the `CURRENT` of another node.
+    #[test]
+    fn only_a_manifest_is_shortened() {
+        let directory = tempfile::tempdir().unwrap();
+        for (name, length) in [("MANIFEST-000007", 0), ("IDENTITY", 3), ("MANIFEST-1.sst", 3)] {
+            fs::write(directory.path().join(name), "cut").unwrap();
+            fs::write(directory.path().join("CURRENT"), format!("{name}\n")).unwrap();
+            remove_incomplete_writes(directory.path()).unwrap();
+            assert_eq!(fs::read(directory.path().join(name)).unwrap().len(), length, "{name}");
+        }
+    }
 }

@@ -136,10 +136,6 @@ impl SnapshotReader for FileSnapshotReader {
         &self.metadata
     }
 
-    fn linked_bytes(&self) -> u64 {
-        self.packer.as_ref().map_or(0, |packer| packer.listing().immutable_bytes())
-    }
-
     fn seek(&mut self, offset: u64) -> Result<(), SnapshotError> {
         if offset > self.metadata.size_bytes {
             return Err(SnapshotError::Invalid(format!(

@@ -264,14 +264,6 @@ impl SnapshotWriter for FileSnapshotWriter {
         }
     }
 
-    fn linked_bytes(&self) -> Option<u64> {
-        match &self.data {
-            Data::Undecided { .. } => None,
-            Data::InChunks => Some(0),
-            Data::InFiles(unpacker) => Some(unpacker.listing().immutable_bytes()),
-        }
-    }
-
     fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
         self.check_usable()?;
         // A failed write may have written a part, so that the file no longer ends at `offset`.

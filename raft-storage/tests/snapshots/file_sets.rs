@@ -89,7 +89,6 @@ fn receive(store: &FileSnapshotStore, until: Option<usize>) -> u64 {
     let offset = writer.offset();
     let part = usize::try_from(offset).expect("it is small")..until.unwrap_or(bytes.len());
     writer.write(&bytes[part]).expect("writes");
-    assert_eq!(writer.linked_bytes(), Some(350_000));
     if until.is_none() {
         writer.finish().expect("publishes");
     }
@@ -128,7 +127,6 @@ fn restore_links_the_immutable_files_that_were_received_and_copies_the_others() 
     let store = disk.store();
     receive(&store, None);
     let mut reader = store.open(id(2, 7)).expect("opens").expect("exists");
-    assert_eq!(reader.linked_bytes(), 350_000);
     disk.restore(&mut *reader);
     for (name, _) in FILES {
         let is_linked =

@@ -95,7 +95,7 @@ impl SnapshotDispatch {
                     let _ = transport.send_to_host(from, HostMessage::Files(answer).encode());
                 }
                 FilesMessage::Answer { id, accepts } => {
-                    match self.questions.take_answered(from, id) {
+                    match self.questions.take_answered(from, id, accepts) {
                         Some(waiting) if accepts => {
                             self.begin_transfer(waiting.message, waiting.last, transport)
                         }
@@ -106,7 +106,11 @@ impl SnapshotDispatch {
             }
         }
         for waiting in self.questions.take_unanswered(now) {
-            self.on_declined(waiting.message.to, waiting.last);
+            if self.questions.excuse(waiting.message.to) {
+                self.report_not_sent(waiting.message.to, waiting.last);
+            } else {
+                self.on_declined(waiting.message.to, waiting.last);
+            }
         }
     }
 

@@ -65,8 +65,9 @@ impl SnapshotLife {
     /// The capture has failed. The core asks again after a pause. An unreadable snapshot is tried again then: its
     /// error may have passed, and the disk may have no room for another one.
     pub(crate) const fn on_not_taken(&mut self) {
+        // The other form may be possible.
+        self.are_files_declined = matches!(self.capturing, Some(Form::Files));
         (self.capturing, self.is_needed, self.is_unreadable) = (None, false, false);
-        self.are_files_declined = false;
     }
 
     /// The captured state is in the store.
@@ -156,6 +157,17 @@ mod tests {
         assert!(!life.may_be_files(at(9)) && life.begin_capture(true).is_none());
         life.on_unreadable(at(9));
         assert!(begins(&mut life, Form::Files) && life.may_be_files(at(9)));
+    }
+
+    #[test]
+    fn after_a_failed_capture_the_other_form_is_tried() {
+        let mut life = SnapshotLife::default();
+        for expected in [Form::Files, Form::Common, Form::Files] {
+            life.on_needed();
+            let begun = life.begin_capture(true);
+            assert!(matches!(begun, Some(CapturePurpose::ForFollowers(form)) if form == expected));
+            life.on_not_taken();
+        }
     }
 
     /// A transfer that has not opened its snapshot yet finds it removed by the next one.

@@ -25,17 +25,7 @@ struct Incoming {
     reception: ReceptionGuard,
     progress: TransferGuard,
     beginning: Beginning,
-    space: Space,
     snapshots: Arc<Snapshots>,
-}
-
-/// Whether the disk is known to have room for the rest of a snapshot and for its restore.
-enum Space {
-    /// The store cannot tell yet how much of this size a restore links.
-    Unchecked {
-        size_bytes: u64,
-    },
-    Checked,
 }
 
 impl Snapshots {
@@ -82,11 +72,13 @@ impl Snapshots {
         let reception = self.receptions.begin(message.rpc.term())?;
         // What an interrupted reception has left is continued, or makes room for this one.
         let stored = self.store().prepare_reception(&metadata).map_err(|error| refusal(&error))?;
-        let missing_bytes = offer.size_bytes.saturating_sub(stored);
-        self.check_space(missing_bytes)?;
+        // The data is stored, and then the state machine builds its new state beside the old one. Files that it
+        // links need that space too: a link may fail, and the snapshot keeps those that the state machine replaces.
+        let missing = offer.size_bytes.saturating_sub(stored);
+        self.options
+            .check_space(missing.saturating_add(offer.size_bytes))
+            .map_err(|error| SnapshotRefusal::Failed(error.to_string()))?;
         let writer = self.store().receive(&metadata).map_err(|error| refusal(&error))?;
-        let mut space = Space::Unchecked { size_bytes: offer.size_bytes };
-        space.check(&*writer, self)?;
         let beginning = Beginning::of(&metadata);
         let (message, snapshots) = (message.clone(), Arc::clone(self));
         let receiving = TransferDirection::Receiving;
@@ -95,24 +87,12 @@ impl Snapshots {
         progress.reached(writer.offset());
         Ok(SnapshotResponse::Receive {
             offset: writer.offset(),
-            into: Box::new(Incoming {
-                writer,
-                message,
-                reception,
-                progress,
-                beginning,
-                space,
-                snapshots,
-            }),
+            into: Box::new(Incoming { writer, message, reception, progress, beginning, snapshots }),
         })
     }
 }
 
 impl Snapshots {
-    fn check_space(&self, bytes: u64) -> Result<(), SnapshotRefusal> {
-        self.options.check_space(bytes).map_err(|error| SnapshotRefusal::Failed(error.to_string()))
-    }
-
     /// Passes the message of a snapshot that is in the store to the core.
     fn deliver(&self, last: LogId, message: Message) -> Result<(), SnapshotRefusal> {
         if !self.deliveries.begin(last) {
@@ -124,26 +104,6 @@ impl Snapshots {
             return Err(SnapshotRefusal::Busy);
         }
         self.report(SnapshotReport::Received(message));
-        Ok(())
-    }
-}
-
-impl Space {
-    /// The data is stored, and then the state machine builds its new state beside the old one, except for what it
-    /// links.
-    fn check(
-        &mut self,
-        writer: &dyn SnapshotWriter,
-        snapshots: &Snapshots,
-    ) -> Result<(), SnapshotRefusal> {
-        if let Self::Unchecked { size_bytes } = *self
-            && let Some(linked_bytes) = writer.linked_bytes()
-        {
-            let missing_bytes = size_bytes.saturating_sub(writer.offset());
-            let copied_bytes = size_bytes.saturating_sub(linked_bytes);
-            snapshots.check_space(missing_bytes.saturating_add(copied_bytes))?;
-            *self = Self::Checked;
-        }
         Ok(())
     }
 }
@@ -170,7 +130,6 @@ impl IncomingSnapshot for Incoming {
         }
         self.beginning.receive(offset, chunk, &self.snapshots)?;
         self.writer.write(chunk).map_err(|error| refusal(&error))?;
-        self.space.check(&*self.writer, &self.snapshots)?;
         self.progress.reached(self.writer.offset());
         Ok(())
     }
@@ -185,7 +144,6 @@ impl IncomingSnapshot for Incoming {
             reception: _reception,
             progress: _progress,
             beginning,
-            space: _,
             snapshots,
         } = *self;
         let metadata = writer.finish().map_err(|error| refusal(&error))?;
@@ -215,13 +173,11 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use raft_core::ports::SnapshotSource;
     use raft_core::{
         ClusterId, GroupId, Identity, Incarnation, InstallSnapshot, LogIndex, Membership, Round,
         Rpc, Term,
     };
     use raft_storage::FileSnapshotStore;
-    use raft_storage::file_set::CapturedFiles;
     use tempfile::TempDir;
 
     use super::super::options::SnapshotOptions;
@@ -290,32 +246,6 @@ mod tests {
         let restarted = on_small_disk(&directory);
         assert_eq!(receive(&restarted, 80, 0), 3 << 20);
         assert_eq!(receive(&restarted, 90, 0), 0);
-    }
-
-    /// The disk has room for 8 MiB.
-    #[test]
-    fn only_what_a_restore_copies_needs_space_twice() {
-        let first_chunk = |is_immutable| {
-            let captured = TempDir::new().expect("a temporary directory").keep();
-            let file = fs::File::create(captured.join("table")).expect("creates");
-            file.set_len(6 << 20).expect("extends");
-            let mut files = CapturedFiles::new(captured, b"", |_| is_immutable).expect("lists");
-            let mut chunk = vec![0; 100];
-            let length = files.read(&mut chunk).expect("reads");
-            (chunk[..length].to_vec(), files.size_estimate().expect("it is known"))
-        };
-        let stream = (vec![1; 100], 6 << 20);
-        for ((chunk, size_bytes), fits) in
-            [(first_chunk(true), true), (first_chunk(false), false), (stream, false)]
-        {
-            let directory = TempDir::new().expect("a temporary directory");
-            let offer = SnapshotOffer { size_bytes, ..offer(70) };
-            let response = on_small_disk(&directory).offered(NodeId(2), &offer);
-            let SnapshotResponse::Receive { mut into, .. } = response else {
-                panic!("{response:?}")
-            };
-            assert_eq!(into.write_at(0, &chunk).is_ok(), fits);
-        }
     }
 
     /// The core would reset the log to it. The node may have removed it since it was offered.

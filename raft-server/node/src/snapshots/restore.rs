@@ -18,7 +18,7 @@ impl Snapshots {
     ) -> Result<(), RestoreError> {
         let mut reader = self.store().open(last)?.ok_or(RestoreError::Missing)?;
         let size_bytes = reader.metadata().size_bytes;
-        self.options.check_urgent_space(size_bytes.saturating_sub(reader.linked_bytes()))?;
+        self.options.check_urgent_space(size_bytes)?;
         tracing::info!(target: TARGET, %last, size_bytes, "restoring the state machine");
         state_machine.restore(last, &mut *reader)?;
         self.counters.snapshots_restored.add(1);

@@ -20,6 +20,8 @@ use crate::storage::identity;
 /// this disk must not spread to other nodes.
 pub(crate) struct CheckpointFiles {
     files: CapturedFiles,
+    /// The key from which on the default column family is not verified.
+    unverified: Option<Vec<u8>>,
     /// Owns the directory, and is dropped after the files.
     records: CapturedState,
 }
@@ -31,16 +33,28 @@ impl CheckpointFiles {
         // RocksDB appends to its other files, or replaces them.
         let is_table = |name: &str| name.ends_with(".sst");
         let files = CapturedFiles::with_owner((), records.directory(), &label, is_table)?;
-        Ok(Self { files, records })
+        Ok(Self { files, unverified: Some(Vec::new()), records })
+    }
+
+    /// Reads further records. Returns false after the last ones.
+    fn verify(&mut self, buffer: &mut [u8]) -> Result<bool, StorageFailure> {
+        if self.records.read(buffer)? > 0 {
+            return Ok(true);
+        }
+        let Some(from) = &self.unverified else { return Ok(false) };
+        self.unverified = self.records.verify_from(from).map_err(StorageFailure::of)?;
+        Ok(true)
     }
 }
 
 impl SnapshotSource for CheckpointFiles {
-    /// The records keep pace with the files, so that no call takes long.
+    /// The records take more reads than the files. They keep ahead, so that no call takes long.
     fn read(&mut self, buffer: &mut [u8]) -> Result<usize, StorageFailure> {
-        self.records.read(buffer)?;
+        for _ in 0..4 {
+            self.verify(buffer)?;
+        }
         let length = self.files.read(buffer)?;
-        while length == 0 && self.records.read(buffer)? > 0 {}
+        while length == 0 && self.verify(buffer)? {}
         Ok(length)
     }
 

@@ -21,6 +21,7 @@ use crate::storage::directory::OwnedDirectory;
 /// Memory for blocks of the checkpoint. Each block is read once.
 const BLOCK_CACHE_BYTES: usize = 4 << 20;
 const OPEN_FILES_MAX: i32 = 64;
+const VERIFIED_BYTES: usize = 512 << 10;
 
 /// A checkpoint of the database, read in the order of the format. Its memory is bounded by two
 /// frames. The checkpoint shares its table files with the database, and is removed when this is
@@ -90,6 +91,22 @@ impl CapturedState {
     /// The directory of the checkpoint.
     pub(super) fn directory(&self) -> &Path {
         self.directory.path()
+    }
+
+    /// Reads a frame's worth of the default column family from this key on, which has records that no section
+    /// contains. Returns the key after them. The header has been read.
+    pub(super) fn verify_from(&self, from: &[u8]) -> Result<Option<Vec<u8>>, ReadError> {
+        let (checkpoint, _) = self.family(Family::Sessions);
+        let (mut disk, mut bytes) = (checkpoint.raw_iterator_opt(history::uncached()), 0);
+        disk.seek(from);
+        while let Some((key, value)) = disk.item() {
+            if bytes >= VERIFIED_BYTES {
+                return Ok(Some(key.to_vec()));
+            }
+            bytes += key.len() + value.len();
+            disk.next();
+        }
+        history::check(&disk).map(|()| None)
     }
 
     /// Encodes the next piece, unless the state is at its end.
