@@ -25,6 +25,11 @@ pub(super) fn files_format(seed: u64, node: NodeId) -> Option<&'static str> {
     }
 }
 
+/// Whether files are the only form in a run. Otherwise they are rare: most snapshots are not taken for a follower.
+pub(super) const fn has_only_files(seed: u64) -> bool {
+    seed % 16 == 9
+}
+
 /// Divides a captured state into files.
 pub(super) fn capture(state: &[u8], format: &str) -> Result<CapturedFiles, StorageFailure> {
     let directory = new_directory();

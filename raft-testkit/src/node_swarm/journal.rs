@@ -21,6 +21,7 @@ pub(super) struct JournalWorkload {
 struct Journal {
     numbers: Vec<u64>,
     files_format: Option<&'static str>,
+    has_only_files: bool,
 }
 
 fn encode(number: u64) -> Bytes {
@@ -34,7 +35,8 @@ fn decode(bytes: &[u8]) -> Option<u64> {
 impl Workload for JournalWorkload {
     fn open(&self, identity: Identity) -> Result<Box<dyn StateMachine>, StorageFailure> {
         let files_format = captured_files::files_format(self.seed, identity.node);
-        Ok(Box::new(Journal { numbers: Vec::new(), files_format }))
+        let has_only_files = captured_files::has_only_files(self.seed);
+        Ok(Box::new(Journal { numbers: Vec::new(), files_format, has_only_files }))
     }
 
     fn write(&self, number: u64) -> Bytes {
@@ -51,6 +53,16 @@ impl Workload for JournalWorkload {
 
     fn first_state(&self) -> Option<Bytes> {
         Some(Bytes::new())
+    }
+}
+
+impl Journal {
+    fn encoded(&self) -> Bytes {
+        let mut captured = BytesMut::with_capacity(self.numbers.len() * NUMBER_BYTES);
+        for number in &self.numbers {
+            captured.extend_from_slice(&number.to_be_bytes());
+        }
+        captured.freeze()
     }
 }
 
@@ -85,22 +97,17 @@ impl StateMachine for Journal {
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        let mut captured = BytesMut::with_capacity(self.numbers.len() * NUMBER_BYTES);
-        for number in &self.numbers {
-            captured.extend_from_slice(&number.to_be_bytes());
-        }
-        Ok(Box::new(captured.freeze()))
+        if self.has_only_files { self.capture_files() } else { Ok(Box::new(self.encoded())) }
     }
 
     fn files_format(&self) -> Option<String> {
-        self.files_format.map(str::to_owned)
+        self.files_format.filter(|_| !self.has_only_files).map(str::to_owned)
     }
 
     fn capture_files(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
         let format =
             self.files_format.expect("only a state machine with a format is captured as files");
-        let state = self.capture()?.read_to_end(usize::MAX)?;
-        Ok(Box::new(captured_files::capture(&state, format)?))
+        Ok(Box::new(captured_files::capture(&self.encoded(), format)?))
     }
 
     fn restore(
