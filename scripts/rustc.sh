@@ -7,6 +7,8 @@
 work_in_one_directory() {
     local argument entry directory=
     for argument; do
+        # A crate elsewhere, such as a copy of an example, has no link there.
+        [[ $argument != *.rs || $argument =~ ^(raft-|bench/|scripts/|/) ]] || return 0
         [[ $argument != incremental=/* ]] || directory="${argument#*=}/../sources"
     done
     [ -n "$directory" ] && mkdir -p "$directory" || return 0
