@@ -15,8 +15,12 @@ use raft_storage::file_set::{self, CapturedFiles};
 const NAMES: [&str; 3] = ["1.table", "2.table", "rest"];
 
 /// The format of a node's files, which it keeps for a whole run. One run in four has files. In half of these one
-/// node has another format, or none.
+/// node has another format, or none. So do all odd nodes in half of the runs that end with damaged snapshots: only
+/// there is a snapshot sure to be taken for a follower.
 pub(super) fn files_format(seed: u64, node: NodeId) -> Option<&'static str> {
+    if seed % 64 == 63 {
+        return Some(if node.get().is_multiple_of(2) { "first" } else { "second" });
+    }
     match (seed % 16, node.get()) {
         (1, 2) => None,
         (5, 3) => Some("second"),
