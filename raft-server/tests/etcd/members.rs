@@ -7,6 +7,7 @@ use tokio::net::TcpStream;
 
 use super::connection::Connection;
 use super::nodes::{Nodes, PLAIN, bytes};
+use crate::process::cluster::Cluster;
 use crate::process::poll::until_blocking;
 use crate::runtime::runtime;
 
@@ -74,4 +75,41 @@ fn removed_member_ends_its_streams_and_takes_no_client_of_grpc() {
         connection.call::<()>("Maintenance/Status", &()).await.unwrap_err();
     });
     assert_eq!(nodes.send(removed, "GET /health HTTP/1.0", "").status(), 503);
+}
+
+#[test]
+fn urls_of_members_are_listed_as_they_were_given() {
+    let cluster = Cluster::new(1);
+    let own = json!([format!("http://{}", cluster.ports(1).peer), "http://one.example:2380"]);
+    let clients = json!(["http://a.example:1", "https://b.example:2"]);
+    let urls = format!("etcd_name = 'one'\netcd_url = {clients}\netcd_peer_url = {own}");
+    let mut nodes = Nodes::of(cluster, &format!("{PLAIN}{urls}\n"));
+    nodes.cluster.start(1);
+    nodes.wait_until_ready(1);
+    let add = |urls| nodes.post(1, "cluster/member/add", &json!({ "peerURLs": urls })).1;
+    let urls = json!(["http://127.0.0.1:1", "https://localhost:2"]);
+    let first = json!({ "ID": "1", "name": "one", "peerURLs": own, "clientURLs": clients });
+    let second = |urls| json!({ "ID": "2", "peerURLs": urls, "isLearner": true });
+    assert_eq!(add(urls.clone())["members"], json!([first, second(urls)]));
+    for used in ["http://localhost:2", "https://one.example:2380"] {
+        let refused = add(json!(["http://127.0.0.1:3", used]));
+        assert_eq!(refused["error"], "etcdserver: Peer URLs already exists");
+    }
+    for wrong in [json!([]), json!(["http://127.0.0.1:3", "localhost:4"])] {
+        assert_eq!(add(wrong)["error"], "etcdserver: given member URLs are invalid");
+    }
+    // The first has the same address, and the second another one.
+    for urls in
+        [json!(["https://127.0.0.1:1"]), json!(["http://localhost:2", "http://127.0.0.1:5"])]
+    {
+        let updated = nodes.ok(1, "cluster/member/update", &json!({ "ID": 2, "peerURLs": urls }));
+        assert_eq!(updated["members"], json!([first, second(urls)]));
+    }
+    let (node, peer_address) = (NodeId(2), "127.0.0.1:6".to_owned());
+    let moved =
+        MemberChange::Update { node, peer_address, client_address: "127.0.0.1:7".to_owned() };
+    runtime()
+        .block_on(async { nodes.cluster.client().change_membership(moved, None).await.unwrap() });
+    let listed = nodes.ok(1, "cluster/member/list", &json!({ "linearizable": true }));
+    assert_eq!(listed["members"][1]["peerURLs"], json!(["http://127.0.0.1:6"]));
 }

@@ -157,9 +157,13 @@ fn expanded(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     Ok(found)
 }
 
-/// A warning if the certificate of a node lacks the host at which clients of etcd reach it with TLS.
+/// A warning if the certificate of a node lacks a host at which clients of etcd reach it with TLS.
 pub(crate) fn etcd_host_warning(config: &Config) -> Option<String> {
-    let address = config.services.client_urls.first()?.strip_prefix("https://")?;
+    config.services.client_urls.iter().find_map(|url| host_warning(config, url))
+}
+
+fn host_warning(config: &Config, url: &str) -> Option<String> {
+    let address = url.strip_prefix("https://")?;
     let host: Host = address.rsplit_once(':')?.0.parse().ok()?;
     let path = &config.tls.certificate;
     let hosts = Certificate::read(path).ok()?.hosts();

@@ -69,10 +69,10 @@ impl Template {
                 *value = Value::from(file);
             }
         }
-        if let Some(Value::String(url)) = settings.get_mut("etcd_url")
-            && let Some((scheme, address)) = url.split_once("://")
-        {
-            *url = format!("{scheme}://{}", at_host(address, host));
+        for key in ["etcd_url", "etcd_peer_url"] {
+            if let Some(urls) = settings.get_mut(key) {
+                *urls = urls_at_host(urls, host);
+            }
         }
         self.bind(&mut settings, (member, host), listen);
         let members = self.config.members.iter().chain([member]);
@@ -129,6 +129,20 @@ fn at_host(address: &str, host: &Host) -> String {
     host.with_port(digits.and_then(|digits| digits.parse().ok()).unwrap_or_default())
 }
 
+/// A list of URLs with another host. Those of Unix sockets stay.
+fn urls_at_host(urls: &Value, host: &Host) -> Value {
+    let moved = |url: String| match url.split_once("://") {
+        Some((scheme, address)) if !scheme.starts_with("unix") => {
+            format!("{scheme}://{}", at_host(address, host))
+        }
+        Some(_) | None => url,
+    };
+    let urls: config::List = urls.clone().try_into().unwrap_or_default();
+    let mut urls: Vec<_> = urls.0.into_iter().map(moved).collect();
+    urls.dedup();
+    Value::String(urls.join(","))
+}
+
 fn unreadable(path: &Path, error: &dyn std::error::Error) -> Failure {
     pem::unusable(path, format_args!("cannot be read: {error}"))
 }
@@ -158,10 +172,11 @@ mod tests {
         let shared = "election_timeout = '2s'\nlisten_http = '127.0.0.1:80'\n\
                       roles = [{clients = ['web'], read = ['a/']}]\n";
         let own = "bootstrap = true\netcd_name = 'first'\nlisten_etcd = '10.0.0.1:2379'\n\
-                   etcd_url = 'https://first.example:443/'\n";
+                   etcd_url = 'https://first.example:443/'\netcd_peer_url = ['http://a:70', 'http://10.0.0.1:70']\n";
         let expected = "cluster_id = '4ed186a69619eca318c2d61ba4f659c1'\nnode_id = 4\ndata_dir = '/data'\n\
                         tls_ca = 'ca.pem'\ntls_certificate = 'node.pem'\ntls_key = 'node.key'\n\
                         listen_etcd = '10.0.0.4:2379'\netcd_url = 'https://10.0.0.4:443'\n\
+                        etcd_peer_url = 'http://10.0.0.4:70'\n\
                         members = [{id = 1, peer = '10.0.0.1:70', client = '10.0.0.1:71'},\n\
                                    {id = 4, peer = '10.0.0.4:70', client = '10.0.0.4:71'}]\n";
         let expected: Table = toml::from_str(&format!("{expected}{shared}")).unwrap();

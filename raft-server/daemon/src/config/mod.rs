@@ -7,6 +7,7 @@ mod etcd;
 mod file;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz_target;
+mod list;
 mod load;
 mod log;
 mod log_store;
@@ -24,6 +25,7 @@ mod settings;
 pub use checked::{ClientSettings, Config, Listen};
 pub use etcd::{EtcdPort, EtcdSecurity};
 pub use file::{FileError, read as read_file};
+pub use list::List;
 pub use load::{ConfigError, load, with_defaults};
 pub use log::{LogFilter, LogFormat, LogSettings};
 pub use log_store::LogStoreKind;

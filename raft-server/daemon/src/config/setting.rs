@@ -15,6 +15,7 @@ pub(super) enum Kind {
     Roles,
     Name,
     Url,
+    Urls,
     Security,
     LogStore,
     LogFormat,
@@ -37,6 +38,7 @@ impl Kind {
             Self::Roles => "TABLES",
             Self::Name => "NAME",
             Self::Url => "URL",
+            Self::Urls => "URL,...",
             Self::Security => "MODE",
             Self::LogStore => "STORE",
             Self::LogFormat => "FORMAT",
@@ -55,6 +57,7 @@ impl Kind {
             | Self::LogStore
             | Self::LogFormat
             | Self::LogFilter => "string",
+            Self::Urls => "string, or array of strings",
             Self::Number => "integer",
             Self::Bytes => "integer, or string with a unit",
             Self::Duration => "string with a unit",
@@ -79,6 +82,7 @@ impl Kind {
             | Self::Roles
             | Self::Name
             | Self::Url
+            | Self::Urls
             | Self::Security
             | Self::LogStore
             | Self::LogFormat

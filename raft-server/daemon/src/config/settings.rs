@@ -19,6 +19,7 @@ use super::defaults::{
     SLOW_REQUEST_TIME, SNAPSHOT_BYTES_PER_SECOND, TRACE_ONE_IN,
 };
 use super::etcd::EtcdSecurity;
+use super::list::List;
 use super::log::{LogFilter, LogFormat};
 use super::log_store::LogStoreKind;
 use super::member::Members;
@@ -137,10 +138,14 @@ settings! {
         etcd_security: EtcdSecurity, "RAFT_SERVER_ETCD_SECURITY", Security, value("mutual-tls"),
             "`mutual-tls`, `tls` or `plain`";
         /// Where clients reach that port, for the list of members. With TLS, the certificate of the node must name
-        /// its host.
-        etcd_url: String, "RAFT_SERVER_ETCD_URL", Url,
+        /// each host.
+        etcd_url: List, "RAFT_SERVER_ETCD_URL", Urls,
             text("`listen_etcd`; if that is a wildcard, the host of this member's client address"),
-            "`http://HOST:PORT` or `https://HOST:PORT`";
+            "`http://HOST:PORT`, `https://HOST:PORT`, `unix://PATH` or `unixs://PATH`";
+        /// The peer URLs of this node in that list. They count until the list has URLs with the peer address of the
+        /// member; `etcdctl member update` changes those.
+        etcd_peer_url: List, "RAFT_SERVER_ETCD_PEER_URL", Urls, text("`https://` and this member's peer address"),
+            "`http://HOST:PORT` or `https://HOST:PORT`; one has the peer address";
         /// The name of this node in that list.
         etcd_name: String, "RAFT_SERVER_ETCD_NAME", Name, text("`node-` and its id"), "-";
     }

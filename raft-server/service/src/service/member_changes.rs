@@ -13,10 +13,11 @@ use raft_server_store::etcd_types::etcd::{
 };
 use raft_server_store::etcd_types::store::Member;
 use raft_server_store::etcd_types::store::command::Op;
-use raft_server_store::etcd_types::{Code, Error};
+use raft_server_store::etcd_types::{Code, Error, etcd};
 use tokio::time::{Instant, sleep};
 
 use super::caller::Caller;
+use super::peer_urls::{PeerUrls, address_of, have_address};
 use super::state::Services;
 
 /// The name by which log filters select this file.
@@ -33,19 +34,21 @@ impl Services {
         caller: &Caller,
         request: MemberAddRequest,
     ) -> Result<MemberAddResponse, Error> {
-        let peer_address = peer_address(&request.peer_ur_ls)?;
+        let PeerUrls { mut urls, address: peer_address } = PeerUrls::new(&request.peer_ur_ls)?;
+        // As etcd does, but not in an update.
+        urls.sort();
         self.prepare_store().await?;
         let (version, membership) = self.membership_to_change(caller).await?;
-        check_unused(&membership, None, &peer_address)?;
+        self.check_unused(&membership, None, &urls)?;
         let announced = self.0.reader.tables(|tables| tables.members.keys().next_back().copied());
         let highest = membership.members().last().map(|node| node.get()).max(announced);
         let node = NodeId(highest.unwrap_or(0).saturating_add(1));
         let info = MemberInfo { peer_address, ..MemberInfo::default() };
         self.change_members(MembershipChange::AddLearner { node, info }, version).await?;
+        let awaits_promotion = !request.is_learner;
         let record =
-            Member { node: node.get(), awaits_promotion: !request.is_learner, ..Member::default() };
-        self.propose(None, Op::Publish(record)).await?;
-        let members = self.members();
+            Member { node: node.get(), awaits_promotion, peer_urls: urls, ..Member::default() };
+        let members = self.members_with(record).await?;
         let member = members.iter().find(|member| member.id == node.get()).cloned();
         Ok(MemberAddResponse { header: self.header_at(0), member, members })
     }
@@ -65,22 +68,27 @@ impl Services {
         Ok(response)
     }
 
-    /// Changes the address at which the other members reach a member.
+    /// Changes the peer URLs of a member. The other members reach it at the first one.
     pub async fn member_update(
         &self,
         caller: &Caller,
         request: MemberUpdateRequest,
     ) -> Result<MembersResponse, Error> {
-        let (node, peer_address) = (NodeId(request.id), peer_address(&request.peer_ur_ls)?);
+        let PeerUrls { urls, address: peer_address } = PeerUrls::new(&request.peer_ur_ls)?;
+        let node = NodeId(request.id);
         let (version, membership) = self.membership_to_change(caller).await?;
-        check_unused(&membership, Some(node), &peer_address)?;
+        self.check_unused(&membership, Some(node), &urls)?;
         let client_address = membership.nodes.get(&node).map(|info| info.client_address.clone());
         let client_address = client_address.unwrap_or_default();
-        self.change_members(
-            MembershipChange::UpdateAddresses { node, peer_address, client_address },
-            version,
-        )
-        .await
+        let change = MembershipChange::UpdateAddresses { node, peer_address, client_address };
+        let mut response = self.change_members(change, version).await?;
+        // The upgrade needs all members, and this one may be out of reach until it is updated.
+        if self.0.reader.is_upgraded() {
+            let before = self.record_of(node).unwrap_or_default();
+            let record = Member { node: node.get(), peer_urls: urls, ..before };
+            response.members = self.members_with(record).await?;
+        }
+        Ok(response)
     }
 
     /// Makes a learner a voter.
@@ -125,10 +133,33 @@ impl Services {
             }
         }
         // So that a member stays a learner if an operator demotes it later.
-        let member = self.0.reader.tables(|tables| tables.members.get(&node.get()).cloned());
-        let member = Member { awaits_promotion: false, ..member.unwrap_or_default() };
+        let member = Member { awaits_promotion: false, ..self.record_of(node).unwrap_or_default() };
         // After a failure the next round repeats it.
         let _ = self.propose(None, Op::Publish(member)).await;
+    }
+
+    /// Writes the record of a member, and lists the members.
+    async fn members_with(&self, record: Member) -> Result<Vec<etcd::Member>, Error> {
+        self.propose(None, Op::Publish(record)).await?;
+        // The leader may have applied it before this node.
+        self.read_barrier().await?;
+        Ok(self.members())
+    }
+
+    /// Checks that no URL has an address of another member.
+    fn check_unused(
+        &self,
+        membership: &Membership,
+        own: Option<NodeId>,
+        urls: &[String],
+    ) -> Result<(), Error> {
+        let mut others = membership.nodes.iter().filter(|(node, _)| Some(**node) != own);
+        let is_used = others.any(|(node, info)| {
+            let listed = self.member(membership, *node).peer_ur_ls;
+            let listed = listed.iter().filter_map(|url| address_of(url));
+            listed.chain([info.client_address.as_str()]).any(|it| have_address(urls, it))
+        });
+        if is_used { Err(Error::PEER_URLS_EXIST) } else { Ok(()) }
     }
 
     /// The current membership with its version, for a caller that may change it.
@@ -174,27 +205,4 @@ fn refused(refusal: MembershipRefusal) -> Result<(), Error> {
     } else {
         Err(Error::new(Code::FailedPrecondition, refusal.to_string()))
     }
-}
-
-/// `HOST:PORT` of the only URL. Its scheme is ignored: members use QUIC.
-fn peer_address(urls: &[String]) -> Result<String, Error> {
-    let [url] = urls else { return Err(Error::INVALID_MEMBER_URLS) };
-    let address = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
-    let is_valid = |address: &&str| {
-        let is_name = |host: &str| {
-            !host.is_empty()
-                && host.chars().all(|c| c.is_ascii_alphanumeric() || "-._:[]".contains(c))
-        };
-        address.rsplit_once(':').is_some_and(|(host, port)| {
-            is_name(host) && port.parse::<u16>().is_ok_and(|port| port > 0)
-        })
-    };
-    address.filter(is_valid).map(str::to_owned).ok_or(Error::INVALID_MEMBER_URLS)
-}
-
-fn check_unused(membership: &Membership, own: Option<NodeId>, address: &str) -> Result<(), Error> {
-    let mut others = membership.nodes.iter().filter(|(node, _)| Some(**node) != own);
-    let is_used =
-        others.any(|(_, info)| info.peer_address == address || info.client_address == address);
-    if is_used { Err(Error::PEER_URLS_EXIST) } else { Ok(()) }
 }

@@ -32,6 +32,7 @@ mod monitor;
 mod options;
 mod passwords;
 mod peer_calls;
+mod peer_urls;
 mod proposal_batches;
 mod proposals;
 mod proposer;

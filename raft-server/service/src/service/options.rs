@@ -19,6 +19,9 @@ pub struct ServiceOptions {
     /// Where clients reach etcd's API at this member. A node that has any upgrades the store as soon as all members
     /// support that; otherwise the first call does.
     pub client_urls: Vec<String>,
+    /// The peer URLs of this member in lists of members, unless it was added or updated with others. They count only
+    /// if one of them has its address in the membership.
+    pub peer_urls: Vec<String>,
     /// The shortest election timeout, unless the cluster has set its own.
     pub election_timeout: Duration,
     /// The time between two notifications of progress for a watch that requests them.
@@ -51,6 +54,7 @@ impl Default for ServiceOptions {
         Self {
             name: String::new(),
             client_urls: Vec::new(),
+            peer_urls: Vec::new(),
             election_timeout: Settings::default().election_timeout_min,
             progress_interval: Duration::from_secs(600),
             token_idle_time_max: Duration::from_secs(300),

@@ -52,16 +52,15 @@ impl Services {
     /// Keeps the name and the URLs of this member in the store. A command writes the whole record, so a member that
     /// adds or promotes this one may erase them.
     pub(super) async fn publish_member(self) {
-        let (node, urls) = (self.0.config.node.get(), &self.0.config.options.client_urls);
+        let (node, urls) = (self.0.config.node, &self.0.config.options.client_urls);
         loop {
             self.publish_until_done().await;
             if urls.is_empty() {
                 return;
             }
             sleep(PAUSE_MIN).await;
-            let is_erased = |it: &Member| it.client_urls != *urls;
-            self.until(|reader| reader.tables(|it| it.members.get(&node).is_some_and(is_erased)))
-                .await;
+            let is_erased = |it: Member| self.with_own_attributes(it.clone()) != it;
+            self.until(|_| self.record_of(node).is_some_and(is_erased)).await;
         }
     }
 
@@ -79,8 +78,7 @@ impl Services {
     }
 
     async fn try_publish(&self) -> Result<(), Error> {
-        let (node, options) = (self.0.config.node.get(), &self.0.config.options);
-        let published = || self.0.reader.tables(|tables| tables.members.get(&node).cloned());
+        let (options, published) = (&self.0.config.options, || self.record_of(self.0.config.node));
         if options.client_urls.is_empty() && published().is_none_or(|it| it.client_urls.is_empty())
         {
             return Ok(());
@@ -93,8 +91,7 @@ impl Services {
             let _ = timeout(RECORD_TIME_MAX, recorded).await;
         }
         let before = published().unwrap_or_default();
-        let (name, client_urls) = (self.name(), options.client_urls.clone());
-        let member = Member { node, name, client_urls, ..before.clone() };
+        let member = self.with_own_attributes(before.clone());
         if member != before {
             self.propose(None, Op::Publish(member)).await?;
         }
@@ -107,13 +104,6 @@ impl Services {
         let lacks_address =
             membership.nodes.get(&node).is_some_and(|it| it.client_address.is_empty());
         membership.learners.contains(&node) && lacks_address
-    }
-
-    pub(super) fn name(&self) -> String {
-        match self.0.config.options.name.as_str() {
-            "" => format!("node-{}", self.0.config.node),
-            name => name.to_owned(),
-        }
     }
 
     /// Checks that the store is upgraded, or that every member would apply a command of version 3. One of an

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use hyper::Uri;
 use raft_server_service::service::ServiceOptions;
 
 use super::findings::{Findings, Problem, Warning};
 use super::listen::listen_address;
+use super::member_urls;
 use crate::config::etcd::{EtcdPort, EtcdSecurity};
 use crate::config::member::Member;
 use crate::config::settings::Settings;
@@ -36,7 +36,13 @@ pub(super) fn services(
 ) -> ServiceOptions {
     let mut options = ServiceOptions::default();
     options.name = settings.etcd_name.clone().unwrap_or_default();
-    options.client_urls.extend(port.map(|port| url(settings, port, own, findings)));
+    if let Some(port) = port {
+        options.client_urls = member_urls::for_clients(settings, findings);
+        if options.client_urls.is_empty() {
+            options.client_urls.push(default_url(port, own));
+        }
+        options.peer_urls = member_urls::for_peers(settings, own, findings);
+    }
     options.election_timeout = election_timeout;
     for (key, set, time) in [
         ("etcd_progress_interval", settings.etcd_progress_interval, &mut options.progress_interval),
@@ -61,24 +67,8 @@ pub(super) fn services(
 }
 
 /// Where clients reach the port.
-fn url(
-    settings: &Settings,
-    port: EtcdPort,
-    own: Option<&Member>,
-    findings: &mut Findings,
-) -> String {
+fn default_url(port: EtcdPort, own: Option<&Member>) -> String {
     let scheme = if port.security == EtcdSecurity::Plain { "http" } else { "https" };
-    if let Some(url) = &settings.etcd_url {
-        let is_valid = |url: Uri| {
-            matches!(url.scheme_str(), Some("http" | "https"))
-                && url.port().is_some()
-                && url.path() == "/"
-        };
-        if !url.parse().is_ok_and(is_valid) {
-            findings.problems.push(Problem::EtcdUrl(url.clone()));
-        }
-        return url.trim_end_matches('/').to_owned();
-    }
     let host = own.and_then(|own| Some(own.client.rsplit_once(':')?.0));
     match host.filter(|_| port.listen.ip().is_unspecified()) {
         Some(host) => format!("{scheme}://{host}:{}", port.listen.port()),

@@ -67,6 +67,8 @@ pub enum Problem {
     SameTcpPort(SocketAddr),
     #[error("etcd_url `{0}` is not a URL with a port: write it as https://host:2379")]
     EtcdUrl(String),
+    #[error("etcd_peer_url `{0}` is not a URL with a port: write it as https://host:2380")]
+    EtcdPeerUrl(String),
     #[error(
         "trace_endpoint `{0}` is not a URL of plain HTTP with a port: write it as http://127.0.0.1:4318; for TLS \
          or a login, run a collector beside the node"
@@ -140,6 +142,11 @@ pub enum Warning {
          enabled, whoever reaches it has every right; prefer etcd_security = \"mutual-tls\""
     )]
     EtcdWithoutCertificates(SocketAddr),
+    #[error(
+        "no URL of etcd_peer_url has this member's peer address {0}, so that the list of members shows none of them: \
+         add one that has it"
+    )]
+    EtcdPeerUrl(String),
     #[error(
         "member {member} has the address {address} for peers, which a node that listens at {listen} cannot reach: \
          set listen_peer to [::]:{port}", port = listen.port()

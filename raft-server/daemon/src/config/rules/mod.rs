@@ -5,6 +5,7 @@ mod compaction;
 mod etcd;
 mod findings;
 mod listen;
+mod member_urls;
 mod members;
 mod raft;
 mod requests;
