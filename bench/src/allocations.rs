@@ -121,7 +121,7 @@ impl Cluster {
             let own = directory.path().join(&name);
             let mut config = with_defaults(CLUSTER, node, members.clone(), &own)?;
             let holder = PeerIdentity::Node { cluster: CLUSTER, node };
-            config.tls = issue(&authority, &holder, directory.path(), &name)?;
+            config.tls = Some(issue(&authority, &holder, directory.path(), &name)?);
             config.bootstrap = true;
             servers.push(start(config, Environment::default()).await?);
         }

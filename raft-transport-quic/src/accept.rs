@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quinn::{Connecting, Connection, Incoming};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::admission::{Decision, HandshakePermit, Source};
 use crate::claims::ClaimsRefusal;
@@ -11,11 +11,11 @@ use crate::close::{CloseCode, describe_close, is_dropped, is_withdrawn};
 use crate::establish::{self, NewConnection};
 use crate::handshake::{Handshake, HandshakeRuntime};
 use crate::hello_exchange::{HelloError, receive_hello, send_hello};
+use crate::introduction::{self, Caller, Unidentified};
 use crate::metrics::increment;
 use crate::peer::{Peer, Selection};
 use crate::refusal_log::RemoteAddress;
 use crate::shared::Shared;
-use crate::tls::{self, PeerIdentity, Protocol, Refusal};
 
 /// Accepts connections until the endpoint is closed. Runs on the thread of the handshakes.
 pub(crate) async fn run(shared: Arc<Shared>) {
@@ -58,7 +58,8 @@ fn start_handshake(
     tokio::spawn(async move {
         let deadline = Instant::now() + shared.config.handshake_timeout;
         match timeout_at(deadline, authenticate(&shared, handshake, connecting)).await {
-            Ok(Ok((connection, peer))) => {
+            Ok(Ok(None)) => {}
+            Ok(Ok(Some((connection, peer)))) => {
                 // The runtime of established connections runs the rest.
                 let runtime = shared.runtime.clone();
                 runtime.spawn(async move {
@@ -87,43 +88,49 @@ fn start_handshake(
     });
 }
 
-/// Completes the handshake and checks that the certificate is the one of another node of the
-/// cluster. Whether that node is a peer depends on its hello. Returns the reason for the log if the
-/// connection is refused, and none if the other side has given it up.
+/// Completes the handshake and checks that the other side is another node of the cluster. Whether that
+/// node is a peer depends on its hello. Returns no node if the other side has only asked for the members.
+/// Returns the reason for the log if the connection is refused, and none if the other side has given it up.
 async fn authenticate(
     shared: &Shared,
     handshake: Handshake,
     connecting: Connecting,
-) -> Result<(Connection, Arc<Peer>), Option<String>> {
+) -> Result<Option<(Connection, Arc<Peer>)>, Option<String>> {
     let connection = connecting
         .await
         .map_err(|close| (!is_withdrawn(&close)).then(|| describe_close(&close)))?;
-    match identify(shared, &connection) {
-        Ok(peer) => {
+    match introduction::accepted(shared, &connection).await {
+        Ok(Caller::Node(node)) => {
+            let peer = shared.peer_or_new(node);
+            peer.authenticated_at(connection.remote_address().ip());
             handshake.complete();
-            Ok((connection, peer))
+            Ok(Some((connection, peer)))
         }
-        Err(refusal) => {
+        Ok(Caller::Joining) => list_members(shared, &connection).await.map(|()| None).map_err(Some),
+        Err(Unidentified::Refused(refusal)) => {
             refusal.close(&connection);
             Err(Some(refusal.to_string()))
+        }
+        Err(Unidentified::Closed(close)) => {
+            Err((!is_dropped(&close)).then(|| describe_close(&close)))
         }
     }
 }
 
-fn identify(shared: &Shared, connection: &Connection) -> Result<Arc<Peer>, Refusal> {
-    let found = tls::accepted_identity(connection, Protocol::Peer, shared.config.cluster)?;
-    match found {
-        // The certificate was copied, or a peer address leads back to this node.
-        PeerIdentity::Node { node, .. } if node == shared.config.node => {
-            Err(Refusal::OurOwnName { found })
-        }
-        PeerIdentity::Node { node, .. } => {
-            let peer = shared.peer_or_new(node);
-            peer.authenticated_at(connection.remote_address().ip());
-            Ok(peer)
-        }
-        PeerIdentity::Client { .. } => Err(Refusal::NotANode { found }),
+/// Responds to a node that is to join. Returns the reason for the log if this node knows no members.
+async fn list_members(shared: &Shared, connection: &Connection) -> Result<(), String> {
+    let Some(members) = shared.members() else {
+        let reason =
+            format!("node {} was asked for the members, and knows none yet", shared.config.node);
+        connection.close(CloseCode::NotAPeer.into(), reason.as_bytes());
+        return Err(reason);
+    };
+    // An error means that the other side needs no response any more.
+    if introduction::send_members(connection, &members).await.is_ok() {
+        // A close by this side would drop what has not arrived yet.
+        let _ = timeout(shared.config.handshake_timeout / 3, connection.closed()).await;
     }
+    Ok(())
 }
 
 /// Exchanges hellos on a connection that the peer dialled and brings it into use. Returns the

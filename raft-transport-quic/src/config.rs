@@ -8,7 +8,7 @@ use raft_core::{ClusterId, Incarnation, NodeId};
 
 use crate::error::TransportError;
 use crate::snapshot_frames::CHUNK_BYTES_MAX;
-use crate::tls::TlsIdentity;
+use crate::tls::{PeerRules, TlsIdentity};
 use crate::udp_network::UdpNetwork;
 
 /// The configuration of a [`QuicTransport`](crate::QuicTransport).
@@ -32,13 +32,15 @@ pub struct QuicConfig {
     /// The UDP address to listen on and to dial from.
     pub listen: SocketAddr,
     /// Further addresses of peers, as from a configuration file. A peer that does not respond at its
-    /// address in the peer set is dialled at this one, in turn. Only its certificate identifies a peer, so
+    /// address in the peer set is dialled at this one, in turn. The identity of a peer is checked, so
     /// that a wrong address does no harm.
     pub further_addresses: BTreeMap<NodeId, String>,
     /// The network that the address belongs to.
     pub network: UdpNetwork,
     /// The certificate of this node, its key, and the trusted authorities.
     pub tls: TlsIdentity,
+    /// How this node recognises its peers: by default, by the identities in their certificates.
+    pub peer_rules: PeerRules,
     /// A connection is closed if no packet arrives on it for this long. At least twice
     /// [`keep_alive`](Self::keep_alive).
     pub idle_timeout: Duration,
@@ -99,6 +101,7 @@ impl QuicConfig {
             further_addresses: BTreeMap::new(),
             network: UdpNetwork::MACHINE,
             tls,
+            peer_rules: PeerRules::Uri,
             idle_timeout: Duration::from_secs(5),
             keep_alive: Duration::from_millis(1500),
             handshake_timeout: Duration::from_secs(3),

@@ -12,11 +12,11 @@ use crate::close::{describe_close, refusal_in};
 use crate::establish::{self, NewConnection};
 use crate::handshake::HandshakeRuntime;
 use crate::hello_exchange::{HelloError, receive_hello, send_hello};
+use crate::introduction::{self, Unidentified};
 use crate::log_limit::LogLimit;
 use crate::metrics::increment;
 use crate::peer::{Peer, Selection};
 use crate::shared::Shared;
-use crate::tls;
 
 /// Runs until aborted, which happens when the peer is removed from the set or the transport shuts
 /// down.
@@ -99,7 +99,8 @@ async fn dial(shared: &Arc<Shared>, peer: &Arc<Peer>, attempt: u32) -> Result<()
     let socket_address = usable[turn as usize % usable.len()];
     let (handshake, connecting) = HandshakeRuntime::begin(|| {
         let client_config = shared.client_config.clone();
-        shared.endpoint.connect_with(client_config, socket_address, tls::SERVER_NAME)
+        let server_name = shared.config.peer_rules.server_name(&address);
+        shared.endpoint.connect_with(client_config, socket_address, server_name)
     });
     let connecting =
         connecting.map_err(|error| format!("cannot dial {address} ({socket_address}): {error}"))?;
@@ -131,10 +132,13 @@ async fn establish_dialled(
     peer: &Arc<Peer>,
     connection: &Connection,
 ) -> Result<(), DialError> {
-    if let Err(refusal) = tls::dialled_identity(connection, shared.config.cluster, Some(peer.node))
-    {
-        refusal.close(connection);
-        return Err(refusal.to_string().into());
+    match introduction::dialled(&shared.config, connection, peer.node).await {
+        Ok(()) => {}
+        Err(Unidentified::Refused(refusal)) => {
+            refusal.close(connection);
+            return Err(refusal.to_string().into());
+        }
+        Err(Unidentified::Closed(close)) => return Err(DialError::from(&close)),
     }
     let mut connected = peer.connected();
     // Must be held until the connection is in use or given up.

@@ -16,6 +16,7 @@ use crate::peer_end;
 use crate::send_queue::QueueLimits;
 use crate::shared::Shared;
 use crate::stream_tasks::{self, ControlStreams};
+use crate::tls::PeerRules;
 
 /// Why a connection is closed whose peer has ended.
 const PORT_CLOSED: &str = "no process receives at its address any more";
@@ -126,6 +127,7 @@ pub(crate) fn closed_before_use(connection: &Connection) -> Result<(), String> {
 
 async fn watch_close(shared: Arc<Shared>, peer: Arc<Peer>, peer_connection: Arc<PeerConnection>) {
     let quic = &peer_connection.quic;
+    let is_verified = shared.config.peer_rules != PeerRules::Unauthenticated;
     let (reason, refusal) = tokio::select! {
         close = quic.closed() => (describe_close(&close), refusal_in(&close)),
         () = peer_end::ended(&shared.config.network, quic) => {
@@ -133,7 +135,7 @@ async fn watch_close(shared: Arc<Shared>, peer: Arc<Peer>, peer_connection: Arc<
             quic.close(CloseCode::Shutdown.into(), PORT_CLOSED.as_bytes());
             (PORT_CLOSED.to_owned(), None)
         }
-        reason = shared.config.tls.until_refused(quic) => {
+        reason = shared.config.tls.until_refused(quic), if is_verified => {
             quic.close(CloseCode::Certificate.into(), reason.as_bytes());
             (reason, None)
         }

@@ -11,6 +11,7 @@ use raft_core::{
     Rpc, Term,
 };
 
+use crate::cluster_members::{ClusterMember, ClusterMembers};
 use crate::frame::{FRAME_HEADER_BYTES, FrameReader, FrameTooLarge, write_frame};
 use crate::hello::{Claims, Hello, SUPPORTED};
 use crate::snapshot_frames::{ResponseFrame, chunk_frame, read_chunk, read_offer, write_offer};
@@ -22,6 +23,7 @@ pub type Target = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
 pub const ALL: &[Target] = &[
     ("frames", frames, streams),
     ("hello", hello, hellos),
+    ("cluster_members", members, member_lists),
     ("snapshot_offer", offer, offers),
     ("snapshot_chunk", chunk, chunks),
     ("snapshot_response", response, responses),
@@ -68,6 +70,12 @@ fn hello(bytes: &[u8]) {
     }
 }
 
+fn members(bytes: &[u8]) {
+    if let Some(members) = ClusterMembers::decode(bytes) {
+        assert_eq!(ClusterMembers::decode(&encoded_members(&members)), Some(members));
+    }
+}
+
 fn offer(bytes: &[u8]) {
     if let Ok(offer) = read_offer(Bytes::copy_from_slice(bytes)) {
         assert_eq!(read_offer(encoded_offer(&offer).into()), Ok(offer));
@@ -91,6 +99,12 @@ fn response(bytes: &[u8]) {
     let again = again.expect("a response that was written is read");
     // The text of a refusal is shortened.
     assert_eq!(std::mem::discriminant(&again), std::mem::discriminant(&response));
+}
+
+fn encoded_members(members: &ClusterMembers) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    members.encode(&mut bytes);
+    bytes
 }
 
 fn encoded_hello(hello: Hello) -> Vec<u8> {
@@ -144,6 +158,13 @@ fn hellos() -> Vec<Vec<u8>> {
         has_host_messages: true,
     };
     vec![encoded_hello(hello)]
+}
+
+fn member_lists() -> Vec<Vec<u8>> {
+    let peer_address = "node-2.example:7001".to_owned();
+    let members =
+        vec![ClusterMember { node: NodeId(2), peer_address, is_learner: true, has_started: false }];
+    vec![encoded_members(&ClusterMembers { cluster: ClusterId(1), version: LogIndex(9), members })]
 }
 
 fn offers() -> Vec<Vec<u8>> {

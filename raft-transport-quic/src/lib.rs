@@ -3,7 +3,7 @@
 //! [`QuicTransport::start`] binds one UDP socket for all peers. Each pair of nodes uses one
 //! connection. A node accepts connections of its peers and of nodes with a later configuration only,
 //! and both sides check the identity in the other side's certificate ([`tls`]) before they read any
-//! message.
+//! message. Certificates without such an identity, and nodes without certificates, need other [`tls::PeerRules`].
 //!
 //! Messages are sent on two streams, one for elections and urgent messages and one for appends, each
 //! with a bounded queue. A message that does not fit into its queue is dropped; [`send`] never blocks.
@@ -70,6 +70,7 @@ mod backoff;
 mod bound_socket;
 mod claims;
 mod close;
+mod cluster_members;
 mod config;
 mod connection_context;
 mod datagram_size;
@@ -83,7 +84,9 @@ mod handshake;
 mod hello;
 mod hello_exchange;
 mod host_messages;
+mod introduction;
 mod log_limit;
+mod members_question;
 mod metrics;
 mod names;
 mod outgoing;
@@ -98,6 +101,7 @@ mod shared;
 mod snapshot_frames;
 mod snapshot_receiver;
 mod snapshot_sender;
+mod source_check;
 mod stream_kind;
 mod stream_reader;
 mod stream_tasks;
@@ -111,12 +115,14 @@ mod version;
 mod violation;
 
 pub use close::{CloseCode, is_withdrawn};
+pub use cluster_members::{ClusterMember, ClusterMembers};
 pub use config::{FRAME_BYTES_MAX_DEFAULT, QuicConfig};
 pub use datagram_size::{endpoint_config, mtu_discovery};
 pub use error::TransportError;
 pub use frame::{FRAME_HEADER_BYTES, FrameReader, FrameTooLarge, write_frame};
 pub use handshake::{Handshake, HandshakeRuntime};
 pub use log_limit::LogLimit;
+pub use members_question::{MembersError, MembersQuestion};
 pub use metrics::{AcceptCounts, PeerCounts, PeerStatus};
 pub use names::Names;
 pub use port_watch::PortWatch;

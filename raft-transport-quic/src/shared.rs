@@ -5,14 +5,15 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 
 use quinn::Endpoint;
-use raft_core::NodeId;
 use raft_core::ports::{Inbox, MembershipVersions, PeerRefusal};
+use raft_core::{LogIndex, NodeId};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use crate::admission::{Admission, Source};
 use crate::bound_socket::BoundSocket;
 use crate::close::CloseCode;
+use crate::cluster_members::{ClusterMember, ClusterMembers};
 use crate::config::QuicConfig;
 use crate::metrics::{AcceptMetrics, increment};
 use crate::names::Names;
@@ -20,6 +21,12 @@ use crate::outgoing::LastEntries;
 use crate::peer::Peer;
 use crate::refusal_log::{RefusalLog, RemoteAddress};
 use crate::transfers::Transfers;
+
+/// From this many entries on, those of nodes that are neither peers nor connected are dropped.
+const PEERS_KEPT_MAX: usize = 1024;
+
+/// Returns the index of the configuration in force, and its members.
+type ListMembers = Arc<dyn Fn() -> (LogIndex, Vec<ClusterMember>) + Send + Sync>;
 
 /// State that the tasks of a transport share.
 pub(crate) struct Shared {
@@ -45,13 +52,14 @@ pub(crate) struct Shared {
     pub(crate) transfers: Transfers,
     /// Limits the incoming transfers.
     pub(crate) incoming_snapshots: Arc<Semaphore>,
-    /// The nodes that are in the peer set, were in it, or have connected to this node with a
-    /// certificate of the cluster. Entries are never removed.
+    /// The nodes that are in the peer set, were in it, or have connected to this node as nodes
+    /// of the cluster.
     pub(crate) peers: RwLock<BTreeMap<NodeId, Arc<Peer>>>,
     pub(crate) last_entries: LastEntries,
     /// The configurations that the peer set follows from. Set before the peers are changed: a
     /// connection that is checked against earlier ones is checked again then.
     pub(crate) membership_versions: Mutex<MembershipVersions>,
+    pub(crate) list_members: Mutex<Option<ListMembers>>,
 }
 
 impl Shared {
@@ -80,7 +88,22 @@ impl Shared {
     pub(crate) fn peer_or_new(&self, node: NodeId) -> Arc<Peer> {
         // No change of the map can panic before it is complete.
         let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
+        // A node that states its id itself can state any number of them.
+        if peers.len() >= PEERS_KEPT_MAX {
+            peers.retain(|_, peer| Arc::strong_count(peer) > 1 || peer.is_in_set());
+        }
         peers.entry(node).or_insert_with(|| Arc::new(Peer::new(node))).clone()
+    }
+
+    /// The members of the cluster, if the host lists any.
+    pub(crate) fn members(&self) -> Option<ClusterMembers> {
+        let list = self.list_members.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        let (version, members) = list();
+        (!members.is_empty()).then_some(ClusterMembers {
+            cluster: self.config.cluster,
+            version,
+            members,
+        })
     }
 
     /// Whether a configured peer is known to use this source address.

@@ -18,6 +18,7 @@ use tokio::time::timeout;
 
 use crate::admission::{Admission, AdmissionLimits};
 use crate::bound_socket::BoundSocket;
+use crate::cluster_members::ClusterMember;
 use crate::config::QuicConfig;
 use crate::error::TransportError;
 use crate::host_messages;
@@ -63,7 +64,8 @@ impl QuicTransport {
         config.bootstrap_fingerprint =
             config.bootstrap_fingerprint.or_else(|| Some(inbox.bootstrap_fingerprint()?.0));
         let transport_config = tuning::transport_config(&config)?;
-        let mut client_config = tls::client_config(&config.tls, Protocol::Peer)?;
+        let mut client_config =
+            tls::client_config_under(&config.tls, Protocol::Peer, &config.peer_rules)?;
         client_config.transport_config(transport_config.clone());
         let server_config = tuning::server_config(&config, transport_config)?;
         let thread_name = format!("raft-{}-peer-tls", config.node);
@@ -105,6 +107,7 @@ impl QuicTransport {
             peers: RwLock::default(),
             last_entries: LastEntries::default(),
             membership_versions: Mutex::default(),
+            list_members: Mutex::default(),
         });
         handshakes.spawn_handshake(accept::run(shared.clone()));
         Ok(Arc::new(Self { shared }))
@@ -128,6 +131,17 @@ impl QuicTransport {
     #[must_use]
     pub fn bootstrap_fingerprint(&self) -> Option<u64> {
         self.shared.bootstrap_fingerprint()
+    }
+
+    /// Responds to each [`MembersQuestion`](crate::MembersQuestion) with what `list` returns: the index of the
+    /// configuration in force, and its members. It must not block. Without members the question is refused, as it always
+    /// is under [`PeerRules::Uri`](tls::PeerRules::Uri).
+    pub fn list_members_with(
+        &self,
+        list: impl Fn() -> (LogIndex, Vec<ClusterMember>) + Send + Sync + 'static,
+    ) {
+        *self.shared.list_members.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(Arc::new(list));
     }
 
     /// Counters of the connections that other addresses made to this node.
@@ -254,6 +268,10 @@ impl fmt::Debug for QuicTransport {
 }
 
 fn check_certificate(config: &QuicConfig) -> Result<(), TransportError> {
+    if !config.peer_rules.has_introductions() && !config.tls.names_its_holder() {
+        let text = "the certificate does not name this node, which requires other peer_rules";
+        return Err(TransportError::Setting(text.to_owned()));
+    }
     let expected = PeerIdentity::Node { cluster: config.cluster, node: config.node };
     if *config.tls.identity() == expected {
         return Ok(());

@@ -49,7 +49,8 @@ pub(crate) fn server_config(
     config: &QuicConfig,
     transport: Arc<TransportConfig>,
 ) -> Result<ServerConfig, TransportError> {
-    let mut server_config = tls::server_config(&config.tls, Protocol::Peer)?;
+    let mut server_config =
+        tls::server_config_under(&config.tls, Protocol::Peer, &config.peer_rules)?;
     server_config
         .transport_config(transport)
         .max_incoming(INCOMING_MAX)

@@ -60,6 +60,22 @@ impl Authority {
         let names = uris.iter().map(|&uri| SanType::URI(uri.to_owned().try_into().unwrap()));
         params.subject_alt_names.extend(names);
         params.extended_key_usages = usages.to_vec();
+        self.sign(&params)
+    }
+
+    /// A certificate as kubeadm issues it, for host names and IP addresses. A name may also be a URI.
+    pub(crate) fn issue_for_hosts(&self, common_name: &str, names: &[&str]) -> Issued {
+        let (uris, hosts): (Vec<_>, Vec<_>) =
+            names.iter().map(ToString::to_string).partition(|name| name.contains("://"));
+        let mut params = CertificateParams::new(hosts).unwrap();
+        params
+            .subject_alt_names
+            .extend(uris.into_iter().map(|uri| SanType::URI(uri.try_into().unwrap())));
+        params.distinguished_name.push(DnType::CommonName, common_name);
+        self.sign(&params)
+    }
+
+    fn sign(&self, params: &CertificateParams) -> Issued {
         let key = KeyPair::generate().unwrap();
         let certificate = params.signed_by(&key, &self.issuer).unwrap();
         Issued { ca: self.pem(), certificate: certificate.pem(), key: key.serialize_pem() }

@@ -6,6 +6,7 @@ mod authority;
 mod conformance;
 mod large_append;
 mod pairs;
+mod peer_rules;
 mod raw;
 mod redial;
 mod refusals;

@@ -30,7 +30,7 @@ fn files_in(directory: &Path) -> TlsFiles {
     TlsFiles { ca, certificate, key }
 }
 
-fn write(issued: &Issued, directory: &Path) -> TlsFiles {
+pub(crate) fn write(issued: &Issued, directory: &Path) -> TlsFiles {
     std::fs::create_dir_all(directory).unwrap();
     let files = files_in(directory);
     std::fs::write(&files.ca, &issued.ca).unwrap();

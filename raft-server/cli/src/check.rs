@@ -14,6 +14,7 @@ use raft_server_daemon::server;
 use raft_server_daemon::server::start_conditions;
 use raft_server_daemon::terminal::stderr::lines;
 use raft_storage::data_directory::wait_until_unlocked;
+use raft_transport_quic::tls::TlsFiles;
 
 use crate::check_files;
 use crate::config_args::ConfigArgs;
@@ -52,21 +53,22 @@ fn check_node(args: ConfigArgs) -> Result<String, Failure> {
     for warning in &warnings {
         lines(format_args!("warning: {warning}"));
     }
-    if let Some(warning) = config.tls.key_warning() {
+    if let Some(warning) = config.tls.as_ref().and_then(TlsFiles::key_warning) {
         lines(format_args!("warning: {warning}"));
     }
     for warning in start_conditions::warnings(&config) {
         lines(format_args!("warning: {warning}"));
     }
     let loader = identity::load(&config).map_err(|error| Failure::new(Exit::Config, error))?;
-    let certificate = loader.identity();
-    let expiry = certificate.expiry_warning(SystemTime::now());
-    let host = check_files::etcd_host_warning(&config);
-    for warning in [certificate.usage_warning(), expiry, host].into_iter().flatten() {
-        lines(format_args!("warning: {warning}"));
-    }
-    for warning in TrustFiles::of(&config).read().dependent_authorities() {
-        lines(format_args!("warning: {warning}"));
+    if let Some((loader, trust)) = loader.zip(TrustFiles::of(&config)) {
+        let certificate = loader.identity();
+        let expiry = certificate.expiry_warning(SystemTime::now());
+        let host = check_files::etcd_host_warning(&config);
+        let of_one = [certificate.usage_warning(), expiry, host].into_iter().flatten();
+        let of_peers = identity::warnings(&config, certificate);
+        for warning in of_one.chain(of_peers).chain(trust.read().dependent_authorities()) {
+            lines(format_args!("warning: {warning}"));
+        }
     }
     server::check_data(&config)?;
     for warning in port_warnings(&config).into_iter().chain(host_warning(&config)) {

@@ -37,10 +37,11 @@ static NODE: LazyLock<(Runtime, Server, TempDir)> = LazyLock::new(|| {
     let mut config = with_defaults(CLUSTER, NodeId(1), vec![member], directory.path()).unwrap();
     config.bootstrap = true;
     let authority = Authority::new("the fuzzer").unwrap();
-    std::fs::write(&config.tls.ca, authority.certificate_pem()).unwrap();
+    let files = config.tls.clone().unwrap();
+    std::fs::write(&files.ca, authority.certificate_pem()).unwrap();
     let holder = PeerIdentity::Node { cluster: CLUSTER, node: NodeId(1) };
     let issued = authority.issue(&holder, Validity::ten_years()).unwrap();
-    issued.write(&config.tls.certificate, &config.tls.key).unwrap();
+    issued.write(&files.certificate, &files.key).unwrap();
     let server = runtime.block_on(start(config, Environment::default())).unwrap();
     runtime.block_on(server.node.wait_for_leader(Duration::from_secs(10))).unwrap();
     (runtime, server, directory)

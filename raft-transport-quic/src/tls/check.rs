@@ -1,5 +1,7 @@
 //! Checks that the holder of a genuine certificate is the expected one.
 
+use std::net::IpAddr;
+
 use quinn::Connection;
 use raft_core::{ClusterId, NodeId};
 
@@ -45,7 +47,7 @@ pub enum Refusal {
     },
     /// The other side presented the identity of this node.
     #[error(
-        "{found} is the name of this node itself: its certificate is in use elsewhere, or one of \
+        "{found} is the name of this node itself: its certificate or its id is in use elsewhere, or one of \
          its peer addresses leads back to it"
     )]
     OurOwnName {
@@ -58,6 +60,33 @@ pub enum Refusal {
         /// The identity in the certificate.
         found: PeerIdentity,
     },
+    /// The other side has not stated its identity, as the [rules](super::PeerRules) require.
+    #[error(
+        "the connection does not begin with the identity of a node: all nodes need the same rules for the \
+         certificates of peers"
+    )]
+    NoIntroduction,
+    /// The other side states another identity than its certificate has.
+    #[error("the holder of the certificate of {found} states that it is {stated}")]
+    OtherThanCertified {
+        /// The identity that it states.
+        stated: PeerIdentity,
+        /// The identity in the certificate.
+        found: PeerIdentity,
+    },
+    /// The other side dials from an address that its certificate does not name.
+    #[error(
+        "the certificate of the node that dials from {address} is not valid for that address{}: it names {names}",
+        if *is_resolved { "" } else { ", as far as the name server has responded in time" }
+    )]
+    OtherSource {
+        /// The source of the connection.
+        address: IpAddr,
+        /// The first hosts in the certificate.
+        names: String,
+        /// Whether all lookups of names have ended.
+        is_resolved: bool,
+    },
 }
 
 impl Refusal {
@@ -68,9 +97,12 @@ impl Refusal {
             Self::ClientAtPeerPort | Self::PeerAtClientPort | Self::NoProtocol => {
                 CloseCode::WrongPort
             }
-            Self::NoIdentity(_) => CloseCode::NoIdentity,
+            Self::NoIdentity(_) | Self::NoIntroduction => CloseCode::NoIdentity,
             Self::WrongCluster { .. } => CloseCode::WrongCluster,
-            Self::WrongNode { .. } | Self::OurOwnName { .. } => CloseCode::WrongNode,
+            Self::WrongNode { .. } | Self::OurOwnName { .. } | Self::OtherThanCertified { .. } => {
+                CloseCode::WrongNode
+            }
+            Self::OtherSource { .. } => CloseCode::Certificate,
             Self::NotANode { .. } => CloseCode::NotANode,
         }
     }
@@ -91,12 +123,7 @@ pub fn accepted_identity(
     port: Protocol,
     cluster: ClusterId,
 ) -> Result<PeerIdentity, Refusal> {
-    match (port, negotiated_protocol(connection)) {
-        (Protocol::Peer, Some(Protocol::Peer)) | (Protocol::Client, Some(Protocol::Client)) => {}
-        (Protocol::Peer, Some(Protocol::Client)) => return Err(Refusal::ClientAtPeerPort),
-        (Protocol::Client, Some(Protocol::Peer)) => return Err(Refusal::PeerAtClientPort),
-        (_, None) => return Err(Refusal::NoProtocol),
-    }
+    check_protocol(connection, port)?;
     let found = peer_identity(connection)?;
     if found.cluster() != cluster {
         return Err(Refusal::WrongCluster { expected: cluster, found });
@@ -116,7 +143,27 @@ pub fn dialled_identity(
     cluster: ClusterId,
     expected: Option<NodeId>,
 ) -> Result<NodeId, Refusal> {
-    let found = peer_identity(connection)?;
+    check_node(peer_identity(connection)?, cluster, expected)
+}
+
+/// Checks that an accepted connection has negotiated the protocol of its port.
+pub(crate) fn check_protocol(connection: &Connection, port: Protocol) -> Result<(), Refusal> {
+    match (port, negotiated_protocol(connection)) {
+        (Protocol::Peer, Some(Protocol::Peer)) | (Protocol::Client, Some(Protocol::Client)) => {
+            Ok(())
+        }
+        (Protocol::Peer, Some(Protocol::Client)) => Err(Refusal::ClientAtPeerPort),
+        (Protocol::Client, Some(Protocol::Peer)) => Err(Refusal::PeerAtClientPort),
+        (_, None) => Err(Refusal::NoProtocol),
+    }
+}
+
+/// Returns the node if an identity is that of a node of `cluster`, and of the expected one if any is expected.
+pub(crate) fn check_node(
+    found: PeerIdentity,
+    cluster: ClusterId,
+    expected: Option<NodeId>,
+) -> Result<NodeId, Refusal> {
     if found.cluster() != cluster {
         return Err(Refusal::WrongCluster { expected: cluster, found });
     }

@@ -2,7 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use x509_parser::prelude::{CertificateRevocationList, FromDer};
+
 use super::error::TlsError;
+use super::identity::PeerIdentity;
 use super::pem_text::read_pem;
 
 /// The paths of the three PEM files.
@@ -50,9 +53,11 @@ pub(super) struct Sources {
     pub(super) files: TlsFiles,
     pub(super) revocation_lists: Option<PathBuf>,
     pub(super) client_ca: Option<PathBuf>,
+    /// The holder of a certificate that names none. Without it, such a certificate is refused.
+    pub(super) holder: Option<PeerIdentity>,
 }
 
-/// What the files contain, in PEM form.
+/// What the files contain, in PEM form. One revocation list may be in DER form.
 #[derive(Hash)]
 pub(super) struct Contents {
     pub(super) ca: Vec<u8>,
@@ -65,7 +70,7 @@ pub(super) struct Contents {
 impl Sources {
     /// The three files alone.
     pub(super) const fn of(files: TlsFiles) -> Self {
-        Self { files, revocation_lists: None, client_ca: None }
+        Self { files, revocation_lists: None, client_ca: None, holder: None }
     }
 
     pub(super) fn read(&self) -> Result<Contents, TlsError> {
@@ -76,10 +81,20 @@ impl Sources {
             ca: read("the CA file", ca)?,
             certificate: read("the certificate", certificate)?,
             key: read("the private key", key)?,
-            revocation_lists: lists.map(|path| read("the revocation lists", path)).transpose()?,
+            revocation_lists: lists.map(read_lists).transpose()?,
             client_ca: client_ca.map(|path| read("the CA file for clients", path)).transpose()?,
         })
     }
+}
+
+/// Whether these bytes are one revocation list in DER form, as etcd reads it.
+pub(super) fn is_der_list(bytes: &[u8]) -> bool {
+    CertificateRevocationList::from_der(bytes).is_ok_and(|(rest, _)| rest.is_empty())
+}
+
+fn read_lists(path: &Path) -> Result<Vec<u8>, TlsError> {
+    let der = std::fs::read(path).ok().filter(|bytes| is_der_list(bytes));
+    der.map_or_else(|| read("the revocation lists", path), Ok)
 }
 
 fn read(what: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {

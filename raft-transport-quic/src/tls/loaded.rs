@@ -17,9 +17,9 @@ use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 use super::client_authorities::ClientAuthorities;
 use super::crypto::provider;
 use super::error::TlsError;
-use super::files::{Contents, Sources, TlsFiles};
+use super::files::{Contents, Sources, TlsFiles, is_der_list};
 use super::holder::Holder;
-use super::identity::PeerIdentity;
+use super::identity::{IdentityError, PeerIdentity};
 use super::revocation::RevocationLists;
 use super::verify::{ClientVerifier, ServerVerifier, reason};
 
@@ -53,8 +53,7 @@ impl Loaded {
         let certified_key = Arc::new(certified_key(files, chain, &contents.key)?);
         let chain = &certified_key.cert;
         let (not_before, not_after) = check_dates(&files.certificate, &chain[0])?;
-        let identity = PeerIdentity::from_certificate(&chain[0])
-            .map_err(|source| TlsError::NoIdentity { path: files.certificate.clone(), source })?;
+        let identity = holder(sources, &chain[0])?;
         let unusable_lists = |detail: String| TlsError::NotPem {
             what: "usable revocation list",
             path: sources.revocation_lists.clone().unwrap_or_default(),
@@ -193,6 +192,17 @@ impl Loaded {
     }
 }
 
+/// The identity in the local certificate, or else the one that the host has given.
+fn holder(sources: &Sources, certificate: &[u8]) -> Result<PeerIdentity, TlsError> {
+    match (PeerIdentity::from_certificate(certificate), &sources.holder) {
+        (Ok(named), _) => Ok(named),
+        (Err(IdentityError::Missing { .. }), Some(given)) => Ok(given.clone()),
+        (Err(source), _) => {
+            Err(TlsError::NoIdentity { path: sources.files.certificate.clone(), source })
+        }
+    }
+}
+
 fn certified_key(
     files: &TlsFiles,
     chain: Vec<CertificateDer<'static>>,
@@ -267,6 +277,9 @@ fn revocation_lists(
     contents: &Contents,
 ) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
     let Some(pem) = &contents.revocation_lists else { return Ok(Vec::new()) };
+    if is_der_list(pem) {
+        return Ok(vec![pem.clone().into()]);
+    }
     let mut found: Vec<_> = CertificateRevocationListDer::pem_slice_iter(pem)
         .collect::<Result<_, _>>()
         .map_err(|error| error.to_string())?;

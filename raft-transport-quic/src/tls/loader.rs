@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use super::error::TlsError;
 use super::files::{Contents, Sources, TlsFiles};
+use super::identity::PeerIdentity;
 use super::own::TlsIdentity;
 
 /// Loads a certificate, and loads it again when its files change.
@@ -45,7 +46,25 @@ impl TlsLoader {
         revocation_lists: Option<PathBuf>,
         client_ca: Option<PathBuf>,
     ) -> Result<Self, TlsError> {
-        let sources = Sources { files, revocation_lists, client_ca };
+        Self::of(Sources { files, revocation_lists, client_ca, holder: None })
+    }
+
+    /// As [`TlsLoader::load_with_client_ca`], for a certificate that need not name its holder, as under
+    /// [`PeerRules::Address`](super::PeerRules::Address). If it names none, `holder` is its
+    /// [identity](TlsIdentity::identity).
+    ///
+    /// # Errors
+    /// As [`TlsIdentity::load`].
+    pub fn load_as(
+        holder: PeerIdentity,
+        files: TlsFiles,
+        revocation_lists: Option<PathBuf>,
+        client_ca: Option<PathBuf>,
+    ) -> Result<Self, TlsError> {
+        Self::of(Sources { files, revocation_lists, client_ca, holder: Some(holder) })
+    }
+
+    fn of(sources: Sources) -> Result<Self, TlsError> {
         let found = sources.read();
         let used = Fingerprint::of(&found);
         let identity = TlsIdentity::new(&sources, &found?)?;

@@ -5,11 +5,12 @@
 //! of their own ([`TlsLoader::load_with_client_ca`]). Each certificate contains the
 //! [`PeerIdentity`] of its holder as a URI. TLS proves that the certificate is genuine;
 //! [`accepted_identity`] and [`dialled_identity`] then check that the holder is the expected one,
-//! before any application data is read.
+//! before any application data is read. Nodes whose certificates lack that URI follow other [`PeerRules`].
 //!
 //! Certificates may be renewed while they are in use: [`TlsLoader`] loads changed files, and a connection
 //! ends when the certificate of the other side is refused ([`TlsIdentity::until_refused`]).
 
+mod certificate_names;
 mod check;
 mod client_authorities;
 mod config;
@@ -23,20 +24,30 @@ mod loaded;
 mod loader;
 mod negotiated;
 mod own;
+mod peer_rules;
+mod peer_verifier;
 mod pem_text;
 mod protocol;
 mod revocation;
+mod self_signed;
 mod tcp;
 mod verify;
 
+pub(crate) use certificate_names::CertificateNames;
+pub(crate) use check::{check_node, check_protocol};
+pub(crate) use config::{client_config_under, server_config_under};
+pub(crate) use negotiated::peer_names;
+pub(crate) use peer_rules::host_of;
+
 pub use check::{Refusal, accepted_identity, dialled_identity};
-pub use config::{SERVER_NAME, client_config, server_config};
+pub use config::{client_config, server_config};
 pub use error::TlsError;
 pub use files::TlsFiles;
 pub use identity::{IdentityError, PeerIdentity};
 pub use loader::TlsLoader;
 pub use negotiated::{negotiated_protocol, peer_identity, peer_not_after};
 pub use own::TlsIdentity;
+pub use peer_rules::{AddressRules, AllowedNames, PeerRules, SERVER_NAME};
 pub use pem_text::read_pem;
 pub use protocol::Protocol;
 pub use tcp::{ClientCertificates, tcp_server_config};

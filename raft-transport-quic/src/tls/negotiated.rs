@@ -6,6 +6,7 @@ use quinn::Connection;
 use quinn::crypto::rustls::HandshakeData;
 use rustls::pki_types::CertificateDer;
 
+use super::certificate_names::CertificateNames;
 use super::identity::{IdentityError, PeerIdentity};
 use super::loaded::not_after;
 use super::protocol::Protocol;
@@ -26,6 +27,11 @@ pub fn peer_identity(connection: &Connection) -> Result<PeerIdentity, IdentityEr
 #[must_use]
 pub fn peer_not_after(connection: &Connection) -> Option<SystemTime> {
     not_after(peer_chain(connection)?.first()?)
+}
+
+/// The names in the certificate of the other side of an established connection.
+pub(crate) fn peer_names(connection: &Connection) -> Option<CertificateNames> {
+    CertificateNames::of(peer_chain(connection)?.first()?)
 }
 
 /// The certificate of the other side, followed by any intermediate ones.

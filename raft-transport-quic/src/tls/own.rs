@@ -12,6 +12,7 @@ use super::files::{Contents, Sources, TlsFiles};
 use super::identity::PeerIdentity;
 use super::loaded::Loaded;
 use super::negotiated::peer_chain;
+use super::peer_rules::{AddressRules, host_of};
 use super::pem_text::plain;
 
 /// The local certificate with its private key, and the trusted authorities.
@@ -65,10 +66,31 @@ impl TlsIdentity {
         Ok(Self { identity: loaded.identity.clone(), current: Current::new(loaded) })
     }
 
-    /// The identity in the local certificate.
+    /// The identity in the local certificate, or the one that was given for a certificate without any.
     #[must_use]
     pub const fn identity(&self) -> &PeerIdentity {
         &self.identity
+    }
+
+    /// Whether the local certificate itself contains the identity.
+    #[must_use]
+    pub fn names_its_holder(&self) -> bool {
+        let loaded = self.current.loaded();
+        loaded
+            .certified_key
+            .cert
+            .first()
+            .is_some_and(|der| PeerIdentity::from_certificate(der).is_ok())
+    }
+
+    /// Why the peers would refuse the local certificate if they have the same authorities and these rules, when they
+    /// dial this node at `address` (`host:port`).
+    #[must_use]
+    pub fn refusal_at(&self, address: &str, rules: &AddressRules) -> Option<String> {
+        let loaded = self.current.loaded();
+        let names =
+            || rules.check(loaded.certified_key.cert.first()?, Some(host_of(address))).err();
+        loaded.own_refusal.clone().or_else(names)
     }
 
     /// Whether the local certificate has this host name or IP address among its subject alternative names.

@@ -1,7 +1,7 @@
 //! Verifies certificate chains and describes what is wrong with one.
 //!
 //! A chain must lead to one of the trusted authorities and be valid now. The server name of the
-//! handshake is not verified: every dial requests the same one. The identity of the holder is the
+//! handshake is not verified here. The identity of the holder is the
 //! certificate's `raft://` name, which [`super::peer_identity`] reads and the caller must check
 //! before it sends or reads application data.
 
@@ -109,7 +109,11 @@ impl StdError for ChainError {}
 
 fn explain(error: Error, certificate: &CertificateDer<'_>) -> Error {
     let Error::InvalidCertificate(problem) = error else { return error };
-    let text = describe(&problem, certificate);
+    refused(describe(&problem, certificate))
+}
+
+/// The error with which a handshake ends, so that both sides get this text.
+pub(super) fn refused(text: String) -> Error {
     Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(ChainError(text)))))
 }
 

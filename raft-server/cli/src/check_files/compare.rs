@@ -7,6 +7,7 @@ use raft_server_daemon::certificates::certificate::Certificate;
 use raft_server_daemon::certificates::pem;
 use raft_server_daemon::config::{Config, Span};
 use raft_server_daemon::terminal::printable::one_line;
+use raft_transport_quic::tls::PeerRules;
 
 use super::findings::Findings;
 use super::read::{Files, Holder, Node};
@@ -15,10 +16,15 @@ use super::read::{Files, Holder, Node};
 type Setting = (&'static str, fn(&Config) -> String);
 
 /// A cluster does not work, or is not safe, if these differ.
-const MUST_AGREE: [Setting; 3] = [
+const MUST_AGREE: [Setting; 4] = [
     ("cluster_id", |config| config.cluster.to_string()),
     ("members", |config| {
         config.members.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+    }),
+    ("peer_identity", |config| {
+        let kinds = [("uri", PeerRules::Uri), ("none", PeerRules::Unauthenticated)];
+        let found = kinds.into_iter().find(|(_, rules)| *rules == config.peer_rules);
+        found.map_or("address", |(name, _)| name).to_owned()
     }),
     ("lease", |config| config.raft.lease.is_some().to_string()),
 ];
@@ -93,9 +99,9 @@ fn other_roles(first: &Node, node: &Node) -> Option<String> {
 /// These files differ for a while when they are replaced, one node after the other.
 fn other_trust(first: &Node, node: &Node) -> Vec<String> {
     let read = |path: &Path| Certificate::read_all(path).ok().map(BTreeSet::from_iter);
-    let of_nodes = |node: &Node| read(&node.config.tls.ca);
+    let of_nodes = |node: &Node| read(&node.config.tls.as_ref()?.ca);
     let of_clients =
-        |node: &Node| read(node.config.client_ca.as_ref().unwrap_or(&node.config.tls.ca));
+        |node: &Node| node.config.client_ca.as_deref().map_or_else(|| of_nodes(node), read);
     let lists = |node: &Node| {
         let blocks = node.config.revocation_lists.as_ref().and_then(|path| pem::read(path).ok());
         blocks.map(|blocks| blocks.into_iter().map(|block| block.contents).collect::<BTreeSet<_>>())

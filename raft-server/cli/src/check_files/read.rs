@@ -14,7 +14,7 @@ use raft_server_daemon::config;
 use raft_server_daemon::config::{Config, Settings};
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::terminal::printable::one_line;
-use raft_transport_quic::tls::{TlsIdentity, TlsLoader};
+use raft_transport_quic::tls::{TlsFiles, TlsIdentity, TlsLoader};
 
 use super::findings::Findings;
 use crate::client_file::ClientFile;
@@ -87,13 +87,19 @@ impl Files {
         let rights = settings.roles.as_ref().map(|roles| roles.rights()).unwrap_or_default();
         let (config, warnings) = config::load(settings, None).map_err(|error| error.to_string())?;
         findings.warn(warnings.iter().map(ToString::to_string));
-        findings.warn(config.tls.key_warning().into_iter().chain(etcd_host_warning(&config)));
+        let key_warning = config.tls.as_ref().and_then(TlsFiles::key_warning);
+        findings.warn(key_warning.into_iter().chain(etcd_host_warning(&config)));
         let loaded = identity::load(&config);
-        let trust = TrustFiles::of(&config);
-        findings.warn(trust.read().dependent_authorities());
-        findings.problems.extend(stale_lists(path, &trust, config.cluster));
+        if let Some(trust) = TrustFiles::of(&config) {
+            findings.warn(trust.read().dependent_authorities());
+            findings.problems.extend(stale_lists(path, &trust, config.cluster));
+        }
+        if let Ok(Some(loader)) = &loaded {
+            findings.warn(identity::warnings(&config, loader.identity()));
+            self.add_holder(path, loader, findings);
+        }
         self.nodes.push(Node { path: path.to_owned(), config, rights });
-        self.add_holder(path, &loaded.map_err(|error| error.to_string())?, findings);
+        loaded.map_err(|error| error.to_string())?;
         Ok(())
     }
 
@@ -165,7 +171,7 @@ pub(crate) fn etcd_host_warning(config: &Config) -> Option<String> {
 fn host_warning(config: &Config, url: &str) -> Option<String> {
     let address = url.strip_prefix("https://")?;
     let host: Host = address.rsplit_once(':')?.0.parse().ok()?;
-    let path = &config.tls.certificate;
+    let path = &config.tls.as_ref()?.certificate;
     let hosts = Certificate::read(path).ok()?.hosts();
     let is_named = hosts.iter().any(|name| name.covers(&host));
     (!is_named).then(|| {

@@ -12,7 +12,7 @@ use raft_server_daemon::config;
 use raft_server_daemon::config::{Config, Settings};
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::terminal::stderr::lines;
-use raft_transport_quic::tls::PeerIdentity;
+use raft_transport_quic::tls::{PeerIdentity, PeerRules};
 
 use super::args::{InitArgs, NewNode};
 use super::instructions::further_instructions;
@@ -63,11 +63,15 @@ fn add_trust(
     files: &mut NewFiles,
 ) -> Result<(), Failure> {
     let text = |all: &[Certificate]| all.iter().map(Certificate::pem).collect::<String>();
-    let trusted = Certificate::read_all(&like.tls.ca)?;
+    let Some(tls) = like.tls.as_ref().filter(|_| like.peer_rules == PeerRules::Uri) else {
+        let reason = "init adds nodes only to a cluster with peer_identity = \"uri\": copy the configuration of a member";
+        return Err(Failure::new(Exit::Config, reason));
+    };
+    let trusted = Certificate::read_all(&tls.ca)?;
     let issuer = authority.certificate();
     if !trusted.iter().any(|root| root == issuer || issuer.is_issued_by(root)) {
         let remedy = "name the one that issues the certificates of nodes with --authority";
-        return Err(pem::unusable(&like.tls.ca, format_args!("lacks this authority: {remedy}")));
+        return Err(pem::unusable(&tls.ca, format_args!("lacks this authority: {remedy}")));
     }
     files.add(directory.join(AUTHORITY_FILE), text(&trusted), PUBLIC);
     if let Some(path) = &like.client_ca {

@@ -1,7 +1,7 @@
 //! The certificate of the node, checked against its configuration.
 
 use raft_core::{ClusterId, NodeId};
-use raft_transport_quic::tls::{PeerIdentity, TlsError, TlsLoader};
+use raft_transport_quic::tls::{self, PeerIdentity, PeerRules, TlsError, TlsIdentity, TlsLoader};
 
 use crate::config::Config;
 use crate::terminal::printable::one_line;
@@ -12,6 +12,9 @@ pub enum IdentityError {
     /// A file cannot be read or is invalid. The message may contain text of the certificate.
     #[error("{}", one_line(.0))]
     Tls(#[from] TlsError),
+    /// The certificate names no holder.
+    #[error("{}; for certificates as etcd has them, set peer_identity = \"address\"", one_line(.0))]
+    NoUri(TlsError),
     /// The certificate names another holder.
     #[error(
         "this is node {node} of cluster {cluster}, but the certificate {path} names {holder}: set \
@@ -29,23 +32,48 @@ pub enum IdentityError {
     },
 }
 
-/// Reads and checks the certificate, its key and the authorities.
-pub fn load(config: &Config) -> Result<TlsLoader, IdentityError> {
-    let loader = TlsLoader::load_with_client_ca(
-        config.tls.clone(),
-        config.revocation_lists.clone(),
-        config.client_ca.clone(),
-    )?;
-    let expected = PeerIdentity::Node { cluster: config.cluster, node: config.node };
-    let holder = loader.identity().identity();
-    if *holder == expected {
-        Ok(loader)
+/// Reads and checks the certificate, its key and the authorities; `None` if the node has no such files.
+pub fn load(config: &Config) -> Result<Option<TlsLoader>, IdentityError> {
+    let Some(files) = config.tls.clone() else { return Ok(None) };
+    let path = files.certificate.display().to_string();
+    let (lists, client_ca) = (config.revocation_lists.clone(), config.client_ca.clone());
+    let loader = if config.peer_rules == PeerRules::Uri {
+        TlsLoader::load_with_client_ca(files, lists, client_ca).map_err(with_remedy)?
+    } else {
+        TlsLoader::load_as(holder(config), files, lists, client_ca)?
+    };
+    let found = loader.identity().identity().clone();
+    if found == holder(config) {
+        Ok(Some(loader))
     } else {
         Err(IdentityError::NotOurs {
             cluster: config.cluster,
             node: config.node,
-            path: config.tls.certificate.display().to_string(),
-            holder: holder.clone(),
+            path,
+            holder: found,
         })
     }
+}
+
+/// The identity of the node.
+pub(crate) const fn holder(config: &Config) -> PeerIdentity {
+    PeerIdentity::Node { cluster: config.cluster, node: config.node }
+}
+
+/// Warnings about who will refuse the certificate of the node. The peers are taken to have the same settings.
+pub fn warnings(config: &Config, certificate: &TlsIdentity) -> Vec<String> {
+    let mut warnings = Vec::new();
+    let own = config.members.iter().find(|member| NodeId(member.id) == config.node);
+    if let (PeerRules::Address(rules), Some(own)) = (&config.peer_rules, own)
+        && let Some(reason) = certificate.refusal_at(&own.peer, rules)
+    {
+        warnings.push(one_line(format_args!("peers refuse this node at {}: {reason}", own.peer)));
+    }
+    warnings
+}
+
+fn with_remedy(error: TlsError) -> IdentityError {
+    let lacks_uri =
+        matches!(error, TlsError::NoIdentity { source: tls::IdentityError::Missing { .. }, .. });
+    if lacks_uri { IdentityError::NoUri(error) } else { error.into() }
 }

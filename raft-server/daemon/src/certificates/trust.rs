@@ -27,12 +27,13 @@ pub struct Trust {
 }
 
 impl TrustFiles {
-    pub fn of(config: &Config) -> Self {
-        Self {
-            ca: config.tls.ca.clone(),
+    /// `None` for a node without a certificate.
+    pub fn of(config: &Config) -> Option<Self> {
+        Some(Self {
+            ca: config.tls.as_ref()?.ca.clone(),
             client_ca: config.client_ca.clone(),
             lists: config.revocation_lists.clone(),
-        }
+        })
     }
 
     pub fn read(&self) -> Trust {

@@ -9,7 +9,7 @@ use raft_core::{ClusterId, NodeId, Settings as RaftSettings};
 use raft_server_node::QueueLimits;
 use raft_server_service::service::ServiceOptions;
 use raft_server_store::access::Access;
-use raft_transport_quic::tls::TlsFiles;
+use raft_transport_quic::tls::{PeerRules, TlsFiles};
 
 use super::etcd::EtcdPort;
 use super::log::LogSettings;
@@ -38,8 +38,10 @@ pub struct Config {
     pub etcd: Option<EtcdPort>,
     /// How watches, leases and users are served.
     pub services: ServiceOptions,
-    /// The files of the node's certificate.
-    pub tls: TlsFiles,
+    /// The files of the node's certificate. A node whose peers are not authenticated need not have any.
+    pub tls: Option<TlsFiles>,
+    /// How it recognises its peers.
+    pub peer_rules: PeerRules,
     /// The file of the certificate revocation lists.
     pub revocation_lists: Option<PathBuf>,
     /// The file of the authorities of clients, if they are not those of nodes.

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use raft_core::{ClusterId, NodeId};
+use raft_transport_quic::tls::{PeerRules, TlsFiles};
 
 use super::checked::Config;
 use super::file::{self, FileError};
@@ -30,6 +31,13 @@ fn list(problems: &[Problem]) -> String {
 pub fn load(above: Settings, path: Option<&Path>) -> Result<(Config, Vec<Warning>), ConfigError> {
     let file = path.map(file::read).transpose()?.unwrap_or_default();
     rules::check(above.or(file)).map_err(ConfigError::Invalid)
+}
+
+/// The rules for peers and the files of the certificate, for a node whose other settings are not known yet.
+pub(crate) fn peer_certificate(
+    settings: &Settings,
+) -> Result<(PeerRules, Option<TlsFiles>), ConfigError> {
+    rules::certificate_alone(settings).map_err(ConfigError::Invalid)
 }
 
 /// The default configuration of a member. Its certificate is in `node.pem`, `node.key` and `ca.pem` of `directory`,

@@ -14,6 +14,7 @@ pub(super) enum Kind {
     Members,
     Roles,
     Name,
+    Names,
     Url,
     Urls,
     Security,
@@ -37,6 +38,7 @@ impl Kind {
             Self::Members => "ID=PEER/CLIENT,...",
             Self::Roles => "TABLES",
             Self::Name => "NAME",
+            Self::Names => "NAME,...",
             Self::Url => "URL",
             Self::Urls => "URL,...",
             Self::Security => "MODE",
@@ -57,7 +59,7 @@ impl Kind {
             | Self::LogStore
             | Self::LogFormat
             | Self::LogFilter => "string",
-            Self::Urls => "string, or array of strings",
+            Self::Names | Self::Urls => "string, or array of strings",
             Self::Number => "integer",
             Self::Bytes => "integer, or string with a unit",
             Self::Duration => "string with a unit",
@@ -81,6 +83,7 @@ impl Kind {
             | Self::Members
             | Self::Roles
             | Self::Name
+            | Self::Names
             | Self::Url
             | Self::Urls
             | Self::Security

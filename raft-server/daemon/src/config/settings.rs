@@ -23,6 +23,7 @@ use super::list::List;
 use super::log::{LogFilter, LogFormat};
 use super::log_store::LogStoreKind;
 use super::member::Members;
+use super::peer_identity::PeerIdentityKind;
 use super::quantity::{Size, Span};
 use super::role::Roles;
 use super::setting::{DefaultValue, Group, Kind, Setting};
@@ -160,9 +161,22 @@ settings! {
         tls_certificate: PathBuf, "RAFT_SERVER_TLS_CERTIFICATE", File, required, "-";
         /// The private key of this node's certificate (PEM).
         tls_key: PathBuf, "RAFT_SERVER_TLS_KEY", File, required, "-";
-        /// The certificate revocation lists of the certificate authorities (PEM). An authority without a list has revoked
+        /// The certificate revocation lists of the certificate authorities (PEM, or one in DER). An authority without a list has revoked
         /// no certificate.
         tls_crl: PathBuf, "RAFT_SERVER_TLS_CRL", File, text("no certificate is revoked"), "-";
+        /// How nodes recognise each other; set the same on every node. `uri`: the certificate names the cluster and the
+        /// node. `address`: as in etcd, it is of an authority in `tls_ca` and names the host of the node. `none`: peers
+        /// are not authenticated, and `tls_ca`, `tls_certificate` and `tls_key` are not required.
+        peer_identity: PeerIdentityKind, "RAFT_SERVER_PEER_IDENTITY", Security, value("uri"),
+            "`uri`, `address` or `none`";
+        /// With `address`: the certificate of a peer must have one of these common names.
+        peer_allowed_cn: List, "RAFT_SERVER_PEER_ALLOWED_CN", Names, text("every name"),
+            "not together with `peer_allowed_hostname`";
+        /// With `address`: the certificate of a peer must be valid for one of these host names or IP addresses.
+        peer_allowed_hostname: List, "RAFT_SERVER_PEER_ALLOWED_HOSTNAME", Names, text("every host"), "-";
+        /// With `address`: a peer must dial from an address that its certificate names, itself or by a host name. Turn
+        /// it off if addresses are translated between the nodes.
+        peer_check_source: bool, "RAFT_SERVER_PEER_CHECK_SOURCE", Boolean, value(true), "-";
     }
     "Rights of clients" {
         /// The roles of clients. Without any, every certificate of the cluster has every right; with roles, a

@@ -81,8 +81,12 @@ mod tests {
         params.subject_alt_names.push(SanType::URI(holder.try_into().unwrap()));
         let key = KeyPair::generate().unwrap();
         let (pem, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
-        let tls =
-            TlsIdentity::from_pem(&config.tls, pem.as_bytes(), pem.as_bytes(), key.as_bytes());
+        let tls = TlsIdentity::from_pem(
+            config.tls.as_ref().unwrap(),
+            pem.as_bytes(),
+            pem.as_bytes(),
+            key.as_bytes(),
+        );
         HostGuard::new(&config, tls.unwrap())
     }
 

@@ -8,6 +8,7 @@ mod etcd_port;
 mod failure;
 mod import;
 mod insights;
+mod joining;
 mod member_list;
 mod membership_watch;
 mod moved_members;
@@ -22,6 +23,7 @@ pub mod start_conditions;
 pub use environment::{AdjustPort, Connect, Data, Environment};
 pub use failure::{open_failure, store_failure};
 pub use import::import;
+pub use joining::ask_for_members;
 pub use member_list::{MembersOf, difference};
 pub use open::{
     LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, check_data, check_formats,

@@ -20,7 +20,7 @@ use super::directory::Directory;
 use super::environment::{Connect, Data, Environment};
 use super::failure::{client_api_failure, start_failure};
 use super::run::{Http, Server};
-use super::{etcd_port, insights};
+use super::{etcd_port, insights, joining};
 use crate::certificates::trust::TrustFiles;
 use crate::certificates::{identity, renewal};
 use crate::config::Config;
@@ -128,9 +128,20 @@ pub async fn start_until_signal(
 
 /// Loads the certificate of the node, and again whenever its files change.
 fn load_certificate(config: &Config, tasks: &mut JoinSet<()>) -> Result<TlsIdentity, Failure> {
-    let loader = identity::load(config).map_err(|error| Failure::new(Exit::Config, error))?;
-    let tls = loader.identity().clone();
-    tasks.spawn(renewal::renew(loader, TrustFiles::of(config)));
+    let unusable = |error: identity::IdentityError| Failure::new(Exit::Config, error);
+    let tls = match identity::load(config).map_err(unusable)?.zip(TrustFiles::of(config)) {
+        Some((loader, trust)) => {
+            let tls = loader.identity().clone();
+            tasks.spawn(renewal::renew(loader, trust));
+            tls
+        }
+        None => {
+            TlsIdentity::self_signed(identity::holder(config)).map_err(|it| unusable(it.into()))?
+        }
+    };
+    for warning in identity::warnings(config, &tls) {
+        tracing::warn!(target: TARGET, "{warning}");
+    }
     Ok(tls)
 }
 
@@ -169,6 +180,7 @@ fn open_ports(
 
 fn quic_config(config: &Config, identity: Identity, tls: &TlsIdentity) -> QuicConfig {
     let mut quic = QuicConfig::new(config.cluster, config.node, config.listen.peer, tls.clone());
+    quic.peer_rules = config.peer_rules.clone();
     quic.incarnation = Some(identity.incarnation);
     let others = config.members.iter().filter(|member| NodeId(member.id) != config.node);
     quic.further_addresses =
@@ -210,6 +222,9 @@ async fn start_node(
         Ok(Arc::clone(slot.get_or_init(|| transport)) as Arc<dyn Transport>)
     });
     let node = builder.start().await.map_err(|error| start_failure(&error, &config.data_dir))?;
+    if let Some(transport) = started.get() {
+        joining::list_members(&node, transport);
+    }
     Ok((node, started.get().cloned()))
 }
 

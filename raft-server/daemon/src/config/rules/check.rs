@@ -1,16 +1,14 @@
 //! Checks merged settings and fills in the defaults.
 
-use std::path::PathBuf;
-
 use raft_core::ClusterId;
 use raft_server_node::QueueLimits;
 use raft_server_protocol::space::RESERVE_BYTES_DEFAULT;
-use raft_transport_quic::tls::TlsFiles;
 
 use super::etcd;
 use super::findings::{Findings, Problem, Warning};
 use super::listen::{families, listen};
 use super::members::{members, node};
+use super::peers;
 use super::raft::raft;
 use super::requests::requests;
 use super::roles::access;
@@ -39,18 +37,12 @@ pub(in crate::config) fn check(
     let cluster = cluster(&settings, &mut findings);
     let access = access(settings.roles.take(), &mut findings);
     optional_files(&settings, &mut findings);
-    let mut file = |key, value, remedy| path(key, value, remedy, &mut findings);
-    let data_dir =
-        file("data_dir", settings.data_dir, "the directory for the log and the key-value store");
-    let tls = TlsFiles {
-        ca: file("tls_ca", settings.tls_ca, "the PEM file with the authorities' certificates"),
-        certificate: file(
-            "tls_certificate",
-            settings.tls_certificate,
-            "the PEM file with this node's certificate",
-        ),
-        key: file("tls_key", settings.tls_key, "the PEM file with this node's private key"),
-    };
+    let (peer_rules, tls) = peers::certificate(&settings, &mut findings);
+    let data_dir = findings.path(
+        "data_dir",
+        settings.data_dir,
+        "the directory for the log and the key-value store",
+    );
     let config = Config {
         cluster,
         node,
@@ -62,6 +54,7 @@ pub(in crate::config) fn check(
         etcd,
         services,
         tls,
+        peer_rules,
         revocation_lists: settings.tls_crl,
         client_ca: settings.tls_client_ca,
         access,
@@ -96,21 +89,6 @@ fn queues(batch_delay: Option<Span>, findings: &mut Findings) -> QueueLimits {
         findings.problems.push(Problem::BatchDelay(queues.batch_delay_max));
     }
     queues
-}
-
-fn path(
-    key: &'static str,
-    value: Option<PathBuf>,
-    remedy: &'static str,
-    findings: &mut Findings,
-) -> PathBuf {
-    match value {
-        Some(path) if !path.as_os_str().is_empty() => path,
-        Some(_) | None => {
-            findings.missing(key, remedy);
-            PathBuf::new()
-        }
-    }
 }
 
 fn optional_files(settings: &Settings, findings: &mut Findings) {

@@ -1,6 +1,7 @@
 //! The problems and warnings of a configuration, each with a message that names the remedy.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use raft_core::MEMBERS_MAX;
@@ -25,6 +26,19 @@ impl Findings {
     pub(super) fn missing(&mut self, key: &'static str, remedy: &'static str) {
         self.problems.push(Problem::Missing { key, remedy });
     }
+
+    /// A required path.
+    pub(super) fn path(
+        &mut self,
+        key: &'static str,
+        value: Option<PathBuf>,
+        remedy: &'static str,
+    ) -> PathBuf {
+        value.filter(|path| !path.as_os_str().is_empty()).unwrap_or_else(|| {
+            self.missing(key, remedy);
+            PathBuf::new()
+        })
+    }
 }
 
 /// A rule that a configuration violates.
@@ -35,6 +49,12 @@ pub enum Problem {
     Missing { key: &'static str, remedy: &'static str },
     #[error("{key} is empty: name {content}, or remove the setting")]
     EmptyPath { key: &'static str, content: &'static str },
+    #[error("{0} has an effect only with peer_identity = \"address\": set that, or remove {0}")]
+    NeedsAddressRules(&'static str),
+    #[error("{0} contains an empty name: remove it")]
+    EmptyPeerName(&'static str),
+    #[error("peer_allowed_cn and peer_allowed_hostname are both set: keep one of them")]
+    TwoListsOfPeers,
     #[error("cluster_id `{0}` is not 32 hexadecimal digits: write the same id on every node")]
     ClusterId(String),
     #[error("node_id 0 is not valid: number the nodes from 1")]
@@ -125,6 +145,11 @@ pub enum Warning {
          has `administer = true`"
     )]
     NoAdministrator,
+    #[error(
+        "peers are not authenticated: whoever reaches the port for peers can pose as a member, and read and change \
+         all data; keep others from it with a firewall, or use certificates"
+    )]
+    PeersUnauthenticated,
     #[error("a single member: its loss is the loss of all data; use three or more")]
     Single,
     #[error(

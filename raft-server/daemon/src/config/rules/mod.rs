@@ -7,9 +7,11 @@ mod findings;
 mod listen;
 mod member_urls;
 mod members;
+mod peers;
 mod raft;
 mod requests;
 mod roles;
 
 pub(super) use check::check;
 pub use findings::{Problem, Warning};
+pub(super) use peers::certificate_alone;
