@@ -60,7 +60,7 @@ pub mod protocol {
 #[cfg(feature = "server")]
 pub mod services {
     pub use raft_server_service::service::{
-        Caller, RangeParts, ServiceLimits, ServiceOptions, Services, ServicesMonitor,
+        Caller, MethodStatus, RangeParts, ServiceLimits, ServiceOptions, Services, ServicesMonitor,
         ServicesStatus,
     };
 }

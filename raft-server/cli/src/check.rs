@@ -106,7 +106,7 @@ fn port_warnings(config: &Config) -> Vec<String> {
     let udp = |address: SocketAddr| ("UDP", address, UdpSocket::bind(address).err());
     let tcp = |address: SocketAddr| ("TCP", address, TcpListener::bind(address).err());
     let listen = &config.listen;
-    let ports = [Some(udp(listen.peer)), Some(udp(listen.client)), listen.http.map(tcp)];
+    let ports = [Some(udp(listen.peer)), Some(udp(listen.client))];
     let log = config.data_dir.join(server::LOG_DIRECTORY);
     let node_runs = || !wait_until_unlocked(&log, Duration::from_millis(100));
     let warning = |(protocol, address, error): (&str, SocketAddr, Option<std::io::Error>)| {
@@ -116,5 +116,6 @@ fn port_warnings(config: &Config) -> Vec<String> {
         }
         Some(format!("{protocol} {address} cannot be bound, so that a start here fails: {error}"))
     };
-    ports.into_iter().flatten().filter_map(warning).collect()
+    let http = listen.http.iter().copied().map(tcp);
+    ports.into_iter().flatten().chain(http).filter_map(warning).collect()
 }

@@ -109,7 +109,7 @@ pub use observation::event_stream::{EventStream, StreamedEvent};
 pub use observation::exclusion::Exclusion;
 pub use observation::explanation::{HostFinding, HostInsight, NodeExplanation};
 pub use observation::histogram::{
-    DURATION_BUCKETS, DurationHistogram, LONG_DURATION_BUCKETS, LongDurations,
+    DURATION_BUCKETS, DurationHistogram, DurationRecorder, LONG_DURATION_BUCKETS, LongDurations,
 };
 pub use observation::peer_refusals::RefusedBy;
 pub use observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};

@@ -91,7 +91,8 @@ impl Connection {
             body.extend(u32::try_from(request.encoded_len()).unwrap().to_be_bytes());
             request.encode(&mut body).unwrap();
         }
-        let request = hyper::Request::post(format!("http://localhost/etcdserverpb.{method}"));
+        let package = if method.contains('.') { "" } else { "etcdserverpb." };
+        let request = hyper::Request::post(format!("http://localhost/{package}{method}"));
         let request = request.header("content-type", "application/grpc");
         let response = self.0.send_request(request.body(Full::new(body.into())).unwrap());
         let (head, body) =
@@ -110,6 +111,20 @@ impl Connection {
 }
 
 impl Responses {
+    /// The messages that were not read yet, and the status.
+    pub(super) async fn rest<M: Message + Default>(self) -> (Vec<M>, Status) {
+        let Self(body, mut bytes) = self;
+        let body = timeout(PATIENCE, body.collect()).await.expect("the stream ends").unwrap();
+        let status = Status::from_header_map(body.trailers().unwrap()).unwrap();
+        bytes.extend_from_slice(&body.to_bytes());
+        let mut messages = Vec::new();
+        while let Some(&[_, a, b, c, d]) = bytes.first_chunk() {
+            let message = bytes.split_to(5 + u32::from_be_bytes([a, b, c, d]) as usize);
+            messages.push(M::decode(&message[5..]).unwrap());
+        }
+        (messages, status)
+    }
+
     pub(super) async fn next<M: Message + Default>(&mut self) -> M {
         loop {
             if let Some(&[_, a, b, c, d]) = self.1.first_chunk()

@@ -23,6 +23,28 @@ fn client_has_no_more_leases_and_watches_than_its_limits() {
     assert!(reason.contains("raise limit_watches"), "{reason}");
 }
 
+/// Only the member that receives a request applies its limits.
+#[test]
+fn requests_may_be_as_large_as_the_settings_permit() {
+    let limits = "etcd_request_bytes_max = \"3MiB\"\netcd_txn_operations_max = 9000\n";
+    let mut nodes = Nodes::new(1, &format!("{PLAIN}{limits}"));
+    nodes.cluster.start(1);
+    nodes.wait_until_ready(1);
+    let put = |length| {
+        let put = json!({ "key": bytes("a"), "value": bytes(&"v".repeat(length)) });
+        nodes.post(1, "kv/put", &put).1["message"].take()
+    };
+    assert_eq!(
+        [put(3_100_000), put(3_200_000)],
+        [Value::Null, json!("etcdserver: request is too large")]
+    );
+    let txn = |length| {
+        let put = |key: u32| json!({ "request_put": { "key": bytes(&key.to_string()) } });
+        nodes.post(1, "kv/txn", &json!({ "success": Vec::from_iter((0..length).map(put)) })).0
+    };
+    assert_eq!([txn(9000), txn(9001)], [200, 400]);
+}
+
 /// A client may accept no message that is much larger than a request.
 #[test]
 fn large_revision_arrives_in_fragments_if_the_watch_requests_them() {

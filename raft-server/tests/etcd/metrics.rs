@@ -6,6 +6,11 @@ use super::nodes::{Nodes, PLAIN, bytes};
 use crate::process::http;
 use crate::process::poll::until_blocking;
 
+const WATCH: &str =
+    r#"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#;
+const REVOKE: &str =
+    r#"grpc_method="LeaseRevoke",grpc_service="etcdserverpb.Lease",grpc_type="unary""#;
+
 /// Waits until the pages of both ports have these lines.
 fn until_shown(nodes: &Nodes, lines: &[&str]) {
     let pages = || {
@@ -42,13 +47,42 @@ fn watches_leases_and_requests_are_counted() {
             "raft_leases 2",
             "raft_etcd_requests_total{grpc_code=\"OK\"} 8",
             "raft_etcd_requests_total{grpc_code=\"NotFound\"} 1",
+            &format!("grpc_server_started_total{{{WATCH}}} 1"),
+            &format!("grpc_server_handled_total{{grpc_code=\"OK\",{WATCH}}} 0"),
+            &format!("grpc_server_handled_total{{grpc_code=\"NotFound\",{REVOKE}}} 1"),
+            &format!("grpc_server_handling_seconds_count{{{REVOKE}}} 2"),
         ],
     );
     drop(watch);
     until_shown(
         &nodes,
-        &["etcd_debugging_mvcc_watcher_total 0", "etcd_debugging_mvcc_watch_stream_total 0"],
+        &[
+            "etcd_debugging_mvcc_watcher_total 0",
+            "etcd_debugging_mvcc_watch_stream_total 0",
+            &format!("grpc_server_handling_seconds_count{{{WATCH}}} 1"),
+        ],
     );
+}
+
+#[test]
+fn bytes_of_calls_flushes_and_round_trips_are_counted() {
+    let nodes = Nodes::started(3);
+    nodes.ok(1, "kv/put", &json!({ "key": bytes("a"), "value": bytes(&"v".repeat(30_000)) }));
+    (0..2).for_each(|_| drop(nodes.ok(1, "kv/range", &json!({ "key": bytes("a") }))));
+    let create = json!({ "create_request": { "key": bytes("a"), "start_revision": 1 } });
+    let mut watch = nodes.call(1, "", "watch", &create);
+    let _event = (watch.status(), watch.next(), watch.next());
+    let page = nodes.send(1, "GET /metrics HTTP/1.0", "").text();
+    let value = |name: &str| -> u64 {
+        let sample = page.lines().find_map(|line| line.strip_prefix(name));
+        sample.unwrap_or_else(|| panic!("{name} is not in {page}")).trim().parse().unwrap()
+    };
+    let bytes =
+        ["received", "sent"].map(|it| value(&format!("etcd_network_client_grpc_{it}_bytes_total")));
+    // The value has 40,000 bytes in JSON.
+    assert_eq!(bytes.map(|it| it / 40_000), [1, 3]);
+    assert!(value("etcd_disk_backend_commit_duration_seconds_count") > 0);
+    assert_eq!(value("etcd_network_peer_round_trip_time_seconds_count{To=\"2\"}"), 1);
 }
 
 /// Its stream is not polled, so it cannot count itself.

@@ -12,6 +12,8 @@ mod metrics;
 pub(crate) mod migration;
 pub(crate) mod nodes;
 mod peculiarities;
+mod probes;
+mod range_stream;
 mod restart;
 mod slow_clients;
 mod traces;

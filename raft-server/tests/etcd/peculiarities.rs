@@ -86,7 +86,8 @@ fn pages_and_errors_have_the_texts_and_codes_of_etcd() {
     nodes.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
     nodes.ok(1, "auth/enable", &json!({}));
     for path in ["defragment", "hash", "hashkv", "snapshot"].map(|it| format!("maintenance/{it}")) {
-        assert_eq!(error(&path, json!({})), "auth: user name is empty");
+        let (status, body) = nodes.post(1, &path, &json!({}));
+        assert_eq!((status, &body["message"]), (400, &json!("etcdserver: user name is empty")));
     }
     assert_eq!(
         error("auth/authenticate", json!({ "name": "root" })),

@@ -16,7 +16,7 @@ use raft_server_protocol::certificates::{Authority, Validity};
 use raft_server_service::service::{Caller, Services};
 use raft_server_store::access::Access;
 use raft_server_store::etcd_types::etcd::{PutRequest, RangeRequest};
-use raft_server_store::etcd_types::{Code, Error, check_nesting};
+use raft_server_store::etcd_types::{Code, Error, OPS_MAX, check_nesting};
 use raft_testkit::altered::Target;
 use raft_transport_quic::tls::PeerIdentity;
 use tempfile::TempDir;
@@ -76,7 +76,7 @@ async fn call(services: &Services, method: u8, message: &[u8]) -> Option<Result<
         1 => unary!(range),
         2 => unary!(delete_range),
         3 => {
-            check_nesting(message).ok()?;
+            check_nesting(message, OPS_MAX).ok()?;
             unary!(txn)
         }
         4 => unary!(compact),

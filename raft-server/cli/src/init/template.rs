@@ -103,11 +103,18 @@ impl Template {
         let own =
             if let (None, Host::Address(address)) = (listen, host) { *address } else { bound };
         let etcd = self.config.etcd.map(|port| port.listen);
-        for (key, address) in [("listen_http", earlier.http), ("listen_etcd", etcd)] {
-            let Some(address) = address.filter(|it| !it.ip().is_unspecified()) else { continue };
-            if !address.ip().is_loopback() || address.ip() == earlier.peer.ip() {
-                let address = SocketAddr::new(own, address.port());
-                settings.insert(key.to_owned(), Value::String(address.to_string()));
+        let of_machine =
+            |ip: IpAddr| !ip.is_unspecified() && (!ip.is_loopback() || ip == earlier.peer.ip());
+        let moved = |it: &SocketAddr| {
+            if of_machine(it.ip()) { SocketAddr::new(own, it.port()) } else { *it }
+        };
+        for (key, addresses) in
+            [("listen_http", &earlier.http[..]), ("listen_etcd", etcd.as_slice())]
+        {
+            if addresses.iter().any(|it| of_machine(it.ip())) {
+                let mut texts: Vec<_> = addresses.iter().map(|it| moved(it).to_string()).collect();
+                texts.dedup();
+                settings.insert(key.to_owned(), Value::String(texts.join(",")));
             }
         }
     }

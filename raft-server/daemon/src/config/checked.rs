@@ -82,8 +82,8 @@ pub struct Listen {
     pub peer: SocketAddr,
     /// For clients (UDP).
     pub client: SocketAddr,
-    /// For probes, metrics and status (TCP); `None` disables the port.
-    pub http: Option<SocketAddr>,
+    /// For probes, metrics and status (TCP); none disables the port.
+    pub http: Vec<SocketAddr>,
 }
 
 /// Limits on the requests of clients. `None` selects the default of the client port.

@@ -4,6 +4,10 @@
 use std::num::NonZero;
 use std::time::Duration;
 
+/// The highest `etcd_request_bytes_max`: a command must fit into a frame between nodes of every release.
+pub const ETCD_REQUEST_BYTES_MAX: u64 = 15 << 20;
+/// The highest `etcd_txn_operations_max`. A decoded operation takes far more memory than its bytes.
+pub const ETCD_TXN_OPERATIONS_MAX: usize = 1 << 16;
 /// Whether a node that does not lead forwards writes, by default.
 pub(super) const FORWARD_WRITES: bool = true;
 /// The default time limit of an orderly shutdown.

@@ -24,6 +24,7 @@ mod setting;
 mod settings;
 
 pub use checked::{ClientSettings, Config, Listen};
+pub use defaults::{ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX};
 pub use etcd::{EtcdPort, EtcdSecurity};
 pub use file::{FileError, read as read_file};
 pub use list::List;

@@ -17,6 +17,7 @@ pub(super) enum Kind {
     Names,
     Url,
     Urls,
+    List,
     Security,
     LogStore,
     LogFormat,
@@ -41,6 +42,7 @@ impl Kind {
             Self::Names => "NAME,...",
             Self::Url => "URL",
             Self::Urls => "URL,...",
+            Self::List => "VALUE,...",
             Self::Security => "MODE",
             Self::LogStore => "STORE",
             Self::LogFormat => "FORMAT",
@@ -60,6 +62,7 @@ impl Kind {
             | Self::LogFormat
             | Self::LogFilter => "string",
             Self::Names | Self::Urls => "string, or array of strings",
+            Self::List => "array of strings, or string with commas",
             Self::Number => "integer",
             Self::Bytes => "integer, or string with a unit",
             Self::Duration => "string with a unit",
@@ -82,6 +85,7 @@ impl Kind {
             | Self::Address
             | Self::Members
             | Self::Roles
+            | Self::List
             | Self::Name
             | Self::Names
             | Self::Url

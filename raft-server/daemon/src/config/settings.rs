@@ -15,8 +15,9 @@ use raft_server_service::service::{ServiceLimits, ServiceOptions};
 use serde::Deserialize;
 
 use super::defaults::{
-    FORWARD_WRITES, RUNTIME_THREADS_DEFAULT_MAX, RUNTIME_THREADS_MAX, SHUTDOWN_GRACE,
-    SLOW_REQUEST_TIME, SNAPSHOT_BYTES_PER_SECOND, TRACE_ONE_IN,
+    ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX, FORWARD_WRITES, RUNTIME_THREADS_DEFAULT_MAX,
+    RUNTIME_THREADS_MAX, SHUTDOWN_GRACE, SLOW_REQUEST_TIME, SNAPSHOT_BYTES_PER_SECOND,
+    TRACE_ONE_IN,
 };
 use super::etcd::EtcdSecurity;
 use super::list::List;
@@ -125,12 +126,15 @@ settings! {
         /// The address to bind for clients (UDP).
         listen_client: String, "RAFT_SERVER_LISTEN_CLIENT", Address,
             text("this member's client address, if that is numeric"), "differs from `listen_peer`";
-        /// The address to bind for probes, metrics and status over HTTP (TCP), or `off`. The port
+        /// The addresses to bind for probes, metrics and status over HTTP (TCP), or `off`. The port
         /// has no authentication: use a loopback address or a firewall.
         /// On a loopback address, the header `Host` must be `localhost`, an IP address, the host name of the
         /// machine, or a name in this node's addresses or certificate. Other requests get 403, so that web
-        /// pages cannot read the port. `/livez` and `/readyz` are served for any host.
-        listen_http: String, "RAFT_SERVER_LISTEN_HTTP", Address, value("off"), "an address or `off`";
+        /// pages cannot read the port. `/livez`, `/readyz` and `/health` are served for any host.
+        listen_http: List, "RAFT_SERVER_LISTEN_HTTP", List, value("off"), "addresses (IP:PORT), or `off`";
+        /// Give `/readyz` all checks of etcd: a learner is not ready, and the HTTP port makes a linearizable read.
+        #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        strict_readiness: bool, "RAFT_SERVER_STRICT_READINESS", Boolean, value(bool::default()), "-";
         /// The address to bind for clients of etcd (TCP), or `off`. Once all members support it, the store is
         /// upgraded to a format that release 0.1.0 cannot read.
         listen_etcd: String, "RAFT_SERVER_LISTEN_ETCD", Address, value("off"), "an address or `off`";
@@ -323,6 +327,14 @@ settings! {
         /// several times `limit_connection_response_bytes`.
         limit_identity_response_bytes: Size, "RAFT_SERVER_LIMIT_IDENTITY_RESPONSE_BYTES", Bytes,
             value(Size(IDENTITY_RESPONSE_BYTES_MAX_DEFAULT as u64)), "1 or more";
+        /// Bytes of one write of etcd's API at this node. Set the same on every node: above 2 MiB it raises the default of
+        /// `limit_command_bytes`, and that of the leader counts. The native protocol returns no value of 8 MiB or more.
+        etcd_request_bytes_max: Size, "RAFT_SERVER_ETCD_REQUEST_BYTES_MAX", Bytes,
+            value(Size(ServiceOptions::default().request_bytes_max as u64)),
+            format!("1 to {}, and less than `limit_command_bytes`", Size(ETCD_REQUEST_BYTES_MAX));
+        /// Comparisons, or operations of one branch, in a transaction of etcd's API at this node.
+        etcd_txn_operations_max: usize, "RAFT_SERVER_ETCD_TXN_OPERATIONS_MAX", Number,
+            value(ServiceOptions::default().txn_operations_max), format!("1 to {ETCD_TXN_OPERATIONS_MAX}");
         /// Concurrent reads of single keys that wait for the disk, and as many of ranges.
         limit_disk_reads: usize, "RAFT_SERVER_LIMIT_DISK_READS", Number,
             text("two for each core, at least 4 and at most 64"), "1 or more";

@@ -9,12 +9,10 @@ use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use raft_core::NodeId;
 use raft_server_protocol::host_names::{REMEDY, names_this_node};
+use raft_server_service::service::Probe;
 use raft_transport_quic::tls::TlsIdentity;
 
 use crate::config::Config;
-
-/// Probes send any host, and these pages say only whether the node works.
-const PROBE_PATHS: [&str; 2] = ["/livez", "/readyz"];
 
 /// The names of a node, beside those of its machine.
 #[derive(Debug)]
@@ -37,7 +35,8 @@ impl HostGuard {
     }
 
     fn permits(&self, path: &str, host: &str) -> bool {
-        PROBE_PATHS.contains(&path) || names_this_node(host, &self.addresses, &self.certificate)
+        // Probes send any host, and their pages say only whether the node works.
+        Probe::exists(path) || names_this_node(host, &self.addresses, &self.certificate)
     }
 }
 

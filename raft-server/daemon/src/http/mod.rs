@@ -13,6 +13,7 @@ mod node_overview;
 mod pages;
 mod probe;
 mod recorder;
+mod round_trips;
 #[cfg(test)]
 mod sample;
 mod serve;
@@ -24,5 +25,6 @@ pub(crate) use host_guard::HostGuard;
 pub(crate) use metrics::{CONTENT_TYPE as METRICS_CONTENT_TYPE, page as metrics_page};
 pub(crate) use node_overview::node_overview;
 pub(crate) use recorder::record_history;
+pub(crate) use round_trips::RoundTrips;
 pub(crate) use serve::HttpPort;
 pub(crate) use watched::{About, Watched};

@@ -1,13 +1,13 @@
 //! The pages and their responses.
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use axum::Router;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
+use raft_server_service::service::Probe;
 use serde::Serialize;
 
 use super::started::{STARTING, StartedNode};
@@ -16,10 +16,8 @@ use crate::terminal::printable::{printable, printable_json, printable_lines};
 
 /// The router of all pages.
 pub(super) fn router(started: StartedNode) -> Router {
-    Router::new()
+    probe_routes()
         .route("/", get(index))
-        .route("/livez", get(livez))
-        .route("/readyz", get(readyz))
         .route("/metrics", get(metrics_page))
         .route("/v1/status", get(status_page))
         .route("/explain", get(explain_page))
@@ -28,8 +26,8 @@ pub(super) fn router(started: StartedNode) -> Router {
         .fallback(|| async {
             (
                 StatusCode::NOT_FOUND,
-                "no such page; the pages are /dashboard /livez /readyz /metrics /explain /v1/status /v1/explain \
-                 /v1/overview\n",
+                "no such page; the pages are /dashboard /livez /readyz /health /metrics /explain /v1/status \
+                 /v1/explain /v1/overview\n",
             )
         })
         .with_state(started)
@@ -37,11 +35,7 @@ pub(super) fn router(started: StartedNode) -> Router {
 
 /// The router of connections for probes alone.
 pub(super) fn probes(started: StartedNode) -> Router {
-    Router::new()
-        .route("/livez", get(livez))
-        .route("/readyz", get(readyz))
-        .fallback(|| async { verdict_response(Err(OCCUPIED.to_owned())) })
-        .with_state(started)
+    probe_routes().fallback(|| async { unavailable(OCCUPIED) }).with_state(started)
 }
 
 /// A list of pages for programs. Browsers are led to the dashboard.
@@ -57,36 +51,35 @@ async fn index(headers: HeaderMap) -> impl IntoResponse {
     ([(header::VARY, "accept")], response)
 }
 
-/// A node that recovers its data is live.
-async fn livez(State(started): State<StartedNode>) -> Response {
-    verdict_response(match started.get() {
-        Some(watched) => probe::live(&watched.node.status().await),
-        None => Ok(()),
-    })
+fn probe_routes() -> Router<StartedNode> {
+    let paths = ["/livez", "/livez/{check}", "/readyz", "/readyz/{check}", "/health"];
+    paths.into_iter().fold(Router::new(), |router, path| router.route(path, get(probe_page)))
 }
 
-async fn readyz(State(started): State<StartedNode>) -> Response {
-    verdict_response(match started.get() {
-        Some(watched) => match watched.node.contradiction() {
-            Some(found) => Err(found.to_string()),
-            None => probe::certified(watched.about.certificate.not_after(), SystemTime::now())
-                .and(probe::ready(&watched.node.status().await)),
-        },
-        None => Err(STARTING.to_owned()),
-    })
-}
-
-fn verdict_response(verdict: Result<(), String>) -> Response {
-    match verdict {
-        Ok(()) => (StatusCode::OK, "ok\n").into_response(),
-        Err(reason) => {
-            (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", printable(&reason))).into_response()
-        }
+async fn probe_page(State(started): State<StartedNode>, uri: Uri) -> Response {
+    let watched = started.get();
+    let is_strict = watched.is_some_and(|it| it.about.is_readiness_strict);
+    let Some(probe) = Probe::of(uri.path(), uri.query().unwrap_or_default(), is_strict) else {
+        return (StatusCode::NOT_FOUND, "no such check; /readyz?verbose lists them\n")
+            .into_response();
+    };
+    let is_strict = probe.is_strict();
+    let run = move |check| async move {
+        let verdict = probe::check(watched, check, is_strict).await;
+        verdict.map_err(|reason| printable(&reason).to_string())
+    };
+    match probe.respond(run).await {
+        Ok(text) => (StatusCode::OK, text).into_response(),
+        Err(text) => (StatusCode::SERVICE_UNAVAILABLE, text).into_response(),
     }
 }
 
+fn unavailable(reason: &str) -> Response {
+    (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response()
+}
+
 async fn metrics_page(State(started): State<StartedNode>) -> Response {
-    let Some(watched) = started.get() else { return verdict_response(Err(STARTING.to_owned())) };
+    let Some(watched) = started.get() else { return unavailable(STARTING) };
     match metrics::page(watched).await {
         Ok(text) => ([(header::CONTENT_TYPE, metrics::CONTENT_TYPE)], text).into_response(),
         Err(std::fmt::Error) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
@@ -96,7 +89,7 @@ async fn metrics_page(State(started): State<StartedNode>) -> Response {
 async fn status_page(State(started): State<StartedNode>) -> Response {
     match started.get() {
         Some(watched) => json_response(&status::view(watched).await),
-        None => verdict_response(Err(STARTING.to_owned())),
+        None => unavailable(STARTING),
     }
 }
 
@@ -106,14 +99,14 @@ async fn explain_page(State(started): State<StartedNode>) -> Response {
             let text = format!("{}\n", watched.node.explain().await);
             printable_lines(&text).into_owned().into_response()
         }
-        None => verdict_response(Err(STARTING.to_owned())),
+        None => unavailable(STARTING),
     }
 }
 
 async fn explain_json(State(started): State<StartedNode>) -> Response {
     match started.get() {
         Some(watched) => json_response(&watched.node.explain().await),
-        None => verdict_response(Err(STARTING.to_owned())),
+        None => unavailable(STARTING),
     }
 }
 
@@ -127,5 +120,5 @@ fn json_response(value: &impl Serialize) -> Response {
     }
 }
 
-const OCCUPIED: &str = "too many HTTP connections are open: until some are closed, this port serves only /livez and \
-                        /readyz";
+const OCCUPIED: &str = "too many HTTP connections are open: until some are closed, this port serves only /livez, \
+                        /readyz and /health";

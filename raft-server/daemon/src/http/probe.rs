@@ -4,6 +4,10 @@ use std::time::{Duration, SystemTime};
 
 use raft_core::{LogIndex, Participation};
 use raft_server_node::NodeStatus;
+use raft_server_service::service::Check;
+
+use super::started::STARTING;
+use super::watched::Watched;
 
 /// The age of the status from which the node counts as unresponsive. A node that responds publishes
 /// a status on each request; `NodeHandle::status` waits a second for it.
@@ -11,8 +15,35 @@ const STATUS_AGE_MAX: Duration = Duration::from_secs(1);
 /// The most committed entries that a ready node has not applied.
 const APPLY_LAG_MAX: u64 = 10_000;
 
+/// Runs one check. A node that recovers its data is live. Only a strict probe waits for the leader.
+pub(super) async fn check(
+    watched: Option<&Watched>,
+    check: Check,
+    is_strict: bool,
+) -> Result<(), String> {
+    let Some(watched) = watched else {
+        return if check == Check::Live { Ok(()) } else { Err(STARTING.to_owned()) };
+    };
+    match check {
+        Check::Live => return live(&watched.node.status().await),
+        Check::SerializableRead | Check::Health { .. } => live(&watched.node.status().await)?,
+        Check::DataCorruption => {
+            watched.node.contradiction().map_or(Ok(()), |found| Err(found.to_string()))?;
+        }
+        Check::LinearizableRead => {
+            certified(watched.about.certificate.not_after(), SystemTime::now())?;
+            ready(&watched.node.status().await)?;
+            if !is_strict {
+                return Ok(());
+            }
+        }
+        Check::NonLearner => {}
+    }
+    watched.services.check(check).await
+}
+
 /// A node is live until it stops. A stopped node must be restarted.
-pub(super) fn live(status: &NodeStatus) -> Result<(), String> {
+fn live(status: &NodeStatus) -> Result<(), String> {
     match &status.stopped {
         None => Ok(()),
         Some(reason) => Err(format!("the node has stopped: {reason}")),

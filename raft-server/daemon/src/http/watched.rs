@@ -11,6 +11,7 @@ use raft_server_service::service::ServicesMonitor;
 use raft_transport_quic::tls::TlsIdentity;
 use raft_transport_quic::{AcceptCounts, PeerStatus, QuicTransport};
 
+use super::round_trips::RoundTrips;
 use crate::config::Member;
 use crate::overview::{EventRing, History};
 
@@ -31,6 +32,8 @@ pub(crate) struct Watched {
     pub events: EventRing,
     /// Its figures of the last hour.
     pub(crate) history: History,
+    /// The round-trip times to its peers.
+    pub(crate) round_trips: RoundTrips,
     /// The constant facts.
     pub about: About,
 }
@@ -58,6 +61,8 @@ pub(crate) struct About {
     pub data_dir: PathBuf,
     /// The certificate of the node.
     pub certificate: TlsIdentity,
+    /// Whether `/readyz` has all checks of etcd.
+    pub is_readiness_strict: bool,
     /// The time of the start.
     pub started: Instant,
 }

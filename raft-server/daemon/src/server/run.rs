@@ -43,6 +43,7 @@ pub struct Server {
 /// The HTTP port and the tasks that serve it.
 #[derive(Debug)]
 pub(super) struct Http {
+    /// The first one.
     pub(super) address: SocketAddr,
     pub(super) _task: JoinSet<()>,
 }

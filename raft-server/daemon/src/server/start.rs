@@ -24,7 +24,7 @@ use super::{etcd_port, insights, joining};
 use crate::certificates::trust::TrustFiles;
 use crate::certificates::{identity, renewal};
 use crate::config::Config;
-use crate::http::{About, HostGuard, HttpPort, Watched, record_history};
+use crate::http::{About, HostGuard, HttpPort, RoundTrips, Watched, record_history};
 use crate::overview::{EventRing, History};
 use crate::process::exit::{Exit, Failure};
 use crate::process::signals::Signals;
@@ -97,6 +97,7 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
         services: clients.services().monitor(),
         events,
         history: History::default(),
+        round_trips: RoundTrips::default(),
         about: about(config, identity, tls),
     });
     let grace = config.shutdown_grace;
@@ -151,18 +152,23 @@ async fn serve_http(
     tls: &TlsIdentity,
     watched: &Arc<OnceLock<Watched>>,
 ) -> Result<Option<Http>, Failure> {
-    let Some(address) = config.listen.http else { return Ok(None) };
-    let port = HttpPort::bind(address).await.map_err(|error| Failure::new(Exit::Port, error))?;
-    let (address, mut task) = (port.address(), JoinSet::new());
-    let guard = address.ip().is_loopback().then(|| HostGuard::new(config, tls.clone()));
-    task.spawn(port.serve(Arc::clone(watched), guard));
+    let (mut first, mut task) = (None, JoinSet::new());
+    for address in &config.listen.http {
+        let port =
+            HttpPort::bind(*address).await.map_err(|error| Failure::new(Exit::Port, error))?;
+        first.get_or_insert_with(|| port.address());
+        let guard = address.ip().is_loopback().then(|| HostGuard::new(config, tls.clone()));
+        task.spawn(port.serve(Arc::clone(watched), guard));
+    }
+    let Some(address) = first else { return Ok(None) };
     task.spawn(record_history(Arc::clone(watched)));
     Ok(Some(Http { address, _task: task }))
 }
 
 fn about(config: &Config, identity: Identity, certificate: TlsIdentity) -> About {
     let (members, data_dir) = (config.members.clone(), config.data_dir.clone());
-    About { identity, members, data_dir, certificate, started: Instant::now() }
+    let is_readiness_strict = config.services.is_readiness_strict;
+    About { identity, members, data_dir, certificate, is_readiness_strict, started: Instant::now() }
 }
 
 /// Opens the ports for clients.

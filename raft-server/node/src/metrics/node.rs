@@ -27,6 +27,8 @@ fn shared_with_etcd(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result
     page.gauge("etcd_server_has_leader", "1 if a leader is known", has_leader)?;
     let is_leader = u64::from(raft.role == RoleKind::Leader);
     page.gauge("etcd_server_is_leader", "1 if this node is the leader", is_leader)?;
+    let is_learner = u64::from(raft.membership.learners.contains(&raft.node));
+    page.gauge("etcd_server_is_learner", "1 if this node is a learner", is_learner)?;
     page.counter(
         "etcd_server_leader_changes_seen",
         "Leaders that this node has learned of, each after another one or after none",
@@ -54,6 +56,12 @@ fn shared_with_etcd(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result
         "Time to make a batch of log entries durable",
         &counters.persist_time,
         &counters.long_persists,
+    )?;
+    page.histogram(
+        "etcd_disk_backend_commit_duration_seconds",
+        "Time in which the state machine applies and flushes a batch of entries",
+        &counters.batch_time,
+        &counters.long_batches,
     )
 }
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
@@ -45,7 +45,12 @@ impl Page<'_, '_> {
         label: &'static str,
         values: impl Iterator<Item = (impl fmt::Display, u64)>,
     ) -> fmt::Result {
-        self.family(name, help, (MetricType::Gauge, label), values)
+        self.family(
+            name,
+            help,
+            MetricType::Gauge,
+            values.map(|(it, value)| ([(label, it.to_string())], value)),
+        )
     }
 
     /// A counter for each value of a label.
@@ -56,20 +61,34 @@ impl Page<'_, '_> {
         label: &'static str,
         values: impl Iterator<Item = (impl fmt::Display, u64)>,
     ) -> fmt::Result {
-        self.family(name, help, (MetricType::Counter, label), values)
+        self.family(
+            name,
+            help,
+            MetricType::Counter,
+            values.map(|(it, value)| ([(label, it.to_string())], value)),
+        )
     }
 
-    fn family(
+    /// A counter for each set of labels, which are pairs of a name and a value.
+    pub fn labelled_counters<const N: usize>(
         &mut self,
         name: &str,
         help: &str,
-        (kind, label): (MetricType, &'static str),
-        values: impl Iterator<Item = (impl fmt::Display, u64)>,
+        values: impl Iterator<Item = ([(&'static str, String); N], u64)>,
+    ) -> fmt::Result {
+        self.family(name, help, MetricType::Counter, values)
+    }
+
+    fn family<const N: usize>(
+        &mut self,
+        name: &str,
+        help: &str,
+        kind: MetricType,
+        values: impl Iterator<Item = ([(&'static str, String); N], u64)>,
     ) -> fmt::Result {
         let is_counter = matches!(kind, MetricType::Counter);
         let mut metric = self.encoder.encode_descriptor(name, help, None, kind)?;
-        for (labelled, value) in values {
-            let labels = [(label, labelled.to_string())];
+        for (labels, value) in values {
             let encoder = metric.encode_family(&labels)?;
             if is_counter {
                 ConstCounter::new(value).encode(encoder)?;
@@ -88,16 +107,37 @@ impl Page<'_, '_> {
         times: &DurationHistogram,
         long: &LongDurations,
     ) -> fmt::Result {
-        let bounds =
-            DURATION_BUCKETS.iter().chain(&LONG_DURATION_BUCKETS).map(Duration::as_secs_f64);
-        let counts = times.buckets[..DURATION_BUCKETS.len()].iter().chain(long).copied();
-        let buckets: Vec<(f64, u64)> = bounds.chain([f64::INFINITY]).zip(counts).collect();
-        let mut metric = self.encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
-        metric.encode_histogram::<prometheus_client::encoding::NoLabelSet>(
-            times.sum.as_secs_f64(),
-            times.count,
-            &buckets,
-            None,
+        encode_times(
+            self.encoder.encode_descriptor(name, help, None, MetricType::Histogram)?,
+            times,
+            long,
         )
     }
+
+    /// A distribution of times for each set of labels.
+    pub fn labelled_histograms<'a, const N: usize>(
+        &mut self,
+        name: &str,
+        help: &str,
+        values: impl Iterator<
+            Item = ([(&'static str, String); N], &'a (DurationHistogram, LongDurations)),
+        >,
+    ) -> fmt::Result {
+        let mut metric = self.encoder.encode_descriptor(name, help, None, MetricType::Histogram)?;
+        for (labels, (times, long)) in values {
+            encode_times(metric.encode_family(&labels)?, times, long)?;
+        }
+        Ok(())
+    }
+}
+
+fn encode_times(
+    mut metric: MetricEncoder<'_>,
+    times: &DurationHistogram,
+    long: &LongDurations,
+) -> fmt::Result {
+    let bounds = DURATION_BUCKETS.iter().chain(&LONG_DURATION_BUCKETS).map(Duration::as_secs_f64);
+    let counts = times.buckets[..DURATION_BUCKETS.len()].iter().chain(long).copied();
+    let buckets: Vec<(f64, u64)> = bounds.chain([f64::INFINITY]).zip(counts).collect();
+    metric.encode_histogram::<NoLabelSet>(times.sum.as_secs_f64(), times.count, &buckets, None)
 }

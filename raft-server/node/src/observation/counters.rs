@@ -48,6 +48,10 @@ pub struct NodeCounters {
     pub digests_differing: u64,
     /// Time that the state machine spent on entries.
     pub apply_time: Duration,
+    /// The same time for each batch of entries, from its first entry to the end of its flush.
+    pub batch_time: DurationHistogram,
+    /// The last bucket of `batch_time`, in parts.
+    pub long_batches: LongDurations,
     /// Messages from peers that the driver took from its queue.
     pub messages_received: u64,
     /// Messages submitted to the transport.
@@ -103,7 +107,7 @@ pub(crate) struct Counters {
     pub(crate) apply_failures: Count,
     pub(crate) digests_compared: Count,
     pub(crate) digests_differing: Count,
-    pub(crate) apply_nanos: Count,
+    pub(crate) batch_time: DurationRecorder,
     pub(crate) messages_received: Count,
     pub(crate) messages_sent: Count,
     pub(crate) inbox_dropped: Count,
@@ -139,6 +143,7 @@ impl Counters {
     pub(crate) fn values(&self) -> NodeCounters {
         let (persist_time, long_persists) = self.persist_time.values();
         let (proposal_time, long_proposals) = self.proposal_time.values();
+        let (batch_time, long_batches) = self.batch_time.values();
         let proposals_busy = self.proposals_busy.get();
         let proposals_redirected = self.proposals_redirected.get();
         let proposals_failed_otherwise = self.proposals_failed_otherwise.get();
@@ -161,7 +166,9 @@ impl Counters {
             apply_failures: self.apply_failures.get(),
             digests_compared: self.digests_compared.get(),
             digests_differing: self.digests_differing.get(),
-            apply_time: Duration::from_nanos(self.apply_nanos.get()),
+            apply_time: batch_time.sum,
+            batch_time,
+            long_batches,
             messages_received: self.messages_received.get(),
             messages_sent: self.messages_sent.get(),
             inbox_dropped: self.inbox_dropped.get(),

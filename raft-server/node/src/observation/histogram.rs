@@ -41,23 +41,26 @@ pub struct DurationHistogram {
     pub count: u64,
 }
 
-/// Records durations into a [`DurationHistogram`].
+/// Records durations into a [`DurationHistogram`], from any thread and without a lock.
 #[derive(Debug, Default)]
-pub(crate) struct DurationRecorder {
+pub struct DurationRecorder {
     buckets: [Count; DURATION_BUCKETS.len()],
     long: [Count; LONG_DURATION_BUCKETS.len() + 1],
     sum_nanos: Count,
 }
 
 impl DurationRecorder {
-    pub(crate) fn record(&self, duration: Duration) {
+    /// Counts one duration.
+    pub fn record(&self, duration: Duration) {
         let place = |bounds: &[Duration]| bounds.partition_point(|bound| *bound < duration);
         let short = self.buckets.get(place(&DURATION_BUCKETS));
         short.unwrap_or_else(|| &self.long[place(&LONG_DURATION_BUCKETS)]).add(1);
         self.sum_nanos.add(nanos(duration));
     }
 
-    pub(crate) fn values(&self) -> (DurationHistogram, LongDurations) {
+    /// The durations so far, and the last bucket in parts.
+    #[must_use]
+    pub fn values(&self) -> (DurationHistogram, LongDurations) {
         let long = self.long.each_ref().map(Count::get);
         let beyond = long.iter().sum();
         let buckets =

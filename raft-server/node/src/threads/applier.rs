@@ -14,7 +14,6 @@ use raft_core::{
 use super::digests::DigestSchedule;
 use super::executor::{Executor, panic_message};
 use crate::capture::{CapturePurpose, Captured, Form};
-use crate::clock::nanos;
 use crate::consistency::AppliedCommand;
 use crate::error::StopReason;
 use crate::mailbox::Mailbox;
@@ -143,7 +142,7 @@ impl Applier {
         self.flush()?;
         self.current = None;
         if applies {
-            self.counters.apply_nanos.add(nanos(started.elapsed()));
+            self.counters.batch_time.record(started.elapsed());
         }
         self.report_durable()?;
         if self.snapshots.is_some() && self.undurable.take_due() {

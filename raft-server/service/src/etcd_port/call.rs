@@ -13,7 +13,7 @@ use super::input::Input;
 use super::output::{self, Response};
 use super::peer::Peer;
 use super::read_ahead::ReadAhead;
-use crate::service::{Caller, Services, Share};
+use crate::service::{Caller, MethodCounters, Services, Share};
 
 /// Responses of a stream that are ready together are written together, up to this length.
 const CHUNK_BYTES_MAX: usize = 64 << 10;
@@ -26,6 +26,7 @@ pub(super) struct Call {
     pub(super) caller: Caller,
     pub(super) encoding: Encoding,
     pub(super) requires_leader: bool,
+    pub(super) counters: Arc<MethodCounters>,
     /// For the budget of calls.
     pub(super) _share: Share,
 }
@@ -37,7 +38,11 @@ impl Call {
 
     /// Reads the only request.
     pub(super) async fn request<M: Message>(&self, input: &mut Input) -> Result<M, Error> {
-        self.encoding.decode(input.only().await?)
+        self.encoding.decode(self.encoded_request(input).await?)
+    }
+
+    pub(super) async fn encoded_request(&self, input: &mut Input) -> Result<Bytes, Error> {
+        input.only().await.inspect(|bytes| self.counters.add_received(bytes.len()))
     }
 
     pub(super) fn requests<M: Message>(
@@ -46,11 +51,12 @@ impl Call {
     ) -> BoxStream<'static, Result<M, Error>> {
         let (encoding, (input, reading)) = (self.encoding, input.read_ahead());
         self.peer.executor.execute_first(reading);
-        let next = move |mut input: Input<ReadAhead>| async move {
+        let next = move |(mut input, counters): (Input<ReadAhead>, Arc<MethodCounters>)| async move {
             let Some(bytes) = input.next().await? else { return Ok(None) };
-            Ok(Some((encoding.decode(bytes)?, input)))
+            counters.add_received(bytes.len());
+            Ok(Some((encoding.decode(bytes)?, (input, counters))))
         };
-        stream::try_unfold(input, next).boxed()
+        stream::try_unfold((input, Arc::clone(&self.counters)), next).boxed()
     }
 
     pub(super) fn respond<M: Message>(&self, response: &M) -> Result<Response, Error> {

@@ -9,8 +9,7 @@ use serde_json::{Value, json};
 
 use crate::service::{Share, SharedResponse};
 
-/// The longest message of a client, and the longest one of the server.
-pub(super) const RECEIVED_BYTES_MAX: usize = 2 << 20;
+/// The longest message of the server.
 const SENT_BYTES_MAX: usize = i32::MAX as usize;
 /// A message of gRPC begins with whether it is compressed, and its length.
 pub(super) const PREFIX_BYTES: usize = 5;
@@ -119,6 +118,7 @@ pub(super) fn json_error(error: &Error) -> String {
 pub(super) fn json_stream_error(error: &Error) -> String {
     let status = http_status(error);
     let error = json!({
+        "code": i32::from(error.code()),
         "grpc_code": i32::from(error.code()),
         "http_code": status.as_u16(),
         "message": error.text(),

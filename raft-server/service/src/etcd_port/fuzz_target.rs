@@ -10,7 +10,7 @@ use raft_server_store::etcd_types::etcd::{
     AlarmRequest, MemberAddRequest, ProclaimRequest, RoleGrantPermissionRequest, TxnRequest,
     UserAddRequest, WatchRequest,
 };
-use raft_server_store::etcd_types::{Error, check_nesting, check_txn};
+use raft_server_store::etcd_types::{Error, OPS_MAX, REQUEST_BYTES_MAX, check_nesting, check_txn};
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
@@ -102,8 +102,8 @@ fn body(encoding: Encoding, bytes: &[u8]) {
     let (messages, end) = split(encoding, bytes, usize::MAX);
     assert_eq!(split(encoding, bytes, 7), (messages.clone(), end));
     for message in &messages {
-        if encoding == Encoding::Json || check_nesting(message).is_ok() {
-            let _ = survives(encoding, message).map(|txn| check_txn(&txn));
+        if encoding == Encoding::Json || check_nesting(message, OPS_MAX).is_ok() {
+            let _ = survives(encoding, message).map(|txn| check_txn(&txn, OPS_MAX));
         }
         survives::<WatchRequest>(encoding, message);
         survives::<AlarmRequest>(encoding, message);
@@ -117,7 +117,8 @@ fn body(encoding: Encoding, bytes: &[u8]) {
 fn split(encoding: Encoding, bytes: &[u8], chunk_bytes: usize) -> (Vec<Bytes>, Result<(), Error>) {
     let frame = |chunk| Ok::<_, Error>(Frame::data(Bytes::copy_from_slice(chunk)));
     let body = StreamBody::new(stream::iter(bytes.chunks(chunk_bytes).map(frame)));
-    let (mut input, mut messages) = (Input::new(body, encoding, Budget::new(usize::MAX)), vec![]);
+    let mut input = Input::new(body, encoding, Budget::new(usize::MAX), REQUEST_BYTES_MAX);
+    let mut messages = Vec::new();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let end = runtime.expect("needs no thread").block_on(async {
         while let Some(message) = input.next().await? {

@@ -9,12 +9,12 @@ use hyper::body::{Body, Incoming};
 use raft_server_store::etcd_types::{Code, Error};
 use tokio::time::{Instant, timeout_at};
 
-use super::encoding::{Encoding, PREFIX_BYTES, RECEIVED_BYTES_MAX};
+use super::encoding::{Encoding, PREFIX_BYTES};
 use super::read_ahead::{BodyError, ReadAhead};
 use crate::service::{Budget, SMALL_BYTES, Share};
 
-/// The longest message in JSON: base64 makes bytes a third longer.
-const JSON_BYTES_MAX: usize = 3 << 20;
+/// A message may be so much longer than the longest write, as with etcd.
+const OVERHEAD_BYTES: usize = 512 << 10;
 /// The depth of a message in JSON, and the number of its values.
 const JSON_DEPTH_MAX: usize = 100;
 const JSON_VALUES_MAX: usize = 100_000;
@@ -26,6 +26,7 @@ pub(super) struct Input<B = Incoming> {
     body: B,
     encoding: Encoding,
     budget: Arc<Budget>,
+    request_bytes_max: usize,
     /// Received, and not yet in `message`.
     chunk: Bytes,
     /// The bytes of the next message so far.
@@ -40,14 +41,29 @@ impl Input {
     /// For a stream of requests, before the first one is read. The future must run whatever the call does.
     pub(super) fn read_ahead(self) -> (Input<ReadAhead>, impl Future<Output = ()> + Send) {
         let (body, reading) = ReadAhead::new(self.body, Arc::clone(&self.budget));
-        (Input::new(body, self.encoding, self.budget), reading)
+        (Input::new(body, self.encoding, self.budget, self.request_bytes_max), reading)
     }
 }
 
 impl<B: Body<Data = Bytes, Error: BodyError> + Unpin> Input<B> {
-    pub(super) fn new(body: B, encoding: Encoding, budget: Arc<Budget>) -> Self {
+    pub(super) fn new(
+        body: B,
+        encoding: Encoding,
+        budget: Arc<Budget>,
+        request_bytes_max: usize,
+    ) -> Self {
         let (chunk, message, json) = Default::default();
-        Self { body, encoding, budget, chunk, message, shares: Vec::new(), deadline: None, json }
+        Self {
+            body,
+            encoding,
+            budget,
+            request_bytes_max,
+            chunk,
+            message,
+            shares: Vec::new(),
+            deadline: None,
+            json,
+        }
     }
 
     /// The only message of a call. An empty body in JSON is an empty message.
@@ -90,13 +106,15 @@ impl<B: Body<Data = Bytes, Error: BodyError> + Unpin> Input<B> {
 
     /// Moves the bytes of the next message out of the chunk. Returns it if it is complete.
     fn split(&mut self) -> Result<Option<Bytes>, Error> {
+        let bytes_max = self.request_bytes_max.saturating_add(OVERHEAD_BYTES);
         if self.encoding == Encoding::Json {
             if self.message.is_empty() {
                 self.chunk.advance(self.chunk.len() - self.chunk.trim_ascii_start().len());
             }
             let end = self.json.end_in(&self.chunk)?;
             self.append(end.unwrap_or(self.chunk.len()))?;
-            if self.message.len() > JSON_BYTES_MAX {
+            // Base64 makes bytes a third longer.
+            if self.message.len() > bytes_max.saturating_add(bytes_max / 2) {
                 return Err(Error::TOO_LARGE);
             }
             return Ok(end.map(|_| std::mem::take(&mut self.message).freeze()));
@@ -109,10 +127,8 @@ impl<B: Body<Data = Bytes, Error: BodyError> + Unpin> Input<B> {
             return Err(Error::new(Code::Unimplemented, "compressed messages are not supported"));
         }
         let length = u32::from_be_bytes([a, b, c, d]) as usize;
-        if length > RECEIVED_BYTES_MAX {
-            let text = format!(
-                "grpc: received message larger than max ({length} vs. {RECEIVED_BYTES_MAX})"
-            );
+        if length > bytes_max {
+            let text = format!("grpc: received message larger than max ({length} vs. {bytes_max})");
             return Err(Error::new(Code::ResourceExhausted, text));
         }
         self.append(PREFIX_BYTES + length - self.message.len())?;

@@ -15,6 +15,7 @@ use tokio::time::{sleep, timeout};
 use super::config::{EtcdApiConfig, Security};
 use super::connection::{self, Acceptors};
 use super::peer::Port;
+use super::routes;
 use crate::service::{ByIdentity, ServiceTasks, Services};
 
 /// The name by which log filters select this file.
@@ -72,6 +73,8 @@ impl EtcdApi {
         let runtime = runtime.transpose()?;
         let handle = runtime.as_ref().map_or_else(Handle::current, |it| it.handle().clone());
         let (services, tasks) = services.for_runtime(&handle);
+        // So that the metrics exist before the first call.
+        services.method_counters(routes::PATHS);
         let port = Arc::new(Port {
             calls: ByIdentity::new(CALLS_MAX),
             refusal_log: LogLimit::default(),

@@ -10,13 +10,13 @@ use futures_util::stream::BoxStream;
 use hyper::body::{Frame, SizeHint};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, StatusCode};
-use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::{Code, Error};
 use tonic::Status;
 
 use super::encoding::{Encoding, http_status, json_error, json_stream_error};
 use super::peer::Peer;
 use super::unsent::UnsentChunk;
-use crate::service::{Charge, SMALL_BYTES, Share};
+use crate::service::{Charge, CountedCall, SMALL_BYTES, Share};
 
 pub(super) type Response = hyper::Response<Body>;
 pub(super) type Chunks = BoxStream<'static, Result<Bytes, Error>>;
@@ -30,18 +30,43 @@ pub(super) struct Body {
     first: Option<Bytes>,
     rest: Option<Chunks>,
     lacks_status: bool,
+    /// It ends with the further chunks.
+    call: Option<CountedCall>,
 }
 
 /// The response of a call that has not failed yet.
 pub(super) fn success(encoding: Encoding, first: Option<Bytes>, rest: Option<Chunks>) -> Response {
     let is_grpc = encoding == Encoding::Grpc;
-    let mut response = Response::new(Body { first, rest, lacks_status: is_grpc });
+    let mut response = Response::new(Body { first, rest, lacks_status: is_grpc, call: None });
     let content_type = if is_grpc {
         const { HeaderValue::from_static("application/grpc") }
     } else {
         HeaderValue::from_static(JSON)
     };
     response.headers_mut().insert(CONTENT_TYPE, content_type);
+    response
+}
+
+/// The response of a call, which is counted when it ends.
+pub(super) fn counted(
+    encoding: Encoding,
+    served: Result<Response, Error>,
+    call: CountedCall,
+) -> Response {
+    let mut response = match served {
+        Ok(response) => response,
+        Err(error) => {
+            call.end(error.code());
+            return failure(encoding, &error);
+        }
+    };
+    let body = response.body_mut();
+    if body.rest.is_some() {
+        body.call = Some(call);
+    } else {
+        call.add_sent(body.first.as_ref().map_or(0, Bytes::len));
+        call.end(Code::Ok);
+    }
     response
 }
 
@@ -101,11 +126,17 @@ impl hyper::body::Body for Body {
             (None, None) => None,
         };
         let error = match next {
-            Some(Ok(chunk)) => return Poll::Ready(Some(Ok(Frame::data(chunk)))),
+            Some(Ok(chunk)) => {
+                self.call.iter().for_each(|call| call.add_sent(chunk.len()));
+                return Poll::Ready(Some(Ok(Frame::data(chunk))));
+            }
             Some(Err(error)) => Some(error),
             None => None,
         };
         self.rest = None;
+        if let Some(call) = self.call.take() {
+            call.end(error.as_ref().map_or(Code::Ok, Error::code));
+        }
         let last = if std::mem::take(&mut self.lacks_status) {
             Some(Frame::trailers(trailers(error.as_ref())))
         } else {

@@ -5,8 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use prost::Message;
-use raft_server_store::etcd_types::Error;
-use raft_server_store::etcd_types::etcd::{KeyValue, RangeRequest, RangeResponse};
+use raft_server_store::etcd_types::etcd::range_request::{SortOrder, SortTarget};
+use raft_server_store::etcd_types::etcd::{
+    KeyValue, RangeRequest, RangeResponse, RangeStreamResponse,
+};
+use raft_server_store::etcd_types::{Code, Error, check_range};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -17,6 +20,16 @@ use crate::service::RangeParts;
 
 /// How long a client may take for one part. Meanwhile no compaction frees space.
 const PART_TIME_MAX: Duration = Duration::from_secs(30);
+
+/// How the parts after the first one are written.
+enum Form {
+    /// As further fields of one message.
+    Fields,
+    /// As further items of a list.
+    Json,
+    /// As messages. The last one also has these fields.
+    Messages(RangeResponse),
+}
 
 impl Call {
     pub(super) async fn range(self, request: RangeRequest) -> Result<Response, Error> {
@@ -33,39 +46,79 @@ impl Call {
             first.extend_from_slice(br#","kvs":"#);
             append_json(&response.kvs, b'[', &mut first)?;
         }
-        let first = self.charged(first);
+        let form = if encoding == Encoding::Grpc { Form::Fields } else { Form::Json };
+        Ok(self.respond_in_parts(first, parts, form))
+    }
+
+    /// The same range with a message for each part. Merged, they are the response of [`Self::range`].
+    pub(super) async fn range_stream(self, request: RangeRequest) -> Result<Response, Error> {
+        check_stream(&request)?;
+        let (mut response, parts) = self.services().range(&self.caller, request).await?;
+        let Some(parts) = parts else { return self.respond(&message(response)) };
+        let (kvs, mut first) = (std::mem::take(&mut response.kvs), Vec::new());
+        self.encoding.encode(&message(RangeResponse { kvs, ..Default::default() }), &mut first)?;
+        Ok(self.respond_in_parts(first, parts, Form::Messages(response)))
+    }
+
+    fn respond_in_parts(self, first: Vec<u8>, parts: RangeParts, form: Form) -> Response {
+        let (encoding, first) = (self.encoding, self.charged(first));
         // In a task, which gives the revision up if the client reads nothing.
         let (sender, mut chunks) = mpsc::channel(1);
-        let writing = tokio::spawn(self.write_parts(parts, sender));
+        let writing = tokio::spawn(self.write_parts(parts, form, sender));
         let failure = stream::once(writing)
             .filter_map(|ended| async { ended.unwrap_or(Err(Error::STOPPED)).err().map(Err) });
         let rest = stream::poll_fn(move |cx| chunks.poll_recv(cx)).map(Ok).chain(failure);
-        Ok(output::success(encoding, Some(first), Some(rest.boxed())))
+        output::success(encoding, Some(first), Some(rest.boxed()))
     }
 
     async fn write_parts(
         self,
         mut parts: RangeParts,
+        form: Form,
         chunks: mpsc::Sender<Bytes>,
     ) -> Result<(), Error> {
-        loop {
+        while !parts.has_ended() {
             let room = timeout(PART_TIME_MAX, chunks.reserve()).await.ok().and_then(Result::ok);
             let room = room.ok_or(Error::TIMED_OUT)?;
-            let mut chunk = Vec::new();
-            match (parts.next().await?, self.encoding) {
-                (Some(kvs), Encoding::Grpc) => {
-                    chunk = RangeResponse { kvs, ..Default::default() }.encode_to_vec()
+            let (kvs, mut chunk) = (parts.next().await?.unwrap_or_default(), Vec::new());
+            match &form {
+                Form::Fields => chunk = RangeResponse { kvs, ..Default::default() }.encode_to_vec(),
+                Form::Json => {
+                    append_json(&kvs, b',', &mut chunk)?;
+                    if parts.has_ended() {
+                        chunk.extend_from_slice(b"]}");
+                    }
                 }
-                (Some(kvs), Encoding::Json) => append_json(&kvs, b',', &mut chunk)?,
-                (None, Encoding::Grpc) => return Ok(()),
-                (None, Encoding::Json) => {
-                    room.send(Bytes::from_static(b"]}"));
-                    return Ok(());
+                // Kubernetes refuses a last message that has `more` and no keys.
+                Form::Messages(last) => {
+                    let others =
+                        if parts.has_ended() { last.clone() } else { RangeResponse::default() };
+                    self.encoding.encode(&message(RangeResponse { kvs, ..others }), &mut chunk)?;
                 }
             }
             room.send(self.charged(chunk));
         }
+        Ok(())
     }
+}
+
+/// Refuses what etcd does not stream. Clients then send a range.
+fn check_stream(request: &RangeRequest) -> Result<(), Error> {
+    check_range(request)?;
+    let (order, target) = (request.sort_order(), request.sort_target());
+    let lacking =
+        if order != SortOrder::None && (order, target) != (SortOrder::Ascend, SortTarget::Key) {
+            "custom sort orders"
+        } else if request.has_filters() {
+            "revision filters"
+        } else {
+            return Ok(());
+        };
+    Err(Error::new(Code::Unimplemented, format!("RangeStream does not support {lacking}")))
+}
+
+const fn message(part: RangeResponse) -> RangeStreamResponse {
+    RangeStreamResponse { range_response: Some(part) }
 }
 
 /// Appends keys to a list in JSON. `first` stands before the first one.

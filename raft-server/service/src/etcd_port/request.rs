@@ -16,6 +16,7 @@ use super::input::Input;
 use super::output::{self, Response, TEXT};
 use super::peer::Peer;
 use super::{pages, routes, timing};
+use crate::service::MethodCounters;
 use crate::timing::{TimedRequest, timed};
 
 /// The headers that have each meaning, in gRPC and in JSON.
@@ -39,18 +40,22 @@ pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Resp
         match path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/")) {
             _ if is_grpc => (Encoding::Grpc, routes::method(Encoding::Grpc, path)),
             Some(path) => (Encoding::Json, routes::method(Encoding::Json, path)),
-            None if !pages::PATHS.contains(&path) => return pages::absent(),
+            None if !pages::exists(path) => return pages::absent(),
             None if !matches!(head.method, hyper::Method::GET | hyper::Method::HEAD) => {
                 return plain(StatusCode::METHOD_NOT_ALLOWED);
             }
             None => return pages::get(&peer.port, &head.uri).await.unwrap_or_else(pages::absent),
         };
     match method {
-        Some(method) if head.method == hyper::Method::POST => {
-            let input = Input::new(body, encoding, peer.budget.requests().space);
-            let counted = peer.port.services.count_request();
-            let serve = || async { method(call(Arc::clone(&peer), &head, encoding)?, input).await };
+        Some((place, method)) if head.method == hyper::Method::POST => {
             let (services, client) = (&peer.port.services, || peer.caller.identity(None));
+            let bytes_max = services.options().request_bytes_max;
+            let input = Input::new(body, encoding, peer.budget.requests().space, bytes_max);
+            let counters = &services.method_counters(routes::PATHS)[place];
+            let (counted, whole) = (services.count_request(), counters.begin());
+            let serve = || async {
+                method(call(Arc::clone(&peer), &head, encoding, counters)?, input).await
+            };
             let reporter = services.reporter().and_then(|reporter| {
                 let parent = reporter.traces().then(|| timing::parent(&head)).flatten();
                 Some((
@@ -62,7 +67,7 @@ pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Resp
                 |served: &Result<_, Error>| Some(served.as_ref().err()?.text().to_owned());
             let served = timed(reporter, services.node(), serve, failure).await;
             counted.end(served.as_ref().map_or_else(Error::code, |_| Code::Ok));
-            served.unwrap_or_else(|error| output::failure(encoding, &error))
+            output::counted(encoding, served, whole)
         }
         Some(_) => plain(StatusCode::METHOD_NOT_ALLOWED),
         None if is_grpc => output::failure(
@@ -73,7 +78,12 @@ pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Resp
     }
 }
 
-fn call(peer: Arc<Peer>, head: &Parts, encoding: Encoding) -> Result<Call, Error> {
+fn call(
+    peer: Arc<Peer>,
+    head: &Parts,
+    encoding: Encoding,
+    counters: &Arc<MethodCounters>,
+) -> Result<Call, Error> {
     let share = peer.calls.take(1).ok_or(Error::TOO_MANY_REQUESTS)?;
     let requires_leader = REQUIRES_LEADER.iter().any(|name| header(head, name) == b"true");
     if requires_leader && !peer.port.services.has_leader() {
@@ -84,7 +94,14 @@ fn call(peer: Arc<Peer>, head: &Parts, encoding: Encoding) -> Result<Call, Error
         Some(token) => peer.caller.with_token(token.strip_prefix(b"Bearer ").unwrap_or(token)),
         None => peer.caller.clone(),
     };
-    Ok(Call { peer, caller, encoding, requires_leader, _share: share })
+    Ok(Call {
+        peer,
+        caller,
+        encoding,
+        requires_leader,
+        counters: Arc::clone(counters),
+        _share: share,
+    })
 }
 
 /// Any page that a developer visits can send requests to a port on that machine, and read the responses once its
@@ -102,7 +119,7 @@ fn sign_of_a_web_page(peer: &Peer, head: &Parts) -> Option<&'static str> {
         return Some("send the content type application/json");
     }
     // Probes send any host, and these pages say only whether the node works.
-    if matches!(head.uri.path(), "/livez" | "/readyz" | "/health" | "/version") {
+    if pages::is_for_probes(head.uri.path()) {
         return None;
     }
     let named = Authority::try_from(header(head, &HOST)).ok();

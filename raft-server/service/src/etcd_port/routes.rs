@@ -50,10 +50,16 @@ macro_rules! waiting {
 /// Each row has the path in gRPC, the paths in JSON after `/v3/`, and the method.
 macro_rules! routes {
     ($($grpc:literal, $($json:literal)|* => $method:expr;)+) => {
-        /// The method of a path. In JSON it lacks the version.
-        pub(super) fn method(encoding: Encoding, path: &str) -> Option<Method> {
+        /// The paths of all methods in gRPC.
+        pub(super) const PATHS: &[&str] = &[$($grpc),+];
+
+        /// The method of a path, and its place in [`PATHS`]. In JSON the path lacks the version.
+        pub(super) fn method(encoding: Encoding, path: &str) -> Option<(usize, Method)> {
             match (encoding, path) {
-                $((Encoding::Grpc, $grpc) $(| (Encoding::Json, $json))* => Some($method),)+
+                $((Encoding::Grpc, $grpc) $(| (Encoding::Json, $json))* => {
+                    let method: Method = $method;
+                    Some((const { place_of($grpc) }, method))
+                })+
                 _ => None,
             }
         }
@@ -62,6 +68,7 @@ macro_rules! routes {
 
 routes! {
     "/etcdserverpb.KV/Range", "kv/range" => |call, input| range(call, input).boxed();
+    "/etcdserverpb.KV/RangeStream", => |call, input| range_stream(call, input).boxed();
     "/etcdserverpb.KV/Put", "kv/put" => unary!(put);
     "/etcdserverpb.KV/DeleteRange", "kv/deleterange" => unary!(delete_range);
     "/etcdserverpb.KV/Txn", "kv/txn" => |call, input| txn(call, input).boxed();
@@ -81,10 +88,10 @@ routes! {
     "/etcdserverpb.Cluster/MemberList", "cluster/member/list" => unary!(member_list);
 
     "/etcdserverpb.Maintenance/Alarm", "maintenance/alarm" => unary!(alarm);
-    "/etcdserverpb.Maintenance/Status", "maintenance/status" => unary!(status);
-    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment" => unary!(defragment; unconverted);
-    "/etcdserverpb.Maintenance/Hash", "maintenance/hash" => unary!(hash_store; unconverted);
-    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv" => unary!(hash_kv; unconverted);
+    "/etcdserverpb.Maintenance/Status", "maintenance/status" => unary!(full_status);
+    "/etcdserverpb.Maintenance/Defragment", "maintenance/defragment" => unary!(defragment);
+    "/etcdserverpb.Maintenance/Hash", "maintenance/hash" => unary!(hash_store);
+    "/etcdserverpb.Maintenance/HashKV", "maintenance/hashkv" => unary!(full_hash_kv);
     "/etcdserverpb.Maintenance/Snapshot", "maintenance/snapshot" => |call, input| snapshot(call, input).boxed();
     "/etcdserverpb.Maintenance/MoveLeader", "maintenance/transfer-leadership" => unary!(move_leader);
 
@@ -115,6 +122,7 @@ routes! {
     "/v3electionpb.Election/Resign", "election/resign" => unary!(resign; without_code);
 
     "/grpc.health.v1.Health/Check", => |call, input| check_health(call, input).boxed();
+    "/grpc.health.v1.Health/Watch", => |call, input| watch_health(call, input).boxed();
 }
 
 async fn range(call: Call, mut input: Input) -> Result<Response, Error> {
@@ -122,10 +130,15 @@ async fn range(call: Call, mut input: Input) -> Result<Response, Error> {
     call.range(request).await
 }
 
+async fn range_stream(call: Call, mut input: Input) -> Result<Response, Error> {
+    let request = call.request(&mut input).await?;
+    call.range_stream(request).await
+}
+
 async fn txn(call: Call, mut input: Input) -> Result<Response, Error> {
-    let bytes = input.only().await?;
+    let bytes = call.encoded_request(&mut input).await?;
     if call.encoding == Encoding::Grpc {
-        check_nesting(&bytes)?;
+        check_nesting(&bytes, call.services().options().txn_operations_max)?;
     }
     let request: TxnRequest = call.encoding.decode(bytes)?;
     call.respond(&call.services().txn(&call.caller, request).await?)
@@ -161,17 +174,9 @@ fn without_code(error: Error) -> Error {
     Error::new(Code::Unknown, error.text().to_owned())
 }
 
-/// Four methods of Maintenance pass on the refusals of etcd's package `auth` as they are.
-fn unconverted(error: Error) -> Error {
-    if ![Error::PERMISSION_DENIED, Error::USER_EMPTY, Error::INVALID_TOKEN].contains(&error) {
-        return error;
-    }
-    Error::new(Code::Unknown, error.text().replacen("etcdserver", "auth", 1))
-}
-
 async fn snapshot(call: Call, mut input: Input) -> Result<Response, Error> {
     let request = call.request(&mut input).await?;
-    let parts = call.services().snapshot(&call.caller, request).await.map_err(unconverted)?;
+    let parts = call.services().full_snapshot(&call.caller, request).await?;
     Ok(call.respond_all(parts))
 }
 
@@ -181,4 +186,23 @@ async fn check_health(call: Call, mut input: Input) -> Result<Response, Error> {
         return Err(Error::new(Code::NotFound, "unknown service"));
     }
     call.respond(&HealthCheckResponse { status: ServingStatus::Serving.into() })
+}
+
+/// The status never changes: a member that stops or is excluded ends the stream.
+async fn watch_health(call: Call, mut input: Input) -> Result<Response, Error> {
+    const SERVICE_UNKNOWN: i32 = 3;
+    let request: HealthCheckRequest = call.request(&mut input).await?;
+    let status =
+        if request.service.is_empty() { ServingStatus::Serving.into() } else { SERVICE_UNKNOWN };
+    Ok(call
+        .respond_all(stream::iter([Ok(HealthCheckResponse { status })]).chain(stream::pending())))
+}
+
+/// The place of a path in [`PATHS`].
+const fn place_of(path: &str) -> usize {
+    let mut place = 0;
+    while !path.as_bytes().eq_ignore_ascii_case(PATHS[place].as_bytes()) {
+        place += 1;
+    }
+    place
 }

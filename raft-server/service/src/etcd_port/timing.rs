@@ -12,6 +12,7 @@ static TRACE_PARENT: HeaderName = HeaderName::from_static("traceparent");
 pub(super) fn method(path: &str) -> Option<&'static str> {
     Some(match path.rsplit_once('/')? {
         (_, "Range" | "range") => "Range",
+        (_, "RangeStream") => "RangeStream",
         (_, "Put" | "put") => "Put",
         (_, "DeleteRange" | "deleterange") => "DeleteRange",
         (_, "Txn" | "txn") => "Txn",

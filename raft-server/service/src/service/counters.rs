@@ -1,13 +1,12 @@
 //! What the services count for their metrics.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use raft_server_store::etcd_types::Code;
 
 use super::budgets::Budget;
-
-const CODES: usize = Code::Unauthenticated as usize + 1;
+use super::call_counts::{CODES, MethodCounters};
 
 #[derive(Debug)]
 pub(super) struct Counters {
@@ -19,6 +18,8 @@ pub(super) struct Counters {
     pub(super) leases_expired: AtomicU64,
     /// By the numbers of their codes.
     pub(super) requests: [AtomicU64; CODES],
+    /// Empty without a port for etcd's API.
+    pub(super) methods: OnceLock<Vec<Arc<MethodCounters>>>,
 }
 
 /// A request in progress. It counts as cancelled if its client leaves before the code is set.
@@ -31,8 +32,8 @@ pub(crate) struct CountedRequest<'a> {
 impl Counters {
     pub(super) fn new() -> Self {
         let [watches, watch_streams] = [usize::MAX; 2].map(Budget::new);
-        let (reads, events_sent, leases_expired, requests) = Default::default();
-        Self { watches, watch_streams, reads, events_sent, leases_expired, requests }
+        let (reads, events_sent, leases_expired, requests, methods) = Default::default();
+        Self { watches, watch_streams, reads, events_sent, leases_expired, requests, methods }
     }
 
     pub(super) fn add_events(&self, events: usize) {

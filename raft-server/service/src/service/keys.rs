@@ -21,7 +21,7 @@ use raft_server_store::etcd_types::{Code, Error, check_key, check_put, check_ran
 use raft_server_store::{CallError, CommandReads, RangeRest, Work};
 use tokio::time::{sleep, timeout, timeout_at};
 
-use super::caller::Caller;
+use super::caller::{Authorized, Caller};
 use super::gate::Candidate;
 use super::read_threads::{ReadKind, Turn};
 use super::room::Room;
@@ -39,6 +39,9 @@ pub struct RangeParts {
     rest: Option<RangeRest>,
     bytes: usize,
     room: Room,
+    /// Who reads which keys: the right may be revoked between two parts.
+    reader: (Caller, Authorized),
+    keys: (Bytes, Bytes),
 }
 
 impl Services {
@@ -69,7 +72,14 @@ impl Services {
         response.header = self.header_at(response.header.unwrap_or_default().revision);
         let parts = |rest: RangeRest| {
             room.keep(rest.kept_bytes());
-            RangeParts { services: self.clone(), bytes: rest.bytes(), rest: Some(rest), room }
+            RangeParts {
+                services: self.clone(),
+                bytes: rest.bytes(),
+                rest: Some(rest),
+                room,
+                reader: (caller.clone(), authorized),
+                keys: (request.key.clone(), request.range_end.clone()),
+            }
         };
         Ok((response, rest.map(parts)))
     }
@@ -119,7 +129,7 @@ impl Services {
     /// Executes a transaction. One that has only ranges does not enter the log.
     pub async fn txn(&self, caller: &Caller, request: TxnRequest) -> Result<TxnResponse, Error> {
         request.compare.iter().take(1).for_each(|compare| timing::note_key(&compare.key));
-        check_txn(&request)?;
+        check_txn(&request, self.options().txn_operations_max)?;
         if !request.ops().all(|op| matches!(op, Request::RequestRange(_))) {
             let Output { revision, outcome } = self.execute(caller, Op::Txn(request)).await?;
             let Some(Outcome::Txn(txn)) = outcome else { return Err(other_outcome()) };
@@ -231,6 +241,11 @@ impl RangeParts {
         self.bytes
     }
 
+    /// Whether the last keys were returned.
+    pub(crate) const fn has_ended(&self) -> bool {
+        self.rest.is_none()
+    }
+
     /// The next keys; `None` after the last ones.
     pub async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
         while let Some(mut rest) = self.rest.take() {
@@ -240,6 +255,11 @@ impl RangeParts {
                 .threads
                 .turn(Turn::First, move |_, work| rest.next_part(work).map(|kvs| (kvs, rest)));
             let (kvs, rest) = ended(read.await)?;
+            let ((caller, authorized), (key, range_end)) = (&self.reader, &self.keys);
+            self.services
+                .authorize_again(caller, authorized)?
+                .grants
+                .permit_read(key, range_end)?;
             self.room.keep(rest.kept_bytes());
             self.rest = Some(rest).filter(|rest| !rest.has_ended());
             if !kvs.is_empty() {

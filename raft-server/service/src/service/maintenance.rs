@@ -11,16 +11,13 @@ use raft_server_store::etcd_types::etcd::{
 };
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::output::Outcome;
-use raft_server_store::etcd_types::{Error, revision_of};
+use raft_server_store::etcd_types::{ETCD_VERSION, Error, revision_of};
 use tokio::time::{Instant, timeout};
 
 use super::caller::Caller;
 use super::keys::other_outcome;
 use super::read_threads::ReadKind;
 use super::state::Services;
-
-/// The release of etcd whose behaviour the services have. Clients choose features by it.
-pub(crate) const ETCD_VERSION: &str = "3.5.33";
 
 impl Services {
     /// The state of this member.

@@ -3,14 +3,16 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
-use raft_server_store::etcd_types::Code;
+use raft_server_store::etcd_types::{Code, Error};
 
+use super::call_counts::{MethodCounters, MethodStatus};
 use super::counters::CountedRequest;
-use super::state::{Services, State};
+use super::probes::Check;
+use super::state::{Batches, Services, State};
 
 /// Reads the counters of the services. Does not keep the store open.
 #[derive(Clone, Debug)]
-pub struct ServicesMonitor(Weak<State>);
+pub struct ServicesMonitor(Weak<State>, Weak<Batches>);
 
 /// The counters of the services of one node at one moment.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -30,6 +32,8 @@ pub struct ServicesStatus {
     pub leases_expired: u64,
     /// The requests to the port for etcd's API, for each code of gRPC in the order of their numbers.
     pub requests: Vec<(Code, u64)>,
+    /// The calls of each method of that port.
+    pub methods: Vec<MethodStatus>,
     /// Slow requests at both ports, if they are [reported](super::ServiceOptions::reporter).
     pub slow_requests: u64,
     /// Ranges and transactions without writes that were served, at both ports.
@@ -40,12 +44,20 @@ impl Services {
     /// A reader of the counters.
     #[must_use]
     pub fn monitor(&self) -> ServicesMonitor {
-        ServicesMonitor(Arc::downgrade(&self.0))
+        ServicesMonitor(Arc::downgrade(&self.0), Arc::downgrade(&self.1))
     }
 
     /// Counts a read that has a result. The node counts barriers, which reads share or do not need.
     pub(crate) fn count_read(&self) {
         self.0.counters.reads.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// The counters of the methods with these paths, which are the same in each call.
+    pub(crate) fn method_counters(&self, paths: &[&'static str]) -> &[Arc<MethodCounters>] {
+        self.0
+            .counters
+            .methods
+            .get_or_init(|| paths.iter().copied().map(MethodCounters::new).collect())
     }
 
     /// Counts a request to the port when the result is dropped.
@@ -55,6 +67,14 @@ impl Services {
 }
 
 impl ServicesMonitor {
+    /// Runs a check of a probe.
+    #[doc(hidden)]
+    pub async fn check(&self, check: Check) -> Result<(), String> {
+        let (state, batches) =
+            self.0.upgrade().zip(self.1.upgrade()).ok_or_else(|| Error::STOPPED.to_string())?;
+        Services(state, batches).check(check).await
+    }
+
     /// The current values, which are read one after the other. `None` once the services have ended.
     #[must_use]
     pub fn status(&self) -> Option<ServicesStatus> {
@@ -70,6 +90,7 @@ impl ServicesMonitor {
             leases: state.reader.tables(|tables| tables.leases.len()) as u64,
             leases_expired: read(&counters.leases_expired),
             requests: (0..).map(Code::from).zip(counters.requests.iter().map(read)).collect(),
+            methods: counters.methods.get().into_iter().flatten().map(|it| it.status()).collect(),
             slow_requests: state
                 .config
                 .options

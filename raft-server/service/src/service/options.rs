@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use raft_core::{ClusterId, NodeId, Settings};
 use raft_server_protocol::space::SpaceMonitor;
+use raft_server_store::etcd_types::{OPS_MAX, REQUEST_BYTES_MAX};
 use raft_transport_quic::UdpNetwork;
 
 use super::message_budgets::MessageBudgets;
@@ -28,6 +29,12 @@ pub struct ServiceOptions {
     pub progress_interval: Duration,
     /// How long a token lasts after its last use.
     pub token_idle_time_max: Duration,
+    /// The longest write of keys that this member proposes. The leader also applies its limit on commands.
+    pub request_bytes_max: usize,
+    /// The longest list of comparisons or operations in a transaction.
+    pub txn_operations_max: usize,
+    /// Whether `/readyz` has all checks of etcd: then a learner is not ready.
+    pub is_readiness_strict: bool,
     /// What one identity may hold.
     pub limits: ServiceLimits,
     /// What reports slow and traced requests of both ports. Without it none is timed.
@@ -58,6 +65,9 @@ impl Default for ServiceOptions {
             election_timeout: Settings::default().election_timeout_min,
             progress_interval: Duration::from_secs(600),
             token_idle_time_max: Duration::from_secs(300),
+            request_bytes_max: REQUEST_BYTES_MAX,
+            txn_operations_max: OPS_MAX,
+            is_readiness_strict: false,
             limits: ServiceLimits::default(),
             reporter: None,
         }

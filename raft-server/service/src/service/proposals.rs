@@ -14,7 +14,7 @@ use super::state::Services;
 impl Services {
     /// Applies an operation at most once.
     pub(super) async fn propose(&self, account: Option<Account>, op: Op) -> Result<Output, Error> {
-        let proposal = proposal(account, op)?;
+        let proposal = self.proposal(account, op)?;
         Output::from_bytes(&self.propose_with(&proposal, Retry::WhileRefused).await?.output)
     }
 
@@ -25,7 +25,7 @@ impl Services {
         account: Option<Account>,
         op: Op,
     ) -> Result<Bytes, Error> {
-        let mut proposal = proposal(account, op)?;
+        let mut proposal = self.proposal(account, op)?;
         proposal.command = Version4::InSession(session, proposal.command).encode();
         Ok(self.propose_with(&proposal, Retry::WhileRefused).await?.output)
     }
@@ -43,13 +43,17 @@ impl Services {
             Err(failure) => Err(failure.into()),
         }
     }
-}
 
-fn proposal(account: Option<Account>, op: Op) -> Result<Proposal, Error> {
-    let space_use = op.space_use();
-    let command = Command { account, op: Some(op) }.to_bytes();
-    if command.len() > REQUEST_BYTES_MAX {
-        return Err(Error::TOO_LARGE);
+    fn proposal(&self, account: Option<Account>, op: Op) -> Result<Proposal, Error> {
+        let (space_use, mut bytes_max) = (op.space_use(), self.options().request_bytes_max);
+        if !matches!(op, Op::Put(_) | Op::DeleteRange(_) | Op::Txn(_)) {
+            // A low limit must not keep leases from expiring, or a member from announcing itself.
+            bytes_max = REQUEST_BYTES_MAX;
+        }
+        let command = Command { account, op: Some(op) }.to_bytes();
+        if command.len() > bytes_max {
+            return Err(Error::TOO_LARGE);
+        }
+        Ok(Proposal { command, space_use })
     }
-    Ok(Proposal { command, space_use })
 }

@@ -131,7 +131,12 @@ impl Services {
                 Err(failure) if failure.is_passing() && Instant::now() + 2 * PAUSE < deadline => {}
                 ended => return ended,
             }
-            sleep(PAUSE).await;
+            // Each attempt without a leader would count as a failed proposal.
+            if self.0.node.leadership().leader.is_none() {
+                Box::pin(self.wait_for_leader(deadline - 2 * PAUSE)).await;
+            } else {
+                sleep(PAUSE).await;
+            }
         }
     }
 

@@ -22,7 +22,7 @@ use super::large_commands::LargeCommands;
 use super::lease_time::clock::LeaseClock;
 use super::lease_time::renewals::Renewals;
 use super::message_budgets::MessageBudgets;
-use super::options::ServicesConfig;
+use super::options::{ServiceOptions, ServicesConfig};
 use super::passwords::Passwords;
 use super::peer_calls::PeerCalls;
 use super::proposal_batches::ProposalBatches;
@@ -140,6 +140,10 @@ impl Services {
 
     pub(crate) fn reader(&self) -> &KvReader {
         &self.0.reader
+    }
+
+    pub(crate) fn options(&self) -> &ServiceOptions {
+        &self.0.config.options
     }
 
     pub(crate) fn reporter(&self) -> Option<&RequestReporter> {

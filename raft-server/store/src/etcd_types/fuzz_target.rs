@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::check::DEPTH_MAX;
+use super::check::OPS_MAX;
 use super::error::Error;
 use super::generated::etcd::request_op::Request;
 use super::generated::etcd::{Empty, LeaseRequest, RequestOp, TxnRequest, TxnResponse};
@@ -24,11 +25,11 @@ use super::nesting::check_nesting;
 
 /// The check permits no transaction that decodes to a deeper one than the limit, and refuses none that is far below.
 pub(crate) fn nesting(bytes: &[u8]) {
-    let checked = check_nesting(bytes);
+    let checked = check_nesting(bytes, OPS_MAX);
     let Ok(txn) = TxnRequest::decode(bytes) else { return };
     assert!(checked.is_err() || depth(&txn) <= DEPTH_MAX, "{} levels pass", depth(&txn));
     if depth(&txn) <= DEPTH_MAX && bytes.len() < 1 << 16 {
-        assert_eq!(check_nesting(&txn.encode_to_vec()), Ok(()));
+        assert_eq!(check_nesting(&txn.encode_to_vec(), OPS_MAX), Ok(()));
     }
 }
 

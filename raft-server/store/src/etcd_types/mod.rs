@@ -10,10 +10,12 @@ pub(crate) mod fuzz_target;
 mod generated;
 mod keys;
 mod nesting;
+mod release;
 
-pub use check::{REQUEST_BYTES_MAX, check_key, check_put, check_range, check_txn};
+pub use check::{OPS_MAX, REQUEST_BYTES_MAX, check_key, check_put, check_range, check_txn};
 pub use command::VERSION;
 pub use error::{Code, Error};
 pub use generated::{etcd, store};
 pub use keys::{Interval, LeaseId, key_range, revision_of, successor};
 pub use nesting::check_nesting;
+pub use release::{ETCD_CLUSTER_VERSION, ETCD_VERSION};

@@ -6,7 +6,7 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use super::check::{DEPTH_MAX, OPS_MAX};
 use super::error::Error;
 
-/// The most comparisons and operations at all depths together.
+/// The most comparisons and operations at all depths together, unless three full lists have more.
 const PARTS_MAX: usize = 4 * OPS_MAX * OPS_MAX;
 /// The fields `success` and `failure` of a transaction, and `request_txn` of an operation.
 const BRANCHES: [u32; 2] = [2, 3];
@@ -14,21 +14,21 @@ const NESTED: u32 = 4;
 
 /// Checks the binary form of a transaction. What is damaged is left to the decoder.
 #[doc(hidden)]
-pub fn check_nesting(txn: &[u8]) -> Result<(), Error> {
-    count_parts(txn, DEPTH_MAX, &mut 0)
+pub fn check_nesting(txn: &[u8], ops_max: usize) -> Result<(), Error> {
+    count_parts(txn, DEPTH_MAX, &mut PARTS_MAX.max(ops_max.saturating_mul(3)))
 }
 
-fn count_parts(mut txn: &[u8], depth_max: usize, parts: &mut usize) -> Result<(), Error> {
+fn count_parts(mut txn: &[u8], depth_max: usize, parts_left: &mut usize) -> Result<(), Error> {
     while let Some((field, mut op)) = next_message(&mut txn) {
-        *parts += 1;
-        if *parts > PARTS_MAX || depth_max == 0 {
+        if *parts_left == 0 || depth_max == 0 {
             return Err(Error::TOO_MANY_OPS);
         }
+        *parts_left -= 1;
         while BRANCHES.contains(&field)
             && let Some((kind, request)) = next_message(&mut op)
         {
             if kind == NESTED {
-                count_parts(request, depth_max - 1, parts)?;
+                count_parts(request, depth_max - 1, parts_left)?;
             }
         }
     }
@@ -72,7 +72,7 @@ mod tests {
             (deep(DEPTH_MAX), Ok(())),
             (deep(DEPTH_MAX + 1), Err(Error::TOO_MANY_OPS)),
         ] {
-            assert_eq!(check_nesting(&txn.encode_to_vec()), expected);
+            assert_eq!(check_nesting(&txn.encode_to_vec(), OPS_MAX), expected);
         }
     }
 }

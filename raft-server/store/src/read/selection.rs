@@ -164,7 +164,9 @@ impl RangeRequest {
         self.sort_target() != SortTarget::Key || self.sort_order() == SortOrder::Descend
     }
 
-    pub(crate) fn has_filters(&self) -> bool {
+    /// Whether it selects keys by their revisions.
+    #[doc(hidden)]
+    pub fn has_filters(&self) -> bool {
         let mods = [self.min_mod_revision, self.max_mod_revision];
         mods != [0, 0] || [self.min_create_revision, self.max_create_revision] != [0, 0]
     }

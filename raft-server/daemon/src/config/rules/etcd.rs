@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft_server_service::service::ServiceOptions;
 
 use super::findings::{Findings, Problem, Warning};
-use super::listen::listen_address;
+use super::listen::{is_for_http, listen_address};
 use super::member_urls;
 use crate::config::etcd::{EtcdPort, EtcdSecurity};
 use crate::config::member::Member;
@@ -16,9 +16,7 @@ pub(super) fn port(settings: &Settings, findings: &mut Findings) -> Option<EtcdP
     let text = settings.listen_etcd.as_deref().filter(|text| *text != "off")?;
     let listen = listen_address(findings, "listen_etcd", Some(text), None);
     let security = settings.etcd_security.unwrap_or_default();
-    if listen.port() != 0
-        && settings.listen_http.as_deref().and_then(|it| it.parse().ok()) == Some(listen)
-    {
+    if listen.port() != 0 && is_for_http(settings, listen) {
         findings.problems.push(Problem::SameTcpPort(listen));
     }
     if security != EtcdSecurity::MutualTls && !listen.ip().is_loopback() {
@@ -63,6 +61,8 @@ pub(super) fn services(
         *limit = set.unwrap_or(*limit);
         findings.problems.extend((*limit == 0).then_some(Problem::Zero(key)));
     }
+    options.is_readiness_strict = settings.strict_readiness.unwrap_or_default();
+    super::etcd_limits::limit(settings, &mut options, findings);
     options
 }
 

@@ -83,6 +83,8 @@ pub enum Problem {
         "listen_peer and listen_client are both {0} (UDP): peers and clients need different ports"
     )]
     SamePort(SocketAddr),
+    #[error("listen_http names {0} twice: remove one")]
+    HttpTwice(SocketAddr),
     #[error("listen_http and listen_etcd are both {0} (TCP): they need different ports")]
     SameTcpPort(SocketAddr),
     #[error("etcd_url `{0}` is not a URL with a port: write it as https://host:2379")]
@@ -98,6 +100,12 @@ pub enum Problem {
     TooMany(usize),
     #[error("{0} must be at least 1")]
     Zero(&'static str),
+    #[error("{key} is {value}, but must be from 1 to {value_max}")]
+    OutOfRange { key: &'static str, value: u64, value_max: u64 },
+    #[error(
+        "etcd_request_bytes_max needs a limit_command_bytes of at least {0}: raise that, or remove it"
+    )]
+    RequestAboveCommand(u64),
     #[error("runtime_threads is {0}, but must be at most {RUNTIME_THREADS_MAX}")]
     Threads(usize),
     #[error(

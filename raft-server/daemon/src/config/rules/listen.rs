@@ -19,20 +19,33 @@ pub(super) fn listen(settings: &Settings, own: Option<&Member>, findings: &mut F
             settings.listen_client.as_deref(),
             client,
         ),
-        http: match settings.listen_http.as_deref() {
-            None | Some("off") => None,
-            Some(text) => Some(listen_address(findings, "listen_http", Some(text), None)),
-        },
+        http: http(settings, findings),
     };
     if listen.peer == listen.client && listen.peer.port() != 0 {
         findings.problems.push(Problem::SamePort(listen.peer));
     }
-    if let Some(http) = listen.http
-        && !http.ip().is_loopback()
-    {
-        findings.warnings.push(Warning::HttpNotLoopback(http));
-    }
     listen
+}
+
+fn http(settings: &Settings, findings: &mut Findings) -> Vec<SocketAddr> {
+    let texts = settings.listen_http.as_ref().map(|list| &list.0).filter(|it| **it != ["off"]);
+    let mut addresses = Vec::new();
+    for text in texts.into_iter().flatten() {
+        let address = listen_address(findings, "listen_http", Some(text), None);
+        if address.port() != 0 && addresses.contains(&address) {
+            findings.problems.push(Problem::HttpTwice(address));
+        }
+        if !address.ip().is_loopback() {
+            findings.warnings.push(Warning::HttpNotLoopback(address));
+        }
+        addresses.push(address);
+    }
+    addresses
+}
+
+/// Whether the HTTP port has this address.
+pub(super) fn is_for_http(settings: &Settings, address: SocketAddr) -> bool {
+    settings.listen_http.iter().flat_map(|list| &list.0).any(|it| it.parse() == Ok(address))
 }
 
 /// Warns of members that the socket for peers cannot reach. One that is bound to `[::]` uses both families.

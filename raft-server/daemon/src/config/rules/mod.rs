@@ -3,6 +3,7 @@
 mod check;
 mod compaction;
 mod etcd;
+mod etcd_limits;
 mod findings;
 mod listen;
 mod member_urls;

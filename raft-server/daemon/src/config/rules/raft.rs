@@ -7,6 +7,7 @@ use raft_core::{
 use raft_transport_quic::FRAME_BYTES_MAX_DEFAULT;
 
 use super::compaction::compaction;
+use super::etcd_limits;
 use super::findings::{Findings, Problem, Warning};
 use crate::config::defaults::FORWARD_WRITES;
 use crate::config::settings::Settings;
@@ -57,6 +58,7 @@ fn mapped(settings: &Settings) -> RaftSettings {
     set(&mut limits.append_bytes_max, settings.limit_append_bytes.map(|size| size.0));
     set(&mut limits.inflight_appends_max, settings.limit_inflight_appends);
     set(&mut limits.inflight_bytes_max, settings.limit_inflight_bytes.map(|size| size.0));
+    limits.command_bytes_max = limits.command_bytes_max.max(etcd_limits::command_bytes(settings));
     set(&mut limits.command_bytes_max, settings.limit_command_bytes.map(|size| size.0));
     set(&mut limits.unapplied_bytes_max, settings.limit_unapplied_bytes.map(|size| size.0));
     set(&mut limits.tail_bytes_max, settings.limit_tail_bytes.map(|size| size.0));

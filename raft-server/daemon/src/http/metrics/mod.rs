@@ -3,6 +3,7 @@
 //! A metric with the same meaning as one of etcd has the name of etcd's, so that dashboards for etcd
 //! show it.
 
+mod calls;
 mod certificates;
 #[cfg(test)]
 mod monitoring_files;

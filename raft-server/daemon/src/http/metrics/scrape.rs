@@ -11,14 +11,17 @@ use raft_transport_quic::{AcceptCounts, PeerCounts, PeerStatus};
 
 use super::certificates::Expiries;
 use super::process::Process;
-use super::{services, voters};
+use super::{calls, services, voters};
+use crate::http::round_trips::Samples;
 use crate::http::watched::Watched;
 
 /// The page with the present values.
 pub(crate) async fn page(watched: &Watched) -> Result<String, fmt::Error> {
+    let (status, peers) = (watched.node.status().await, watched.peers());
     let scrape = Scrape {
-        status: watched.node.status().await,
-        peers: watched.peers(),
+        status,
+        round_trips: watched.round_trips.sample(&peers),
+        peers,
         accepts: watched.accepts(),
         space: watched.space.report(),
         clients: watched.clients.status(),
@@ -40,6 +43,7 @@ impl Scrape {
 struct Scrape {
     status: NodeStatus,
     peers: Vec<PeerStatus>,
+    round_trips: Samples,
     accepts: AcceptCounts,
     space: SpaceReport,
     clients: ClientApiStatus,
@@ -57,8 +61,14 @@ impl Scrape {
         self.peer_snapshots(page)?;
         self.space(page)?;
         self.peers(page)?;
+        page.labelled_histograms(
+            "etcd_network_peer_round_trip_time_seconds",
+            "Smoothed round-trip time to a connected peer, sampled at each scrape",
+            self.round_trips.iter().map(|(peer, times)| ([("To", peer.to_string())], times)),
+        )?;
         self.clients(page)?;
         self.services.iter().try_for_each(|status| services::write(page, status))?;
+        self.services.iter().try_for_each(|status| calls::write(page, &status.methods))?;
         self.process(page)
     }
 
@@ -225,6 +235,7 @@ pub(super) use tests::page as sample_page;
 mod tests {
     use raft_core::NodeId;
     use raft_server_protocol::space::SpaceLevel;
+    use raft_server_service::service::MethodStatus;
     use raft_server_store::etcd_types::Code;
 
     use super::*;
@@ -251,9 +262,14 @@ A test compares this document with the code.
         let peer = PeerStatus::new(NodeId(2), String::new());
         let mut services = ServicesStatus::default();
         services.requests.push((Code::Ok, 0));
+        let mut method = MethodStatus::default();
+        (method.path, method.started, method.handled) =
+            ("/etcdserverpb.KV/Put", 1, vec![(Code::Ok, 1)]);
+        services.methods.push(method);
         let scrape = Scrape {
             status,
             peers: vec![peer],
+            round_trips: vec![(NodeId(2), Default::default())],
             accepts: AcceptCounts::default(),
             space: SpaceReport {
                 free_bytes: 0,
@@ -289,7 +305,12 @@ A test compares this document with the code.
             let label =
                 lines.peek().and_then(|sample| sample.strip_prefix(name)).map_or("", |rest| {
                     let rest = rest.strip_prefix(suffix).unwrap_or(rest);
-                    if rest.starts_with("{To=") {
+                    let rest = rest.strip_prefix("_sum").unwrap_or(rest);
+                    if name == "grpc_server_handled" {
+                        "{grpc_code, grpc_method, grpc_service, grpc_type}"
+                    } else if rest.starts_with("{grpc_method=") {
+                        "{grpc_method, grpc_service, grpc_type}"
+                    } else if rest.starts_with("{To=") {
                         "{To=\"N\"}"
                     } else if rest.starts_with("{From=") {
                         "{From=\"N\"}"

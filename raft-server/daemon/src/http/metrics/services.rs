@@ -4,7 +4,8 @@ use std::fmt;
 
 use raft_server_node::metrics::Page;
 use raft_server_service::service::ServicesStatus;
-use raft_server_store::etcd_types::Code;
+
+use super::calls::name_of;
 
 /// Writes the metrics of the services.
 pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
@@ -46,15 +47,4 @@ pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Re
         "grpc_code",
         status.requests.iter().map(|(code, count)| (name_of(*code), *count)),
     )
-}
-
-/// As in the metrics of etcd.
-fn name_of(code: Code) -> String {
-    if code == Code::Ok {
-        "OK".to_owned()
-    } else if code == Code::Cancelled {
-        "Canceled".to_owned()
-    } else {
-        format!("{code:?}")
-    }
 }

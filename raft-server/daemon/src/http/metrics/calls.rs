@@ -1,0 +1,62 @@
+//! Metrics of the calls at the port for clients of etcd, with the names and labels of the libraries of gRPC.
+
+use std::fmt;
+
+use raft_server_node::metrics::Page;
+use raft_server_service::service::MethodStatus;
+use raft_server_store::etcd_types::Code;
+
+/// Writes the metrics of the methods. One that was never called has few series.
+pub(super) fn write(page: &mut Page<'_, '_>, methods: &[MethodStatus]) -> fmt::Result {
+    page.labelled_counters(
+        "grpc_server_started",
+        "Calls at the port for clients of etcd that have begun, in gRPC or JSON",
+        methods.iter().map(|method| (labels(method), method.started)),
+    )?;
+    let handled = methods.iter().flat_map(|method| {
+        let codes =
+            method.handled.iter().filter(|(code, _)| method.started > 0 || *code == Code::Ok);
+        codes.map(move |(code, count)| {
+            let [name, service, kind] = labels(method);
+            ([("grpc_code", name_of(*code)), name, service, kind], *count)
+        })
+    });
+    page.labelled_counters("grpc_server_handled", "Those that have ended, by their code", handled)?;
+    page.labelled_histograms(
+        "grpc_server_handling_seconds",
+        "Time from the beginning of a call to its end",
+        methods.iter().filter(|it| it.started > 0).map(|method| (labels(method), &method.times)),
+    )?;
+    page.counter(
+        "etcd_network_client_grpc_received_bytes",
+        "Bytes of the requests of those calls",
+        methods.iter().map(|method| method.received_bytes).sum(),
+    )?;
+    page.counter(
+        "etcd_network_client_grpc_sent_bytes",
+        "Bytes of their responses",
+        methods.iter().map(|method| method.sent_bytes).sum(),
+    )
+}
+
+fn labels(method: &MethodStatus) -> [(&'static str, String); 3] {
+    let (service, name) = method.path.trim_start_matches('/').split_once('/').unwrap_or_default();
+    let kind = match (service, name) {
+        ("etcdserverpb.Watch", _) | (_, "LeaseKeepAlive") => "bidi_stream",
+        (_, "RangeStream" | "Snapshot" | "Observe" | "Watch") => "server_stream",
+        _ => "unary",
+    };
+    [("grpc_method", name), ("grpc_service", service), ("grpc_type", kind)]
+        .map(|(label, value)| (label, value.to_owned()))
+}
+
+/// As in the metrics of etcd.
+pub(super) fn name_of(code: Code) -> String {
+    if code == Code::Ok {
+        "OK".to_owned()
+    } else if code == Code::Cancelled {
+        "Canceled".to_owned()
+    } else {
+        format!("{code:?}")
+    }
+}

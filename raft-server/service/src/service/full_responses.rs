@@ -1,0 +1,59 @@
+//! The responses of Maintenance with the fields that etcd has from 3.6 on.
+
+use futures_util::{Stream, TryStreamExt};
+use raft_server_store::etcd_types::etcd::{
+    DowngradeInfo, Empty, FullHashResponse, FullSnapshotResponse, FullStatusResponse,
+    HashKvRequest, HashResponse, SnapshotResponse,
+};
+use raft_server_store::etcd_types::{ETCD_CLUSTER_VERSION, Error};
+
+use super::caller::Caller;
+use super::state::Services;
+
+impl Services {
+    pub(crate) async fn full_status(
+        &self,
+        caller: &Caller,
+        request: Empty,
+    ) -> Result<FullStatusResponse, Error> {
+        let status = self.status(caller, request).await?;
+        Ok(FullStatusResponse {
+            header: status.header,
+            version: status.version,
+            db_size: status.db_size,
+            leader: status.leader,
+            raft_index: status.raft_index,
+            raft_term: status.raft_term,
+            raft_applied_index: status.raft_applied_index,
+            errors: status.errors,
+            db_size_in_use: status.db_size_in_use,
+            is_learner: status.is_learner,
+            storage_version: ETCD_CLUSTER_VERSION.to_owned(),
+            db_size_quota: 0,
+            downgrade_info: Some(DowngradeInfo::default()),
+        })
+    }
+
+    pub(crate) async fn full_hash_kv(
+        &self,
+        caller: &Caller,
+        request: HashKvRequest,
+    ) -> Result<FullHashResponse, Error> {
+        let HashResponse { header, hash, compact_revision } = self.hash_kv(caller, request).await?;
+        let newest = header.unwrap_or_default().revision;
+        let hash_revision = if request.revision > 0 { request.revision } else { newest };
+        Ok(FullHashResponse { header, hash, compact_revision, hash_revision })
+    }
+
+    pub(crate) async fn full_snapshot(
+        &self,
+        caller: &Caller,
+        request: Empty,
+    ) -> Result<impl Stream<Item = Result<FullSnapshotResponse, Error>> + Send + use<>, Error> {
+        let parts = self.snapshot(caller, request).await?;
+        Ok(parts.map_ok(|SnapshotResponse { header, remaining_bytes, blob }| {
+            let version = ETCD_CLUSTER_VERSION.to_owned();
+            FullSnapshotResponse { header, remaining_bytes, blob, version }
+        }))
+    }
+}
