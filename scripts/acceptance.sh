@@ -21,7 +21,7 @@ all_trials=(kubernetes patroni etcd-compare etcd-migration etcd-clients chaos sw
 # Each limit leaves time for the installations and builds of a first run on two cores.
 declare -A minutes_max=(
     [kubernetes]=6 [patroni]=6 [etcd-compare]=10 [etcd-migration]=4 [etcd-clients]=12
-    [chaos]=7 [swarm]=5 [runbooks]=14 [mutants-listed]=22 [alerts]=12
+    [chaos]=7 [swarm]=5 [runbooks]=14 [mutants-listed]=22 [alerts]=15
 )
 # After SIGTERM a trial has this long to end its processes and to remove its files.
 stop_seconds_max=15

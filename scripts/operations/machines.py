@@ -127,9 +127,13 @@ class Machine:
 
     def delay_syncs(self, milliseconds):
         """Makes every sync of the running node take this much longer, until `end_delay`."""
+        self.delay("fsync,fdatasync", milliseconds)
+
+    def delay(self, calls, milliseconds):
+        """The same for other system calls."""
         self.trial.start(f"delay-{self.link}", [
-            "strace", "-f", "-qq", "-o", "/dev/null", "-p", str(self.pid()), "-e", "trace=fsync,fdatasync",
-            "-e", f"inject=fsync,fdatasync:delay_enter={milliseconds}ms"])
+            "strace", "-f", "-qq", "-o", "/dev/null", "-p", str(self.pid()), "-e", f"trace={calls}",
+            "-e", f"inject={calls}:delay_enter={milliseconds}ms"])
 
     def end_delay(self):
         self.trial.kill(f"delay-{self.link}")
