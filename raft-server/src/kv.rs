@@ -33,7 +33,9 @@ pub mod client_api {
 /// The port for clients of etcd: gRPC and its JSON form.
 #[cfg(feature = "server")]
 pub mod etcd_api {
-    pub use raft_server_service::etcd_port::{EtcdApi, EtcdApiConfig, MetricsPage, Security};
+    pub use raft_server_service::etcd_port::{
+        ClientNames, EtcdApi, EtcdApiConfig, MetricsPage, Security, Socket,
+    };
 }
 
 /// The messages of etcd's API, and the commands of version 3, which contain them.
@@ -61,7 +63,7 @@ pub mod protocol {
 pub mod services {
     pub use raft_server_service::service::{
         Caller, MethodStatus, RangeParts, ServiceLimits, ServiceOptions, Services, ServicesMonitor,
-        ServicesStatus,
+        ServicesStatus, SignMethod, SignedTokens, TokenKeyError, TokenKeys,
     };
 }
 

@@ -70,6 +70,9 @@ fn check_node(args: ConfigArgs) -> Result<String, Failure> {
             lines(format_args!("warning: {warning}"));
         }
     }
+    for warning in server::check_etcd_files(&config)? {
+        lines(format_args!("warning: {warning}"));
+    }
     server::check_data(&config)?;
     for warning in port_warnings(&config).into_iter().chain(host_warning(&config)) {
         lines(format_args!("warning: {warning}"));

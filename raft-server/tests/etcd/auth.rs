@@ -1,25 +1,31 @@
 //! Users and tokens.
 
 use raft_server::kv::state_machine::Put;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::nodes::{Nodes, bytes};
+use super::nodes::{Nodes, PLAIN, bytes};
+use crate::process::poll::until_blocking;
 use crate::runtime::runtime;
 
 /// `root`, and `test`, which has the name of the client certificate and may use the keys `app/`.
 pub(super) fn enable(nodes: &Nodes) -> [String; 2] {
-    let perm = json!({ "permType": "READWRITE", "key": bytes("app/"), "range_end": bytes("app0") });
-    nodes.ok(1, "auth/role/add", &json!({ "name": "app" }));
-    nodes.ok(1, "auth/role/grant", &json!({ "name": "app", "perm": perm }));
-    for (user, role) in [("root", "root"), ("test", "app")] {
-        nodes.ok(1, "auth/user/add", &json!({ "name": user, "password": user }));
-        nodes.ok(1, "auth/user/grant", &json!({ "user": user, "role": role }));
-    }
-    nodes.ok(1, "auth/enable", &json!({}));
+    enable_with(|path, body| drop(nodes.ok(1, path, body)));
     ["root", "test"].map(|user| {
         let response = nodes.ok(1, "auth/authenticate", &json!({ "name": user, "password": user }));
         response["token"].as_str().unwrap().to_owned()
     })
+}
+
+/// The same without the logins, with a function that makes a call.
+pub(super) fn enable_with(call: impl Fn(&str, &Value)) {
+    let perm = json!({ "permType": "READWRITE", "key": bytes("app/"), "range_end": bytes("app0") });
+    call("auth/role/add", &json!({ "name": "app" }));
+    call("auth/role/grant", &json!({ "name": "app", "perm": perm }));
+    for (user, role) in [("root", "root"), ("test", "app")] {
+        call("auth/user/add", &json!({ "name": user, "password": user }));
+        call("auth/user/grant", &json!({ "user": user, "role": role }));
+    }
+    call("auth/enable", &json!({}));
 }
 
 #[test]
@@ -51,6 +57,30 @@ fn token_works_at_every_member_until_its_user_loses_the_right_or_the_password() 
     assert_eq!(read(&test, "app/a"), 403);
     as_root("auth/user/changepw", json!({ "name": "test", "password": "new" }));
     assert_eq!(read(&test, "app/a"), 401);
+}
+
+#[test]
+fn signed_token_outlasts_a_restart_but_not_the_password() {
+    let mut nodes = Nodes::new(
+        2,
+        &format!("{PLAIN}auth_token = 'jwt,sign-method=ES256,priv-key=client.key'\n"),
+    );
+    nodes.cluster.ids().for_each(|node| nodes.cluster.start(node));
+    nodes.cluster.ids().for_each(|node| nodes.wait_until_ready(node));
+    let [root, test] = enable(&nodes);
+    nodes.cluster.kill(2);
+    nodes.cluster.start(2);
+    nodes.wait_until_open(2);
+    let read =
+        |token, key| nodes.call(2, token, "kv/range", &json!({ "key": bytes(key) })).whole().0;
+    until_blocking(|| (read(&root, "b") != 503).then_some(()), || nodes.cluster.log(2));
+    assert_eq!(
+        [read(&test, "app/a"), read(&test, "b"), read(&test[1..], "app/a")],
+        [200, 403, 401]
+    );
+    let change = json!({ "name": "test", "password": "new" });
+    assert_eq!(nodes.call(1, &root, "auth/user/changepw", &change).whole().0, 200);
+    assert_eq!([read(&test, "app/a"), read(&root, "app/a")], [401, 200]);
 }
 
 /// Otherwise the other port would be a way around them.

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod auth;
+mod certificates;
 mod connection;
 mod grpc;
 mod json;

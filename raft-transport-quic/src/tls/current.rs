@@ -23,17 +23,46 @@ use super::loaded::Loaded;
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 
 /// The certificate in use, which all clones share. TLS requests it for each handshake.
-#[derive(Clone, Debug)]
-pub(super) struct Current {
-    loaded: Arc<watch::Sender<Arc<Loaded>>>,
+#[derive(Debug)]
+pub(super) struct Current<L = Loaded> {
+    loaded: Arc<watch::Sender<Arc<L>>>,
     algorithms: WebPkiSupportedAlgorithms,
     /// After a renewal every connection is checked, one after the other: a check takes about a tenth of a
     /// millisecond, and a node may have thousands.
     checks: Arc<Semaphore>,
 }
 
-impl Current {
-    pub(super) fn new(loaded: Loaded) -> Self {
+/// Loaded files that decide about the certificates of others.
+pub(super) trait Verifies {
+    /// Verifies the chain of the other side of a connection, on which this one is `side`.
+    fn verify_chain(
+        &self,
+        chain: &[CertificateDer<'_>],
+        side: Side,
+        now: UnixTime,
+    ) -> Result<(), String>;
+}
+
+impl Verifies for Loaded {
+    fn verify_chain(
+        &self,
+        chain: &[CertificateDer<'_>],
+        side: Side,
+        now: UnixTime,
+    ) -> Result<(), String> {
+        self.verify(chain, side, now)
+    }
+}
+
+impl<L> Clone for Current<L> {
+    fn clone(&self) -> Self {
+        let (loaded, checks) = (Arc::clone(&self.loaded), Arc::clone(&self.checks));
+        Self { loaded, algorithms: self.algorithms, checks }
+    }
+}
+
+impl<L: Verifies> Current<L> {
+    pub(super) fn new(loaded: L) -> Self {
         Self {
             loaded: Arc::new(watch::Sender::new(Arc::new(loaded))),
             algorithms: provider().signature_verification_algorithms,
@@ -41,11 +70,11 @@ impl Current {
         }
     }
 
-    pub(super) fn loaded(&self) -> Arc<Loaded> {
+    pub(super) fn loaded(&self) -> Arc<L> {
         Arc::clone(&self.loaded.borrow())
     }
 
-    pub(super) fn replace(&self, loaded: Arc<Loaded>) {
+    pub(super) fn replace(&self, loaded: Arc<L>) {
         self.loaded.send_replace(loaded);
     }
 
@@ -63,7 +92,7 @@ impl Current {
             let loaded = Arc::clone(&renewals.borrow_and_update());
             let turn = self.checks.acquire().await;
             let time = now();
-            if let Err(reason) = loaded.verify(chain, side, time) {
+            if let Err(reason) = loaded.verify_chain(chain, side, time) {
                 return reason;
             }
             drop(turn);

@@ -92,11 +92,11 @@ pub(super) fn is_der_list(bytes: &[u8]) -> bool {
     CertificateRevocationList::from_der(bytes).is_ok_and(|(rest, _)| rest.is_empty())
 }
 
-fn read_lists(path: &Path) -> Result<Vec<u8>, TlsError> {
+pub(super) fn read_lists(path: &Path) -> Result<Vec<u8>, TlsError> {
     let der = std::fs::read(path).ok().filter(|bytes| is_der_list(bytes));
     der.map_or_else(|| read("the revocation lists", path), Ok)
 }
 
-fn read(what: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {
+pub(super) fn read(what: &'static str, path: &Path) -> Result<Vec<u8>, TlsError> {
     read_pem(path).map_err(|source| TlsError::Unreadable { what, path: path.to_owned(), source })
 }

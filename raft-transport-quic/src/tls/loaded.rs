@@ -59,7 +59,8 @@ impl Loaded {
             path: sources.revocation_lists.clone().unwrap_or_default(),
             detail,
         };
-        let lists = revocation_lists(contents).map_err(unusable_lists)?;
+        let lists =
+            revocation_lists(contents.revocation_lists.as_deref()).map_err(unusable_lists)?;
         let revocation =
             RevocationLists::parse(&lists).map_err(|e| unusable_lists(e.to_string()))?;
         if !lists.is_empty() {
@@ -177,18 +178,12 @@ impl Loaded {
     /// A warning for operators if the certificate has expired, or has less than a quarter of its validity
     /// left and less than 30 days.
     pub(super) fn expiry_warning(&self, now: SystemTime) -> Option<String> {
-        const LEFT_MIN: Duration = Duration::from_secs(30 * 24 * 3600);
-        let validity = self.not_after.duration_since(self.not_before).unwrap_or_default();
-        let left = self.not_after.duration_since(now).unwrap_or_default();
-        if left >= LEFT_MIN.min(validity / 4) {
-            return None;
-        }
-        let Holder { subject, not_after, .. } = Holder::of(&self.certified_key.cert[0]);
-        let expires = if left.is_zero() { "expired" } else { "expires" };
-        Some(format!(
-            "our own certificate {} ({subject}) {expires} on {not_after}: replace it by a renewed one",
-            self.path.display()
-        ))
+        expiry_warning(
+            &self.path,
+            &self.certified_key.cert[0],
+            (self.not_before, self.not_after),
+            now,
+        )
     }
 }
 
@@ -203,7 +198,7 @@ fn holder(sources: &Sources, certificate: &[u8]) -> Result<PeerIdentity, TlsErro
     }
 }
 
-fn certified_key(
+pub(super) fn certified_key(
     files: &TlsFiles,
     chain: Vec<CertificateDer<'static>>,
     key: &[u8],
@@ -223,7 +218,7 @@ fn certified_key(
 }
 
 /// Parses certificates: at least one.
-fn certificates(
+pub(super) fn certificates(
     what: &'static str,
     path: &Path,
     pem: &[u8],
@@ -235,7 +230,7 @@ fn certificates(
     if found.is_empty() { Err(not_pem("nothing found".to_owned())) } else { Ok(found) }
 }
 
-fn trusted(
+pub(super) fn trusted(
     path: &Path,
     authorities: &[CertificateDer<'_>],
 ) -> Result<Arc<RootCertStore>, TlsError> {
@@ -252,7 +247,7 @@ fn trusted(
 
 /// Refuses authorities with the same name and different keys. A certificate is looked up in the first list
 /// with the name of its authority, and refused if another key has signed that list.
-fn check_names(
+pub(super) fn check_names(
     path: &Path,
     authorities: &[CertificateDer<'_>],
     roots: &RootCertStore,
@@ -273,12 +268,12 @@ fn check_names(
 
 /// Parses revocation lists: at least one, if there is a file. The newest comes first, because only the
 /// first list of an authority counts.
-fn revocation_lists(
-    contents: &Contents,
+pub(super) fn revocation_lists(
+    file: Option<&[u8]>,
 ) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
-    let Some(pem) = &contents.revocation_lists else { return Ok(Vec::new()) };
+    let Some(pem) = file else { return Ok(Vec::new()) };
     if is_der_list(pem) {
-        return Ok(vec![pem.clone().into()]);
+        return Ok(vec![pem.to_vec().into()]);
     }
     let mut found: Vec<_> = CertificateRevocationListDer::pem_slice_iter(pem)
         .collect::<Result<_, _>>()
@@ -291,7 +286,7 @@ fn revocation_lists(
 }
 
 /// Checks that a certificate is valid now. Returns the beginning and the end of its validity.
-fn check_dates(path: &Path, der: &[u8]) -> Result<(SystemTime, SystemTime), TlsError> {
+pub(super) fn check_dates(path: &Path, der: &[u8]) -> Result<(SystemTime, SystemTime), TlsError> {
     let (_, certificate) = X509Certificate::from_der(der).map_err(|error| TlsError::NotPem {
         what: "certificate",
         path: path.to_owned(),
@@ -309,6 +304,27 @@ fn check_dates(path: &Path, der: &[u8]) -> Result<(SystemTime, SystemTime), TlsE
         return Err(TlsError::NotYetValid { path: path.to_owned(), subject, not_before });
     }
     Ok((time(validity.not_before.timestamp()), time(validity.not_after.timestamp())))
+}
+
+/// As [`Loaded::expiry_warning`], for the certificate in a file, which is valid between two times.
+pub(super) fn expiry_warning(
+    path: &Path,
+    der: &[u8],
+    (begin, end): (SystemTime, SystemTime),
+    now: SystemTime,
+) -> Option<String> {
+    const LEFT_MIN: Duration = Duration::from_secs(30 * 24 * 3600);
+    let validity = end.duration_since(begin).unwrap_or_default();
+    let left = end.duration_since(now).unwrap_or_default();
+    if left >= LEFT_MIN.min(validity / 4) {
+        return None;
+    }
+    let Holder { subject, not_after, .. } = Holder::of(der);
+    let expires = if left.is_zero() { "expired" } else { "expires" };
+    Some(format!(
+        "our own certificate {} ({subject}) {expires} on {not_after}: replace it by a renewed one",
+        path.display()
+    ))
 }
 
 /// The end of the validity of a certificate.

@@ -1,11 +1,11 @@
 //! Loads renewed certificates from their files.
 
 use std::fmt;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::PathBuf;
 
+use super::changes::Changes;
 use super::error::TlsError;
-use super::files::{Contents, Sources, TlsFiles};
+use super::files::{Sources, TlsFiles};
 use super::identity::PeerIdentity;
 use super::own::TlsIdentity;
 
@@ -16,16 +16,8 @@ use super::own::TlsIdentity;
 pub struct TlsLoader {
     sources: Sources,
     identity: TlsIdentity,
-    /// The contents in use.
-    used: Fingerprint,
-    /// Other contents that the last look has found.
-    changed: Option<Fingerprint>,
-    /// Why these were refused, once they were.
-    refused: Option<String>,
+    changes: Changes,
 }
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Fingerprint(u64);
 
 impl TlsLoader {
     /// As [`TlsIdentity::load`], with a file of certificate revocation lists if there is one.
@@ -66,10 +58,10 @@ impl TlsLoader {
 
     fn of(sources: Sources) -> Result<Self, TlsError> {
         let found = sources.read();
-        let used = Fingerprint::of(&found);
+        let changes = Changes::since(&found);
         let identity = TlsIdentity::new(&sources, &found?)?;
         identity.log_warnings(&sources.files);
-        Ok(Self { sources, identity, used, changed: None, refused: None })
+        Ok(Self { sources, identity, changes })
     }
 
     /// The certificate in use. It and its clones are renewed by [`TlsLoader::look`].
@@ -85,57 +77,31 @@ impl TlsLoader {
     /// Why the changed files cannot be used. The earlier contents stay in use, and each look tries again; the
     /// same reason is returned once.
     pub fn look(&mut self) -> Option<Result<(), TlsError>> {
-        let found = self.sources.read();
-        let fingerprint = Fingerprint::of(&found);
-        if fingerprint == self.used {
-            (self.changed, self.refused) = (None, None);
-            return None;
-        }
-        if self.changed.replace(fingerprint) != Some(fingerprint) {
-            self.refused = None;
-            return None;
-        }
-        let renewed = found
-            .and_then(|contents| TlsIdentity::new(&self.sources, &contents))
-            .and_then(|renewed| {
-                self.check_authority(&renewed)?;
-                self.identity.renew(&renewed)
-            });
-        match &renewed {
-            Ok(()) => {
-                self.used = fingerprint;
-                self.identity.log_warnings(&self.sources.files);
-            }
-            Err(error) => {
-                let reason = Some(error.to_string());
-                if self.refused == reason {
-                    return None;
-                }
-                self.refused = reason;
-            }
-        }
-        Some(renewed)
-    }
-
-    /// Refuses authorities that do not accept the local certificate any more: the others have certificates of
-    /// the same authority, so that every connection would end.
-    fn check_authority(&self, renewed: &TlsIdentity) -> Result<(), TlsError> {
-        let own_refusal = |identity: &TlsIdentity| identity.current().loaded().own_refusal.clone();
-        match own_refusal(renewed) {
-            Some(reason) if own_refusal(&self.identity).is_none() => {
-                let TlsFiles { ca, certificate, .. } = self.sources.files.clone();
-                Err(TlsError::OwnAuthorityMissing { ca, certificate, reason })
-            }
-            Some(_) | None => Ok(()),
-        }
+        let Self { sources, identity, changes } = self;
+        changes.look(sources.read(), |contents| {
+            let renewed = TlsIdentity::new(sources, &contents)?;
+            check_authority(&sources.files, identity, &renewed)?;
+            identity.renew(&renewed)?;
+            identity.log_warnings(&sources.files);
+            Ok(())
+        })
     }
 }
 
-impl Fingerprint {
-    fn of(found: &Result<Contents, TlsError>) -> Self {
-        let mut hasher = DefaultHasher::new();
-        found.as_ref().map_err(ToString::to_string).hash(&mut hasher);
-        Self(hasher.finish())
+/// Refuses authorities that do not accept the local certificate any more: the others have certificates of
+/// the same authority, so that every connection would end.
+fn check_authority(
+    files: &TlsFiles,
+    used: &TlsIdentity,
+    renewed: &TlsIdentity,
+) -> Result<(), TlsError> {
+    let own_refusal = |identity: &TlsIdentity| identity.current().loaded().own_refusal.clone();
+    match own_refusal(renewed) {
+        Some(reason) if own_refusal(used).is_none() => {
+            let TlsFiles { ca, certificate, .. } = files.clone();
+            Err(TlsError::OwnAuthorityMissing { ca, certificate, reason })
+        }
+        Some(_) | None => Ok(()),
     }
 }
 

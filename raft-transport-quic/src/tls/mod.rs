@@ -11,7 +11,9 @@
 //! ends when the certificate of the other side is refused ([`TlsIdentity::until_refused`]).
 
 mod certificate_names;
+mod changes;
 mod check;
+mod ciphers;
 mod client_authorities;
 mod config;
 mod crypto;
@@ -31,6 +33,8 @@ mod protocol;
 mod revocation;
 mod self_signed;
 mod tcp;
+mod tcp_files;
+mod tcp_loader;
 mod verify;
 
 pub(crate) use certificate_names::CertificateNames;
@@ -40,6 +44,7 @@ pub(crate) use negotiated::peer_names;
 pub(crate) use peer_rules::host_of;
 
 pub use check::{Refusal, accepted_identity, dialled_identity};
+pub use ciphers::{CipherError, Ciphers, TlsVersion};
 pub use config::{client_config, server_config};
 pub use error::TlsError;
 pub use files::TlsFiles;
@@ -50,4 +55,6 @@ pub use own::TlsIdentity;
 pub use peer_rules::{AddressRules, AllowedNames, PeerRules, SERVER_NAME};
 pub use pem_text::read_pem;
 pub use protocol::Protocol;
-pub use tcp::{ClientCertificates, tcp_server_config};
+pub use tcp::{ClientCertificates, TcpCertificate, tcp_server_config};
+pub use tcp_files::{TcpFiles, common_name};
+pub use tcp_loader::TcpLoader;

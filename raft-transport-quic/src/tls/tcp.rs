@@ -1,16 +1,26 @@
-//! The same certificates for TLS over TCP.
+//! Certificates for TLS over TCP.
 
 use std::sync::Arc;
+use std::time::SystemTime;
 
+use quinn::Side;
 use rustls::client::danger::HandshakeSignatureValid;
+use rustls::crypto::{
+    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
+};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme};
 
+use super::ciphers::Ciphers;
 use super::crypto::provider;
 use super::current::Current;
 use super::error::TlsError;
+use super::loaded::expiry_warning;
 use super::own::TlsIdentity;
+use super::tcp_files::{TcpLoaded, is_valid_for_host};
 
 /// Whether a client must present a certificate. One that it presents is verified in any case.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -19,6 +29,17 @@ pub enum ClientCertificates {
     Required,
     /// The application authenticates other clients.
     Optional,
+}
+
+/// The certificate of a server over TCP, and the authorities of its clients: those of a [`TlsIdentity`], or of a
+/// [`TcpLoader`](super::TcpLoader). It follows their renewals.
+#[derive(Clone, Debug)]
+pub struct TcpCertificate(pub(super) Source);
+
+#[derive(Clone, Debug)]
+pub(super) enum Source {
+    Node(TlsIdentity),
+    Own(Current<TcpLoaded>),
 }
 
 /// The configuration of a TLS 1.2 and 1.3 server over TCP, which follows the renewals of the identity. The caller
@@ -30,31 +51,126 @@ pub fn tcp_server_config(
     identity: &TlsIdentity,
     clients: ClientCertificates,
 ) -> Result<ServerConfig, TlsError> {
-    let current = identity.current();
-    let mut config = ServerConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()
-        .map_err(|error| TlsError::Unusable(error.to_string()))?
-        .with_client_cert_verifier(Arc::new(Verifier(current.clone(), clients)))
-        .with_cert_resolver(Arc::new(current.clone()));
-    // A resumed session would skip the revocation lists.
-    config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
-    config.send_tls13_tickets = 0;
-    Ok(config)
+    TcpCertificate::from(identity.clone()).server_config(clients, &Ciphers::default())
 }
 
 impl TlsIdentity {
     /// As [`TlsIdentity::until_refused`], for the certificate chain of a client over TCP.
     pub async fn until_client_refused(&self, chain: &[CertificateDer<'_>]) -> String {
-        self.current().until_refused(chain, quinn::Side::Server, UnixTime::now).await
+        self.current().until_refused(chain, Side::Server, UnixTime::now).await
     }
 }
 
-#[derive(Debug)]
-struct Verifier(Current, ClientCertificates);
+impl TcpCertificate {
+    /// The configuration of a server. The caller reads who a client is from its certificate.
+    ///
+    /// # Errors
+    /// When the cryptographic provider supports none of the suites.
+    pub fn server_config(
+        &self,
+        clients: ClientCertificates,
+        ciphers: &Ciphers,
+    ) -> Result<ServerConfig, TlsError> {
+        let provider =
+            CryptoProvider { cipher_suites: ciphers.suites.clone(), ..(*provider()).clone() };
+        let algorithms = provider.signature_verification_algorithms;
+        let server = Arc::new(Server { source: self.0.clone(), clients, algorithms });
+        let versions: Vec<_> = ciphers.suites.iter().map(|suite| suite.version()).collect();
+        let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
+            .with_protocol_versions(&versions)
+            .map_err(|error| TlsError::Unusable(error.to_string()))?
+            .with_client_cert_verifier(server.clone())
+            .with_cert_resolver(server);
+        // A resumed session would skip the revocation lists.
+        config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        Ok(config)
+    }
 
-impl ClientCertVerifier for Verifier {
+    /// As [`TlsIdentity::until_client_refused`].
+    pub async fn until_client_refused(&self, chain: &[CertificateDer<'_>]) -> String {
+        match &self.0 {
+            Source::Node(identity) => identity.until_client_refused(chain).await,
+            Source::Own(own) => own.until_refused(chain, Side::Server, UnixTime::now).await,
+        }
+    }
+
+    /// As [`TlsIdentity::is_valid_for_host`].
+    #[must_use]
+    pub fn is_valid_for_host(&self, host: &str) -> bool {
+        match &self.0 {
+            Source::Node(identity) => identity.is_valid_for_host(host),
+            Source::Own(own) => is_valid_for_host(&own.loaded().certified_key.cert[0], host),
+        }
+    }
+
+    /// As [`TlsIdentity::not_after`].
+    #[must_use]
+    pub fn not_after(&self) -> SystemTime {
+        match &self.0 {
+            Source::Node(identity) => identity.not_after(),
+            Source::Own(own) => own.loaded().validity.1,
+        }
+    }
+
+    /// As [`TlsIdentity::authority_not_after`].
+    #[must_use]
+    pub fn authority_not_after(&self) -> SystemTime {
+        match &self.0 {
+            Source::Node(identity) => identity.authority_not_after(),
+            Source::Own(own) => own.loaded().authority_not_after,
+        }
+    }
+
+    /// As [`TlsIdentity::expiry_warning`].
+    #[must_use]
+    pub fn expiry_warning(&self, now: SystemTime) -> Option<String> {
+        match &self.0 {
+            Source::Node(identity) => identity.expiry_warning(now),
+            Source::Own(own) => {
+                let own = own.loaded();
+                expiry_warning(
+                    &own.files.certificate,
+                    &own.certified_key.cert[0],
+                    own.validity,
+                    now,
+                )
+            }
+        }
+    }
+}
+
+impl From<TlsIdentity> for TcpCertificate {
+    fn from(identity: TlsIdentity) -> Self {
+        Self(Source::Node(identity))
+    }
+}
+
+/// What TLS requests for each handshake.
+#[derive(Debug)]
+struct Server {
+    source: Source,
+    clients: ClientCertificates,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ResolvesServerCert for Server {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        match &self.source {
+            Source::Node(identity) => identity.current().resolve(hello),
+            Source::Own(own) => Some(Arc::clone(&own.loaded().certified_key)),
+        }
+    }
+}
+
+impl ClientCertVerifier for Server {
+    fn offer_client_auth(&self) -> bool {
+        self.client_auth_mandatory()
+            || !matches!(&self.source, Source::Own(own) if own.loaded().files.ca.is_none())
+    }
+
     fn client_auth_mandatory(&self) -> bool {
-        self.1 == ClientCertificates::Required
+        self.clients == ClientCertificates::Required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
@@ -67,7 +183,15 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.0.verify_client_cert(end_entity, intermediates, now)
+        match &self.source {
+            Source::Node(identity) => {
+                identity.current().verify_client_cert(end_entity, intermediates, now)
+            }
+            Source::Own(own) => {
+                own.loaded().verify_client(end_entity, intermediates, now)?;
+                Ok(ClientCertVerified::assertion())
+            }
+        }
     }
 
     fn verify_tls12_signature(
@@ -76,7 +200,7 @@ impl ClientCertVerifier for Verifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, cert, dss)
+        verify_tls12_signature(message, cert, dss, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -85,10 +209,10 @@ impl ClientCertVerifier for Verifier {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, cert, dss)
+        verify_tls13_signature(message, cert, dss, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
+        self.algorithms.supported_schemes()
     }
 }

@@ -38,7 +38,10 @@ const SHOULD_AGREE: [Setting; 7] = [
     ("limit_command_bytes", |config| config.raft.limits.command_bytes_max.to_string()),
     ("limit_leases", |config| config.services.limits.leases_max.to_string()),
     ("etcd_security", |config| {
-        let name = config.etcd.and_then(|port| clap::ValueEnum::to_possible_value(&port.security));
+        let name = config
+            .etcd
+            .as_ref()
+            .and_then(|port| clap::ValueEnum::to_possible_value(&port.security));
         name.map_or_else(|| "unused".to_owned(), |name| name.get_name().to_owned())
     }),
 ];

@@ -171,7 +171,8 @@ pub(crate) fn etcd_host_warning(config: &Config) -> Option<String> {
 fn host_warning(config: &Config, url: &str) -> Option<String> {
     let address = url.strip_prefix("https://")?;
     let host: Host = address.rsplit_once(':')?.0.parse().ok()?;
-    let path = &config.tls.as_ref()?.certificate;
+    let own = config.etcd.as_ref()?.files.as_ref().map(|files| &files.certificate);
+    let path = own.or_else(|| Some(&config.tls.as_ref()?.certificate))?;
     let hosts = Certificate::read(path).ok()?.hosts();
     let is_named = hosts.iter().any(|name| name.covers(&host));
     (!is_named).then(|| {
@@ -179,6 +180,11 @@ fn host_warning(config: &Config, url: &str) -> Option<String> {
         let all: Vec<_> = hosts.iter().chain([&host]).map(ToString::to_string).collect();
         let all = all.join(",");
         let all = if all.contains('*') { format!("'{all}'") } else { all };
-        format!("{path} does not name {host}, so that clients of etcd refuse it there: `raft-server cert renew {path} --host {all}`")
+        let remedy = if own.is_some() {
+            format!("have it issued for {all}")
+        } else {
+            format!("`raft-server cert renew {path} --host {all}`")
+        };
+        format!("{path} does not name {host}, so that clients of etcd refuse it there: {remedy}")
     })
 }

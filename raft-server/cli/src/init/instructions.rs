@@ -5,7 +5,7 @@ use std::path::Path;
 
 use raft_core::ClusterId;
 use raft_server_daemon::certificates::host::Host;
-use raft_server_daemon::config::{Config, Member};
+use raft_server_daemon::config::{Config, EtcdPort, Member};
 
 use super::args::{Http, InitArgs};
 use super::plan::member_table;
@@ -59,7 +59,13 @@ pub(super) fn further_instructions(
         config.listen.peer.port(),
         config.listen.client.port()
     );
-    text.extend(config.etcd.map(|port| format!(", and TCP {}", port.listen.port())));
+    text.extend(
+        config
+            .etcd
+            .iter()
+            .flat_map(EtcdPort::tcp_addresses)
+            .map(|it| format!(", and TCP {}", it.port())),
+    );
     text += &format!(
         ".\n\n2. Copy the directory to that machine and start the node. It waits until it is added.\n     {}\n",
         install_command(directory, (member.id, host))

@@ -8,7 +8,7 @@ use raft_server_daemon::certificates::host::Host;
 use raft_server_daemon::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
 use raft_server_daemon::certificates::pem;
 use raft_server_daemon::config;
-use raft_server_daemon::config::{Config, Member, Settings, saved_text};
+use raft_server_daemon::config::{Config, List, Member, Settings, saved_text};
 use raft_server_daemon::process::exit::{Exit, Failure};
 use toml::{Table, Value};
 
@@ -102,7 +102,8 @@ impl Template {
         // A port that was bound to one address is not opened at all of them without need.
         let own =
             if let (None, Host::Address(address)) = (listen, host) { *address } else { bound };
-        let etcd = self.config.etcd.map(|port| port.listen);
+        let etcd =
+            settings.get("listen_etcd").and_then(|it| it.as_str()?.parse::<SocketAddr>().ok());
         let of_machine =
             |ip: IpAddr| !ip.is_unspecified() && (!ip.is_loopback() || ip == earlier.peer.ip());
         let moved = |it: &SocketAddr| {
@@ -116,6 +117,16 @@ impl Template {
                 texts.dedup();
                 settings.insert(key.to_owned(), Value::String(texts.join(",")));
             }
+        }
+        if let Some(urls) = settings.get_mut("etcd_listen_urls") {
+            let url = |url: String| {
+                let (scheme, rest) = url.split_once("://").unwrap_or_default();
+                let address =
+                    rest.parse().ok().filter(|_| scheme.starts_with("http")).map(|it| moved(&it));
+                address.map_or_else(|| url.clone(), |address| format!("{scheme}://{address}"))
+            };
+            let List(written) = urls.clone().try_into().unwrap_or_default();
+            *urls = written.into_iter().map(url).collect::<Vec<_>>().into();
         }
     }
 
@@ -144,7 +155,7 @@ fn urls_at_host(urls: &Value, host: &Host) -> Value {
         }
         Some(_) | None => url,
     };
-    let urls: config::List = urls.clone().try_into().unwrap_or_default();
+    let urls: List = urls.clone().try_into().unwrap_or_default();
     let mut urls: Vec<_> = urls.0.into_iter().map(moved).collect();
     urls.dedup();
     Value::String(urls.join(","))
@@ -188,6 +199,16 @@ mod tests {
                                    {id = 4, peer = '10.0.0.4:70', client = '10.0.0.4:71'}]\n";
         let expected: Table = toml::from_str(&format!("{expected}{shared}")).unwrap();
         assert_eq!(added(&format!("{shared}{own}"), "4=10.0.0.4"), expected);
+    }
+
+    #[test]
+    fn further_node_listens_for_clients_of_etcd_at_its_own_address() {
+        let file = added(
+            "etcd_listen_urls = 'http://127.0.0.1:1,https://10.0.0.1:2,unix://a'",
+            "4=10.0.0.4",
+        );
+        let expected = vec!["http://127.0.0.1:1", "https://10.0.0.4:2", "unix://a"];
+        assert_eq!(file["etcd_listen_urls"], Value::from(expected));
     }
 
     #[test]

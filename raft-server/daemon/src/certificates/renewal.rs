@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use raft_transport_quic::tls::TlsLoader;
+use raft_transport_quic::tls::{TcpLoader, TlsError, TlsLoader};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
@@ -16,8 +16,34 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// The time after which the same warning is logged again.
 const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
-/// Renews the certificate of the node whenever its files have changed.
-pub(crate) fn renew(loader: TlsLoader, files: TrustFiles) -> impl Future<Output = ()> {
+/// Loads the certificate of the node, or that of its port for clients of etcd.
+pub(crate) trait Loader: Send + 'static {
+    fn load_changes(&mut self) -> Option<Result<(), TlsError>>;
+    fn expiry_warning(&self, now: SystemTime) -> Option<String>;
+}
+
+impl Loader for TlsLoader {
+    fn load_changes(&mut self) -> Option<Result<(), TlsError>> {
+        self.look()
+    }
+
+    fn expiry_warning(&self, now: SystemTime) -> Option<String> {
+        self.identity().expiry_warning(now)
+    }
+}
+
+impl Loader for TcpLoader {
+    fn load_changes(&mut self) -> Option<Result<(), TlsError>> {
+        self.look()
+    }
+
+    fn expiry_warning(&self, now: SystemTime) -> Option<String> {
+        self.certificate().expiry_warning(now)
+    }
+}
+
+/// Renews a certificate whenever its files have changed.
+pub(crate) fn renew(loader: impl Loader, files: TrustFiles) -> impl Future<Output = ()> {
     // Now, and not when the task first runs: this is what the loader has read.
     let trust = files.read();
     for warning in trust.dependent_authorities() {
@@ -26,7 +52,7 @@ pub(crate) fn renew(loader: TlsLoader, files: TrustFiles) -> impl Future<Output 
     watch(loader, files, trust)
 }
 
-async fn watch(mut loader: TlsLoader, files: TrustFiles, mut trust: Trust) {
+async fn watch(mut loader: impl Loader, files: TrustFiles, mut trust: Trust) {
     let mut looks = interval(LOOK_INTERVAL);
     // Two looks are to find the same files a second apart, also after a pause of the process.
     looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -36,7 +62,7 @@ async fn watch(mut loader: TlsLoader, files: TrustFiles, mut trust: Trust) {
         // A file on a network may take its time.
         let files = files.clone();
         let looked = spawn_blocking(move || {
-            let renewed = loader.look().map(|loaded| loaded.map(|()| files.read()));
+            let renewed = loader.load_changes().map(|loaded| loaded.map(|()| files.read()));
             (loader, renewed)
         });
         // It does not panic, and is aborted only when the process ends.
@@ -58,7 +84,7 @@ async fn watch(mut loader: TlsLoader, files: TrustFiles, mut trust: Trust) {
             ),
             None => {}
         }
-        let found = loader.identity().expiry_warning(SystemTime::now());
+        let found = loader.expiry_warning(SystemTime::now());
         if let Some(warning) = warnings.due(found, Instant::now()) {
             tracing::warn!(target: TARGET, "{warning}");
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use raft_core::{ClusterId, NodeId, Settings as RaftSettings};
 use raft_server_node::QueueLimits;
-use raft_server_service::service::ServiceOptions;
+use raft_server_service::service::{ServiceOptions, TokenKeys};
 use raft_server_store::access::Access;
 use raft_transport_quic::tls::{PeerRules, TlsFiles};
 
@@ -38,6 +38,8 @@ pub struct Config {
     pub etcd: Option<EtcdPort>,
     /// How watches, leases and users are served.
     pub services: ServiceOptions,
+    /// The keys of tokens, if these are signed.
+    pub(crate) token_keys: Option<TokenKeys>,
     /// The files of the node's certificate. A node whose peers are not authenticated need not have any.
     pub tls: Option<TlsFiles>,
     /// How it recognises its peers.

@@ -1,6 +1,7 @@
 //! The configuration of a node: read from a file, environment variables and flags, then checked as a
 //! whole. The rest of the program uses only the checked [`Config`].
 
+mod auth_token;
 mod checked;
 mod defaults;
 mod etcd;
@@ -25,7 +26,7 @@ mod settings;
 
 pub use checked::{ClientSettings, Config, Listen};
 pub use defaults::{ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX};
-pub use etcd::{EtcdPort, EtcdSecurity};
+pub use etcd::{ClientIdentity, EtcdAddress, EtcdListener, EtcdPort, EtcdSecurity};
 pub use file::{FileError, read as read_file};
 pub use list::List;
 pub(crate) use load::peer_certificate;

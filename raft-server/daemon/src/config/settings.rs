@@ -14,12 +14,13 @@ use raft_server_service::native_port::{
 use raft_server_service::service::{ServiceLimits, ServiceOptions};
 use serde::Deserialize;
 
+use super::auth_token::rebase_keys;
 use super::defaults::{
     ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX, FORWARD_WRITES, RUNTIME_THREADS_DEFAULT_MAX,
     RUNTIME_THREADS_MAX, SHUTDOWN_GRACE, SLOW_REQUEST_TIME, SNAPSHOT_BYTES_PER_SECOND,
     TRACE_ONE_IN,
 };
-use super::etcd::EtcdSecurity;
+use super::etcd::{ClientIdentity, EtcdSecurity, rebase_socket};
 use super::list::List;
 use super::log::{LogFilter, LogFormat};
 use super::log_store::LogStoreKind;
@@ -96,7 +97,8 @@ pub fn variables_of_one_node() -> impl Iterator<Item = &'static str> {
 }
 
 /// The groups of these settings.
-const OF_ONE_NODE: [&str; 3] = ["Node", "Network", "Certificates"];
+const OF_ONE_NODE: [&str; 4] =
+    ["Node", "Network", "Certificates", "Certificates for clients of etcd"];
 
 settings! {
     "Node" {
@@ -138,7 +140,12 @@ settings! {
         /// The address to bind for clients of etcd (TCP), or `off`. Once all members support it, the store is
         /// upgraded to a format that release 0.1.0 cannot read.
         listen_etcd: String, "RAFT_SERVER_LISTEN_ETCD", Address, value("off"), "an address or `off`";
-        /// How that port is secured. `mutual-tls`: every client has a certificate of the cluster. `tls`: clients
+        /// Several sockets for that port, in place of `listen_etcd`. The host is an IP address or `localhost`, and
+        /// `0.0.0.0` includes IPv6. All that follows `unix://` or `unixs://` is the path of a Unix socket. Only `https` and
+        /// `unixs` have TLS, and only there does `etcd_security` apply.
+        etcd_listen_urls: List, "RAFT_SERVER_ETCD_LISTEN_URLS", Urls, text("none"),
+            "URLs with `http`, `https`, `unix` or `unixs`";
+        /// How that port is secured. `mutual-tls`: every client has a certificate. `tls`: clients
         /// without one may connect, and log in with a password. `plain`: no encryption.
         etcd_security: EtcdSecurity, "RAFT_SERVER_ETCD_SECURITY", Security, value("mutual-tls"),
             "`mutual-tls`, `tls` or `plain`";
@@ -182,7 +189,43 @@ settings! {
         /// it off if addresses are translated between the nodes.
         peer_check_source: bool, "RAFT_SERVER_PEER_CHECK_SOURCE", Boolean, value(true), "-";
     }
+    "Certificates for clients of etcd" {
+        /// The certificate chain that clients of etcd see (PEM). With it, their port uses no file of the node.
+        etcd_tls_certificate: PathBuf, "RAFT_SERVER_ETCD_TLS_CERTIFICATE", File, text("`tls_certificate`"), "-";
+        /// The private key of that certificate (PEM).
+        etcd_tls_key: PathBuf, "RAFT_SERVER_ETCD_TLS_KEY", File, text("`tls_key`"), "-";
+        /// The certificate authorities of clients of etcd (PEM). Without any, no client is asked for a certificate.
+        etcd_tls_ca: PathBuf, "RAFT_SERVER_ETCD_TLS_CA", File,
+            text("none with `etcd_tls_certificate`; otherwise `tls_client_ca` or `tls_ca`"), "-";
+        /// The revocation lists of these authorities (PEM), or one list in DER.
+        etcd_tls_crl: PathBuf, "RAFT_SERVER_ETCD_TLS_CRL", File,
+            text("none with `etcd_tls_certificate`; otherwise `tls_crl`"), "-";
+        /// What names a client of etcd in its certificate. `uri`: its `raft://` URI, which it must have. `common-name`:
+        /// its common name, as with etcd's `--client-cert-auth`. `none`: nothing, so that users need passwords.
+        client_identity: ClientIdentity, "RAFT_SERVER_CLIENT_IDENTITY", Security, value("uri"),
+            "`uri`, `common-name` or `none`";
+        /// Host names or IP addresses. The certificate of a client of etcd must be valid for one of them.
+        client_allowed_hostname: List, "RAFT_SERVER_CLIENT_ALLOWED_HOSTNAME", Names, text("any"),
+            "needs `mutual-tls`";
+        /// The oldest version of TLS for clients of etcd.
+        etcd_tls_version_min: String, "RAFT_SERVER_ETCD_TLS_VERSION_MIN", Name, value("TLS1.2"),
+            "`TLS1.2` or `TLS1.3`";
+        /// The newest one.
+        etcd_tls_version_max: String, "RAFT_SERVER_ETCD_TLS_VERSION_MAX", Name, value("TLS1.3"),
+            "`TLS1.2` or `TLS1.3`";
+        /// The cipher suites for clients of etcd, by their names in Go. Those of TLS 1.3 are restricted only if one of
+        /// them is named. Suites without ECDHE, or with CBC or RC4, are left out with a warning.
+        etcd_cipher_suites: List, "RAFT_SERVER_ETCD_CIPHER_SUITES", Names, text("all that are supported"),
+            "names such as `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`";
+    }
     "Rights of clients" {
+        /// Accept passwords and tokens in plain text from other machines too. Whoever reads the network can use them.
+        #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        etcd_plain_passwords: bool, "RAFT_SERVER_ETCD_PLAIN_PASSWORDS", Boolean, value(bool::default()), "-";
+        /// The tokens that a login returns. `simple`: random ones, which a member forgets when it restarts; `ttl` replaces
+        /// `etcd_token_idle_time`. `jwt`: signed ones, which every member with the key accepts until `ttl` (5m) has passed.
+        auth_token: String, "RAFT_SERVER_AUTH_TOKEN", Name, value("simple"),
+            "`simple[,ttl=TIME]` or `jwt,sign-method=METHOD,priv-key=FILE[,pub-key=FILE][,ttl=TIME]`";
         /// The roles of clients. Without any, every certificate of the cluster has every right; with roles, a
         /// certificate has the rights of the roles that name it. Each is a table `[[roles]]` with the keys
         /// `clients` (names in certificates, or `*` for all), `read` and `write` (prefixes of keys; an empty
@@ -432,12 +475,20 @@ impl Settings {
     /// The same settings with paths relative to a directory.
     pub(crate) fn relative_to(mut self, directory: &Path) -> Self {
         self.data_dir = self.data_dir.map(|path| directory.join(path));
+        for url in self.etcd_listen_urls.iter_mut().flat_map(|urls| &mut urls.0) {
+            rebase_socket(url, directory);
+        }
+        self.auth_token = self.auth_token.map(|text| rebase_keys(&text, directory));
         let files = [
             &mut self.tls_ca,
             &mut self.tls_client_ca,
             &mut self.tls_certificate,
             &mut self.tls_key,
             &mut self.tls_crl,
+            &mut self.etcd_tls_certificate,
+            &mut self.etcd_tls_key,
+            &mut self.etcd_tls_ca,
+            &mut self.etcd_tls_crl,
         ];
         // An empty path stays empty: joined, it would name the directory.
         for path in files.into_iter().flatten().filter(|path| !path.as_os_str().is_empty()) {

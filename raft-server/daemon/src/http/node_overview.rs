@@ -30,7 +30,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
     let contradiction = node.contradiction().map(|found| found.to_string());
     let finding = |(topic, text): (&str, String)| Finding { topic: topic.to_owned(), text };
     let microseconds_left =
-        unix_microseconds(about.certificate.not_after()) - unix_microseconds(now);
+        unix_microseconds(about.first_to_expire().not_after()) - unix_microseconds(now);
     NodeOverview {
         cluster: about.identity.cluster.to_string(),
         node: raft.node.get(),
@@ -61,7 +61,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
         }),
         disk: Some(Disk { free_bytes, reserve_bytes, is_low: level != SpaceLevel::Ample }),
         certificate_seconds_left: Some(microseconds_left / 1_000_000),
-        certificate_expires_soon: about.certificate.expiry_warning(now).is_some(),
+        certificate_expires_soon: about.certificates().any(|it| it.expiry_warning(now).is_some()),
         findings: explanation.lines().map(finding).collect(),
         events: watched.events.events(),
         history: watched.history.points(),

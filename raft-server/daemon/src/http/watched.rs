@@ -8,7 +8,7 @@ use raft_server_node::NodeHandle;
 use raft_server_protocol::space::SpaceMonitor;
 use raft_server_service::native_port::ClientApiMonitor;
 use raft_server_service::service::ServicesMonitor;
-use raft_transport_quic::tls::TlsIdentity;
+use raft_transport_quic::tls::{TcpCertificate, TlsIdentity};
 use raft_transport_quic::{AcceptCounts, PeerStatus, QuicTransport};
 
 use super::round_trips::RoundTrips;
@@ -61,10 +61,24 @@ pub(crate) struct About {
     pub data_dir: PathBuf,
     /// The certificate of the node.
     pub certificate: TlsIdentity,
+    /// That of its port for clients of etcd, if this has one of its own.
+    pub(crate) etcd_certificate: Option<TcpCertificate>,
     /// Whether `/readyz` has all checks of etcd.
     pub is_readiness_strict: bool,
     /// The time of the start.
     pub started: Instant,
+}
+
+impl About {
+    /// Both certificates.
+    pub(super) fn certificates(&self) -> impl Iterator<Item = TcpCertificate> {
+        self.etcd_certificate.clone().into_iter().chain([self.certificate.clone().into()])
+    }
+
+    /// The certificate that expires first.
+    pub(super) fn first_to_expire(&self) -> TcpCertificate {
+        self.certificates().min_by_key(TcpCertificate::not_after).expect("a node has a certificate")
+    }
 }
 
 /// Seconds since 1970; zero for earlier times.

@@ -1,25 +1,73 @@
 //! Opens the port for clients of etcd.
 
-use std::net::TcpListener;
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::sync::{Arc, OnceLock};
+use std::time::SystemTime;
 
-use raft_server_service::etcd_port::{EtcdApi, EtcdApiConfig, MetricsPage};
+use raft_server_service::etcd_port::{EtcdApi, EtcdApiConfig, MetricsPage, Socket};
 use raft_server_service::native_port::ClientApiConfig;
-use raft_server_service::service::Services;
+use raft_server_service::service::{Services, SignedTokens};
+use raft_transport_quic::tls::{TcpCertificate, TcpFiles, TcpLoader};
+use rustix::net::sockopt::ipv6_v6only;
+use tokio::task::JoinSet;
 
-use crate::config::{Config, EtcdPort};
+use crate::certificates::renewal;
+use crate::certificates::trust::TrustFiles;
+use crate::config::{Config, EtcdAddress, EtcdListener, EtcdPort};
 use crate::http::{METRICS_CONTENT_TYPE, Watched, metrics_page};
 use crate::process::exit::{Exit, Failure};
+use crate::terminal::printable::one_line;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::server::etcd_port";
+
+/// What the port reads from files of its own.
+pub(super) struct EtcdFiles {
+    pub(super) certificate: Option<TcpCertificate>,
+    pub(super) tokens: Option<Arc<SignedTokens>>,
+}
+
+impl EtcdFiles {
+    /// Loads them, and the certificate again whenever its files change.
+    pub(super) fn load(config: &Config, tasks: &mut JoinSet<()>) -> Result<Self, Failure> {
+        let tokens = load_tokens(config)?.map(Arc::new);
+        let Some(files) = own_files(config) else { return Ok(Self { certificate: None, tokens }) };
+        let loader = load_certificate(files)?;
+        if let Some(warning) = files.key_warning() {
+            tracing::warn!(target: TARGET, "{warning}");
+        }
+        let (ca, lists) = (files.ca.clone().unwrap_or_default(), files.revocation_lists.clone());
+        let certificate = Some(loader.certificate());
+        tasks.spawn(renewal::renew(loader, TrustFiles { ca, client_ca: None, lists }));
+        Ok(Self { certificate, tokens })
+    }
+}
+
+/// Reads the certificate of the port for clients of etcd and the keys of tokens, and returns warnings about them.
+///
+/// # Errors
+/// When a start would refuse these files.
+pub fn check(config: &Config) -> Result<Vec<String>, Failure> {
+    load_tokens(config)?;
+    let Some(files) = own_files(config) else { return Ok(Vec::new()) };
+    let expiry = load_certificate(files)?.certificate().expiry_warning(SystemTime::now());
+    Ok(files.key_warning().into_iter().chain(expiry).collect())
+}
 
 /// Serves the port, if the configuration has one.
 pub(super) fn open(
     config: &Config,
     (clients, services): (ClientApiConfig, Services),
+    certificate: Option<TcpCertificate>,
     watched: Arc<OnceLock<Watched>>,
 ) -> Result<Option<EtcdApi>, Failure> {
-    let Some(EtcdPort { listen, security }) = config.etcd else { return Ok(None) };
+    let Some(port) = &config.etcd else { return Ok(None) };
     let mut api = EtcdApiConfig::new(clients);
-    (api.security, api.threads) = (security.into(), config.runtime_threads);
+    (api.security, api.threads) = (port.security.into(), config.runtime_threads);
+    (api.certificate, api.ciphers) = (certificate, Some(port.ciphers.clone()));
+    api.client_names = port.client_identity.into();
+    api.accepts_plain_passwords = port.accepts_plain_passwords;
     api.metrics = Some(MetricsPage {
         content_type: METRICS_CONTENT_TYPE,
         text: Arc::new(move || {
@@ -27,13 +75,52 @@ pub(super) fn open(
             Box::pin(async move { metrics_page(watched.get()?).await.ok() })
         }),
     });
-    let started =
-        TcpListener::bind(listen).and_then(|socket| EtcdApi::start(socket, api, services));
-    started.map(Some).map_err(|error| {
-        let hint = "stop the process that uses it, such as etcd, or choose another listen_etcd";
-        Failure::new(
-            Exit::Port,
-            format!("cannot listen on TCP {listen} for clients of etcd: {error}; {hint}"),
-        )
+    let sockets = port.listeners.iter().map(|it| bind(port, it)).collect::<Result<_, _>>()?;
+    let started = EtcdApi::start_at(sockets, api, services);
+    started
+        .map(Some)
+        .map_err(|it| Failure::new(Exit::Port, format!("cannot serve clients of etcd: {it}")))
+}
+
+fn bind(port: &EtcdPort, listener: &EtcdListener) -> Result<Socket, Failure> {
+    let (place, socket) = match &listener.address {
+        EtcdAddress::Tcp(address) => {
+            let socket = bind_tcp(*address, port.binds_both_families);
+            (format!("TCP {address}"), socket.and_then(|it| Socket::tcp(it, listener.has_tls)))
+        }
+        EtcdAddress::Unix(path) => {
+            (format!("the socket {}", path.display()), Socket::unix(path, listener.has_tls))
+        }
+    };
+    socket.map_err(|error| {
+        let hint = "stop the process that uses it, such as etcd, or choose another listen_etcd or etcd_listen_urls";
+        Failure::new(Exit::Port, format!("cannot listen on {place} for clients of etcd: {error}; {hint}"))
     })
+}
+
+/// A machine without IPv6, or whose sockets have one family each, gets the address as it is written.
+fn bind_tcp(address: SocketAddr, both_families: bool) -> io::Result<TcpListener> {
+    if both_families
+        && address.ip() == Ipv4Addr::UNSPECIFIED
+        && let Ok(socket) = TcpListener::bind((Ipv6Addr::UNSPECIFIED, address.port()))
+        && ipv6_v6only(&socket) == Ok(false)
+    {
+        return Ok(socket);
+    }
+    TcpListener::bind(address)
+}
+
+fn own_files(config: &Config) -> Option<&TcpFiles> {
+    config.etcd.as_ref()?.files.as_ref()
+}
+
+fn load_certificate(files: &TcpFiles) -> Result<TcpLoader, Failure> {
+    TcpLoader::load(files.clone()).map_err(|error| {
+        Failure::new(Exit::Config, one_line(format_args!("the port for clients of etcd: {error}")))
+    })
+}
+
+fn load_tokens(config: &Config) -> Result<Option<SignedTokens>, Failure> {
+    let loaded = config.token_keys.as_ref().map(SignedTokens::load).transpose();
+    loaded.map_err(|error| Failure::new(Exit::Config, format!("auth_token: {error}")))
 }

@@ -21,6 +21,7 @@ mod start;
 pub mod start_conditions;
 
 pub use environment::{AdjustPort, Connect, Data, Environment};
+pub use etcd_port::check as check_etcd_files;
 pub use failure::{open_failure, store_failure};
 pub use import::import;
 pub use joining::ask_for_members;

@@ -11,13 +11,14 @@ use raft_server_protocol::space::SpaceMonitor;
 use raft_server_service::etcd_port::EtcdApi;
 use raft_server_service::native_port::{ClientApi, ClientApiConfig, MemberAddresses};
 use raft_server_store::KvReader;
-use raft_transport_quic::tls::TlsIdentity;
+use raft_transport_quic::tls::{TcpCertificate, TlsIdentity};
 use raft_transport_quic::{QuicConfig, QuicTransport};
 use tokio::task::JoinSet;
 
 use super::console::NodeConsole;
 use super::directory::Directory;
 use super::environment::{Connect, Data, Environment};
+use super::etcd_port::EtcdFiles;
 use super::failure::{client_api_failure, start_failure};
 use super::run::{Http, Server};
 use super::{etcd_port, insights, joining};
@@ -42,6 +43,7 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
     let Environment { log_level, tls, data, space, network, transport, seed, adjust_port } =
         environment;
     let (config, mut tasks) = (&config, JoinSet::new());
+    let etcd_files = EtcdFiles::load(config, &mut tasks)?;
     let tls = tls.map_or_else(|| load_certificate(config, &mut tasks), Ok)?;
     let watched = Arc::<OnceLock<Watched>>::default();
     let http = serve_http(config, &tls, &watched).await?;
@@ -60,7 +62,7 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
     insights::add(&node, transport.as_ref(), &space);
 
     let mut api = client_api(config, tls.clone(), Arc::clone(&space));
-    api.network = network;
+    (api.network, api.services.signed_tokens) = (network, etcd_files.tokens);
     if let Some(log_level) = log_level {
         api.console = Some(Arc::new(NodeConsole::new(&watched, log_level)));
     }
@@ -68,7 +70,12 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
     if let Some(adjust) = adjust_port {
         adjust(&mut api);
     }
-    let (clients, etcd) = match open_ports(config, api, (&node, reader), &watched) {
+    let (clients, etcd) = match open_ports(
+        config,
+        (api, etcd_files.certificate.clone()),
+        (&node, reader),
+        &watched,
+    ) {
         Ok(ports) => ports,
         Err(failure) => {
             node.shutdown().await;
@@ -98,7 +105,7 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
         events,
         history: History::default(),
         round_trips: RoundTrips::default(),
-        about: about(config, identity, tls),
+        about: about(config, identity, (tls, etcd_files.certificate)),
     });
     let grace = config.shutdown_grace;
     Ok(Server { node, clients, etcd, http, tasks, identity, _watched: watched, grace })
@@ -165,22 +172,36 @@ async fn serve_http(
     Ok(Some(Http { address, _task: task }))
 }
 
-fn about(config: &Config, identity: Identity, certificate: TlsIdentity) -> About {
+fn about(
+    config: &Config,
+    identity: Identity,
+    (certificate, etcd_certificate): (TlsIdentity, Option<TcpCertificate>),
+) -> About {
     let (members, data_dir) = (config.members.clone(), config.data_dir.clone());
     let is_readiness_strict = config.services.is_readiness_strict;
-    About { identity, members, data_dir, certificate, is_readiness_strict, started: Instant::now() }
+    let started = Instant::now();
+    About {
+        identity,
+        members,
+        data_dir,
+        certificate,
+        etcd_certificate,
+        is_readiness_strict,
+        started,
+    }
 }
 
 /// Opens the ports for clients.
 fn open_ports(
     config: &Config,
-    api: ClientApiConfig,
+    (api, certificate): (ClientApiConfig, Option<TcpCertificate>),
     (node, reader): (&NodeHandle, KvReader),
     watched: &Arc<OnceLock<Watched>>,
 ) -> Result<(ClientApi, Option<EtcdApi>), Failure> {
     let clients = ClientApi::start(api.clone(), node.clone(), reader);
     let clients = clients.map_err(|error| client_api_failure(&error))?;
-    let etcd = etcd_port::open(config, (api, clients.services()), Arc::clone(watched))?;
+    let etcd =
+        etcd_port::open(config, (api, clients.services()), certificate, Arc::clone(watched))?;
     Ok((clients, etcd))
 }
 

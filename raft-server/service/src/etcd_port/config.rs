@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use raft_transport_quic::tls::{ClientCertificates, TlsIdentity};
+use raft_transport_quic::tls::{Ciphers, ClientCertificates, TcpCertificate};
 
 use crate::native_port::ClientApiConfig;
 
@@ -12,10 +12,22 @@ use crate::native_port::ClientApiConfig;
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum Security {
-    /// TLS with the certificate of the node. Those of clients are the same as on the client port.
+    /// TLS, by default with the certificates of the client port.
     Tls(ClientCertificates),
     /// Plain text. Passwords and tokens are accepted from loopback addresses only.
     Plain,
+}
+
+/// What names a client in its certificate.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum ClientNames {
+    /// Its `raft://` URI. A certificate without one of this cluster is refused.
+    Uri,
+    /// Its common name. As with etcd, that is its user in gRPC, but not in JSON.
+    CommonName,
+    /// Nothing: it counts as a client without a certificate.
+    None,
 }
 
 /// Makes the text of `/metrics`; `None` if there is none.
@@ -33,6 +45,14 @@ pub struct MetricsPage {
 pub struct EtcdApiConfig {
     /// Default: TLS, and every client has a certificate.
     pub security: Security,
+    /// The certificate of the port, and the authorities of its clients. Default: those of the client port.
+    pub certificate: Option<TcpCertificate>,
+    /// Default: all that are supported.
+    pub ciphers: Option<Ciphers>,
+    /// Default: the URI.
+    pub client_names: ClientNames,
+    /// Whether other machines may send passwords and tokens in plain text. Default: no.
+    pub accepts_plain_passwords: bool,
     /// Threads of a runtime for the port, so that its clients do not delay Raft. Zero, the default, uses that of
     /// the caller.
     pub threads: usize,
@@ -47,14 +67,18 @@ impl EtcdApiConfig {
     pub const fn new(clients: ClientApiConfig) -> Self {
         Self {
             security: Security::Tls(ClientCertificates::Required),
+            certificate: None,
+            ciphers: None,
+            client_names: ClientNames::Uri,
+            accepts_plain_passwords: false,
             threads: 0,
             metrics: None,
             clients,
         }
     }
 
-    pub(super) const fn tls(&self) -> &TlsIdentity {
-        &self.clients.tls
+    pub(super) fn tls(&self) -> TcpCertificate {
+        self.certificate.clone().unwrap_or_else(|| self.clients.tls.clone().into())
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::fmt::Display;
-use std::net::SocketAddr;
+use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,18 +12,21 @@ use hyper::Version;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use raft_transport_quic::tls::PeerIdentity;
+use raft_server_store::access::Grants;
+use raft_transport_quic::tls::{PeerIdentity, common_name};
 use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::ServerConfig;
+use tokio_rustls::rustls::{CertificateError, Error as TlsError, ServerConfig};
 
+use super::config::{ClientNames, EtcdApiConfig};
 use super::cork::Corked;
 use super::peer::{Peer, Port};
 use super::preface::Begun;
 use super::request;
+use super::socket::Source;
 use crate::service::Caller;
 
 /// The name by which log filters select this file.
@@ -66,9 +69,10 @@ impl Acceptors {
     }
 }
 
-pub(super) async fn serve(
+/// Serves a connection at a TCP port.
+pub(super) async fn serve_tcp(
     stream: TcpStream,
-    from: SocketAddr,
+    from: Source,
     tls: Option<Acceptors>,
     port: Arc<Port>,
 ) {
@@ -78,10 +82,20 @@ pub(super) async fn serve(
     let _ = sockopt::set_socket_keepalive(&stream, true)
         .and_then(|()| sockopt::set_tcp_keepidle(&stream, PING_INTERVAL))
         .and_then(|()| sockopt::set_tcp_keepintvl(&stream, PING_TIME_MAX / 8));
-    let access = &port.config.clients.access;
+    let is_local = stream.local_addr().is_ok_and(|own| own.ip().to_canonical().is_loopback());
+    serve(stream, (from, is_local), tls, port).await;
+}
+
+/// `is_local`: the client has connected to a loopback address.
+pub(super) async fn serve(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    (from, is_local): (Source, bool),
+    tls: Option<Acceptors>,
+    port: Arc<Port>,
+) {
     let Some(tls) = tls else {
-        let is_local = stream.local_addr().is_ok_and(|own| own.ip().to_canonical().is_loopback());
-        let caller = Caller::new(access.grants_without_certificate(), from.ip(), false);
+        let grants = port.config.clients.access.grants_without_certificate();
+        let caller = Caller::new(grants, from.ip(), port.config.accepts_plain_passwords);
         return serve_http(stream, Peer::new(Arc::clone(&port), caller, is_local)).await;
     };
     let is_excluded = port.services.is_excluded();
@@ -90,43 +104,77 @@ pub(super) async fn serve(
         Ok(Ok(stream)) => stream,
         Ok(Err(_)) if is_excluded => return log_refusal(&port, from, &EXCLUDED),
         // A probe of a load balancer.
-        Ok(Err(error)) if error.kind() == std::io::ErrorKind::UnexpectedEof => return,
+        Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => return,
         Ok(Err(error)) => {
-            let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-            let remedy = if matches!(
-                cause,
-                Some(tokio_rustls::rustls::Error::NoCertificatesPresented)
-            ) {
-                "give the client a certificate, or set etcd_security to `tls` for logins with a password"
-            } else {
-                "this port has TLS (etcd_security), so its URL begins with https://"
-            };
-            return log_refusal(&port, from, &format_args!("{error}; {remedy}"));
+            return log_refusal(&port, from, &explained(&error));
         }
         Err(_) => return log_refusal(&port, from, &"the TLS handshake takes too long"),
     };
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
-    let grants = match chain.first().map(|own| PeerIdentity::from_certificate(own)) {
-        None => access.grants_without_certificate(),
-        Some(Ok(holder)) if holder.cluster() == port.config.clients.cluster => {
-            access.grants(&holder)
-        }
-        Some(Ok(holder)) => {
-            return log_refusal(&port, from, &format_args!("{holder} is of another cluster"));
-        }
-        Some(Err(error)) => return log_refusal(&port, from, &error),
+    let grants = match grants(&port.config, chain.first().map(|own| &own[..])) {
+        Ok(grants) => grants,
+        Err(reason) => return log_refusal(&port, from, &reason),
     };
     let peer = Peer::new(Arc::clone(&port), Caller::new(grants, from.ip(), true), false);
+    let certificate = port.config.tls();
     tokio::select! {
         biased;
         () = serve_http(stream, peer) => {}
-        reason = port.config.tls().until_client_refused(&chain), if !chain.is_empty() => {
+        reason = certificate.until_client_refused(&chain), if !chain.is_empty() => {
             log_refusal(&port, from, &reason);
         }
     }
 }
 
-pub(super) fn log_refusal(port: &Port, from: SocketAddr, reason: &dyn Display) {
+/// The rights of the holder of a verified certificate, or why it is refused.
+fn grants(config: &EtcdApiConfig, certificate: Option<&[u8]>) -> Result<Grants, String> {
+    let access = &config.clients.access;
+    let name = match (certificate, config.client_names) {
+        (None, _) | (_, ClientNames::None) => None,
+        (Some(certificate), ClientNames::CommonName) => common_name(certificate),
+        (Some(certificate), ClientNames::Uri) => {
+            let holder = PeerIdentity::from_certificate(certificate).map_err(|error| {
+                format!("{error}; for certificates as etcd has them, set client_identity to `common-name`")
+            })?;
+            if holder.cluster() != config.clients.cluster {
+                return Err(format!("{holder} is of another cluster"));
+            }
+            // An authority of clients must not confer the roles of a node.
+            if holder.node().is_some() && config.certificate.is_some() {
+                return Err(format!(
+                    "{holder} is no client, and this port has authorities of clients only"
+                ));
+            }
+            return Ok(access.grants(&holder));
+        }
+    };
+    Ok(name.map_or_else(|| access.grants_without_certificate(), |it| access.grants_by_name(it)))
+}
+
+/// Why a handshake has failed, and what an operator can do.
+fn explained(error: &io::Error) -> String {
+    let remedy = match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        Some(TlsError::InvalidCertificate(CertificateError::Other(cause))) => {
+            return cause.to_string();
+        }
+        Some(TlsError::NoCertificatesPresented) => {
+            "; give the client a certificate, or set etcd_security to `tls` for logins with a password"
+        }
+        Some(TlsError::InvalidMessage(_)) => {
+            "; this port has TLS (etcd_security), so its URL begins with https://"
+        }
+        Some(TlsError::PeerIncompatible(_)) => {
+            "; the client has none of the versions or cipher suites of this port"
+        }
+        Some(TlsError::AlertReceived(_)) => {
+            "; the client has refused: it must trust the authority of this port, whose certificate must name the host"
+        }
+        Some(_) | None => "",
+    };
+    format!("{error}{remedy}")
+}
+
+pub(super) fn log_refusal(port: &Port, from: Source, reason: &dyn Display) {
     if let Some(suppressed) = port.refusal_log.allow() {
         let reason = reason.to_string();
         tracing::warn!(target: TARGET, %from, suppressed, "refused a connection of a client of etcd: {}", reason.escape_debug());

@@ -1,21 +1,22 @@
 //! Opens and closes the port.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use raft_transport_quic::LogLimit;
-use raft_transport_quic::tls::tcp_server_config;
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::sync::watch;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::config::{EtcdApiConfig, Security};
 use super::connection::{self, Acceptors};
 use super::peer::Port;
 use super::routes;
+use super::socket::{Socket, Stream};
 use crate::service::{ByIdentity, ServiceTasks, Services};
 
 /// The name by which log filters select this file.
@@ -23,8 +24,6 @@ const TARGET: &str = "raft_server::kv::etcd_api::listener";
 
 /// Calls of one identity that are in progress, streams included.
 const CALLS_MAX: usize = 100_000;
-/// Connections that the system keeps until they are accepted.
-const BACKLOG: i32 = 4096;
 /// The pause when the process is out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -34,7 +33,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub struct EtcdApi {
     address: SocketAddr,
     port: Arc<Port>,
-    accepting: JoinHandle<()>,
+    accepting: JoinSet<()>,
     runtime: Option<Runtime>,
     _tasks: ServiceTasks,
 }
@@ -52,17 +51,35 @@ impl EtcdApi {
         config: EtcdApiConfig,
         services: Services,
     ) -> io::Result<Self> {
+        let has_tls = config.security != Security::Plain;
+        Self::start_at(vec![Socket::tcp(socket, has_tls)?], config, services)
+    }
+
+    /// Serves the clients of several sockets, which share the limits.
+    ///
+    /// # Errors
+    /// As [`EtcdApi::start`], and when a socket has TLS although the security is [`Security::Plain`].
+    ///
+    /// # Panics
+    /// Outside of a Tokio runtime.
+    pub fn start_at(
+        sockets: Vec<Socket>,
+        config: EtcdApiConfig,
+        services: Services,
+    ) -> io::Result<Self> {
         let tls = match config.security {
+            Security::Plain if sockets.iter().any(Socket::has_tls) => {
+                return Err(io::Error::other("a socket has TLS, and the port has none"));
+            }
             Security::Plain => None,
             Security::Tls(certificates) => {
-                let tls =
-                    tcp_server_config(config.tls(), certificates).map_err(io::Error::other)?;
-                Some(Acceptors::new(&tls))
+                let ciphers = config.ciphers.clone().unwrap_or_default();
+                let tls = config.tls().server_config(certificates, &ciphers);
+                Some(Acceptors::new(&tls.map_err(io::Error::other)?))
             }
         };
-        let address = socket.local_addr()?;
-        socket.set_nonblocking(true)?;
-        rustix::net::listen(&socket, BACKLOG)?;
+        let address = sockets.iter().find_map(Socket::tcp_address);
+        let address = address.unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, 0).into());
         let runtime = (config.threads > 0).then(|| {
             Builder::new_multi_thread()
                 .worker_threads(config.threads)
@@ -82,12 +99,19 @@ impl EtcdApi {
             config,
             services,
         });
-        let accepting = handle.spawn(accept(socket, tls, Arc::clone(&port)));
-        tracing::info!(target: TARGET, %address, security = ?port.config.security, "listening for clients of etcd");
+        let places = port.config.clients.connections_max.min(Semaphore::MAX_PERMITS);
+        let (places, mut accepting) = (Arc::new(Semaphore::new(places)), JoinSet::new());
+        for socket in sockets {
+            let tls = tls.clone().filter(|_| socket.has_tls());
+            let security = if socket.has_tls() { port.config.security } else { Security::Plain };
+            tracing::info!(target: TARGET, address = %socket, ?security, "listening for clients of etcd");
+            accepting
+                .spawn_on(accept(socket, tls, Arc::clone(&places), Arc::clone(&port)), &handle);
+        }
         Ok(Self { address, port, accepting, runtime, _tasks: tasks })
     }
 
-    /// The address at which it listens.
+    /// The address of its first TCP socket; `0.0.0.0:0` if it has only Unix sockets.
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
@@ -108,15 +132,16 @@ impl EtcdApi {
 
 impl Drop for EtcdApi {
     fn drop(&mut self) {
-        self.accepting.abort();
+        self.accepting.abort_all();
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
     }
 }
 
-async fn accept(socket: TcpListener, tls: Option<Acceptors>, port: Arc<Port>) {
-    let socket = match tokio::net::TcpListener::from_std(socket) {
+/// Each connection takes one of the `places`.
+async fn accept(socket: Socket, tls: Option<Acceptors>, places: Arc<Semaphore>, port: Arc<Port>) {
+    let socket = match socket.register() {
         Ok(socket) => socket,
         Err(error) => {
             return tracing::error!(target: TARGET, %error, "cannot serve clients of etcd");
@@ -126,22 +151,31 @@ async fn accept(socket: TcpListener, tls: Option<Acceptors>, port: Arc<Port>) {
     loop {
         let accepted = tokio::select! {
             biased;
-            _ = stopping.changed() => break,
+            () = stopping.wait_for(|stops| *stops).map(drop) => break,
             accepted = socket.accept() => accepted,
         };
         while connections.try_join_next().is_some() {}
-        match accepted {
-            Ok((_, from)) if connections.len() >= port.config.clients.connections_max => {
-                connection::log_refusal(&port, from, &"limit_connections is reached");
-            }
-            Ok((stream, from)) => {
-                connections.spawn(connection::serve(stream, from, tls.clone(), Arc::clone(&port)));
-            }
+        let (stream, from) = match accepted {
+            Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(target: TARGET, %error, "cannot accept a connection of a client of etcd");
                 sleep(ACCEPT_PAUSE).await;
+                continue;
             }
-        }
+        };
+        let Ok(place) = Arc::clone(&places).try_acquire_owned() else {
+            connection::log_refusal(&port, from, &"limit_connections is reached");
+            continue;
+        };
+        let (tls, port, leave) = (tls.clone(), Arc::clone(&port), move |()| drop(place));
+        match stream {
+            Stream::Tcp(it) => {
+                connections.spawn(connection::serve_tcp(it, from, tls, port).map(leave))
+            }
+            Stream::Unix(it) => {
+                connections.spawn(connection::serve(it, (from, false), tls, port).map(leave))
+            }
+        };
     }
     drop((socket, stopping));
     while connections.join_next().await.is_some() {}

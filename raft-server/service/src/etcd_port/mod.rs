@@ -1,6 +1,6 @@
 //! The port for clients of etcd: gRPC, its JSON form, and the pages `/version`, `/health` and `/metrics`.
 //!
-//! [`EtcdApi`] accepts TCP connections. A request becomes a `call`, whose `input` and `output` are in one of the two
+//! [`EtcdApi`] accepts connections at TCP ports and Unix sockets. A request becomes a `call`, whose `input` and `output` are in one of the two
 //! encodings, and `routes` passes it to a method of the [services](crate::service).
 
 mod call;
@@ -22,8 +22,10 @@ mod ranges;
 mod read_ahead;
 mod request;
 mod routes;
+mod socket;
 mod timing;
 mod unsent;
 
-pub use config::{EtcdApiConfig, MetricsPage, Security};
+pub use config::{ClientNames, EtcdApiConfig, MetricsPage, Security};
 pub use listener::EtcdApi;
+pub use socket::Socket;

@@ -11,6 +11,7 @@ use raft_server_protocol::host_names;
 use raft_server_store::etcd_types::{Code, Error};
 
 use super::call::Call;
+use super::config::ClientNames;
 use super::encoding::Encoding;
 use super::input::Input;
 use super::output::{self, Response, TEXT};
@@ -92,6 +93,11 @@ fn call(
     let token = TOKENS.each_ref().map(|name| header(head, name));
     let caller = match token.into_iter().find(|token| !token.is_empty()) {
         Some(token) => peer.caller.with_token(token.strip_prefix(b"Bearer ").unwrap_or(token)),
+        None if encoding == Encoding::Json
+            && peer.port.config.client_names == ClientNames::CommonName =>
+        {
+            peer.caller.clone().without_named_user()
+        }
         None => peer.caller.clone(),
     };
     Ok(Call {
@@ -127,7 +133,9 @@ fn sign_of_a_web_page(peer: &Peer, head: &Parts) -> Option<&'static str> {
     let clients = &peer.port.config.clients;
     let own = clients.members.get(&clients.node).map(|own| [&own.peer, &own.client]);
     let addresses = clients.services.client_urls.iter().chain(own.into_iter().flatten());
-    (!host_names::names_this_node(host, addresses, &clients.tls)).then_some(host_names::REMEDY)
+    let is_own = host_names::names_this_node(host, addresses, &clients.tls)
+        || peer.port.config.tls().is_valid_for_host(host);
+    (!is_own).then_some(host_names::REMEDY)
 }
 
 fn header<'a>(head: &'a Parts, name: &HeaderName) -> &'a [u8] {

@@ -34,12 +34,12 @@ impl Services {
         let began = Instant::now();
         self.prepare_read(false).await?;
         self.note_up_to_date(began);
-        let (account, hash) = self.0.reader.tables(|tables| {
+        let (account, hash, revision) = self.0.reader.tables(|tables| {
             let users = Some(&tables.users)
                 .filter(|users| users.is_enabled)
                 .ok_or(Error::AUTH_NOT_ENABLED)?;
             let hash = users.users.get(&name).map(|user| user.password_hash.clone());
-            Ok::<_, Error>((users.account(&name), hash.unwrap_or_default()))
+            Ok::<_, Error>((users.account(&name), hash.unwrap_or_default(), users.revision))
         })?;
         caller.check_confidential()?;
         if account.is_some() && hash.is_empty() {
@@ -47,6 +47,13 @@ impl Services {
         }
         if !self.0.passwords.verify(&caller.identity(None), password, hash).await? {
             return Err(Error::AUTH_FAILED);
+        }
+        if let Some((tokens, account)) =
+            self.0.config.options.signed_tokens.as_ref().zip(account.as_ref())
+        {
+            // If the password has changed meanwhile, the token has the generation of the old one.
+            let token = tokens.issue(account, revision, unix_seconds())?;
+            return Ok(AuthenticateResponse { header: self.header(), token });
         }
         let random =
             generate(&SystemRandom::new()).map_err(|_| Error::unavailable(&"no random numbers"))?;

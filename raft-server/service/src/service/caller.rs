@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::message_budgets::ConnectionBudget;
 use super::read_threads::ReadKind;
+use super::signed_tokens::Claims;
 use super::state::Services;
 
 /// The client of a call, as its port knows it.
@@ -22,8 +23,12 @@ pub struct Caller {
     address: IpAddr,
     /// Whether nobody else can read the connection.
     is_confidential: bool,
+    /// Whether the name in its certificate is that of its user.
+    is_named_user: bool,
     /// SHA-256 of its token.
     token: Option<Bytes>,
+    /// The token itself, if it has the form of a signed one.
+    signed_token: Option<Bytes>,
     /// The account that the token has proved earlier in the same call.
     login: Option<Account>,
     /// Of its connection.
@@ -43,13 +48,28 @@ impl Caller {
     #[must_use]
     pub const fn new(grants: Grants, address: IpAddr, has_tls: bool) -> Self {
         let is_confidential = has_tls || address.to_canonical().is_loopback();
-        Self { grants, address, is_confidential, token: None, login: None, budget: None }
+        Self {
+            grants,
+            address,
+            is_confidential,
+            is_named_user: true,
+            token: None,
+            signed_token: None,
+            login: None,
+            budget: None,
+        }
     }
 
     /// The same client with a token of [`Services::authenticate`].
     #[must_use]
     pub fn with_token(&self, token: &[u8]) -> Self {
-        Self { token: Some(digest_of(token)), login: None, ..self.clone() }
+        let signed_token = token.contains(&b'.').then(|| Bytes::copy_from_slice(token));
+        Self { token: Some(digest_of(token)), signed_token, login: None, ..self.clone() }
+    }
+
+    /// The same client, which only a token makes a user.
+    pub(crate) fn without_named_user(self) -> Self {
+        Self { is_named_user: false, ..self }
     }
 
     /// The same client with calls that wait for room for their responses.
@@ -84,7 +104,7 @@ impl Caller {
     /// Checks that the connection may carry passwords and tokens.
     pub(super) fn check_confidential(&self) -> Result<(), Error> {
         const TEXT: &str = "passwords and tokens are accepted over TLS or from loopback addresses only: set \
-                            etcd_security to \"tls\" or \"mutual-tls\"";
+                            etcd_security to \"tls\" or \"mutual-tls\", or set etcd_plain_passwords";
         if self.is_confidential { Ok(()) } else { Err(Error::new(Code::PermissionDenied, TEXT)) }
     }
 }
@@ -145,14 +165,20 @@ impl Services {
 
     /// The user of a token, or else the one with the name in the certificate.
     pub(super) fn authorize(&self, caller: &Caller) -> Result<Authorized, Error> {
+        // A signature is not verified under the lock of the tables.
+        let claims = self.claims_of(caller);
         self.0.reader.tables(|tables| {
-            let account = match (&caller.token, caller.grants.certificate()) {
+            let name = caller.grants.certificate().filter(|_| caller.is_named_user);
+            let account = match (&caller.token, name) {
                 _ if !tables.users.is_enabled => None,
                 (Some(_), _) if caller.login.is_some() => caller.login.clone(),
                 (Some(token), _) => {
                     caller.check_confidential()?;
                     let idle_max = self.0.config.options.token_idle_time_max;
-                    let account = tables.tokens.use_at(token, Instant::now(), idle_max);
+                    let account = match claims {
+                        Some(claims) => claims.account(&tables.users),
+                        None => tables.tokens.use_at(token, Instant::now(), idle_max),
+                    };
                     Some(account.ok_or(Error::INVALID_TOKEN)?)
                 }
                 (None, Some(name)) => {
@@ -163,6 +189,13 @@ impl Services {
             let grants = caller.grants.with_user(tables.users.rights(account.as_ref())?);
             Ok(Authorized { grants, account })
         })
+    }
+
+    /// What the signed token of a caller states, if that is valid and still has to be checked.
+    fn claims_of(&self, caller: &Caller) -> Option<Arc<Claims>> {
+        let token = caller.signed_token.as_ref().filter(|_| caller.login.is_none())?;
+        let tokens = self.0.config.options.signed_tokens.as_ref()?;
+        tokens.claims(token, caller.token.as_ref()?, unix_seconds())
     }
 
     /// The present rights of a caller that was authorized before.

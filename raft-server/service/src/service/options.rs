@@ -9,6 +9,7 @@ use raft_server_store::etcd_types::{OPS_MAX, REQUEST_BYTES_MAX};
 use raft_transport_quic::UdpNetwork;
 
 use super::message_budgets::MessageBudgets;
+use super::signed_tokens::SignedTokens;
 use crate::timing::RequestReporter;
 
 /// How a node serves watches, leases and users.
@@ -29,6 +30,8 @@ pub struct ServiceOptions {
     pub progress_interval: Duration,
     /// How long a token lasts after its last use.
     pub token_idle_time_max: Duration,
+    /// With it, a login returns a signed token, and such tokens are accepted.
+    pub signed_tokens: Option<Arc<SignedTokens>>,
     /// The longest write of keys that this member proposes. The leader also applies its limit on commands.
     pub request_bytes_max: usize,
     /// The longest list of comparisons or operations in a transaction.
@@ -65,6 +68,7 @@ impl Default for ServiceOptions {
             election_timeout: Settings::default().election_timeout_min,
             progress_interval: Duration::from_secs(600),
             token_idle_time_max: Duration::from_secs(300),
+            signed_tokens: None,
             request_bytes_max: REQUEST_BYTES_MAX,
             txn_operations_max: OPS_MAX,
             is_readiness_strict: false,

@@ -39,7 +39,9 @@ impl Access {
         Grants { client: String::new(), roles: self.0.as_ref().map(|_| Arc::default()), user: None }
     }
 
-    fn grants_by_name(&self, client: String) -> Grants {
+    /// The rights of the holder of a certificate with this name, which is not empty.
+    #[doc(hidden)]
+    pub fn grants_by_name(&self, client: String) -> Grants {
         let applies = |role: &&Role| role.applies_to(&client);
         let roles = self.0.as_ref().map(|roles| roles.iter().filter(applies).cloned().collect());
         Grants { client, roles, user: None }

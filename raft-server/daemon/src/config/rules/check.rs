@@ -4,7 +4,6 @@ use raft_core::ClusterId;
 use raft_server_node::QueueLimits;
 use raft_server_protocol::space::RESERVE_BYTES_DEFAULT;
 
-use super::etcd;
 use super::findings::{Findings, Problem, Warning};
 use super::listen::{families, listen};
 use super::members::{members, node};
@@ -12,6 +11,7 @@ use super::peers;
 use super::raft::raft;
 use super::requests::requests;
 use super::roles::access;
+use super::{etcd, etcd_port, tokens};
 use crate::config::checked::{ClientSettings, Config};
 use crate::config::defaults::{self, BATCH_DELAY_MAX, RUNTIME_THREADS_MAX};
 use crate::config::log::{LogFilter, LogSettings};
@@ -30,12 +30,17 @@ pub(in crate::config) fn check(
     families(listen.peer, &members, &mut findings);
     let raft = raft(&settings, &mut findings);
     let clients = clients(&settings, &mut findings);
-    let etcd = etcd::port(&settings, &mut findings);
-    let services =
-        etcd::services(&settings, (etcd, own.as_ref()), raft.election_timeout_min, &mut findings);
+    let etcd = etcd_port::port(&settings, &mut findings);
+    let mut services = etcd::services(
+        &settings,
+        (etcd.as_ref(), own.as_ref()),
+        raft.election_timeout_min,
+        &mut findings,
+    );
+    let token_keys = tokens::keys(&settings, &mut services, &mut findings);
     let requests = requests(&settings, &mut findings);
     let cluster = cluster(&settings, &mut findings);
-    let access = access(settings.roles.take(), &mut findings);
+    let access = access(settings.roles.take(), settings.client_identity, &mut findings);
     optional_files(&settings, &mut findings);
     let (peer_rules, tls) = peers::certificate(&settings, &mut findings);
     let data_dir = findings.path(
@@ -53,6 +58,7 @@ pub(in crate::config) fn check(
         listen,
         etcd,
         services,
+        token_keys,
         tls,
         peer_rules,
         revocation_lists: settings.tls_crl,

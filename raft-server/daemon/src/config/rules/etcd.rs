@@ -4,31 +4,16 @@ use std::time::Duration;
 
 use raft_server_service::service::ServiceOptions;
 
-use super::findings::{Findings, Problem, Warning};
-use super::listen::{is_for_http, listen_address};
+use super::findings::{Findings, Problem};
 use super::member_urls;
-use crate::config::etcd::{EtcdPort, EtcdSecurity};
+use crate::config::etcd::{EtcdListener, EtcdPort};
 use crate::config::member::Member;
 use crate::config::settings::Settings;
-
-/// The port, if it is enabled.
-pub(super) fn port(settings: &Settings, findings: &mut Findings) -> Option<EtcdPort> {
-    let text = settings.listen_etcd.as_deref().filter(|text| *text != "off")?;
-    let listen = listen_address(findings, "listen_etcd", Some(text), None);
-    let security = settings.etcd_security.unwrap_or_default();
-    if listen.port() != 0 && is_for_http(settings, listen) {
-        findings.problems.push(Problem::SameTcpPort(listen));
-    }
-    if security != EtcdSecurity::MutualTls && !listen.ip().is_loopback() {
-        findings.warnings.push(Warning::EtcdWithoutCertificates(listen));
-    }
-    Some(EtcdPort { listen, security })
-}
 
 /// The options of the services.
 pub(super) fn services(
     settings: &Settings,
-    (port, own): (Option<EtcdPort>, Option<&Member>),
+    (port, own): (Option<&EtcdPort>, Option<&Member>),
     election_timeout: Duration,
     findings: &mut Findings,
 ) -> ServiceOptions {
@@ -67,11 +52,15 @@ pub(super) fn services(
 }
 
 /// Where clients reach the port.
-fn default_url(port: EtcdPort, own: Option<&Member>) -> String {
-    let scheme = if port.security == EtcdSecurity::Plain { "http" } else { "https" };
+fn default_url(port: &EtcdPort, own: Option<&Member>) -> String {
     let host = own.and_then(|own| Some(own.client.rsplit_once(':')?.0));
-    match host.filter(|_| port.listen.ip().is_unspecified()) {
-        Some(host) => format!("{scheme}://{host}:{}", port.listen.port()),
-        None => format!("{scheme}://{}", port.listen),
+    // The first socket that other machines reach, if there is one.
+    let distance =
+        |it: &&EtcdListener| it.tcp_address().map_or(2, |it| u8::from(it.ip().is_loopback()));
+    let listener = port.listeners.iter().min_by_key(distance).expect("a port has a socket");
+    let scheme = if listener.has_tls { "https" } else { "http" };
+    match host.zip(listener.tcp_address().filter(|it| it.ip().is_unspecified())) {
+        Some((host, address)) => format!("{scheme}://{host}:{}", address.port()),
+        None => listener.to_string(),
     }
 }

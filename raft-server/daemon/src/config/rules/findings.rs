@@ -87,6 +87,23 @@ pub enum Problem {
     HttpTwice(SocketAddr),
     #[error("listen_http and listen_etcd are both {0} (TCP): they need different ports")]
     SameTcpPort(SocketAddr),
+    #[error(
+        "etcd_listen_urls: `{0}` cannot be bound: write http://IP:PORT, https://IP:PORT, unix://PATH or unixs://PATH; \
+         the only host name is localhost"
+    )]
+    ListenUrl(String),
+    #[error(
+        "etcd_listen_urls has the address of `{0}` with and without TLS: give each a port of its own"
+    )]
+    WithAndWithoutTls(String),
+    #[error("{0}")]
+    EtcdPort(&'static str),
+    #[error("{key} `{value}` is no supported version: write TLS1.2 or TLS1.3")]
+    TlsVersion { key: &'static str, value: String },
+    #[error("etcd_cipher_suites: {0}")]
+    CipherSuites(String),
+    #[error("auth_token: {0}; write `simple`, or `jwt,sign-method=RS256,priv-key=FILE,ttl=10m`")]
+    AuthToken(String),
     #[error("etcd_url `{0}` is not a URL with a port: write it as https://host:2379")]
     EtcdUrl(String),
     #[error("etcd_peer_url `{0}` is not a URL with a port: write it as https://host:2380")]
@@ -180,6 +197,15 @@ pub enum Warning {
          add one that has it"
     )]
     EtcdPeerUrl(String),
+    #[error(
+        "no socket for clients of etcd has TLS, so that the settings for their certificates have no effect: listen at \
+         an https:// URL"
+    )]
+    EtcdCertificatesUnused,
+    #[error("etcd_cipher_suites: these are not supported, and are left out: {0}")]
+    CipherSuites(String),
+    #[error("auth_token: the option `{0}` has no meaning for this kind of token")]
+    TokenOption(String),
     #[error(
         "member {member} has the address {address} for peers, which a node that listens at {listen} cannot reach: \
          set listen_peer to [::]:{port}", port = listen.port()

@@ -4,6 +4,7 @@ mod check;
 mod compaction;
 mod etcd;
 mod etcd_limits;
+mod etcd_port;
 mod findings;
 mod listen;
 mod member_urls;
@@ -12,6 +13,7 @@ mod peers;
 mod raft;
 mod requests;
 mod roles;
+mod tokens;
 
 pub(super) use check::check;
 pub use findings::{Problem, Warning};

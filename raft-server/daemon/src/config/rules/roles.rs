@@ -3,24 +3,35 @@
 use raft_server_store::access::{Access, Role};
 
 use super::findings::{Findings, Problem, Warning};
+use crate::config::etcd::ClientIdentity;
 use crate::config::role::{RoleSetting, Roles};
 
 /// What clients may do. An empty list of roles is none.
-pub(super) fn access(roles: Option<Roles>, findings: &mut Findings) -> Access {
+pub(super) fn access(
+    roles: Option<Roles>,
+    identity: Option<ClientIdentity>,
+    findings: &mut Findings,
+) -> Access {
     let Some(Roles(roles)) = roles.filter(|roles| !roles.0.is_empty()) else {
         return Access::default();
     };
     if !roles.iter().any(|role| role.administer) {
         findings.warnings.push(Warning::NoAdministrator);
     }
-    Access::of_roles(roles.into_iter().map(|role| checked(role, findings)).collect())
+    Access::of_roles(roles.into_iter().map(|role| checked(role, identity, findings)).collect())
 }
 
-fn checked(setting: RoleSetting, findings: &mut Findings) -> Role {
+fn checked(
+    setting: RoleSetting,
+    identity: Option<ClientIdentity>,
+    findings: &mut Findings,
+) -> Role {
     if setting.clients.is_empty() {
         findings.problems.push(Problem::NoClients);
     }
-    for name in setting.clients.iter().filter(|name| !Role::is_client_name(name)) {
+    // A common name may be any text.
+    let is_any = identity == Some(ClientIdentity::CommonName);
+    for name in setting.clients.iter().filter(|name| !is_any && !Role::is_client_name(name)) {
         findings.problems.push(Problem::ClientName(name.clone()));
     }
     if setting.read.is_empty() && setting.write.is_empty() && !setting.administer {

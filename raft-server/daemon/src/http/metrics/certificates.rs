@@ -4,9 +4,8 @@ use std::fmt;
 use std::time::SystemTime;
 
 use raft_server_node::metrics::Page;
-use raft_transport_quic::tls::TlsIdentity;
 
-use crate::http::watched::unix_seconds;
+use crate::http::watched::{About, unix_seconds};
 
 /// The ends of the validities and the present time, in seconds since 1970.
 #[derive(Clone, Copy, Default, Debug)]
@@ -17,10 +16,11 @@ pub(super) struct Expiries {
 }
 
 impl Expiries {
-    pub(super) fn of(identity: &TlsIdentity) -> Self {
+    pub(super) fn of(about: &About) -> Self {
+        let authority = about.certificates().map(|it| it.authority_not_after()).min();
         Self {
-            certificate: unix_seconds(identity.not_after()),
-            authority: unix_seconds(identity.authority_not_after()),
+            certificate: unix_seconds(about.first_to_expire().not_after()),
+            authority: authority.map_or(0, unix_seconds),
             now: unix_seconds(SystemTime::now()),
         }
     }

@@ -26,7 +26,7 @@ pub(crate) async fn page(watched: &Watched) -> Result<String, fmt::Error> {
         space: watched.space.report(),
         clients: watched.clients.status(),
         services: watched.services.status(),
-        expiries: Expiries::of(&watched.about.certificate),
+        expiries: Expiries::of(&watched.about),
         process: Process::read(),
     };
     scrape.text()

@@ -1,0 +1,238 @@
+//! Certificates without a URI, at a port with files and sockets of its own.
+
+use std::io::{Read, Write};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::sync::Arc;
+
+use raft_server::kv::messages::etcd::{Empty, HeaderResponse};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
+    IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
+};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{
+    ClientConfig, ClientConnection, RootCertStore, StreamOwned, SupportedProtocolVersion, version,
+};
+use tonic::Code;
+
+use super::auth::enable_with;
+use super::connection::Connection;
+use super::nodes::Nodes;
+use crate::process::poll::{PATIENCE, until_blocking};
+use crate::runtime::runtime;
+
+const OWN: &str = "etcd_tls_certificate = 'server.pem'\netcd_tls_key = 'server.key'\n";
+const HEALTH: &str = "GET /health HTTP/1.0\r\n\r\n";
+
+/// One node without a certificate for peers, with `https` at its address and `unixs` at `tls.sock`, and the authority of its clients.
+struct Port {
+    nodes: Nodes,
+    authority: CertifiedIssuer<'static, KeyPair>,
+}
+
+impl Port {
+    fn started(settings: &str) -> Self {
+        let nodes = Nodes::new(1, "");
+        let mut params = CertificateParams::new(["app.example".to_owned()]).unwrap();
+        params.distinguished_name.push(DnType::CommonName, "etcd-ca");
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        let mut port = Self { nodes, authority };
+        port.write("etcd-ca.pem", port.authority.pem());
+        port.write("etcd-ca.key", port.authority.key().serialize_pem());
+        let of_nodes = std::fs::read_to_string(port.nodes.cluster.path("ca.pem")).unwrap();
+        port.write("both.pem", of_nodes + &port.authority.pem());
+        port.issue("server", "localhost", 1);
+        port.issue("root", "app.example", 2);
+        port.issue("test", "app.example", 3);
+        port.issue("stranger", "other.example", 4);
+        port.revoke(99);
+        // What a killed process leaves.
+        drop(UnixListener::bind(port.nodes.cluster.path("tls.sock")).unwrap());
+        let urls = format!(
+            "etcd_listen_urls = 'https://{},unixs://tls.sock,unix://plain.sock'",
+            port.nodes.address(1)
+        );
+        let text = port.nodes.cluster.config_text(1);
+        let text: Vec<_> = text.lines().filter(|line| !line.starts_with("tls_")).collect();
+        port.write(
+            "node-1.toml",
+            format!("{urls}\npeer_identity = 'none'\n{OWN}{settings}\n{}", text.join("\n")),
+        );
+        port.nodes.cluster.start(1);
+        let is_ready = || port.plain(HEALTH).contains(" 200 ").then_some(());
+        until_blocking(is_ready, || port.nodes.cluster.log(1));
+        port
+    }
+
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        std::fs::write(self.nodes.cluster.path(name), content).unwrap();
+    }
+
+    fn issue(&self, name: &str, host: &str, serial: u64) {
+        let mut params = CertificateParams::new([host.to_owned()]).unwrap();
+        params.distinguished_name.push(DnType::CommonName, name);
+        (params.serial_number, params.not_after) = (Some(serial.into()), date_time_ymd(2100, 1, 1));
+        let key = KeyPair::generate().unwrap();
+        self.write(&format!("{name}.pem"), params.signed_by(&key, &self.authority).unwrap().pem());
+        self.write(&format!("{name}.key"), key.serialize_pem());
+    }
+
+    /// Writes the list in DER, as etcd needs it.
+    fn revoke(&self, serial: u64) {
+        let revoked = RevokedCertParams {
+            serial_number: serial.into(),
+            revocation_time: date_time_ymd(2020, 1, 1),
+            reason_code: None,
+            invalidity_date: None,
+        };
+        let list = CertificateRevocationListParams {
+            this_update: date_time_ymd(2020, 1, 1),
+            next_update: date_time_ymd(2500, 1, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: vec![revoked],
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        self.write("etcd.crl", list.signed_by(&self.authority).unwrap().der());
+    }
+
+    fn plain(&self, request: &str) -> String {
+        let socket = UnixStream::connect(self.nodes.cluster.path("plain.sock"));
+        socket.map(|socket| exchange(socket, request)).unwrap_or_default()
+    }
+
+    /// The response for the holder of a certificate; empty if either side refuses the other.
+    fn secure(
+        &self,
+        name: Option<&str>,
+        version: &'static SupportedProtocolVersion,
+        request: &str,
+    ) -> String {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.authority.der().clone()).unwrap();
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let config =
+            ClientConfig::builder_with_provider(provider).with_protocol_versions(&[version]);
+        let config = config.unwrap().with_root_certificates(roots);
+        let config = match name {
+            None => config.with_no_client_auth(),
+            Some(name) => {
+                let [chain, key] =
+                    ["pem", "key"].map(|it| self.nodes.cluster.path(&format!("{name}.{it}")));
+                let chain = vec![CertificateDer::from_pem_file(chain).unwrap()];
+                config
+                    .with_client_auth_cert(chain, PrivateKeyDer::from_pem_file(key).unwrap())
+                    .unwrap()
+            }
+        };
+        let tls = ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap();
+        let socket = UnixStream::connect(self.nodes.cluster.path("tls.sock")).unwrap();
+        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        exchange(StreamOwned::new(tls, socket), request)
+    }
+
+    fn accepts(&self, name: Option<&str>) -> bool {
+        self.secure(name, &version::TLS13, HEALTH).contains(" 200 ")
+    }
+
+    fn until_logged(&self, text: &str) {
+        let log = || self.nodes.cluster.log(1);
+        until_blocking(|| log().contains(text).then_some(()), log);
+    }
+
+    /// The codes of a write to `app/a`, of a write to `b`, and of a defragmentation.
+    fn codes(&self, name: &str) -> [Code; 3] {
+        runtime().block_on(async {
+            let mut client = Connection::with_tls(&self.nodes, Some(name)).await.unwrap();
+            let results = [
+                client.put("app/a".into(), 1).await.err(),
+                client.put("b".into(), 1).await.err(),
+                client.call::<HeaderResponse>("Maintenance/Defragment", &Empty {}).await.err(),
+            ];
+            results.map(|error| error.map_or(Code::Ok, |it| it.code()))
+        })
+    }
+
+    fn enable_users(&self) {
+        enable_with(|path, body| {
+            let response = self.plain(&post(path, "", &body.to_string()));
+            assert!(response.contains(" 200 "), "{response}");
+        });
+    }
+}
+
+fn exchange(mut stream: impl Read + Write, request: &str) -> String {
+    let mut response = Vec::new();
+    let _ = stream.write_all(request.as_bytes()).and_then(|()| stream.read_to_end(&mut response));
+    String::from_utf8(response).unwrap()
+}
+
+fn post(path: &str, token: &str, body: &str) -> String {
+    let length = body.len();
+    format!(
+        "POST /v3/{path} HTTP/1.0\r\nAuthorization: {token}\r\nContent-Length: {length}\r\n\r\n{body}"
+    )
+}
+
+#[test]
+fn common_name_is_the_user_in_grpc_and_not_in_json() {
+    let port = Port::started("etcd_tls_ca = 'etcd-ca.pem'\nclient_identity = 'common-name'");
+    assert_eq!(port.codes("stranger"), [Code::Ok; 3]);
+    port.enable_users();
+    assert_eq!(port.codes("root"), [Code::Ok; 3]);
+    assert_eq!(port.codes("test"), [Code::Ok, Code::PermissionDenied, Code::Unknown]);
+    assert_eq!(port.codes("stranger")[0], Code::PermissionDenied);
+    let call =
+        |path, token, body| port.secure(Some("root"), &version::TLS12, &post(path, token, body));
+    let response = call("kv/put", "", r#"{"key":"YQ=="}"#);
+    assert!(response.contains("user name is empty"), "{response}");
+    let login = call("auth/authenticate", "", r#"{"name":"root","password":"root"}"#);
+    let token = login.split("\"token\":\"").nth(1).unwrap().split('"').next().unwrap();
+    assert!(call("kv/put", token, r#"{"key":"YQ=="}"#).contains(" 200 "));
+}
+
+#[test]
+fn refused_certificate_is_logged_with_the_cause_and_one_that_is_accepted_may_name_no_user() {
+    let port = Port::started(
+        "etcd_tls_ca = 'etcd-ca.pem'\netcd_tls_crl = 'etcd.crl'\nclient_identity = 'none'\n\
+         client_allowed_hostname = ['a.example', 'app.example']",
+    );
+    assert_eq!(["test", "etcd-ca"].map(|name| port.accepts(Some(name))), [true; 2]);
+    for (name, cause) in [
+        (None, "give the client a certificate"),
+        (Some("client"), "not a trusted authority"),
+        (Some("stranger"), "names none of the allowed hosts"),
+    ] {
+        assert!(!port.accepts(name), "{cause}");
+        port.until_logged(cause);
+    }
+    port.enable_users();
+    assert_eq!(port.codes("root")[0], Code::InvalidArgument);
+    runtime().block_on(async {
+        let _open = Connection::with_tls(&port.nodes, Some("test")).await.unwrap();
+        port.revoke(3);
+        port.until_logged("is revoked by");
+    });
+    assert_eq!(["test", "root"].map(|name| port.accepts(Some(name))), [false, true]);
+}
+
+#[test]
+fn port_without_an_authority_asks_for_no_certificate_and_keeps_to_its_versions() {
+    let mut port = Port::started("etcd_security = 'tls'\netcd_tls_version_min = 'TLS1.3'");
+    assert_eq!([None, Some("stranger")].map(|name| port.accepts(name)), [true; 2]);
+    assert_eq!(port.secure(None, &version::TLS12, HEALTH), "");
+    let metrics = port.plain("GET /metrics HTTP/1.0\r\n\r\n");
+    assert!(metrics.contains("certificate_expiry_timestamp_seconds 4102444800"), "{metrics}");
+    port.nodes.cluster.stop();
+    assert!(!port.nodes.cluster.path("plain.sock").exists());
+}
+
+#[test]
+fn certificate_needs_the_uri_of_a_client_by_default() {
+    let port = Port::started("etcd_tls_ca = 'both.pem'");
+    let accepted = ["client", "node-1", "root"].map(|name| port.accepts(Some(name)));
+    assert_eq!(accepted, [true, false, false]);
+    port.until_logged("set client_identity");
+}

@@ -1,0 +1,180 @@
+//! The files of a server over TCP whose certificates need no [`PeerIdentity`](super::PeerIdentity).
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use quinn::Side;
+use rustls::Error;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::sign::CertifiedKey;
+use x509_parser::prelude::{FromDer, X509Certificate};
+
+use super::certificate_names::CertificateNames;
+use super::crypto::provider;
+use super::current::Verifies;
+use super::error::TlsError;
+use super::files::{TlsFiles, read, read_lists};
+use super::holder::Holder;
+use super::loaded::{
+    certificates, certified_key, check_dates, check_names, not_after, revocation_lists, trusted,
+};
+use super::verify::{ClientVerifier, reason, refused};
+
+/// The files of a server over TCP, and whom it accepts.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct TcpFiles {
+    /// The certificate of the server, followed by any intermediate ones (PEM).
+    pub certificate: PathBuf,
+    /// Its private key (PEM).
+    pub key: PathBuf,
+    /// The authorities of clients (PEM). Without them no client is asked for a certificate.
+    pub ca: Option<PathBuf>,
+    /// Their revocation lists (PEM), or one list in DER.
+    pub revocation_lists: Option<PathBuf>,
+    /// If there are any, the certificate of a client must be valid for one of these host names or IP addresses.
+    pub client_hosts: Vec<String>,
+}
+
+#[derive(Hash)]
+pub(super) struct TcpContents {
+    certificate: Vec<u8>,
+    key: Vec<u8>,
+    ca: Option<Vec<u8>>,
+    revocation_lists: Option<Vec<u8>>,
+}
+
+/// The content of the files, checked.
+#[derive(Debug)]
+pub(super) struct TcpLoaded {
+    pub(super) certified_key: Arc<CertifiedKey>,
+    pub(super) validity: (SystemTime, SystemTime),
+    /// The earliest of the authorities and of the intermediate certificates.
+    pub(super) authority_not_after: SystemTime,
+    pub(super) files: TcpFiles,
+    authorities: Vec<CertificateDer<'static>>,
+    verifier: Option<ClientVerifier>,
+}
+
+impl TcpFiles {
+    /// A server that asks no client for a certificate.
+    #[must_use]
+    pub const fn new(certificate: PathBuf, key: PathBuf) -> Self {
+        Self { certificate, key, ca: None, revocation_lists: None, client_hosts: Vec::new() }
+    }
+
+    /// As [`TlsFiles::key_warning`].
+    #[must_use]
+    pub fn key_warning(&self) -> Option<String> {
+        self.of_own_certificate().key_warning()
+    }
+
+    pub(super) fn read(&self) -> Result<TcpContents, TlsError> {
+        Ok(TcpContents {
+            certificate: read("the certificate", &self.certificate)?,
+            key: read("the private key", &self.key)?,
+            ca: self.ca.as_deref().map(|path| read("the CA file for clients", path)).transpose()?,
+            revocation_lists: self.revocation_lists.as_deref().map(read_lists).transpose()?,
+        })
+    }
+
+    fn of_own_certificate(&self) -> TlsFiles {
+        let (certificate, key) = (self.certificate.clone(), self.key.clone());
+        TlsFiles { ca: PathBuf::new(), certificate, key }
+    }
+}
+
+impl TcpLoaded {
+    pub(super) fn new(files: &TcpFiles, contents: &TcpContents) -> Result<Self, TlsError> {
+        let chain = certificates("certificate", &files.certificate, &contents.certificate)?;
+        let validity = check_dates(&files.certificate, &chain[0])?;
+        let certified_key = certified_key(&files.of_own_certificate(), chain, &contents.key)?;
+        let (mut authorities, mut verifier) = (Vec::new(), None);
+        if let Some((path, pem)) = files.ca.as_ref().zip(contents.ca.as_ref()) {
+            authorities = certificates("CA certificate", path, pem)?;
+            let roots = trusted(path, &authorities)?;
+            let unusable = |detail: String| {
+                let path = files.revocation_lists.clone().unwrap_or_default();
+                let (path, form) =
+                    (path.display(), "revocation list of version 2, in PEM or DER form");
+                TlsError::Unusable(format!("{path} contains no {form}: {detail}"))
+            };
+            let lists = revocation_lists(contents.revocation_lists.as_deref()).map_err(unusable)?;
+            if !lists.is_empty() {
+                check_names(path, &authorities, &roots, &roots)?;
+            }
+            let made = ClientVerifier::new(roots, provider(), lists);
+            verifier = Some(made.map_err(|error| unusable(error.to_string()))?);
+        }
+        let ends = authorities.iter().chain(&certified_key.cert[1..]).filter_map(not_after);
+        Ok(Self {
+            authority_not_after: ends.min().unwrap_or(validity.1),
+            certified_key: Arc::new(certified_key),
+            files: files.clone(),
+            validity,
+            authorities,
+            verifier,
+        })
+    }
+
+    pub(super) fn verify_client(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let Some(verifier) = &self.verifier else {
+            return Err(refused("no authority of clients is trusted here".to_owned()));
+        };
+        if !self.is_trusted_itself(certificate, now) {
+            verifier.verify(certificate, intermediates, now)?;
+        }
+        let hosts = &self.files.client_hosts;
+        if hosts.is_empty() || hosts.iter().any(|host| is_valid_for_host(certificate, host)) {
+            return Ok(());
+        }
+        let (subject, hosts) = (Holder::of(certificate).subject, hosts.join(", "));
+        Err(refused(format!(
+            "the certificate of {subject} names none of the allowed hosts: {hosts}"
+        )))
+    }
+
+    /// Small installations have one self-signed certificate as the authority and for every client. A chain cannot begin
+    /// with an authority.
+    fn is_trusted_itself(&self, der: &CertificateDer<'_>, now: UnixTime) -> bool {
+        let is_usable = |(_, certificate): (&[u8], X509Certificate<'_>)| {
+            let validity = certificate.validity();
+            let times = validity.not_before.timestamp()..=validity.not_after.timestamp();
+            let usage = certificate.extended_key_usage();
+            certificate.subject() == certificate.issuer()
+                && i64::try_from(now.as_secs()).is_ok_and(|now| times.contains(&now))
+                && usage.is_ok_and(|it| it.is_none_or(|it| it.value.any || it.value.client_auth))
+        };
+        self.authorities.iter().any(|it| it[..] == der[..])
+            && X509Certificate::from_der(der).is_ok_and(is_usable)
+    }
+}
+
+impl Verifies for TcpLoaded {
+    fn verify_chain(
+        &self,
+        chain: &[CertificateDer<'_>],
+        _: Side,
+        now: UnixTime,
+    ) -> Result<(), String> {
+        let (own, intermediates) = chain.split_first().ok_or("the client has no certificate")?;
+        self.verify_client(own, intermediates, now).map_err(|error| reason(&error))
+    }
+}
+
+/// The common name in the subject of a certificate, if that is not empty. Of several, the last counts, as in Go.
+#[must_use]
+pub fn common_name(certificate: &[u8]) -> Option<String> {
+    Some(CertificateNames::of(certificate)?.common_name).filter(|name| !name.is_empty())
+}
+
+pub(super) fn is_valid_for_host(certificate: &[u8], host: &str) -> bool {
+    CertificateNames::of(certificate)
+        .is_some_and(|names| names.covers(host.trim_matches(['[', ']'])))
+}

@@ -1,0 +1,42 @@
+//! Loads the renewed certificate of a server over TCP.
+
+use super::changes::Changes;
+use super::current::Current;
+use super::error::TlsError;
+use super::tcp::{Source, TcpCertificate};
+use super::tcp_files::{TcpFiles, TcpLoaded};
+
+/// As [`TlsLoader`](super::TlsLoader), for a server over TCP with files of its own.
+#[derive(Debug)]
+pub struct TcpLoader {
+    files: TcpFiles,
+    current: Current<TcpLoaded>,
+    changes: Changes,
+}
+
+impl TcpLoader {
+    /// Reads the files, and checks that they belong together and are valid now.
+    ///
+    /// # Errors
+    /// The first problem, with the file that has it.
+    pub fn load(files: TcpFiles) -> Result<Self, TlsError> {
+        let found = files.read();
+        let changes = Changes::since(&found);
+        let current = Current::new(TcpLoaded::new(&files, &found?)?);
+        Ok(Self { files, current, changes })
+    }
+
+    /// The certificate in use. It and its clones are renewed by [`TcpLoader::look`].
+    #[must_use]
+    pub fn certificate(&self) -> TcpCertificate {
+        TcpCertificate(Source::Own(self.current.clone()))
+    }
+
+    /// As [`TlsLoader::look`](super::TlsLoader::look).
+    pub fn look(&mut self) -> Option<Result<(), TlsError>> {
+        self.changes.look(self.files.read(), |contents| {
+            self.current.replace(TcpLoaded::new(&self.files, &contents)?.into());
+            Ok(())
+        })
+    }
+}
