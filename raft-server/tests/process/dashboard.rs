@@ -15,7 +15,11 @@ use super::poll;
 use crate::runtime::runtime;
 
 /// Waits until the overview that a node serves meets a condition.
-fn overview_with(cluster: &Cluster, node: u64, condition: impl Fn(&Value) -> bool) -> Value {
+pub(super) fn overview_with(
+    cluster: &Cluster,
+    node: u64,
+    condition: impl Fn(&Value) -> bool,
+) -> Value {
     let page = || get_from(cluster, node, "/v1/overview");
     poll::until_blocking(
         || serde_json::from_str(page().split_once("\r\n\r\n")?.1).ok().filter(&condition),

@@ -27,6 +27,7 @@ mod manual_pages;
 pub(crate) mod membership;
 mod mistaken_changes;
 pub(crate) mod operations;
+mod peer_identity;
 pub(crate) mod poll;
 pub(crate) mod recover;
 mod removed_node;

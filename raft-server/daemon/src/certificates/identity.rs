@@ -69,6 +69,11 @@ pub fn warnings(config: &Config, certificate: &TlsIdentity) -> Vec<String> {
     {
         warnings.push(one_line(format_args!("peers refuse this node at {}: {reason}", own.peer)));
     }
+    if !certificate.names_its_holder() && own.is_some_and(|own| !own.client.is_empty()) {
+        let text = "native clients refuse this node, and so do the commands of raft-server: it has no certificate \
+                    with its raft:// URI; use etcd's API";
+        warnings.push(text.to_owned());
+    }
     warnings
 }
 

@@ -1,6 +1,6 @@
 //! The figures of a whole cluster, for the dashboard and for `raft-server top`.
 //!
-//! Each node describes itself in a [`NodeOverview`] and sends it through its client port. A [`Survey`] requests
+//! Each node describes itself in a [`NodeOverview`] and sends it through its client port, or to a peer. A [`Survey`] requests
 //! those of all members and derives a [`ClusterOverview`]. Neither contains keys or values of the store.
 
 mod chart_point;

@@ -8,6 +8,7 @@ use raft_server_protocol::space::SpaceLevel;
 use raft_server_protocol::wire::{
     FollowerReport, MembershipMember, Role, StatusReport, TransferReport,
 };
+use raft_server_service::service::ServicesMonitor;
 use tokio::time::{Instant, timeout};
 
 use super::node::{
@@ -16,6 +17,15 @@ use super::node::{
 
 /// The time in which a node must respond.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// How the nodes are asked.
+#[derive(Clone, Debug)]
+pub(super) enum Route {
+    /// At their native ports, by address.
+    Client(Client),
+    /// Through the connections of this node to its peers. The address of a node is its id.
+    Peers(ServicesMonitor),
+}
 
 /// What a request has brought.
 #[derive(Debug)]
@@ -41,14 +51,18 @@ impl Response {
 
 /// The overview of a node, if it responds soon.
 pub async fn overview_at(client: &Client, address: &str) -> Option<NodeOverview> {
-    request(client.clone(), address.to_owned()).await.overview.ok()
+    request(Route::Client(client.clone()), address.to_owned()).await.overview.ok()
 }
 
 /// Requests the overview of a node, or its status if it has none.
-pub(super) async fn request(client: Client, address: String) -> Response {
+pub(super) async fn request(route: Route, address: String) -> Response {
     let sent = unix_microseconds(SystemTime::now());
     let mut is_status_only = false;
     let either = async {
+        let client = match route {
+            Route::Client(client) => client,
+            Route::Peers(services) => return of_peer(&services, &address).await,
+        };
         let json = client.overview(&address).await.ok();
         if let Some(overview) = json.and_then(|json| serde_json::from_str(&json).ok()) {
             return Ok(overview);
@@ -60,6 +74,12 @@ pub(super) async fn request(client: Client, address: String) -> Response {
     let overview = timeout(RESPONSE_TIME_MAX, either).await.unwrap_or_else(late);
     let between = (sent, unix_microseconds(SystemTime::now()));
     Response { overview, is_status_only, between, received: Instant::now() }
+}
+
+async fn of_peer(services: &ServicesMonitor, id: &str) -> Result<NodeOverview, String> {
+    let node = id.parse().map_err(|_| "it has no id")?;
+    let json = services.overview_of(NodeId(node)).await?;
+    serde_json::from_slice(&json).map_err(|error| format!("its overview cannot be read: {error}"))
 }
 
 /// The failure without the address, which is shown beside it.

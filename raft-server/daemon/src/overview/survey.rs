@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use raft_server_client::Client;
+use raft_server_service::service::ServicesMonitor;
 use tokio::task::JoinHandle;
 
 use super::chart_point::ChartPoint;
 use super::cluster::ClusterOverview;
 use super::node::{ListedMember, NodeOverview, unix_microseconds};
-use super::request::{Response, request};
+use super::request::{Response, Route, request};
 use super::source::Source;
 
 /// The address under which the overview of this process is kept. No node has it.
@@ -23,7 +24,7 @@ const DELAY_MAX: Duration = Duration::from_secs(5);
 /// A member that does not respond delays one survey. From then on its requests run in the background, one at a time.
 #[derive(Debug)]
 pub struct Survey {
-    client: Client,
+    route: Route,
     /// The addresses to begin with.
     endpoints: Vec<String>,
     /// The longest time between two responses that gives rates.
@@ -37,9 +38,18 @@ pub struct Survey {
 impl Survey {
     /// A survey that begins at these addresses and is taken once in an interval.
     pub fn new(client: Client, endpoints: Vec<String>, interval: Duration) -> Self {
+        Self::by(Route::Client(client), endpoints, interval)
+    }
+
+    /// A survey by a node that asks the others through its connections to them.
+    pub(crate) fn of_peers(services: ServicesMonitor, interval: Duration) -> Self {
+        Self::by(Route::Peers(services), Vec::new(), interval)
+    }
+
+    fn by(route: Route, endpoints: Vec<String>, interval: Duration) -> Self {
         let (sources, requests) = (BTreeMap::new(), BTreeMap::new());
         let interval_max = interval.saturating_add(DELAY_MAX);
-        Self { client, endpoints, interval_max, members: Vec::new(), sources, requests }
+        Self { route, endpoints, interval_max, members: Vec::new(), sources, requests }
     }
 
     /// The present state. A node passes its own overview, and asks only the others.
@@ -66,7 +76,7 @@ impl Survey {
         let (mut members, mut events, unknown) = (Vec::new(), Vec::new(), Source::default());
         let mut points = Vec::new();
         for listed in &self.members {
-            let source = self.sources.get(self.address_of(listed)).unwrap_or(&unknown);
+            let source = self.sources.get(&self.address_of(listed)).unwrap_or(&unknown);
             members.push(source.member(listed.clone()));
             events.extend(source.events(listed.node));
             // Only the dashboard has charts.
@@ -86,7 +96,7 @@ impl Survey {
 
     async fn ask(&mut self, addresses: &[String]) {
         for address in addresses {
-            let send = || tokio::spawn(request(self.client.clone(), address.clone()));
+            let send = || tokio::spawn(request(self.route.clone(), address.clone()));
             self.requests.entry(address.clone()).or_insert_with(send);
         }
         for address in addresses {
@@ -101,7 +111,7 @@ impl Survey {
             let Ok(mut response) = ended else { continue };
             // It may have arrived in the background, long before this survey.
             if response.received.elapsed() > DELAY_MAX {
-                response = request(self.client.clone(), address.clone()).await;
+                response = request(self.route.clone(), address.clone()).await;
             }
             source.on_response(response, self.interval_max);
         }
@@ -129,17 +139,21 @@ impl Survey {
         }
         let is_unknown =
             |endpoint: &&String| self.sources.get(*endpoint).and_then(Source::last).is_none();
-        let members = self.members.iter().map(|member| self.address_of(member).to_owned());
+        let members = self.members.iter().map(|member| self.address_of(member));
         members.chain(self.endpoints.iter().filter(is_unknown).cloned()).collect()
     }
 
     /// An endpoint at which the member has responded is preferred: its own address may be in another network.
-    fn address_of<'a>(&'a self, member: &'a ListedMember) -> &'a str {
+    fn address_of(&self, member: &ListedMember) -> String {
         let is_member = |address: &&str| {
             let last = self.sources.get(*address).and_then(Source::last);
             last.is_some_and(|overview| overview.node == member.node)
         };
         let endpoints = self.endpoints.iter().map(String::as_str);
-        [OWN].into_iter().chain(endpoints).find(is_member).unwrap_or(&member.address)
+        match ([OWN].into_iter().chain(endpoints).find(is_member), &self.route) {
+            (Some(known), _) => known.to_owned(),
+            (None, Route::Client(_)) => member.address.clone(),
+            (None, Route::Peers(_)) => member.node.to_string(),
+        }
     }
 }

@@ -11,9 +11,9 @@ use raft_server_store::access::Access;
 use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::TlsIdentity;
 
-use super::console::Console;
 use super::disk_reads;
 use crate::service::ServiceOptions;
+use crate::service::console::Console;
 
 /// The default of [`ClientApiConfig::connections_max`].
 pub const CONNECTIONS_MAX_DEFAULT: usize = 16_384;

@@ -155,6 +155,7 @@ fn services_config(config: &ClientApiConfig) -> ServicesConfig {
         node: config.node,
         network: config.network.clone(),
         space: config.space.clone(),
+        console: config.console.clone(),
         disk_reads_max: config.disk_reads_max,
         message_budgets: MessageBudgets::new(
             config.connection_response_bytes_max,

@@ -11,7 +11,6 @@ mod client;
 mod commands;
 mod config;
 mod connection;
-mod console;
 mod context;
 mod disk_reads;
 mod error;
@@ -37,7 +36,8 @@ pub use config::{
     CONNECTION_RESPONSE_BYTES_MAX_DEFAULT, CONNECTIONS_MAX_DEFAULT, ClientApiConfig,
     IDENTITY_REQUEST_BYTES_MAX_DEFAULT, IDENTITY_RESPONSE_BYTES_MAX_DEFAULT, MemberAddresses,
 };
-pub use console::Console;
 pub use error::ClientApiError;
 pub use listener::ClientApi;
 pub use monitor::{ClientApiMonitor, ClientApiStatus};
+
+pub use crate::service::console::Console;

@@ -3,6 +3,8 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
+use bytes::Bytes;
+use raft_core::NodeId;
 use raft_server_store::etcd_types::{Code, Error};
 
 use super::call_counts::{MethodCounters, MethodStatus};
@@ -73,6 +75,17 @@ impl ServicesMonitor {
         let (state, batches) =
             self.0.upgrade().zip(self.1.upgrade()).ok_or_else(|| Error::STOPPED.to_string())?;
         Services(state, batches).check(check).await
+    }
+
+    /// What the [console](crate::native_port::Console::overview) of another member reports, through the connection
+    /// between the two nodes. The caller limits the time: a release that does not know this call never replies.
+    ///
+    /// # Errors
+    /// Why there is none, as a text.
+    pub async fn overview_of(&self, member: NodeId) -> Result<Bytes, String> {
+        let (state, batches) =
+            self.0.upgrade().zip(self.1.upgrade()).ok_or_else(|| Error::STOPPED.to_string())?;
+        Services(state, batches).overview_of(member).await
     }
 
     /// The current values, which are read one after the other. `None` once the services have ended.

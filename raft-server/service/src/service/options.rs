@@ -8,6 +8,7 @@ use raft_server_protocol::space::SpaceMonitor;
 use raft_server_store::etcd_types::{OPS_MAX, REQUEST_BYTES_MAX};
 use raft_transport_quic::UdpNetwork;
 
+use super::console::Console;
 use super::message_budgets::MessageBudgets;
 use super::signed_tokens::SignedTokens;
 use crate::timing::RequestReporter;
@@ -96,6 +97,7 @@ pub(crate) struct ServicesConfig {
     pub(crate) node: NodeId,
     pub(crate) network: UdpNetwork,
     pub(crate) space: Option<Arc<SpaceMonitor>>,
+    pub(crate) console: Option<Arc<dyn Console>>,
     pub(crate) disk_reads_max: usize,
     pub(crate) message_budgets: MessageBudgets,
     pub(crate) options: ServiceOptions,

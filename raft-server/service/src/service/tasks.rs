@@ -116,6 +116,7 @@ impl Services {
             Call::Renew(leases) => self.renew_as_leader(&leases.ids).await.map(Reply::Times),
             Call::TimeLeft(leases) => self.time_left_as_leader(&leases.ids).await.map(Reply::Times),
             Call::Propose(command) => self.propose_as_leader(command).await.map(Reply::Output),
+            Call::Overview(_) => Ok(Reply::Output(self.own_overview().await)),
             Call::EntryTimes(entries) => Ok(Reply::EntryTimes(self.own_entry_times(&entries))),
         }
     }

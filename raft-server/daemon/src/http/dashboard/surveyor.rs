@@ -47,11 +47,21 @@ async fn run(started: StartedNode, mut requests: mpsc::Receiver<Request>) {
             let _ = first.send(Err(STARTING.to_owned()));
             continue;
         };
+        let about = &watched.about;
+        // Native ports accept only the certificate of a node that names it, and a member may have no such port.
+        if !about.certificate.names_its_holder()
+            || about.members.iter().any(|it| it.client.is_empty())
+        {
+            let survey = Survey::of_peers(watched.services.clone(), AGE_MAX);
+            serve_until_idle(watched, survey, first, &mut requests).await;
+            continue;
+        }
         // The client needs an endpoint. The addresses that it is used with come from the membership.
         let endpoints = watched.about.members.iter().map(|member| member.client.clone()).collect();
         match Client::new(ClientConfig::new(endpoints, watched.about.certificate.clone())) {
             Ok(client) => {
-                serve_until_idle(watched, client.clone(), first, &mut requests).await;
+                let survey = Survey::new(client.clone(), Vec::new(), AGE_MAX);
+                serve_until_idle(watched, survey, first, &mut requests).await;
                 client.close().await;
             }
             Err(error) => drop(first.send(Err(one_line(error)))),
@@ -61,11 +71,10 @@ async fn run(started: StartedNode, mut requests: mpsc::Receiver<Request>) {
 
 async fn serve_until_idle(
     watched: &Watched,
-    client: Client,
+    mut survey: Survey,
     first: Request,
     requests: &mut mpsc::Receiver<Request>,
 ) {
-    let mut survey = Survey::new(client, Vec::new(), AGE_MAX);
     let mut latest: Option<(Instant, Result<Bytes, String>)> = None;
     let mut next = Some(first);
     while let Some(request) = next {

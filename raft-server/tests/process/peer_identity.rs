@@ -1,0 +1,55 @@
+//! Nodes whose certificates name hosts, as those of etcd do.
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+
+use super::cluster::Cluster;
+use super::dashboard::overview_with;
+use super::poll;
+
+/// Writes a certificate without a URI in place of that of a node.
+fn certify(cluster: &Cluster, ca: &CertifiedIssuer<'_, KeyPair>, node: u64, host: &str) {
+    let mut params = CertificateParams::new([host.to_owned()]).unwrap();
+    params.distinguished_name.push(DnType::CommonName, "peer");
+    let key = KeyPair::generate().unwrap();
+    let certificate = params.signed_by(&key, ca).unwrap();
+    std::fs::write(cluster.path(&format!("node-{node}.pem")), certificate.pem()).unwrap();
+    std::fs::write(cluster.path(&format!("node-{node}.key")), key.serialize_pem()).unwrap();
+}
+
+#[test]
+fn both_nodes_log_a_wrong_host_and_the_cluster_forms_once_that_certificate_is_replaced() {
+    let mut cluster = Cluster::new(2);
+    let mut params = CertificateParams::new([]).unwrap();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    std::fs::write(cluster.path("ca.pem"), ca.pem()).unwrap();
+    for (node, host) in [(1, "127.0.0.1"), (2, "127.0.0.2")] {
+        certify(&cluster, &ca, node, host);
+        let settings = "peer_identity = 'address'\npeer_allowed_cn = ['peer']\n";
+        std::fs::write(cluster.config(node), settings.to_owned() + &cluster.config_text(node))
+            .unwrap();
+        cluster.start(node);
+    }
+    let lines = [
+        (2, "peers refuse this node at 127.0.0.1"),
+        (2, "native clients refuse this node"),
+        (
+            1,
+            "refused here: the certificate of \"CN=peer\" is not valid for the dialled host 127.0.0.1",
+        ),
+        (
+            2,
+            "by the other side: the certificate of \"CN=peer\" is not valid for the dialled host 127.0.0.1",
+        ),
+        (1, "dials from 127.0.0.1 is not valid for that address: it names 127.0.0.2"),
+        (2, "dials from 127.0.0.1 is not valid for that address: it names 127.0.0.2"),
+    ];
+    for (node, line) in lines {
+        let missing = || format!("node {node} does not log `{line}`: {}", cluster.log(node));
+        poll::until_blocking(|| cluster.log(node).contains(line).then_some(()), missing);
+    }
+
+    certify(&cluster, &ca, 2, "127.0.0.1");
+    // That needs a leader, and the overview of the other member.
+    overview_with(&cluster, 1, |it| it["verdict"]["level"] == "healthy");
+}
