@@ -29,7 +29,7 @@ pub struct QuicConfig {
     /// differ refuse each other. With `None` the transport states that of its inbox, which a node of
     /// `raft-server` provides. Without that, it adopts that of the first peer that has one.
     pub bootstrap_fingerprint: Option<u64>,
-    /// The UDP address to listen on and to dial from.
+    /// The address to listen on and to dial from: for UDP, and for the [fallback to TCP](crate::TcpFallback).
     pub listen: SocketAddr,
     /// Further addresses of peers, as from a configuration file. A peer that does not respond at its
     /// address in the peer set is dialled at this one, in turn. The identity of a peer is checked, so

@@ -91,12 +91,22 @@ fn address_of(shared: &Shared, peer: &Peer, attempt: u32) -> Option<(String, u32
 /// prefers another one whose hello has not arrived yet.
 async fn dial(shared: &Arc<Shared>, peer: &Arc<Peer>, attempt: u32) -> Result<(), DialError> {
     let Some((address, turn)) = address_of(shared, peer, attempt) else { return Ok(()) };
-    let limit = shared.config.handshake_timeout;
-    let deadline = Instant::now() + limit;
+    let deadline = Instant::now() + shared.config.handshake_timeout;
     let usable = resolve(shared, &address, deadline).await?;
     peer.record_resolved(&address, &usable);
     // Successive attempts try the resolved addresses in turn.
     let socket_address = usable[turn as usize % usable.len()];
+    let attempt = || dial_at(shared, peer, (&address, socket_address), deadline);
+    shared.routes.connect(socket_address, attempt).await
+}
+
+/// Dials one of the socket addresses that an address resolves to.
+async fn dial_at(
+    shared: &Arc<Shared>,
+    peer: &Arc<Peer>,
+    (address, socket_address): (&str, SocketAddr),
+    deadline: Instant,
+) -> Result<(), DialError> {
     let (handshake, connecting) = HandshakeRuntime::begin(|| {
         let client_config = shared.client_config.clone();
         let server_name = shared.config.peer_rules.server_name(&address);
@@ -104,7 +114,8 @@ async fn dial(shared: &Arc<Shared>, peer: &Arc<Peer>, attempt: u32) -> Result<()
     });
     let connecting =
         connecting.map_err(|error| format!("cannot dial {address} ({socket_address}): {error}"))?;
-    let at = format!("at {address} (UDP {socket_address})");
+    let protocols = if shared.routes.has_fallback() { "UDP or TCP" } else { "UDP" };
+    let at = format!("at {address} ({protocols} {socket_address})");
     let established = timeout_at(deadline, async {
         // A connection that the peer dialled may come into use first. This dial is not needed then.
         let mut connected = peer.connected();
@@ -119,8 +130,8 @@ async fn dial(shared: &Arc<Shared>, peer: &Arc<Peer>, attempt: u32) -> Result<()
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(DialError { text: format!("{at}: {}", error.text), ..error }),
         Err(_) => Err(DialError::from(format!(
-            "{at}: no response within {} ms; check that the node runs and receives UDP packets",
-            limit.as_millis()
+            "{at}: no response within {} ms; check that the node runs and receives {protocols} packets",
+            shared.config.handshake_timeout.as_millis()
         ))),
     }
 }

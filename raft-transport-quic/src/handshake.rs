@@ -80,6 +80,11 @@ impl HandshakeRuntime {
         Arc::new(Self { established: Handle::current(), handshakes: None })
     }
 
+    /// The runtime of established connections.
+    pub(crate) const fn established(&self) -> &Handle {
+        &self.established
+    }
+
     /// Runs a task on the thread of the handshakes.
     pub fn spawn_handshake(&self, task: impl Future<Output = ()> + Send + 'static) {
         let runtime = self.handshakes.as_ref().map_or(&self.established, |own| own.handle());

@@ -15,6 +15,9 @@
 //! Handshakes are limited in number, in total and for each source address, and run on a thread of
 //! their own ([`HandshakeRuntime`]), so that they do not delay established connections.
 //!
+//! Where UDP does not get through, the same connections use TCP at the same port number, and return to UDP by
+//! themselves ([`TcpFallback`]).
+//!
 //! In a simulation all of this runs on one thread, in virtual time and over a simulated network
 //! ([`UdpNetwork::simulated`]).
 //!
@@ -106,6 +109,7 @@ mod stream_kind;
 mod stream_reader;
 mod stream_tasks;
 mod stream_writer;
+mod tcp_fallback;
 pub mod tls;
 mod transfers;
 mod transport;
@@ -126,8 +130,9 @@ pub use members_question::{MembersError, MembersQuestion};
 pub use metrics::{AcceptCounts, PeerCounts, PeerStatus};
 pub use names::Names;
 pub use port_watch::PortWatch;
+pub use tcp_fallback::{PortCheck, Routes, TcpFinding, UdpFinding};
 pub use transport::QuicTransport;
-pub use udp_network::{NameLookup, SimulatedUdp, UdpNetwork};
+pub use udp_network::{NameLookup, SimulatedUdp, TcpFallback, UdpNetwork};
 pub use version::{NoCommonVersion, VersionRange};
 
 #[cfg(doctest)]

@@ -174,14 +174,16 @@ impl Asking {
             Ipv6Addr::UNSPECIFIED.into()
         };
         let local = from.filter(|from| from.is_ipv4() == remote.is_ipv4()).unwrap_or(any);
-        let endpoint = network
-            .client_endpoint(SocketAddr::new(local, 0))
+        let (endpoint, routes) = network
+            .client_endpoint_with_routes(SocketAddr::new(local, 0))
             .map_err(|error| Failed::Local(format!("cannot dial from {local}: {error}")))?;
-        let connecting = endpoint
-            .connect_with(self.client.clone(), remote, rules.server_name(address))
-            .map_err(|error| Failed::Local(format!("cannot dial {remote}: {error}")))?;
-        let connection =
-            connecting.await.map_err(|close| Failed::Refused(describe_close(&close)))?;
+        let attempt = || async {
+            let connecting = endpoint
+                .connect_with(self.client.clone(), remote, rules.server_name(address))
+                .map_err(|error| Failed::Local(format!("cannot dial {remote}: {error}")))?;
+            connecting.await.map_err(|close| Failed::Refused(describe_close(&close)))
+        };
+        let connection = routes.connect(remote, attempt).await?;
         match introduction::ask_members(rules, &connection).await {
             Ok(members) => {
                 connection.close(CloseCode::Shutdown.into(), b"the members have arrived");

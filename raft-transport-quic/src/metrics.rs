@@ -21,6 +21,9 @@ pub struct PeerStatus {
     pub connected: bool,
     /// The address of the peer in the connection in use.
     pub remote: Option<SocketAddr>,
+    /// Whether the connection in use goes [over TCP](crate::TcpFallback) now. If the peer has dialled it, the port in
+    /// `remote` is then the source of its stream.
+    pub is_over_tcp: bool,
     /// The estimated round-trip time of the connection in use.
     pub rtt: Option<Duration>,
     /// The protocol version of the connection in use.
@@ -41,6 +44,7 @@ impl PeerStatus {
             address,
             connected: false,
             remote: None,
+            is_over_tcp: false,
             rtt: None,
             version: None,
             counts: PeerCounts::default(),

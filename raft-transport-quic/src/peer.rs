@@ -17,6 +17,7 @@ use crate::peer_connection::PeerConnection;
 use crate::processes::{Process, Processes};
 use crate::send_queue::PushError;
 use crate::stream_kind::StreamKind;
+use crate::tcp_fallback::Routes;
 use crate::transfers::PeerTransfers;
 
 /// Another node of the cluster.
@@ -344,13 +345,14 @@ impl Peer {
     }
 
     /// The status of this peer; `None` if it is not in the set.
-    pub(crate) fn status(&self) -> Option<PeerStatus> {
+    pub(crate) fn status(&self, routes: &Routes) -> Option<PeerStatus> {
         let state = self.lock();
         Some(PeerStatus {
             node: self.node,
             address: state.address.clone()?,
             connected: state.connection.is_some(),
             remote: state.connection.as_ref().map(|connection| connection.quic.remote_address()),
+            is_over_tcp: state.connection.as_ref().is_some_and(|it| routes.is_over_tcp(&it.quic)),
             rtt: state.connection.as_ref().map(|connection| connection.quic.rtt()),
             version: state.connection.as_ref().map(|connection| connection.version),
             counts: self.metrics.counts(),

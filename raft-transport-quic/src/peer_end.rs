@@ -4,21 +4,22 @@ use std::future::pending;
 use std::time::Duration;
 
 use quinn::{Connection, VarInt};
+use tokio::time::sleep;
 
 use crate::port_watch::PortWatch;
+use crate::tcp_fallback::Routes;
 use crate::tuning::RECEIVE_WINDOW_BYTES;
 use crate::udp_network::UdpNetwork;
 
 /// How many pings in a row have no response if a peer has ended whose port is always reported as closed: about a
 /// second within a cluster.
 const PINGS_MAX: u32 = 20;
+/// The pause between two looks at the path of a connection: quinn does not report a change.
+const PATH_PAUSE: Duration = Duration::from_millis(250);
 
-/// Returns once the process at the other side of a connection has ended, if the system there reports it.
-///
-/// A report alone does not show that: when a firewall or a translation of addresses is restarted, a port may be
-/// reported as closed while the connection works. The peer has to be silent, too.
-pub(crate) async fn ended(network: &UdpNetwork, quic: &Connection) {
-    let mut port = PortWatch::new(network, quic.remote_address());
+/// Returns once the process at the other side of a connection has ended, if the system there reports it: by
+/// closing the TCP stream, or in response to a probe of the UDP port.
+pub(crate) async fn ended(network: &UdpNetwork, routes: &Routes, quic: &Connection) {
     let packets = || quic.stats().udp_rx.datagrams;
     let mut window_bytes = RECEIVE_WINDOW_BYTES;
     // quinn sends no pings on request. But it informs the peer that the window is larger, and the peer has to
@@ -27,6 +28,40 @@ pub(crate) async fn ended(network: &UdpNetwork, quic: &Connection) {
         window_bytes += 1;
         quic.set_receive_window(VarInt::from_u32(window_bytes));
     };
+    if !routes.has_fallback() {
+        return ended_at_port(network, quic, ping).await;
+    }
+    let path = || (quic.remote_address(), routes.is_over_tcp(quic));
+    loop {
+        let watched @ (_, is_over_tcp) = path();
+        let changed = async {
+            while path() == watched {
+                sleep(PATH_PAUSE).await;
+            }
+        };
+        let has_ended = if is_over_tcp {
+            changed.await;
+            // A peer that runs has returned to UDP, or soon has another stream.
+            !responds_to_one(quic.rtt(), &mut ping, packets).await
+        } else {
+            tokio::select! {
+                () = ended_at_port(network, quic, &mut ping) => path() == watched,
+                () = changed => false,
+            }
+        };
+        if has_ended {
+            return;
+        }
+    }
+}
+
+/// Returns once the UDP port of the other side is reported as closed.
+///
+/// A report alone does not show that the process has ended: when a firewall or a translation of addresses is restarted,
+/// a port may be reported as closed while the connection works. The peer has to be silent, too.
+async fn ended_at_port(network: &UdpNetwork, quic: &Connection, mut ping: impl FnMut()) {
+    let mut port = PortWatch::new(network, quic.remote_address());
+    let packets = || quic.stats().udp_rx.datagrams;
     loop {
         if !port.is_reliable().await {
             if responds_to_one(quic.rtt(), &mut ping, packets).await {

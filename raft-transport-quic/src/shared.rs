@@ -20,6 +20,7 @@ use crate::names::Names;
 use crate::outgoing::LastEntries;
 use crate::peer::Peer;
 use crate::refusal_log::{RefusalLog, RemoteAddress};
+use crate::tcp_fallback::Routes;
 use crate::transfers::Transfers;
 
 /// From this many entries on, those of nodes that are neither peers nor connected are dropped.
@@ -37,6 +38,7 @@ pub(crate) struct Shared {
     pub(crate) inbox: Arc<dyn Inbox>,
     pub(crate) endpoint: Endpoint,
     pub(crate) socket: BoundSocket,
+    pub(crate) routes: Routes,
     pub(crate) local_addr: SocketAddr,
     /// The host names of the peers.
     pub(crate) names: Names,

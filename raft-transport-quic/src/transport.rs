@@ -74,7 +74,7 @@ impl QuicTransport {
 
         let bind_error = |source| TransportError::Bind { address: config.listen, source };
         let endpoint_config = datagram_size::endpoint_config();
-        let socket =
+        let (socket, routes) =
             config.network.bind_to_accept(config.listen, &handshakes).map_err(bind_error)?;
         let endpoint = config
             .network
@@ -94,6 +94,7 @@ impl QuicTransport {
             inbox,
             endpoint,
             socket: BoundSocket::new(socket),
+            routes,
             local_addr,
             names,
             client_config,
@@ -123,7 +124,7 @@ impl QuicTransport {
     /// The status of each peer in the peer set.
     #[must_use]
     pub fn status(&self) -> Vec<PeerStatus> {
-        self.shared.peers().values().filter_map(|peer| peer.status()).collect()
+        self.shared.peers().values().filter_map(|peer| peer.status(&self.shared.routes)).collect()
     }
 
     /// The bootstrap fingerprint: that of the [configuration](QuicConfig::bootstrap_fingerprint), else

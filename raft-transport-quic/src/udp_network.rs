@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::io;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -13,10 +13,13 @@ use tokio::task::{self, JoinHandle};
 
 use crate::datagram_size::endpoint_config;
 use crate::handshake::HandshakeRuntime;
+use crate::tcp_fallback::{self, FallbackSocket, Role, Routes};
 
 /// The requested size of each buffer of a socket that accepts connections. It holds a burst of packets
 /// from all peers or clients, which share the socket.
 const SOCKET_BUFFER_BYTES: usize = 4 * 1024 * 1024;
+/// How often the system is asked for a port, until it chooses one whose number is free for TCP, too.
+const ANY_PORT_ATTEMPTS: u32 = 16;
 
 /// The addresses of a name, once they are known.
 pub type NameLookup = Pin<Box<dyn Future<Output = io::Result<Vec<SocketAddr>>> + Send>>;
@@ -44,22 +47,49 @@ pub trait SimulatedUdp: fmt::Debug + Send + Sync + 'static {
     }
 }
 
-/// The UDP network that endpoints use. By default that of this machine.
+/// Whether an endpoint uses TCP where UDP does not get through: where it is blocked in one direction or both, or the
+/// path does not carry datagrams of 1,200 bytes.
+///
+/// The datagrams of QUIC are then sent in a TCP stream to the same port number. Connections stay open when the protocol
+/// changes, and return to UDP once that works. A stream ends if its connections send nothing for 30 seconds.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub enum TcpFallback {
+    /// It dials over TCP, and an endpoint that accepts connections also binds the TCP port. If that fails, it logs a
+    /// warning and only dials.
+    #[default]
+    On,
+    /// It dials over TCP, and leaves its own TCP port to others.
+    DialOnly,
+    /// It uses only UDP.
+    Off,
+}
+
+/// The UDP network that endpoints use. By default that of this machine, with the [fallback to TCP](TcpFallback).
 #[derive(Clone, Default, Debug)]
-pub struct UdpNetwork(Option<Arc<dyn SimulatedUdp>>);
+pub struct UdpNetwork {
+    simulation: Option<Arc<dyn SimulatedUdp>>,
+    tcp: TcpFallback,
+}
 
 impl UdpNetwork {
     /// The network of this machine.
-    pub const MACHINE: Self = Self(None);
+    pub const MACHINE: Self = Self { simulation: None, tcp: TcpFallback::On };
 
     /// A simulated network, as one process sees it.
     #[must_use]
     pub fn simulated(network: impl SimulatedUdp) -> Self {
-        Self(Some(Arc::new(network)))
+        Self { simulation: Some(Arc::new(network)), tcp: TcpFallback::Off }
+    }
+
+    /// The same network with another use of TCP. A simulated network has no TCP.
+    #[must_use]
+    pub fn with_tcp_fallback(self, tcp: TcpFallback) -> Self {
+        Self { tcp, ..self }
     }
 
     pub(crate) fn simulation(&self) -> Option<&dyn SimulatedUdp> {
-        self.0.as_deref()
+        self.simulation.as_deref()
     }
 
     /// Starts the runtime of an endpoint that accepts connections: with a thread for handshakes, except in
@@ -71,7 +101,7 @@ impl UdpNetwork {
     /// # Panics
     /// When called outside a tokio runtime.
     pub fn start_handshakes(&self, thread_name: &str) -> io::Result<Arc<HandshakeRuntime>> {
-        match self.0 {
+        match self.simulation {
             None => HandshakeRuntime::start(thread_name),
             Some(_) => Ok(HandshakeRuntime::without_thread()),
         }
@@ -88,7 +118,7 @@ impl UdpNetwork {
         server: ServerConfig,
         runtime: Arc<HandshakeRuntime>,
     ) -> io::Result<Endpoint> {
-        let socket = self.bind_to_accept(address, &runtime)?;
+        let (socket, _) = self.bind_to_accept(address, &runtime)?;
         self.endpoint_on(socket, config, Some(server), runtime)
     }
 
@@ -97,10 +127,33 @@ impl UdpNetwork {
         &self,
         address: SocketAddr,
         runtime: &HandshakeRuntime,
-    ) -> io::Result<Arc<dyn AsyncUdpSocket>> {
-        match &self.0 {
-            None => runtime.wrap_udp_socket(bind_with_buffers(socket_for(address)?, address)?),
-            Some(network) => network.bind(address),
+    ) -> io::Result<(Arc<dyn AsyncUdpSocket>, Routes)> {
+        if let Some(network) = &self.simulation {
+            return Ok((network.bind(address)?, Routes::ONLY_UDP));
+        }
+        let (udp, listener) = match self.tcp {
+            TcpFallback::On => bind_both(address)?,
+            TcpFallback::DialOnly | TcpFallback::Off => {
+                (bind_with_buffers(socket_for(address)?, address)?, None)
+            }
+        };
+        self.with_routes(
+            runtime.wrap_udp_socket(udp)?,
+            Role::Server(listener),
+            runtime.established(),
+        )
+    }
+
+    /// Adds the fallback to a socket of this machine, unless it is off.
+    fn with_routes(
+        &self,
+        udp: Arc<dyn AsyncUdpSocket>,
+        role: Role,
+        runtime: &Handle,
+    ) -> io::Result<(Arc<dyn AsyncUdpSocket>, Routes)> {
+        match self.tcp {
+            TcpFallback::On | TcpFallback::DialOnly => FallbackSocket::wrap(udp, role, runtime),
+            TcpFallback::Off => Ok((udp, Routes::ONLY_UDP)),
         }
     }
 
@@ -112,7 +165,7 @@ impl UdpNetwork {
         server: Option<ServerConfig>,
         runtime: Arc<dyn Runtime>,
     ) -> io::Result<Endpoint> {
-        if let Some(network) = &self.0 {
+        if let Some(network) = &self.simulation {
             config.rng_seed(Some(network.endpoint_seed()));
         }
         Endpoint::new_with_abstract_socket(config, server, socket, runtime)
@@ -127,7 +180,7 @@ impl UdpNetwork {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        match self.0 {
+        match self.simulation {
             None => {
                 let runtime = Handle::current();
                 task::spawn_blocking(move || runtime.block_on(work))
@@ -138,7 +191,7 @@ impl UdpNetwork {
 
     /// Looks up the addresses of `host:port`.
     pub(crate) fn lookup(&self, address: &str) -> NameLookup {
-        match &self.0 {
+        match &self.simulation {
             None => lookup_on_machine(address),
             Some(network) => network.lookup(address),
         }
@@ -149,11 +202,48 @@ impl UdpNetwork {
     /// # Errors
     /// When the socket cannot be bound.
     pub fn client_endpoint(&self, address: SocketAddr) -> io::Result<Endpoint> {
-        let socket = match &self.0 {
-            None => TokioRuntime.wrap_udp_socket(bind(socket_for(address)?, address)?)?,
-            Some(network) => network.bind(address)?,
+        Ok(self.client_endpoint_with_routes(address)?.0)
+    }
+
+    /// As [`UdpNetwork::client_endpoint`], with the routes of the endpoint. Dial with [`Routes::connect`].
+    ///
+    /// # Errors
+    /// When the socket cannot be bound.
+    ///
+    /// # Panics
+    /// When called outside a tokio runtime.
+    pub fn client_endpoint_with_routes(
+        &self,
+        address: SocketAddr,
+    ) -> io::Result<(Endpoint, Routes)> {
+        let (socket, routes) = match &self.simulation {
+            None => {
+                let udp = TokioRuntime.wrap_udp_socket(bind(socket_for(address)?, address)?)?;
+                self.with_routes(udp, Role::Client, &Handle::current())?
+            }
+            Some(network) => (network.bind(address)?, Routes::ONLY_UDP),
         };
-        self.endpoint_on(socket, endpoint_config(), None, Arc::new(TokioRuntime))
+        Ok((self.endpoint_on(socket, endpoint_config(), None, Arc::new(TokioRuntime))?, routes))
+    }
+}
+
+/// Binds a port for UDP and, if that is possible, the same number for TCP.
+fn bind_both(address: SocketAddr) -> io::Result<(UdpSocket, Option<TcpListener>)> {
+    let mut attempts = if address.port() == 0 { ANY_PORT_ATTEMPTS } else { 1 };
+    loop {
+        let udp = bind_with_buffers(socket_for(address)?, address)?;
+        let address = udp.local_addr()?;
+        attempts -= 1;
+        match tcp_fallback::listen(address) {
+            Ok(listener) => return Ok((udp, Some(listener))),
+            Err(error) if attempts == 0 => {
+                tracing::warn!(
+                    "TCP {address} cannot be bound, so this port is reached over UDP only: {error}"
+                );
+                return Ok((udp, None));
+            }
+            Err(_) => {}
+        }
     }
 }
 

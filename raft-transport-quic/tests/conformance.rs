@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use raft_core::ports::{Inbox, PeerAddress};
@@ -12,24 +13,43 @@ use raft_transport_quic::{QuicConfig, QuicTransport};
 use tokio::runtime::Runtime;
 
 use crate::authority::{Authority, CLUSTER};
+use crate::firewall::{Firewall, Rules};
 
 /// Starts nodes on the loopback interface, on ports that the system chooses.
 struct Loopback {
     authority: Authority,
     runtime: Runtime,
+    /// No other test binds this address, and so none takes the port of a node that is stopped.
+    ip: Ipv4Addr,
     addresses: BTreeMap<NodeId, SocketAddr>,
     /// Sockets of nodes that are not started. They receive packets and send none.
     silent: Vec<UdpSocket>,
     made: Instant,
+    /// What nodes are dialled through, by their addresses, if UDP is blocked.
+    firewalls: Option<BTreeMap<SocketAddr, Firewall>>,
 }
 
 impl Loopback {
     fn new() -> Self {
+        static HOST: AtomicU8 = AtomicU8::new(1);
+        let ip = Ipv4Addr::new(127, 0, 2, HOST.fetch_add(1, Ordering::Relaxed));
         let runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = { runtime }.worker_threads(2).enable_all().build().unwrap();
         let authority = Authority::new("test authority");
         let made = Instant::now();
-        Self { authority, runtime, addresses: BTreeMap::new(), silent: Vec::new(), made }
+        Self {
+            authority,
+            runtime,
+            ip,
+            addresses: BTreeMap::new(),
+            silent: Vec::new(),
+            made,
+            firewalls: None,
+        }
+    }
+
+    fn without_udp() -> Self {
+        Self { firewalls: Some(BTreeMap::new()), ..Self::new() }
     }
 }
 
@@ -44,7 +64,7 @@ impl TransportFactory for Loopback {
 
     fn start(&mut self, test_node: TestNode, inbox: Arc<dyn Inbox>) -> Arc<QuicTransport> {
         let node = test_node.node;
-        let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let any_port = SocketAddr::from((self.ip, 0));
         let listen = self.addresses.get(&node).copied().unwrap_or(any_port);
         let mut config = QuicConfig::new(CLUSTER, node, listen, self.authority.node(node));
         config.incarnation = test_node.incarnation;
@@ -76,7 +96,13 @@ impl TransportFactory for Loopback {
             silent.push(socket);
             address
         });
-        PeerAddress::new(node, address.to_string())
+        let Some(firewalls) = &mut self.firewalls else {
+            return PeerAddress::new(node, address.to_string());
+        };
+        let _inside = self.runtime.enter();
+        let firewall =
+            firewalls.entry(*address).or_insert_with(|| Firewall::before(*address, Rules::NO_UDP));
+        PeerAddress::new(node, firewall.address.to_string())
     }
 
     fn move_to_new_address(&mut self, node: NodeId) {
@@ -92,6 +118,15 @@ raft_testkit::transport_suite!(
     Loopback::new();
     messages, peers, host_messages, snapshots, bootstrap, admission, priority, incoming_limit
 );
+
+mod over_tcp {
+    use super::Loopback;
+
+    raft_testkit::transport_suite!(
+        Loopback::without_udp();
+        messages, peers, host_messages, snapshots, bootstrap, admission, priority, incoming_limit
+    );
+}
 
 #[test]
 fn configured_fingerprint_replaces_that_of_the_inbox() {

@@ -4,6 +4,7 @@
 mod admission;
 mod authority;
 mod conformance;
+mod firewall;
 mod large_append;
 mod pairs;
 mod peer_rules;
@@ -14,5 +15,6 @@ mod renewal;
 mod shutdown;
 mod simulated;
 mod snapshots;
+mod tcp_fallback;
 mod urgent;
 mod versions;

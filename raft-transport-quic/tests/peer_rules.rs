@@ -19,6 +19,7 @@ use rustls::pki_types::CertificateRevocationListDer;
 use rustls::pki_types::pem::PemObject;
 
 use crate::authority::{Authority, CLUSTER, Issued};
+use crate::firewall::{Firewall, Rules};
 use crate::raw::{Counting, ONE, TWO, WAIT_MAX, close_reason, raw_dial, vote};
 use crate::renewal::write;
 
@@ -292,6 +293,21 @@ fn question(of: QuicConfig) -> MembersQuestion {
     (question.from, question.network, question.time_max) =
         (Some(of.listen.ip()), of.network, WAIT_MAX);
     question
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn joining_node_learns_the_cluster_without_udp() {
+    let on_machine = |node| {
+        let mut config = unauthenticated(CLUSTER, node);
+        config.network = UdpNetwork::MACHINE;
+        config
+    };
+    let (one, _) = listing(on_machine(ONE), 9);
+    for rules in [Rules::NO_UDP, Rules { bytes_from_node: 0, ..Rules::OPEN }] {
+        let firewall = Firewall::before(one.local_addr(), rules);
+        let found = question(on_machine(TWO)).ask(&[firewall.address.to_string()]).await;
+        assert_eq!(found.unwrap().version, LogIndex(9));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use raft_server_daemon::certificates::identity;
 use raft_server_daemon::certificates::trust::TrustFiles;
-use raft_server_daemon::config::Config;
+use raft_server_daemon::config::{Config, Warning};
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::server;
 use raft_server_daemon::server::start_conditions;
@@ -16,8 +16,8 @@ use raft_server_daemon::terminal::stderr::lines;
 use raft_storage::data_directory::wait_until_unlocked;
 use raft_transport_quic::tls::TlsFiles;
 
-use crate::check_files;
 use crate::config_args::ConfigArgs;
+use crate::{check_files, check_network};
 
 /// The configuration of this machine, or the files of several.
 #[derive(Args, Debug)]
@@ -26,14 +26,24 @@ pub(crate) struct CheckArgs {
     /// `init` writes them. The disk and the ports of this machine are not checked then
     #[arg(value_name = "PATH", conflicts_with = "config")]
     paths: Vec<PathBuf>,
+    /// Also find out whether UDP and TCP get from this machine to the ports of all members. With addresses, check only
+    /// those, without a configuration
+    #[arg(long, value_name = "HOST:PORT", num_args = 0.., conflicts_with = "paths")]
+    network: Option<Vec<String>>,
     #[command(flatten)]
     of_one: ConfigArgs,
 }
 
 /// Checks one node or compares several. `variables` are those that have values for settings.
 pub(crate) fn run(args: CheckArgs, variables: &[String]) -> Result<(), Failure> {
+    if let Some(addresses) = args.network.as_ref().filter(|addresses| !addresses.is_empty()) {
+        return check_network::of_addresses(addresses);
+    }
+    let mut members = None;
     let verdict = if args.paths.is_empty() {
-        check_node(args.of_one)?
+        let (config, warnings) = args.of_one.load()?;
+        members = args.network.map(|_| config.members.clone());
+        check_node(config, warnings)?
     } else {
         check_files::run(&args.paths, &args.of_one.settings)?
     };
@@ -44,12 +54,11 @@ pub(crate) fn run(args: CheckArgs, variables: &[String]) -> Result<(), Failure> 
         ));
     }
     lines(verdict);
-    Ok(())
+    members.map_or(Ok(()), |members| check_network::of_members(&members))
 }
 
 /// Checks settings, certificates and the data directory, and prints the warnings that a start would log.
-fn check_node(args: ConfigArgs) -> Result<String, Failure> {
-    let (config, warnings) = args.load()?;
+fn check_node(config: Config, warnings: Vec<Warning>) -> Result<String, Failure> {
     for warning in &warnings {
         lines(format_args!("warning: {warning}"));
     }

@@ -11,6 +11,7 @@
 mod cert;
 mod check;
 mod check_files;
+mod check_network;
 mod client_file;
 mod command;
 mod completions;

@@ -14,10 +14,10 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(600);
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ClientConfig {
-    /// Client addresses of some of the nodes, `host:port` (UDP). The nodes report the
+    /// Client addresses of some of the nodes, `host:port`. The nodes report the
     /// addresses of the others.
     pub endpoints: Vec<String>,
-    /// The network that the addresses belong to.
+    /// The network that the addresses belong to. By default TCP is used where UDP does not get through.
     pub network: UdpNetwork,
     /// The certificate of the client, its key and the trusted authorities. The certificate names
     /// the cluster.

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{ConnectError, Connection, ConnectionError, IdleTimeout, TransportConfig};
+use quinn::{ConnectError, Connection, ConnectionError, Endpoint, IdleTimeout, TransportConfig};
 use raft_server_protocol::wire::{
     ClientHello, Extensions, FrameReader, SUPPORTED_VERSIONS, ServerHello, negotiate,
     read_extensible, write_frame,
@@ -111,11 +111,19 @@ impl Dialler {
     }
 
     async fn connect(&self, address: SocketAddr) -> Result<Arc<NodeConnection>, DialFault> {
-        let port = self
+        let (port, routes) = self
             .ports
             .to(address)
             .map_err(|error| DialFault::Transient(format!("cannot open a UDP port: {error}")))?
             .ok_or_else(|| DialFault::Permanent(CLOSED.to_owned()))?;
+        routes.connect(address, || self.connect_from(&port, address)).await
+    }
+
+    async fn connect_from(
+        &self,
+        port: &Endpoint,
+        address: SocketAddr,
+    ) -> Result<Arc<NodeConnection>, DialFault> {
         let connecting = port
             .connect_with(self.client.clone(), address, SERVER_NAME)
             .map_err(|error: ConnectError| DialFault::Permanent(error.to_string()))?;
@@ -178,6 +186,10 @@ impl Dialler {
         Ok(connection)
     }
 
+    pub(crate) fn is_over_tcp(&self, connection: &NodeConnection) -> bool {
+        self.ports.is_over_tcp(connection.quic())
+    }
+
     /// Notifies the requests that wait for a connection.
     pub(crate) fn notify_connected(&self) {
         self.connected.send_replace(());
@@ -209,9 +221,7 @@ async fn close_when_refused(connection: Arc<NodeConnection>, tls: TlsIdentity) {
 
 /// The error text for a node that does not respond.
 pub(crate) fn no_response(address: &str) -> String {
-    format!(
-        "{address} does not respond (UDP): is the node running, and is this its client address?"
-    )
+    format!("{address} does not respond: is the node running, and is this its client address?")
 }
 
 /// Why an attempt failed, and whether another attempt can succeed.
@@ -282,7 +292,6 @@ fn fault(error: ConnectionError) -> DialFault {
 pub(super) mod tests {
     use std::net::{Ipv4Addr, UdpSocket};
 
-    use quinn::Endpoint;
     use raft_core::{ClusterId, NodeId};
     use raft_server_protocol::certificates::{Authority, Validity};
     use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};

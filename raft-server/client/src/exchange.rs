@@ -197,7 +197,7 @@ fn on_refusal(
             {
                 // The attempts at that address have failed, and this reason replaces theirs.
                 progress.failed(format!(
-                    "{reason}, but there is no connection to its client address {address} (UDP): is \
+                    "{reason}, but there is no connection to its client address {address}: is \
                      the node running, and can this client reach that address?"
                 ));
             } else {

@@ -210,6 +210,13 @@ impl Client {
         raft_transport_quic::tls::peer_not_after(connection.quic())
     }
 
+    /// Whether the node at an endpoint is reached over TCP now, because UDP does not get through; `None` while there
+    /// is no connection to it.
+    #[must_use]
+    pub fn is_over_tcp(&self, endpoint: &str) -> Option<bool> {
+        self.caller.nodes().is_over_tcp(endpoint)
+    }
+
     /// What the node at one of the endpoints waits for, and why.
     ///
     /// # Errors

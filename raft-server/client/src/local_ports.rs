@@ -4,8 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use quinn::Endpoint;
-use raft_transport_quic::{CloseCode, UdpNetwork};
+use quinn::{Connection, Endpoint};
+use raft_transport_quic::{CloseCode, Routes, UdpNetwork};
 
 /// Why a connection ends with its client.
 pub(crate) const CLOSED: &str = "the client is closed";
@@ -19,8 +19,8 @@ pub(crate) struct LocalPorts {
 
 #[derive(Default, Debug)]
 struct State {
-    v4: Option<Endpoint>,
-    v6: Option<Endpoint>,
+    v4: Option<(Endpoint, Routes)>,
+    v6: Option<(Endpoint, Routes)>,
     is_closed: bool,
 }
 
@@ -33,7 +33,7 @@ impl LocalPorts {
     ///
     /// # Errors
     /// When it cannot be opened.
-    pub(crate) fn to(&self, remote: SocketAddr) -> io::Result<Option<Endpoint>> {
+    pub(crate) fn to(&self, remote: SocketAddr) -> io::Result<Option<(Endpoint, Routes)>> {
         let mut state = self.state();
         if state.is_closed {
             return Ok(None);
@@ -44,16 +44,23 @@ impl LocalPorts {
         };
         let opened = match port.take() {
             Some(opened) => opened,
-            None => self.network.client_endpoint(local)?,
+            None => self.network.client_endpoint_with_routes(local)?,
         };
         Ok(Some(port.insert(opened).clone()))
+    }
+
+    /// Whether a connection of one of the ports goes over TCP now.
+    pub(crate) fn is_over_tcp(&self, connection: &Connection) -> bool {
+        let state = self.state();
+        let port = if connection.remote_address().is_ipv4() { &state.v4 } else { &state.v6 };
+        port.as_ref().is_some_and(|(_, routes)| routes.is_over_tcp(connection))
     }
 
     /// Closes all connections, those that are being established included.
     pub(crate) fn close(&self) {
         let mut state = self.state();
         state.is_closed = true;
-        for port in [&state.v4, &state.v6].into_iter().flatten() {
+        for (port, _) in [&state.v4, &state.v6].into_iter().flatten() {
             port.close(CloseCode::Shutdown.into(), CLOSED.as_bytes());
         }
     }

@@ -233,6 +233,12 @@ impl Nodes {
         others.map(|(_, entry)| entry.is_connected()).max()
     }
 
+    /// Whether the connection to an address goes over TCP now; `None` while there is none.
+    pub(crate) fn is_over_tcp(&self, address: &str) -> Option<bool> {
+        let connection = self.established(self.index_of(address))?;
+        Some(self.dialler.is_over_tcp(&connection))
+    }
+
     /// Returns when the condition holds, which is checked at once and after each new connection.
     pub(crate) async fn wait_until(&self, is_met: impl Fn() -> bool + Send) {
         let mut connected = self.dialler.connected();

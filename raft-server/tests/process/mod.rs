@@ -41,3 +41,4 @@ mod snapshots;
 mod start;
 mod status_watch;
 mod supervisor;
+mod without_udp;

@@ -36,10 +36,10 @@ pub(crate) struct InitArgs {
     /// Serve clients of etcd at this port (TCP), usually 2379
     #[arg(long, value_name = "PORT")]
     pub(super) etcd_port: Option<NonZeroU16>,
-    /// The port for the other nodes (UDP)
+    /// The port for the other nodes (UDP and TCP)
     #[arg(long, value_name = "PORT", default_value = "7000")]
     pub(super) peer_port: NonZeroU16,
-    /// The port for clients (UDP)
+    /// The port for clients (UDP and TCP)
     #[arg(long, value_name = "PORT", default_value = "7001")]
     pub(super) client_port: NonZeroU16,
     /// The address that every node binds, such as 0.0.0.0 behind NAT, or :: for host names with IPv6 [default: the

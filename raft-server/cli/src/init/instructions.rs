@@ -23,7 +23,7 @@ pub(super) fn instructions(args: &InitArgs, cluster: ClusterId) -> String {
         entry("client-authority/", "the same for the certificates of clients");
     }
     text += &format!(
-        "\n1. Install raft-server on each machine, and open UDP {} and {}",
+        "\n1. Install raft-server on each machine, and open UDP and TCP {} and {}",
         args.peer_port, args.client_port
     );
     text.extend(args.etcd_port.map(|port| format!(", and TCP {port}")));
@@ -52,7 +52,7 @@ pub(super) fn further_instructions(
     config: &Config,
 ) -> String {
     let mut text = format!(
-        "Node {} of cluster {} is in {}.\n\n1. Install raft-server on {host}, and open UDP {} and {}",
+        "Node {} of cluster {} is in {}.\n\n1. Install raft-server on {host}, and open UDP and TCP {} and {}",
         member.id,
         config.cluster,
         directory.display(),

@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 
 use super::expiries::Expiries;
 use super::stdout::{json_line, write};
+use super::tcp_use::TcpUse;
 use super::{explanation, json as values, settings, text};
 
 /// The format of results.
@@ -206,6 +207,7 @@ impl Printer {
         self,
         reports: &[(String, Result<StatusReport, String>)],
         expiries: &Expiries,
+        tcp_use: &TcpUse,
     ) -> io::Result<()> {
         write(&match self.format {
             Format::Table | Format::Raw => text::status_table(reports).into_bytes(),
@@ -213,7 +215,9 @@ impl Printer {
                 let value =
                     |(endpoint, report): &(String, Result<StatusReport, String>)| match report {
                         Ok(report) => {
-                            expiries.added_to(values::status(endpoint, report), report.node)
+                            let status =
+                                tcp_use.added_to(values::status(endpoint, report), report.node);
+                            expiries.added_to(status, report.node)
                         }
                         Err(error) => json!({ "endpoint": endpoint, "error": error }),
                     };
@@ -221,7 +225,8 @@ impl Printer {
             }
         })?;
         // Scripts count the rows and the columns of stdout.
-        if let Some(line) = expiries.line().filter(|_| self.format == Format::Table) {
+        let notes = [expiries.line(), tcp_use.line()].into_iter().flatten();
+        for line in notes.filter(|_| self.format == Format::Table) {
             raft_server_daemon::terminal::stderr::lines(line);
         }
         Ok(())

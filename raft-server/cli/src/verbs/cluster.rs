@@ -4,12 +4,13 @@ use std::cell::RefCell;
 
 use clap::Args;
 use raft_core::NodeId;
+use raft_server_daemon::overview::overview_at;
 use raft_server_protocol::commands::Revision;
 
 use super::cluster_args::ClusterArgs;
 use super::each_node::{Responses, at_each_node};
 use super::outcome::{Ended, VerbError};
-use crate::output::{Expiries, Printer};
+use crate::output::{Expiries, Printer, TcpUse};
 
 #[derive(Args, Debug)]
 pub(crate) struct CompactArgs {
@@ -53,13 +54,18 @@ pub(crate) async fn compact_log(args: ClusterArgs) -> Result<Ended, VerbError> {
 
 pub(crate) async fn status(args: ClusterArgs) -> Result<Ended, VerbError> {
     let expiries = RefCell::new(Expiries::default());
+    let tcp_use = RefCell::new(TcpUse::default());
     let reports = at_each_node(&args, async |client, address| {
         let report = client.status_of(address).await?;
         expiries.borrow_mut().record(report.node, client.certificate_expiry_of(address));
+        let peers = overview_at(client, address).await.map(|overview| overview.peers_over_tcp);
+        tcp_use.borrow_mut().record(report.node, client.is_over_tcp(address), peers);
         Ok(report)
     })
     .await?;
-    Printer::new(args.output).status(&reports, &expiries.into_inner()).map_err(VerbError::Print)?;
+    Printer::new(args.output)
+        .status(&reports, &expiries.into_inner(), &tcp_use.into_inner())
+        .map_err(VerbError::Print)?;
     led(&reports, |report| report.leader)
 }
 

@@ -84,6 +84,8 @@ pub struct Listen {
     pub peer: SocketAddr,
     /// For clients (UDP).
     pub client: SocketAddr,
+    /// Whether the ports for peers and for clients use TCP where UDP does not get through.
+    pub tcp_fallback: bool,
     /// For probes, metrics and status (TCP); none disables the port.
     pub http: Vec<SocketAddr>,
 }

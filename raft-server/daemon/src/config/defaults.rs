@@ -10,6 +10,8 @@ pub const ETCD_REQUEST_BYTES_MAX: u64 = 15 << 20;
 pub const ETCD_TXN_OPERATIONS_MAX: usize = 1 << 16;
 /// Whether a node that does not lead forwards writes, by default.
 pub(super) const FORWARD_WRITES: bool = true;
+/// Whether TCP is used where UDP does not get through, by default.
+pub(super) const TCP_FALLBACK: bool = true;
 /// The default time limit of an orderly shutdown.
 pub(super) const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 /// The default limit on the bytes of a snapshot that are sent in one second: half of what a network

@@ -18,7 +18,7 @@ use super::auth_token::rebase_keys;
 use super::defaults::{
     ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX, FORWARD_WRITES, RUNTIME_THREADS_DEFAULT_MAX,
     RUNTIME_THREADS_MAX, SHUTDOWN_GRACE, SLOW_REQUEST_TIME, SNAPSHOT_BYTES_PER_SECOND,
-    TRACE_ONE_IN,
+    TCP_FALLBACK, TRACE_ONE_IN,
 };
 use super::etcd::{ClientIdentity, EtcdSecurity, rebase_socket};
 use super::list::List;
@@ -117,17 +117,21 @@ settings! {
         /// of a running cluster are changed with `raft-server members`, not here. In the file each is
         /// a table
         /// `[[members]]` with the keys `id`, `peer` and `client`; in a flag or variable each is
-        /// ID=PEER/CLIENT. Peer and client addresses are HOST:PORT (UDP).
+        /// ID=PEER/CLIENT. Peer and client addresses are HOST:PORT.
         members: Members, "RAFT_SERVER_MEMBERS", Members, required,
             format!("1 to {MEMBERS_MAX} members with distinct ids from 1 and distinct addresses");
     }
     "Network" {
-        /// The address to bind for the other nodes (UDP).
+        /// The address to bind for the other nodes (UDP, and TCP with `tcp_fallback`).
         listen_peer: String, "RAFT_SERVER_LISTEN_PEER", Address,
             text("this member's peer address, if that is numeric"), "-";
-        /// The address to bind for clients (UDP).
+        /// The address to bind for clients (UDP, and TCP with `tcp_fallback`).
         listen_client: String, "RAFT_SERVER_LISTEN_CLIENT", Address,
             text("this member's client address, if that is numeric"), "differs from `listen_peer`";
+        /// Use TCP, at the port numbers of `listen_peer` and `listen_client`, where UDP is blocked or the MTU is too
+        /// small for it. If such a TCP port is taken, the node starts with a warning, and that port is reached over UDP only.
+        #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        tcp_fallback: bool, "RAFT_SERVER_TCP_FALLBACK", Boolean, value(TCP_FALLBACK), "-";
         /// The addresses to bind for probes, metrics and status over HTTP (TCP), or `off`. The port
         /// has no authentication: use a loopback address or a firewall.
         /// On a loopback address, the header `Host` must be `localhost`, an IP address, the host name of the

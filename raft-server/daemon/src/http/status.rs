@@ -139,6 +139,7 @@ struct Installation {
 #[derive(Serialize)]
 struct Peer {
     connected: bool,
+    over_tcp: bool,
     version: Option<u16>,
     rtt_microseconds: Option<u128>,
     last_error: Option<String>,
@@ -312,6 +313,7 @@ fn peer(status: PeerStatus) -> (u64, Peer) {
     let counts = status.counts;
     let peer = Peer {
         connected: status.connected,
+        over_tcp: status.is_over_tcp,
         version: status.version,
         rtt_microseconds: status.rtt.map(|rtt| rtt.as_micros()),
         last_error: status.last_error,

@@ -1,7 +1,9 @@
 //! Ports for nodes that run on this machine only: clusters for development, tests and benchmarks.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+
+use tokio::net::TcpSocket;
 
 /// Ports below this one are often those of well-known services.
 const FIRST: u16 = 10_000;
@@ -11,12 +13,12 @@ const ATTEMPTS_MAX: usize = 1_000;
 
 /// Ports of the loopback interface, reserved until this is dropped.
 ///
-/// The ports are below those that the system gives to outgoing connections, and are bound neither
-/// for UDP nor for TCP. A node uses a port for one of the two protocols; the reservation holds it
-/// for the other one, so that other reservations do not choose it, also in other processes.
+/// The ports are below those that the system gives to outgoing connections, and were free for UDP and for TCP. Other
+/// reservations do not choose them, also in other processes: a port for TCP is held by a UDP socket, and one for UDP by a
+/// TCP socket that does not listen. On Linux a node can listen there all the same, for its fallback to TCP.
 #[derive(Debug)]
 pub struct LoopbackPorts {
-    udp: Vec<(u16, TcpListener)>,
+    udp: Vec<(u16, TcpSocket)>,
     tcp: Vec<(u16, UdpSocket)>,
 }
 
@@ -35,7 +37,7 @@ impl LoopbackPorts {
             }
             let port = fastrand::u16(FIRST..last);
             let at = on_loopback(port);
-            match (UdpSocket::bind(at), TcpListener::bind(at)) {
+            match (UdpSocket::bind(at), hold_tcp(at)) {
                 (Ok(_), Ok(reservation)) if udp_missing => reserved.udp.push((port, reservation)),
                 (Ok(reservation), Ok(_)) => reserved.tcp.push((port, reservation)),
                 (Err(error), _) | (_, Err(error)) if error.kind() != io::ErrorKind::AddrInUse => {
@@ -61,6 +63,14 @@ impl LoopbackPorts {
     }
 }
 
+/// Fails if any socket has the port. Afterwards it admits one that listens.
+fn hold_tcp(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = TcpSocket::new_v4()?;
+    socket.bind(address)?;
+    socket.set_reuseaddr(true)?;
+    Ok(socket)
+}
+
 fn on_loopback(port: u16) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
 }
@@ -73,6 +83,8 @@ fn ephemeral_first() -> Option<u16> {
 
 #[cfg(test)]
 mod tests {
+    use std::net::TcpListener;
+
     use super::*;
 
     #[test]
@@ -85,7 +97,9 @@ mod tests {
         ports.dedup();
         assert_eq!(ports.len(), 120, "no port is reserved twice");
         for port in reserved.udp() {
+            assert!(hold_tcp(port).is_err());
             UdpSocket::bind(port).unwrap();
+            TcpListener::bind(port).unwrap();
         }
         for port in reserved.tcp() {
             TcpListener::bind(port).unwrap();

@@ -1,4 +1,6 @@
 //! UDP proxies in front of nodes on this machine, whose traffic can be cut: for tests and benchmarks.
+//!
+//! Nothing listens at the TCP port of a proxy, so the fallback to TCP does not get around a cut.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

@@ -34,6 +34,8 @@ pub struct NodeOverview {
     pub transfers: Vec<Transfer>,
     /// Empty unless the node leads.
     pub followers: Vec<Follower>,
+    /// The peers that are connected over TCP, because UDP does not get through.
+    pub peers_over_tcp: Vec<u64>,
     /// Reads since the start, without those that failed.
     pub reads: Option<u64>,
     /// The times from the proposal of a command at this node to its result.

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use raft_server_node::NodeHandle;
 use raft_transport_quic::tls::{PeerIdentity, TlsIdentity, TlsLoader};
-use raft_transport_quic::{ClusterMember, ClusterMembers, MembersQuestion, QuicTransport};
+use raft_transport_quic::{
+    ClusterMember, ClusterMembers, MembersQuestion, QuicTransport, TcpFallback,
+};
 
 use crate::certificates::identity::IdentityError;
 use crate::config::{self, Settings};
@@ -43,6 +45,9 @@ pub async fn ask_for_members(
         Some(listen.ip()).filter(|ip| !ip.is_unspecified())
     });
     question.time_max = time_max;
+    if settings.tcp_fallback == Some(false) {
+        question.network = question.network.with_tcp_fallback(TcpFallback::Off);
+    }
     question.ask(addresses).await.map_err(|error| Failure::new(Exit::Failure, error))
 }
 

@@ -19,6 +19,7 @@ mod run;
 mod snapshots;
 mod start;
 pub mod start_conditions;
+mod tcp_fallback;
 
 pub use environment::{AdjustPort, Connect, Data, Environment};
 pub use etcd_port::check as check_etcd_files;

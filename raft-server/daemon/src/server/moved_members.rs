@@ -159,8 +159,15 @@ impl MovedMembers {
         }
         let peers = self.transport.status();
         let peer = peers.into_iter().find(|peer| peer.node == NodeId(to.id));
-        let Some(remote) = peer.and_then(|peer| peer.remote).map(canonical) else { return false };
-        resolve(&to.peer).await.contains(&remote) && !resolve(&from.peer).await.contains(&remote)
+        let Some((Some(remote), is_over_tcp)) = peer.map(|it| (it.remote, it.is_over_tcp)) else {
+            return false;
+        };
+        let (remote, from, to) =
+            (canonical(remote), resolve(&from.peer).await, resolve(&to.peer).await);
+        // A member that dials over TCP does so from any port.
+        let has_host = |addresses: &[SocketAddr]| addresses.iter().any(|it| it.ip() == remote.ip());
+        to.contains(&remote) && !from.contains(&remote)
+            || is_over_tcp && has_host(&to) && !has_host(&from)
     }
 
     /// Whether the ports of this node receive what is sent to the addresses of a member.

@@ -21,7 +21,7 @@ use super::environment::{Connect, Data, Environment};
 use super::etcd_port::EtcdFiles;
 use super::failure::{client_api_failure, start_failure};
 use super::run::{Http, Server};
-use super::{etcd_port, insights, joining};
+use super::{etcd_port, insights, joining, tcp_fallback};
 use crate::certificates::trust::TrustFiles;
 use crate::certificates::{identity, renewal};
 use crate::config::Config;
@@ -53,7 +53,7 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
     };
 
     let mut quic = quic_config(config, identity, &tls);
-    quic.network = network.clone();
+    quic.network = tcp_fallback::network_at(quic.listen, &network, config);
     quic.bootstrap_fingerprint = directory.as_ref().and_then(|it| it.record.fingerprint());
     let builder = configure(builder, config, identity, seed.unwrap_or_else(random_seed))?;
     let (node, transport) = start_node(builder, config, quic, transport).await?;
@@ -62,7 +62,8 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
     insights::add(&node, transport.as_ref(), &space);
 
     let mut api = client_api(config, tls.clone(), Arc::clone(&space));
-    (api.network, api.services.signed_tokens) = (network, etcd_files.tokens);
+    api.network = tcp_fallback::network_at(api.listen, &network, config);
+    api.services.signed_tokens = etcd_files.tokens;
     if let Some(log_level) = log_level {
         api.console = Some(Arc::new(NodeConsole::new(&watched, log_level)));
     }

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use super::findings::{Findings, Problem, Warning};
 use crate::config::checked::Listen;
+use crate::config::defaults::TCP_FALLBACK;
 use crate::config::member::{Member, check_advertised};
 use crate::config::settings::Settings;
 
@@ -19,6 +20,7 @@ pub(super) fn listen(settings: &Settings, own: Option<&Member>, findings: &mut F
             settings.listen_client.as_deref(),
             client,
         ),
+        tcp_fallback: settings.tcp_fallback.unwrap_or(TCP_FALLBACK),
         http: http(settings, findings),
     };
     if listen.peer == listen.client && listen.peer.port() != 0 {

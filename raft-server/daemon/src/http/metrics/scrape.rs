@@ -172,6 +172,8 @@ impl Scrape {
         ] {
             page.counter(name, help, value)?;
         }
+        let over_tcp = self.peers.iter().map(|peer| (peer.node, u64::from(peer.is_over_tcp)));
+        page.gauges("raft_peer_over_tcp", "1 if a peer is connected over TCP", "To", over_tcp)?;
         let connected = self.peers.iter().map(|peer| (peer.node, u64::from(peer.connected)));
         page.gauges("raft_peer_connected", "1 if a peer is connected", "To", connected)
     }
