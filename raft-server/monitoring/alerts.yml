@@ -167,6 +167,16 @@ groups:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} has a new data directory, and does not vote until it is admitted"
           runbook: docs/runbooks.md#lost-disk
 
+      - alert: RaftStoreCorrupt
+        expr: |
+          raft_state_differs{job="raft-server"} == 1
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The store of {{ $labels.instance }} of cluster {{ $labels.cluster }} is damaged, or differs from those of the other members"
+          runbook: docs/runbooks.md#corrupt-store
+
       - alert: RaftEntriesLost
         expr: |
           sum by (cluster) (increase(raft_acknowledgements_fell_total{job="raft-server"}[15m])) > 0

@@ -10,7 +10,8 @@ use std::{fs, io};
 
 use bytes::Bytes;
 use raft_core::ports::{
-    ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
+    ApplyError, DigestSink, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine,
+    StorageFailure,
 };
 use raft_core::{LogId, LogIndex};
 use tempfile::TempDir;
@@ -179,6 +180,10 @@ impl<M: StateMachine> StateMachine for MachineOnDisk<M> {
 
     fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
         self.machine.state_digest()
+    }
+
+    fn defer_digests(&mut self, sink: Arc<dyn DigestSink>) {
+        self.machine.defer_digests(sink);
     }
 
     fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {

@@ -114,7 +114,7 @@ class Faults:
     # The growth of the store is predicted from all samples since the start, so it comes first.
     NAMES = ["full_store", "crashes", "partition", "certificate", "authority", "file_descriptors", "slow_network",
              "slow_disk", "slow_store", "stalled_disk", "failing_snapshots", "lost_disk", "old_copy", "elections",
-             "full_disk"]
+             "damaged_store", "full_disk"]
 
     def __init__(self, trial, cluster, single):
         self.trial, self.cluster, self.nodes, self.single = trial, cluster, cluster.nodes, single
@@ -286,6 +286,15 @@ class Faults:
                             "systemctl start raft-server")
         self.fires("RaftEntriesLost")
         self.nodes[3].crash()
+        self.start_empty(3)
+        self.admit(3)
+
+    def damaged_store(self):
+        self.nodes[3].damage_store()
+        self.fires("RaftStoreCorrupt", 3)
+        self.nodes[3].crash()
+        disarm = {"action": "DEACTIVATE", "memberID": 3, "alarm": "CORRUPT"}
+        fetch(f"http://{self.nodes[1].address}:2379/v3/maintenance/alarm", json.dumps(disarm).encode())
         self.start_empty(3)
         self.admit(3)
 

@@ -125,6 +125,16 @@ class Machine:
         os.kill(self.pid(), signal.SIGKILL)
         self.trial.until("the end of a node", 30, lambda: not self.is_running())
 
+    def damage_store(self):
+        """Overwrites a part of a value in a file, and restarts with the corruption check. Needs etcd's API in plain text."""
+        self.shell(f"""value=$(head -c 16384 /dev/urandom | base64 -w0)
+            curl --silent --fail -d '{{"key": "AQ==", "value": "'$value'"}}' http://127.0.0.1:2379/v3/kv/put
+            systemctl stop raft-server
+            file=$(ls -S {DATA}/store/db*/*.sst | head -1)
+            printf damage | dd of="$file" bs=1 seek=4000 conv=notrunc
+            sed -i '1i corruption_check_at_start = true' /etc/raft-server/node.toml
+            systemctl start raft-server""")
+
     def delay_syncs(self, milliseconds):
         """Makes every sync of the running node take this much longer, until `end_delay`."""
         self.delay("fsync,fdatasync", milliseconds)

@@ -20,6 +20,7 @@ from machines import DATA, DISK_MIB, FAULTS, MIB, REPOSITORY, Cluster, Failure, 
 KEYS = 20
 EXAMPLE_REVISION = " 1000"
 EXAMPLE_INCARNATION = " 243812345678"
+ETCD_PORT = 'listen_etcd = "127.0.0.1:2379"\netcd_security = "plain"\n'
 
 
 def read_page():
@@ -36,10 +37,10 @@ def read_page():
 class Runbook:
     """A cluster with some keys, and the blocks of the page that have not been run on it."""
 
-    def __init__(self, trial, titles, old_program):
+    def __init__(self, trial, titles, old_program, settings):
         self.trial, self.title = trial, ", ".join(titles)
         self.blocks = [block for title in titles for block in PAGE[title]]
-        self.cluster = Cluster(trial, SERVER, old_program=old_program)
+        self.cluster = Cluster(trial, SERVER, settings=settings, old_program=old_program)
         self.operator, self.nodes = self.cluster.operator, self.cluster.nodes
         self.written = {f"kept/{number}": os.urandom(8).hex() for number in range(KEYS)}
         self.operator.shell("\n".join(f"raft-server put {key} {value}" for key, value in self.written.items()))
@@ -151,6 +152,16 @@ def lost_disk(book):
     book.step(EXAMPLE_INCARNATION, book.steps(2).strip())
 
 
+def corrupt_store(book):
+    book.nodes[2].damage_store()
+    book.trial.until("the alarm", 60, lambda: "CORRUPT" in book.operator.shell("raft-server status || true"), 1)
+    book.shows("the list names the member", book.step(), "memberID:2 alarm:CORRUPT")
+    book.blocks.append(book.blocks.pop(0))
+    book.step()
+    book.step(EXAMPLE_INCARNATION, book.step().strip())
+    book.step()
+
+
 def lost_quorum(book):
     for node in (2, 3):
         book.nodes[node].crash()
@@ -237,7 +248,7 @@ def sizing(book):
 RUNBOOKS = {
     node_down: ["Node down"], full_disk: ["Full disk"], lost_disk: ["Lost disk"], lost_quorum: ["Lost quorum"],
     expired_certificate: ["Expired certificate"], slow_node: ["Slow node"], moving: ["Moving to other machines"],
-    upgrade: ["Upgrade", "Way back"], sizing: ["Sizing"],
+    upgrade: ["Upgrade", "Way back"], sizing: ["Sizing"], corrupt_store: ["Corrupt store", "Lost disk"],
 }
 
 
@@ -246,7 +257,8 @@ def steps(trial):
     trial.check("every runbook of the page has a test", not untested, untested or len(PAGE))
     for carry_out, titles in RUNBOOKS.items():
         if not CHOSEN or carry_out.__name__ in CHOSEN:
-            book = Runbook(trial, titles, OLD_SERVER if carry_out is upgrade else None)
+            settings = ETCD_PORT if carry_out is corrupt_store else ""
+            book = Runbook(trial, titles, OLD_SERVER if carry_out is upgrade else None, settings)
             carry_out(book)
             book.finish()
             book.cluster.remove()
@@ -258,4 +270,4 @@ if __name__ == "__main__":
         sys.exit(f"usage: {sys.argv[0]} PATH_OF_RAFT_SERVER PATH_OF_RELEASE_0_1_0 [{'|'.join(names)}]...")
     SERVER, OLD_SERVER = map(os.path.abspath, sys.argv[1:3])
     CHOSEN, PAGE = sys.argv[3:], read_page()
-    run(["jq", "vmstat"], steps)
+    run(["etcdctl", "jq", "vmstat"], steps)

@@ -27,7 +27,7 @@ pub use snapshot_transfer::{
     SnapshotResponse, SnapshotTransfer,
 };
 pub use state_machine::{
-    ApplyError, QueryError, STATE_CHECK_BYTES, SnapshotSource, StateCheck, StateDigest,
+    ApplyError, DigestSink, QueryError, STATE_CHECK_BYTES, SnapshotSource, StateCheck, StateDigest,
     StateMachine, StorageFailure,
 };
 pub use transport::{HOST_MESSAGE_BYTES_MAX, Inbox, NotSent, PeerAddress, PeerRefusal, Transport};

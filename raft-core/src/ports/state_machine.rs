@@ -50,6 +50,17 @@ pub struct StorageFailure {
     pub reason: String,
 }
 
+/// Takes the digests that a state machine computes while it applies further commands
+/// ([`StateMachine::defer_digests`]). Its methods do not block.
+pub trait DigestSink: Send + Sync {
+    /// Announces a digest of the state after this entry, during the [`StateMachine::apply`] of that entry. It replaces
+    /// one that has not ended.
+    fn begin(&self, index: LogIndex);
+
+    /// Reports the digest, from any thread. `None` if it has failed or was given up.
+    fn end(&self, index: LogIndex, digest: Option<StateDigest>);
+}
+
 /// Why a query failed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{reason}")]
@@ -200,6 +211,13 @@ pub trait StateMachine: Send + 'static {
     /// When the state cannot be read: the node stops.
     fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
         self.state_digest()
+    }
+
+    /// Gives the state machine a sink for digests that take too long for [`StateMachine::state_digest`], such as those
+    /// that read a disk. It begins one while it applies a command that asks for it, so that all members do so at the same
+    /// index. They are compared like the others. Called once, before the first command. The default drops the sink.
+    fn defer_digests(&mut self, sink: Arc<dyn DigestSink>) {
+        drop(sink);
     }
 
     /// Captures the state at the last flush or restore for a snapshot (Raft §7). Returns quickly,

@@ -103,7 +103,7 @@ pub use handle::{CommandStream, Leading, NodeHandle};
 pub use host::{NodeTask, NodeThread, SimulatedHost};
 pub use mailbox::queue_limits::QueueLimits;
 pub use observation::counters::NodeCounters;
-pub use observation::divergence::Divergence;
+pub use observation::divergence::{Divergence, StateDigests};
 pub use observation::entry_times::EntryTimes;
 pub use observation::event_stream::{EventStream, StreamedEvent};
 pub use observation::exclusion::Exclusion;

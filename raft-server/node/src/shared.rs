@@ -21,7 +21,7 @@ use crate::mailbox::Mailbox;
 use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::service_messages::ServiceMessages;
 use crate::observation::counters::Counters;
-use crate::observation::divergence::Divergence;
+use crate::observation::divergence::{Divergence, StateDigests};
 use crate::observation::entry_times::EntryJournal;
 use crate::observation::event_stream::EventSource;
 use crate::observation::explanation::HostInsight;
@@ -56,6 +56,7 @@ pub(crate) struct Shared {
     pub(crate) log_holds: Arc<LogHolds>,
     /// The peers whose states differ from that of this node.
     pub(crate) divergences: watch::Sender<Vec<Divergence>>,
+    pub(crate) digests: watch::Sender<StateDigests>,
     /// The leader whose log contradicts what is committed here.
     pub(crate) contradiction: watch::Sender<Option<Contradiction>>,
     /// The configuration in force.
@@ -114,6 +115,7 @@ impl Shared {
             applied: watch::Sender::new(LogIndex::ZERO),
             log_holds: Arc::new(log_holds),
             divergences: watch::Sender::default(),
+            digests: watch::Sender::default(),
             contradiction: watch::Sender::new(None),
             membership: watch::Sender::new(MembershipInForce::of(core)),
             refusals,

@@ -2,11 +2,15 @@
 
 use std::collections::HashMap;
 use std::num::NonZeroU64;
+use std::sync::{Arc, OnceLock};
 
-use raft_core::ports::{StateDigest, StateMachine};
-use raft_core::{LogIndex, MembershipChange, NodeId};
+use bytes::Bytes;
+use raft_core::ports::{
+    ApplyError, DigestSink, QueryError, SnapshotSource, StateDigest, StateMachine, StorageFailure,
+};
+use raft_core::{LogId, LogIndex, MembershipChange, NodeId};
 use raft_server_node::typed::{InMemory, TypedHandle, TypedMachine};
-use raft_server_node::{Divergence, NodeHandle};
+use raft_server_node::{Divergence, NodeHandle, StateDigests};
 use raft_transport_mem::Hub;
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +54,45 @@ impl TypedMachine for Table {
     fn execute(&mut self, (): ()) {}
 
     fn answer(&self, (): ()) {}
+}
+
+/// Begins a digest with each command. The test ends it.
+#[derive(Clone, Default)]
+struct Deferring(Arc<OnceLock<Arc<dyn DigestSink>>>);
+
+impl StateMachine for Deferring {
+    fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
+        Ok(LogIndex::ZERO)
+    }
+
+    fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
+        Ok(LogIndex::ZERO)
+    }
+
+    fn defer_digests(&mut self, sink: Arc<dyn DigestSink>) {
+        self.0.get_or_init(|| sink);
+    }
+
+    fn apply(&mut self, id: LogId, _: &Bytes) -> Result<Bytes, ApplyError> {
+        self.0.get().expect("the node has given it").begin(id.index);
+        Ok(Bytes::new())
+    }
+
+    fn flush(&mut self, _: LogId) -> Result<(), StorageFailure> {
+        Ok(())
+    }
+
+    fn query(&mut self, _: &Bytes) -> Result<Bytes, QueryError> {
+        Ok(Bytes::new())
+    }
+
+    fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        Err(StorageFailure::of("it has no state"))
+    }
+
+    fn restore(&mut self, _: LogId, _: &mut dyn SnapshotSource) -> Result<(), StorageFailure> {
+        Ok(())
+    }
 }
 
 /// The first node leads.
@@ -112,4 +155,22 @@ async fn member_that_lacks_the_initial_state_of_the_founders_is_noticed() {
     let removal = MembershipChange::Remove { node: NodeId(3) };
     within(nodes[0].change_membership(removal, None)).await.unwrap();
     within(nodes[0].divergences().wait_for(Vec::is_empty)).await.unwrap();
+}
+
+#[tokio::test]
+async fn followers_learn_the_result_of_a_deferred_digest_that_their_leader_ends_last() {
+    let machines: [Deferring; 3] = Default::default();
+    let nodes = start(machines.clone()).await;
+    let index = nodes[0].propose_entry(Bytes::new()).await.expect("it leads").index;
+    let until = async |node: usize, holds: &dyn Fn(&StateDigests) -> bool| {
+        drop(within(nodes[node].digests().wait_for(holds)).await.expect("the node runs"));
+    };
+    for (ended, (node, value)) in (1..).zip([(2, 8), (1, 7), (0, 7)]) {
+        until(node, &|it| it.requested == index && it.is_computing).await;
+        let sink = machines[node].0.get().expect("it has begun");
+        sink.end(index, Some(StateDigest { version: 0, value }));
+        until(0, &|it| it.by_index.get(&index).is_some_and(|round| round.len() == ended)).await;
+    }
+    assert_eq!(divergences(&nodes[2]).await, [(NodeId(1), index, None)]);
+    assert_eq!(divergences(&nodes[0]).await, [(NodeId(3), index, None)]);
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::ports::{
-    ApplyError, QueryError, SnapshotSource, StateCheck, StateMachine, StorageFailure,
+    ApplyError, DigestSink, QueryError, SnapshotSource, StateCheck, StateMachine, StorageFailure,
 };
 use raft_core::{Identity, LogId, LogIndex};
 use raft_server_protocol::commands;
@@ -26,6 +26,7 @@ use crate::etcd_types::{Error, store};
 use crate::format::layout::State;
 use crate::format::version4::Version4;
 use crate::maintenance::counter::CHANGES_PER_TALLY;
+use crate::maintenance::digests::Digests;
 use crate::maintenance::threads::Maintenance;
 use crate::options::KvOptions;
 use crate::read::reader::KvReader;
@@ -74,6 +75,7 @@ pub struct KvStateMachine {
     /// The applied index at the last requested flush to table files.
     flush_requested: LogIndex,
     maintenance: Maintenance,
+    digests: Digests,
     rank: Rank,
     files_format: Option<String>,
     /// Set once the storage has failed: memory and disk may differ, and the machine refuses to
@@ -114,6 +116,7 @@ impl KvStateMachine {
             written: state,
             flush_requested: state.applied.index,
             maintenance,
+            digests: Digests::default(),
             rank,
             files_format,
             failed: None,
@@ -202,6 +205,7 @@ impl KvStateMachine {
             self.store.upgrade();
         }
         let command = store::Command::from_bytes(bytes).unwrap_or_default();
+        let requests_digest = matches!(command.op, Some(Op::Check(_)));
         let output = if let Some(Op::Checked(checked)) = &command.op
             && let Ok((rules, checked)) = Command::decode_shared(checked)
         {
@@ -212,6 +216,9 @@ impl KvStateMachine {
         } else {
             etcd::apply(&mut self.store, id, command, &Rules::V3).map(|it| self.etcd_output(it))
         };
+        if requests_digest && output.is_ok() {
+            self.digests.begin(&self.store.database, id.index);
+        }
         output.map_err(|error| self.record_failure(&error))
     }
 
@@ -366,7 +373,10 @@ impl KvStateMachine {
         let directory = self.directory.new_database()?;
         let (database, state) =
             snapshot::restore(source, (&self.identity, origin), applied, directory, &self.options)?;
-        let store = Store::of(database, state)?;
+        let mut store = Store::of(database, state)?;
+        if matches!(origin, Origin::AnyCluster { .. }) {
+            store.forget_differing()?;
+        }
         let maintenance =
             Maintenance::start(&store.database, &self.rank).map_err(OpenError::Thread)?;
         Ok((store, maintenance))
@@ -379,6 +389,7 @@ impl KvStateMachine {
             self.directory.upgrade(&self.identity)?;
         }
         self.directory.switch_to(store.database.directory())?;
+        self.digests.stop();
         self.shared.replace(Arc::clone(&store.database));
         self.written = store.state;
         self.flush_requested = self.written.applied.index;
@@ -412,6 +423,7 @@ impl KvStateMachine {
 impl Drop for KvStateMachine {
     /// Writes what is in memory to table files, so that the next start has nothing to apply again.
     fn drop(&mut self) {
+        self.digests.stop();
         if self.failed.is_none()
             && let Err(error) = self.store.database.flush()
         {
@@ -470,6 +482,10 @@ impl StateMachine for KvStateMachine {
             return Err(self.record_failure(&failure));
         }
         Ok(self.store.database.durable_applied())
+    }
+
+    fn defer_digests(&mut self, sink: Arc<dyn DigestSink>) {
+        self.digests.sink = Some(sink);
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {

@@ -4,6 +4,7 @@
 mod auth;
 mod certificates;
 mod connection;
+mod corruption;
 mod grpc;
 mod json;
 mod limits;

@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use raft_core::ports::{
-    ApplyError, LogReader, LogStore, QueryError, SnapshotSource, StateCheck, StateDigest,
-    StateMachine, StorageFailure, StoreError,
+    ApplyError, DigestSink, LogReader, LogStore, QueryError, SnapshotSource, StateCheck,
+    StateDigest, StateMachine, StorageFailure, StoreError,
 };
 use raft_core::{Entry, LogId, LogIndex, Persist, Recovered};
 
@@ -150,6 +150,10 @@ impl<M: StateMachine> StateMachine for Lent<M> {
 
     fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
         self.with(M::state_digest)
+    }
+
+    fn defer_digests(&mut self, sink: Arc<dyn DigestSink>) {
+        self.with(|machine| machine.defer_digests(sink));
     }
 
     fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {

@@ -27,7 +27,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
     let (raft, counters, now) = (&status.raft, &status.counters, SystemTime::now());
     let (services, peers) = (watched.services.status(), watched.peers());
     let SpaceReport { free_bytes, reserve_bytes, level, .. } = watched.space.report();
-    let contradiction = node.contradiction().map(|found| found.to_string());
+    let contradiction = watched.wrong_state();
     let finding = |(topic, text): (&str, String)| Finding { topic: topic.to_owned(), text };
     let microseconds_left =
         unix_microseconds(about.first_to_expire().not_after()) - unix_microseconds(now);

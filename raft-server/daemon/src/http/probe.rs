@@ -28,7 +28,7 @@ pub(super) async fn check(
         Check::Live => return live(&watched.node.status().await),
         Check::SerializableRead | Check::Health { .. } => live(&watched.node.status().await)?,
         Check::DataCorruption => {
-            watched.node.contradiction().map_or(Ok(()), |found| Err(found.to_string()))?;
+            watched.wrong_state().map_or(Ok(()), Err)?;
         }
         Check::LinearizableRead => {
             certified(watched.about.certificate.not_after(), SystemTime::now())?;

@@ -1,7 +1,8 @@
 //! Compares the digests of this node's state with those of its leader, or of its followers.
 //!
 //! A follower sends the digests that its leader has not responded to, and again after a pause: messages get lost,
-//! the leader may not have applied the entry yet, and one of an earlier release never responds.
+//! the leader may not have applied the entry yet, and one of an earlier release never responds. A leader that ends
+//! a deferred digest after a follower responds by itself.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use raft_core::ports::{StateDigest, Transport};
 use raft_core::{LogId, LogIndex, Node, NodeId, Timestamp};
 
-use crate::mailbox::arrivals::Arrivals;
+use crate::mailbox::arrivals::{Arrivals, DeferredDigest};
 use crate::mailbox::host_message::{Digests, HostMessage};
 use crate::observation::divergence::Divergence;
 use crate::shared::Shared;
@@ -30,6 +31,8 @@ pub(super) struct DigestComparison {
     shared: Arc<Shared>,
     /// The latest ones, and that of the initial state.
     own: BTreeMap<LogIndex, StateDigest>,
+    /// The index of a deferred one that has not ended.
+    computing: Option<LogIndex>,
     /// The last leader that was known, which may be this node.
     leader: Option<NodeId>,
     /// The version of the membership.
@@ -47,6 +50,7 @@ impl DigestComparison {
         Self {
             shared,
             own: BTreeMap::new(),
+            computing: None,
             leader: None,
             membership: LogIndex::ZERO,
             responded_to: LogIndex::ZERO,
@@ -72,11 +76,17 @@ impl DigestComparison {
             let _ = transport.send_to_host(to, HostMessage::Digests(digests).encode());
         };
         let leads = self.leader == Some(self.shared.identity.node);
+        for deferred in arrivals.deferred_digests.drain(..) {
+            let waiting = self.on_deferred(&deferred);
+            arrivals.peer_digests.extend(waiting);
+        }
+        let applied = core.applied_index();
+        let complete_to = self.computing.map_or(applied, |it| applied.min(it.previous()));
         for (from, Digests { leader_applied, digests }) in arrivals.peer_digests.drain(..) {
             match leader_applied {
                 None if leads && self.shared.membership.borrow().membership.contains(from) => {
                     let digests = self.compare(from, &digests);
-                    send(from, Digests { leader_applied: Some(core.applied_index()), digests });
+                    send(from, Digests { leader_applied: Some(complete_to), digests });
                 }
                 Some(applied) if Some(from) == self.leader => {
                     self.compare(from, &digests);
@@ -92,24 +102,67 @@ impl DigestComparison {
         }
     }
 
+    /// Returns the requests of followers that have ended the same digest before this node.
+    fn on_deferred(&mut self, deferred: &DeferredDigest) -> Vec<(NodeId, Digests)> {
+        match *deferred {
+            DeferredDigest::Begun(index) => {
+                self.computing = Some(index);
+                self.shared
+                    .digests
+                    .send_modify(|it| (it.requested, it.is_computing) = (index, true));
+                Vec::new()
+            }
+            DeferredDigest::Ended(index, digest) if self.computing == Some(index) => {
+                self.computing = None;
+                let earlier = self.shared.digests.borrow().by_index.get(&index).cloned();
+                digest.into_iter().for_each(|digest| self.add(index, digest));
+                self.shared.digests.send_modify(|it| it.is_computing = false);
+                let request = |it| Digests { leader_applied: None, digests: vec![(index, it)] };
+                let of_peers =
+                    earlier.into_iter().flatten().filter(|it| it.0 != self.shared.identity.node);
+                of_peers.map(|(peer, it)| (peer, request(it))).collect()
+            }
+            DeferredDigest::Ended(..) => Vec::new(),
+        }
+    }
+
+    /// Makes a digest of this node or of a peer known to the host.
+    fn publish(&self, node: NodeId, index: LogIndex, digest: StateDigest) {
+        self.shared.digests.send_if_modified(|known| {
+            let before = known.by_index.entry(index).or_default().insert(node, digest);
+            if known.by_index.len() > DIGESTS_MAX {
+                known.by_index.pop_first();
+            }
+            before != Some(digest)
+        });
+    }
+
     /// With another leader or other members the comparison begins again. A restore replaces the compared state.
     fn forget_outdated(&mut self, core: &Node) {
         let is_restored = core.restoring_to().is_some()
-            && self.own.keys().any(|&index| index < core.log_base().index);
+            && self.own.keys().chain(&self.computing).any(|&index| index < core.log_base().index);
         if is_restored {
             self.own = self.own.split_off(&core.log_base().index);
+            self.computing = self.computing.filter(|&index| index >= core.log_base().index);
         }
         let leader = core.leader().or(self.leader);
         let membership = self.shared.membership.borrow().version;
         if is_restored || (leader, membership) != (self.leader, self.membership) {
-            let own = std::mem::take(&mut self.own);
-            *self = Self { own, leader, membership, ..Self::new(Arc::clone(&self.shared)) };
+            let (own, computing) = (std::mem::take(&mut self.own), self.computing);
+            self.shared.digests.send_modify(|known| {
+                let round = |digest| BTreeMap::from([(self.shared.identity.node, digest)]);
+                known.by_index = own.iter().map(|(&index, &it)| (index, round(it))).collect();
+                known.is_computing = computing.is_some();
+            });
+            *self =
+                Self { own, computing, leader, membership, ..Self::new(Arc::clone(&self.shared)) };
             self.shared.divergences.send_if_modified(|known| !std::mem::take(known).is_empty());
         }
     }
 
     fn add(&mut self, index: LogIndex, digest: StateDigest) {
         self.own.insert(index, digest);
+        self.publish(self.shared.identity.node, index, digest);
         if self.own.len() > DIGESTS_MAX
             && let Some((&oldest, _)) = self.own.range(LogId::FIRST_STATE.index.next()..).next()
         {
@@ -139,6 +192,7 @@ impl DigestComparison {
     ) -> Vec<(LogIndex, StateDigest)> {
         let mut compared = Vec::new();
         for &(index, theirs) in theirs.iter().take(DIGESTS_MAX) {
+            self.publish(peer, index, theirs);
             let Some(&own) = self.own.get(&index) else { continue };
             if own.version != theirs.version {
                 continue;

@@ -6,7 +6,7 @@ use raft_core::{LogIndex, NodeId};
 use tokio::sync::watch;
 
 use super::node_handle::{NodeHandle, STATUS_TIME_MAX};
-use crate::observation::divergence::Divergence;
+use crate::observation::divergence::{Divergence, StateDigests};
 use crate::observation::entry_times::EntryTimes;
 use crate::observation::event_stream::EventStream;
 use crate::observation::exclusion::Exclusion;
@@ -80,6 +80,12 @@ impl NodeHandle {
     #[must_use]
     pub fn divergences(&self) -> watch::Receiver<Vec<Divergence>> {
         self.shared().divergences.subscribe()
+    }
+
+    /// A receiver for the digests from which [`divergences`](Self::divergences) are found.
+    #[must_use]
+    pub fn digests(&self) -> watch::Receiver<StateDigests> {
+        self.shared().digests.subscribe()
     }
 
     /// When a recent entry was written and applied at this node, for logs and traces.

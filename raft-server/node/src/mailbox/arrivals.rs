@@ -50,12 +50,21 @@ pub(crate) struct Arrivals {
     pub(crate) snapshot_reports: Vec<SnapshotReport>,
     /// Of the state machine of this node, ascending.
     pub(crate) digests: Vec<(LogIndex, StateDigest)>,
+    /// Of the same, about those that it computes on another thread.
+    pub(crate) deferred_digests: Vec<DeferredDigest>,
     /// From peers.
     pub(crate) peer_digests: Vec<(NodeId, Digests)>,
     /// Whether the node shuts down once its pending requests have an outcome.
     pub(crate) shutdown: bool,
     /// Why the node must stop now.
     pub(crate) failure: Option<StopReason>,
+}
+
+/// A call of the [`DigestSink`](raft_core::ports::DigestSink).
+#[derive(Debug)]
+pub(crate) enum DeferredDigest {
+    Begun(LogIndex),
+    Ended(LogIndex, Option<StateDigest>),
 }
 
 /// A completion of the applier.

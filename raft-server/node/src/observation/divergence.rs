@@ -1,8 +1,25 @@
 //! Members whose states differ.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
+use raft_core::ports::StateDigest;
 use raft_core::{LogId, LogIndex, NodeId};
+
+/// The latest digests that a node knows. A leader has those of all members, so it can tell which one differs from the
+/// majority.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+#[non_exhaustive]
+pub struct StateDigests {
+    /// For each entry, the digests after it: of this node, and of its leader or its followers. Those of peers are
+    /// dropped when the leader or the members change, and then exchanged again.
+    pub by_index: BTreeMap<LogIndex, BTreeMap<NodeId, StateDigest>>,
+    /// The last entry after which the state machine has begun a
+    /// [deferred digest](raft_core::ports::StateMachine::defer_digests); zero if there is none.
+    pub requested: LogIndex,
+    /// Whether that digest has not ended yet.
+    pub is_computing: bool,
+}
 
 /// The state of a peer differs from that of this node. Digests do not tell which one is right: a node that differs
 /// from all others is the one to replace.

@@ -11,7 +11,7 @@ use raft_core::{
     RequestId,
 };
 
-use super::digests::DigestSchedule;
+use super::digests::{DeferredDigests, DigestSchedule};
 use super::executor::{Executor, panic_message};
 use crate::capture::{CapturePurpose, Captured, Form};
 use crate::consistency::AppliedCommand;
@@ -96,7 +96,7 @@ impl Executor<ApplierTask> for Applier {
 
 impl Applier {
     pub(crate) fn new(
-        state_machine: Box<dyn StateMachine>,
+        mut state_machine: Box<dyn StateMachine>,
         position: &Position,
         snapshots: Option<Arc<Snapshots>>,
         policy: &CompactionPolicy,
@@ -104,6 +104,7 @@ impl Applier {
         mailbox: Arc<Mailbox>,
         counters: Arc<Counters>,
     ) -> Self {
+        state_machine.defer_digests(Arc::new(DeferredDigests(Arc::clone(&mailbox))));
         Self {
             state_machine,
             mailbox,

@@ -1,9 +1,13 @@
 //! When the state machine computes a digest.
 
 use std::num::NonZeroU64;
+use std::sync::Arc;
 
-use raft_core::ports::{StateDigest, StateMachine, StorageFailure};
+use raft_core::ports::{DigestSink, StateDigest, StateMachine, StorageFailure};
 use raft_core::{LogId, LogIndex};
+
+use crate::mailbox::Mailbox;
+use crate::mailbox::arrivals::DeferredDigest;
 
 /// The index of the initial state. Its entry carries no command.
 const INITIAL: LogIndex = LogId::FIRST_STATE.index;
@@ -45,5 +49,19 @@ impl DigestSchedule {
         let digest = machine.state_digest()?;
         self.interval = self.interval.filter(|_| digest.is_some());
         Ok(digest)
+    }
+}
+
+/// Passes the digests that the state machine computes on another thread to the driver.
+pub(crate) struct DeferredDigests(pub(crate) Arc<Mailbox>);
+
+impl DigestSink for DeferredDigests {
+    fn begin(&self, index: LogIndex) {
+        self.0.post(|arrivals| arrivals.deferred_digests.push(DeferredDigest::Begun(index)));
+    }
+
+    fn end(&self, index: LogIndex, digest: Option<StateDigest>) {
+        self.0
+            .post(|arrivals| arrivals.deferred_digests.push(DeferredDigest::Ended(index, digest)));
     }
 }

@@ -123,6 +123,7 @@ impl Call {
                 () = stopping.wait_for(|stops| *stops).map(drop) => Error::STOPPED,
                 _ = services.node().stopped() => Error::STOPPED,
                 () = services.until_excluded() => Error::STOPPED,
+                error = services.until_state_differs() => error,
                 () = services.without_leader(time_max), if requires_leader => Error::NO_LEADER,
             }
         }

@@ -55,6 +55,9 @@ pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Resp
             let counters = &services.method_counters(routes::PATHS)[place];
             let (counted, whole) = (services.count_request(), counters.begin());
             let serve = || async {
+                if !is_about_the_member(path) {
+                    services.check_state().await?;
+                }
                 method(call(Arc::clone(&peer), &head, encoding, counters)?, input).await
             };
             let reporter = services.reporter().and_then(|reporter| {
@@ -77,6 +80,23 @@ pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Resp
         ),
         None => plain(StatusCode::NOT_FOUND),
     }
+}
+
+/// Whether a member serves a method although its store differs. Operators need these to find and end the alarm.
+fn is_about_the_member(path: &str) -> bool {
+    const ENDS: [&str; 10] = [
+        "Maintenance/Status",
+        "maintenance/status",
+        "Maintenance/Alarm",
+        "maintenance/alarm",
+        "Maintenance/HashKV",
+        "maintenance/hashkv",
+        "Cluster/MemberList",
+        "cluster/member/list",
+        "Auth/Authenticate",
+        "auth/authenticate",
+    ];
+    ENDS.iter().any(|end| path.ends_with(end))
 }
 
 fn call(

@@ -122,6 +122,11 @@ impl Service {
         body: &RequestBody,
         barrier: Option<&PassedBarrier>,
     ) -> ChargedResponse {
+        if !is_about_the_node(body)
+            && let Err(error) = self.services.check_state().await
+        {
+            return (ResponseBody::Refused(admission::unavailable(&error)), None);
+        }
         if !matches!(body, RequestBody::Command(_))
             && let Err(refused) = self.permit(client, body).await
         {

@@ -6,6 +6,8 @@ use raft_server_protocol::space::{SpaceMonitor, SpaceReport};
 use raft_server_protocol::wire::{FollowerReport, StatusReport, TransferReport};
 use raft_server_store::KvReader;
 
+use crate::service::state_problem;
+
 /// The state of a node, and what is wrong with it.
 pub(super) async fn status(
     cluster: ClusterId,
@@ -22,6 +24,7 @@ pub(super) async fn status(
             .contradiction()
             .map(|found| found.to_string())
             .or_else(|| node.exclusion().map(|found| found.to_string()))
+            .or_else(|| state_problem(reader, status.raft.node))
             .or_else(|| space.as_ref().and_then(SpaceReport::problem)),
     };
     let raft = &status.raft;

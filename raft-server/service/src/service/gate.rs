@@ -145,7 +145,10 @@ impl Services {
         };
         let nospace = (space_use == SpaceUse::Writes).then_some(AlarmType::Nospace);
         let mut alarms = [AlarmType::Corrupt].into_iter().chain(nospace);
-        self.0.reader.tables(|tables| alarms.find(|alarm| tables.has_alarm(*alarm)))
+        self.0.reader.tables(|tables| {
+            let has_no_majority = tables.differs(0).then_some(AlarmType::Corrupt);
+            has_no_majority.or_else(|| alarms.find(|alarm| tables.has_alarm(*alarm)))
+        })
     }
 
     /// The estimated output, or what has to be read for the estimate.

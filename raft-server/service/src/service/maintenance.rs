@@ -39,7 +39,7 @@ impl Services {
             raft_index: raft.commit_index.get(),
             raft_term: raft.term.get(),
             raft_applied_index: raft.applied_index.get(),
-            errors: no_leader.into_iter().chain(self.alarms().into_iter().map(alarm)).collect(),
+            errors: no_leader.into_iter().chain(self.all_alarms().into_iter().map(alarm)).collect(),
             db_size_in_use: size,
             is_learner: raft.membership.learners.contains(&raft.node),
         })
@@ -54,7 +54,7 @@ impl Services {
         if request.action() == AlarmAction::Get {
             self.prepare_read(false).await?;
             self.permit(caller, |_| Ok(())).await?;
-            let mut alarms = self.alarms();
+            let mut alarms = self.all_alarms();
             alarms.retain(|it| request.alarm() == AlarmType::None || it.alarm == request.alarm);
             return Ok(AlarmResponse { header: self.header(), alarms });
         }
@@ -133,6 +133,9 @@ impl Services {
         if let Some(alarm) = alarms.find(|alarm| !excluded.contains(alarm)) {
             return Err(format!("ALARM {alarm}"));
         }
+        if !is_serializable && self.0.is_checking_at_start() {
+            return Err("the corruption check at the start has not ended".to_owned());
+        }
         if !is_serializable && !self.has_leader() {
             return Err("RAFT NO LEADER".to_owned());
         }
@@ -147,9 +150,26 @@ impl Services {
         barrier.unwrap_or(Err(Error::TIMED_OUT)).map_err(|error| format!("RANGE ERROR:{error}"))
     }
 
-    /// The alarms of the store. While the disk of this member is short of space, it reports that as one.
+    /// The alarms that concern this member. It is healthy although the corruption check has named another one.
     fn alarms(&self) -> Vec<AlarmMember> {
-        let mut alarms: Vec<_> = self.0.reader.tables(|tables| tables.alarms().collect());
+        self.alarms_with(|member| [0, self.0.config.node.get()].contains(&member))
+    }
+
+    fn all_alarms(&self) -> Vec<AlarmMember> {
+        self.alarms_with(|_| true)
+    }
+
+    /// The alarms of the store, with those of some members that differ. While the disk of this member is short of space,
+    /// it reports that as one.
+    fn alarms_with(&self, counts: impl Fn(u64) -> bool) -> Vec<AlarmMember> {
+        let mut alarms: Vec<_> = self.0.reader.tables(|tables| {
+            let corrupt = |member_id| AlarmMember { member_id, alarm: AlarmType::Corrupt.into() };
+            let differing = tables.differing().filter(|member| counts(*member)).map(corrupt);
+            tables
+                .alarms()
+                .chain(differing.filter(|it| tables.alarms().all(|other| other != *it)))
+                .collect()
+        });
         let own =
             AlarmMember { member_id: self.0.config.node.get(), alarm: AlarmType::Nospace.into() };
         if self.is_short_of_space() && !alarms.contains(&own) {

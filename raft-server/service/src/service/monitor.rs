@@ -8,6 +8,7 @@ use raft_core::NodeId;
 use raft_server_store::etcd_types::{Code, Error};
 
 use super::call_counts::{MethodCounters, MethodStatus};
+use super::corruption::state_problem;
 use super::counters::CountedRequest;
 use super::probes::Check;
 use super::state::{Batches, Services, State};
@@ -32,6 +33,12 @@ pub struct ServicesStatus {
     pub leases: u64,
     /// Leases that this node has ended as the leader, because their TTL had expired.
     pub leases_expired: u64,
+    /// The members that the corruption check has named. 0 stands for voters of which no majority agrees.
+    pub differing_members: Vec<u64>,
+    /// Whether this member is one of them, or 0 is.
+    pub state_differs: bool,
+    /// Peers whose last digest differs from that of this node, whichever is right.
+    pub divergent_peers: u64,
     /// The requests to the port for etcd's API, for each code of gRPC in the order of their numbers.
     pub requests: Vec<(Code, u64)>,
     /// The calls of each method of that port.
@@ -88,6 +95,15 @@ impl ServicesMonitor {
         Services(state, batches).overview_of(member).await
     }
 
+    /// Why the corruption check keeps clients from this member, if it does.
+    #[must_use]
+    pub fn state_problem(&self) -> Option<String> {
+        let state = self.0.upgrade()?;
+        let checking = || "the corruption check at the start has not ended".to_owned();
+        let found = state_problem(&state.reader, state.config.node);
+        found.or_else(|| state.is_checking_at_start().then(checking))
+    }
+
     /// The current values, which are read one after the other. `None` once the services have ended.
     #[must_use]
     pub fn status(&self) -> Option<ServicesStatus> {
@@ -101,6 +117,9 @@ impl ServicesMonitor {
             reads: read(&counters.reads),
             events_sent: read(&counters.events_sent),
             leases: state.reader.tables(|tables| tables.leases.len()) as u64,
+            differing_members: state.reader.tables(|tables| tables.differing().collect()),
+            state_differs: state_problem(&state.reader, state.config.node).is_some(),
+            divergent_peers: state.node.divergences().borrow().len() as u64,
             leases_expired: read(&counters.leases_expired),
             requests: (0..).map(Code::from).zip(counters.requests.iter().map(read)).collect(),
             methods: counters.methods.get().into_iter().flatten().map(|it| it.status()).collect(),

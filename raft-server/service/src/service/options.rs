@@ -39,6 +39,10 @@ pub struct ServiceOptions {
     pub txn_operations_max: usize,
     /// Whether `/readyz` has all checks of etcd: then a learner is not ready.
     pub is_readiness_strict: bool,
+    /// The time from the end of one corruption check to the next one, which the leader requests.
+    pub corruption_check_interval: Option<Duration>,
+    /// Whether this member requests a corruption check when it starts. Its clients wait a few seconds for the result.
+    pub corruption_check_at_start: bool,
     /// What one identity may hold.
     pub limits: ServiceLimits,
     /// What reports slow and traced requests of both ports. Without it none is timed.
@@ -73,6 +77,8 @@ impl Default for ServiceOptions {
             request_bytes_max: REQUEST_BYTES_MAX,
             txn_operations_max: OPS_MAX,
             is_readiness_strict: false,
+            corruption_check_interval: None,
+            corruption_check_at_start: false,
             limits: ServiceLimits::default(),
             reporter: None,
         }

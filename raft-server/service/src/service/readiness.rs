@@ -91,6 +91,7 @@ impl Services {
         if let Some(committed) = committed {
             self.catch_up(committed).await;
         }
+        self.until_checked(patience).await;
         self.0.readiness.has_replayed_now.store(true, Release);
         replay.send_replace(Replay::Done);
     }

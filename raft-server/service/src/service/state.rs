@@ -83,6 +83,8 @@ pub(super) struct Readiness {
     /// Whether a read barrier was passed since the start.
     pub(super) has_caught_up: AtomicBool,
     pub(super) is_excluded: watch::Sender<bool>,
+    /// Whether the corruption check has named this member. It follows the store.
+    pub(super) differs: watch::Sender<bool>,
 }
 
 /// How far a node is with the entries that it must apply before it serves.

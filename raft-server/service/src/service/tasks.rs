@@ -60,6 +60,9 @@ impl Services {
         tasks.spawn(&node, services.clone().follow_replay());
         tasks.spawn(&node, services.clone().follow_contact());
         tasks.spawn(&node, services.clone().follow_versions());
+        tasks.spawn(&node, services.clone().request_checks());
+        tasks.spawn(&node, services.clone().judge_digests());
+        tasks.spawn(&node, services.clone().follow_own_alarm());
         tasks.spawn(&node, services.clone().expire_leases());
         for requested in requested {
             tasks.spawn(&node, services.clone().forward_renewals(requested));

@@ -108,7 +108,7 @@ impl Services {
 
     /// Checks that the store is upgraded, or that every member would apply a command of version 3. One of an
     /// earlier release stops at it.
-    async fn check_members(&self) -> Result<(), Error> {
+    pub(super) async fn check_members(&self) -> Result<(), Error> {
         let membership = self.0.node.membership();
         while !self.0.reader.is_upgraded() {
             self.read_barrier().await?;

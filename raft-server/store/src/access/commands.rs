@@ -26,6 +26,7 @@ impl Grants {
             Op::Grant(_) | Op::Revoke(_) => self.require(Right::WriteSome),
             Op::Compact(_) => self.permit_administration("compact the history of the store"),
             Op::Alarm(_) => self.permit_administration("change alarms"),
+            Op::Check(_) | Op::Differs(_) => self.permit_administration("check for corruption"),
             Op::Auth(_) => self.permit_administration("change users and roles"),
             Op::Begin(_) | Op::Expire(_) | Op::Publish(_) | Op::Login(_) | Op::Checked(_) => Ok(()),
         }

@@ -76,6 +76,8 @@ impl Op {
             Self::Begin(_)
             | Self::Compact(_)
             | Self::Publish(_)
+            | Self::Check(_)
+            | Self::Differs(_)
             | Self::Alarm(_)
             | Self::Login(_)
             | Self::Auth(_) => SpaceUse::Compacts,

@@ -1,6 +1,7 @@
-//! Background work on a database: freeing the space of compacted versions, flushing, and counting keys.
+//! Background work on a database: freeing the space of compacted versions, flushing, counting keys, and digests.
 
 pub(crate) mod background;
 pub(crate) mod counter;
+pub(crate) mod digests;
 pub(crate) mod sweep;
 pub(crate) mod threads;

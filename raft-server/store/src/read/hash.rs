@@ -4,7 +4,7 @@ use raft_server_protocol::commands::Revision;
 
 use crate::error::ReadError;
 use crate::format::layout::Version;
-use crate::storage::versions::Versions;
+use crate::storage::versions::{Versions, Written};
 
 /// CRC-32C over every version that existed at some revision from `oldest` to `newest`, in the order
 /// of keys, the newest version of a key first. It does not depend on when commands were flushed or
@@ -14,27 +14,43 @@ pub(crate) fn hash(
     oldest: Revision,
     newest: Revision,
 ) -> Result<u32, ReadError> {
-    let mut hash = Hash { crc: 0, newest };
-    hash.number(oldest.get());
-    hash.number(newest.get());
+    let mut hash = Hash::new(oldest, newest);
     versions.seek(&[]);
     while let Some(written) = versions.get()? {
-        if let Some(version) = &written.version
-            && written.superseded.is_none_or(|superseded| superseded > oldest)
-        {
-            hash.version(written.key, version, written.superseded);
-        }
+        hash.written(&written);
         versions.next()?;
     }
-    Ok(hash.crc)
+    Ok(hash.finish())
 }
 
-struct Hash {
+/// A hash in progress.
+pub(crate) struct Hash {
     crc: u32,
+    oldest: Revision,
     newest: Revision,
 }
 
 impl Hash {
+    pub(crate) fn new(oldest: Revision, newest: Revision) -> Self {
+        let mut hash = Self { crc: 0, oldest, newest };
+        hash.number(oldest.get());
+        hash.number(newest.get());
+        hash
+    }
+
+    /// Ignores deletions, and what cannot be read at `oldest` or later.
+    pub(crate) fn written(&mut self, written: &Written<'_>) {
+        if let Some(version) = &written.version
+            && written.superseded.is_none_or(|superseded| superseded > self.oldest)
+        {
+            self.version(written.key, version, written.superseded);
+        }
+    }
+
+    pub(crate) const fn finish(self) -> u32 {
+        self.crc
+    }
+
     /// Ignores versions that were created after `newest`. A version that was superseded after
     /// `newest` counts as not superseded.
     fn version(&mut self, key: &[u8], version: &Version<'_>, superseded: Option<Revision>) {
@@ -53,12 +69,12 @@ impl Hash {
         }
     }
 
-    fn bytes(&mut self, bytes: &[u8]) {
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) {
         self.number(bytes.len() as u64);
         self.crc = crc32c::crc32c_append(self.crc, bytes);
     }
 
-    fn number(&mut self, number: u64) {
+    pub(crate) fn number(&mut self, number: u64) {
         self.crc = crc32c::crc32c_append(self.crc, &number.to_be_bytes());
     }
 }

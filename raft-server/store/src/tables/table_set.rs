@@ -94,7 +94,17 @@ impl Tables {
         }
     }
 
-    /// The active alarms.
+    /// Whether the corruption check has named a member. For 0: whether it has found no majority.
+    pub fn differs(&self, node: u64) -> bool {
+        self.members.get(&node).is_some_and(|member| member.differs)
+    }
+
+    /// All for which [`differs`](Self::differs) holds. Their alarms refuse no command when it is applied.
+    pub fn differing(&self) -> impl Iterator<Item = u64> {
+        self.members.values().filter(|member| member.differs).map(|member| member.node)
+    }
+
+    /// The other active alarms.
     pub fn alarms(&self) -> impl Iterator<Item = AlarmMember> {
         self.alarms.iter().map(|&(alarm, member_id)| AlarmMember { member_id, alarm })
     }

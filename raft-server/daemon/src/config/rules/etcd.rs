@@ -27,6 +27,11 @@ pub(super) fn services(
         options.peer_urls = member_urls::for_peers(settings, own, findings);
     }
     options.election_timeout = election_timeout;
+    options.corruption_check_interval =
+        settings.corruption_check_interval.map(|span| span.0).filter(|time| !time.is_zero());
+    options.corruption_check_at_start = settings.corruption_check_at_start.unwrap_or_default();
+    let checks = options.corruption_check_at_start || options.corruption_check_interval.is_some();
+    findings.problems.extend((checks && port.is_none()).then_some(Problem::CheckWithoutEtcd));
     for (key, set, time) in [
         ("etcd_progress_interval", settings.etcd_progress_interval, &mut options.progress_interval),
         ("etcd_token_idle_time", settings.etcd_token_idle_time, &mut options.token_idle_time_max),

@@ -109,6 +109,11 @@ pub enum Problem {
     #[error("etcd_peer_url `{0}` is not a URL with a port: write it as https://host:2380")]
     EtcdPeerUrl(String),
     #[error(
+        "the corruption check needs the port for clients of etcd, at which its alarm is disarmed: set listen_etcd, \
+         for example to 127.0.0.1:2379"
+    )]
+    CheckWithoutEtcd,
+    #[error(
         "trace_endpoint `{0}` is not a URL of plain HTTP with a port: write it as http://127.0.0.1:4318; for TLS \
          or a login, run a collector beside the node"
     )]

@@ -22,6 +22,21 @@ pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Re
         ),
         ("etcd_debugging_mvcc_watch_stream_total", "Open streams of watches", status.watch_streams),
         ("raft_leases", "Leases in the store", status.leases),
+        (
+            "raft_corrupt_alarms",
+            "Alarms that the corruption check has raised, for any member",
+            status.differing_members.len() as u64,
+        ),
+        (
+            "raft_state_differs",
+            "1 while the corruption check has named this member, or has found no majority",
+            status.state_differs.into(),
+        ),
+        (
+            "raft_divergent_peers",
+            "Peers whose store differs from that of this node in the last corruption check. A follower knows only of its leader",
+            status.divergent_peers,
+        ),
     ] {
         page.gauge(name, help, value)?;
     }

@@ -6,11 +6,12 @@ use raft_server_store::etcd_types::Error;
 
 use crate::service::Services;
 
-/// Does some work, unless the node has no leader now or before its end.
+/// Does some work, unless the node has no leader now or before its end, or its store differs.
 pub(super) async fn while_led<T>(
     services: &Services,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
+    services.check_state().await?;
     if !services.has_leader() {
         return Err(Error::NO_LEADER);
     }

@@ -46,9 +46,11 @@ pub(super) async fn serve(
     let mut responses = pin!(services.watch_shared(caller.clone(), requests(&request)));
     // Longer than an election takes.
     let mut cut_off = pin!(services.without_leader(2 * services.election_timeout()));
+    let mut differs = pin!(services.until_state_differs());
     loop {
         let response = tokio::select! {
             biased;
+            error = &mut differs => Err(error),
             () = &mut cut_off => Err(Error::NO_LEADER),
             response = responses.next() => response.unwrap_or(Err(Error::STOPPED)),
         };

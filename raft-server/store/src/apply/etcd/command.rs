@@ -40,6 +40,9 @@ fn admit(store: &Store, account: Option<&Account>, op: &Op) -> Result<Grants, Ca
     if matches!(op, Op::Begin(_) | Op::Expire(_) | Op::Publish(_) | Op::Login(_)) {
         return Ok(Grants::of_user(None));
     }
+    if matches!(op, Op::Check(_) | Op::Differs(_)) {
+        return Ok(Grants::of_user(None));
+    }
     let grants = Grants::of_user(tables.users.rights(account)?);
     grants.permit_command(op).map_err(Error::from)?;
     if tables.has_alarm(AlarmType::Corrupt) && !matches!(op, Op::Alarm(_) | Op::Auth(_)) {
@@ -59,7 +62,7 @@ fn apply_op(
     rules: &'static Rules,
 ) -> Result<Option<Outcome>, CallError> {
     // Clients of etcd take revision 0 for none. A member that only announces itself changes no revision.
-    if !matches!(op, Op::Publish(_)) {
+    if !matches!(op, Op::Publish(_) | Op::Check(_) | Op::Differs(_)) {
         store.state.revision = store.state.revision.max(Revision(1));
     }
     leases::permit_keys(store, &op, grants)?;
@@ -91,6 +94,12 @@ fn apply_op(
         }
         Op::Expire(_) => return Err(Error::NOT_LEADER.into()),
         Op::Publish(member) => store.publish(member),
+        Op::Check(_) => {
+            // The digest is read from the database.
+            store.state.applied = id;
+            store.write_for_reads()?;
+        }
+        Op::Differs(member) => store.name_as_differing(member, id)?,
         Op::Alarm(request) => return Ok(Some(Outcome::Alarm(store.change_alarm(&request)))),
         Op::Login(login) => store.log_in(&login)?,
         Op::Auth(auth) => {

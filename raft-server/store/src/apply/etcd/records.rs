@@ -5,7 +5,7 @@ use raft_core::LogId;
 use tokio::time::Instant;
 
 use crate::apply::store::Store;
-use crate::error::CallError;
+use crate::error::{CallError, ReadError};
 use crate::etcd_types::Error;
 use crate::etcd_types::etcd::alarm_request::AlarmAction;
 use crate::etcd_types::etcd::{AlarmMember, AlarmRequest, AlarmResponse, AlarmType};
@@ -27,6 +27,42 @@ impl Store {
     }
 
     pub(super) fn publish(&mut self, member: Member) {
+        let differs = self.database.tables().differs(member.node);
+        self.set_member(Member { differs, ..member });
+    }
+
+    /// It is durable at once: after a crash without a quorum, the node may not know that the entry is committed.
+    pub(super) fn name_as_differing(&mut self, node: u64, id: LogId) -> Result<(), ReadError> {
+        self.set_differs(node, true);
+        self.state.applied = id;
+        self.write_for_reads()?;
+        self.database.flush()
+    }
+
+    /// For the first state of a new cluster, whose members have the same ids and other stores.
+    pub(crate) fn forget_differing(&mut self) -> Result<(), ReadError> {
+        let differing: Vec<_> = self.database.tables().differing().collect();
+        if differing.is_empty() {
+            return Ok(());
+        }
+        for node in differing {
+            self.set_differs(node, false);
+        }
+        self.write_for_reads()?;
+        self.database.flush()
+    }
+
+    /// Returns whether that is a change.
+    fn set_differs(&mut self, node: u64, differs: bool) -> bool {
+        let member = self.database.tables().members.get(&node).cloned().unwrap_or_default();
+        let is_change = member.differs != differs;
+        if is_change {
+            self.set_member(Member { node, differs, ..member });
+        }
+        is_change
+    }
+
+    fn set_member(&mut self, member: Member) {
         let key = record_keys::table(MEMBER, &member.node.to_be_bytes());
         self.staged.set_record(key, Some(&member));
         self.database.tables_mut().members.insert(member.node, member);
@@ -35,6 +71,9 @@ impl Store {
     /// Returns the alarm, unless the request is without an effect on it.
     pub(super) fn change_alarm(&mut self, request: &AlarmRequest) -> AlarmResponse {
         let alarm = AlarmMember { member_id: request.member_id, alarm: request.alarm };
+        let has_differed = (request.action(), alarm.alarm())
+            == (AlarmAction::Deactivate, AlarmType::Corrupt)
+            && self.set_differs(alarm.member_id, false);
         let (alarms, entry) =
             (&mut self.database.tables_mut().alarms, (alarm.alarm, alarm.member_id));
         let record = match request.action() {
@@ -42,7 +81,7 @@ impl Store {
                 alarms.insert(entry);
                 Some(&alarm)
             }
-            AlarmAction::Deactivate if alarms.remove(&entry) => None,
+            AlarmAction::Deactivate if alarms.remove(&entry) || has_differed => None,
             AlarmAction::Get | AlarmAction::Activate | AlarmAction::Deactivate => {
                 return AlarmResponse::default();
             }

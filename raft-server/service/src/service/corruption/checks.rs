@@ -1,0 +1,137 @@
+//! When the members compare their stores, and what the leader does with the result.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Acquire;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use raft_core::{LogIndex, NodeId, RoleKind};
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::Empty;
+use raft_server_store::etcd_types::store::command::Op;
+use tokio::time::{sleep, sleep_until};
+
+use super::verdict::{is_confirmed, judge};
+use crate::service::state::{Services, State};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::services::corruption";
+
+/// The pauses between the attempts to request a check double from the first to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+impl Services {
+    /// Requests the check at the start, and the periodic ones while this node leads.
+    pub(in crate::service) async fn request_checks(self) {
+        let (options, mut digests) = (&self.0.config.options, self.0.node.digests());
+        if options.corruption_check_at_start {
+            self.request_check_while(|| true).await;
+        }
+        let Some(interval) = options.corruption_check_interval else { return };
+        // The interval begins at the end of a check, whoever has requested that: a new one would replace it.
+        while let Ok(last) = digests.wait_for(|it| !it.is_computing).await.map(|it| it.requested) {
+            let due = async {
+                sleep(interval).await;
+                let mut leadership = self.0.node.subscribe();
+                let _ = leadership.wait_for(|it| it.role == RoleKind::Leader).await;
+                self.request_check_while(|| self.leads()).await;
+            };
+            tokio::select! {
+                biased;
+                () = digests.wait_for(|it| it.requested != last).map(drop) => {}
+                () = due => {}
+            }
+        }
+    }
+
+    async fn request_check_while(&self, is_wanted: impl Fn() -> bool) {
+        let mut pause = PAUSE_MIN;
+        while is_wanted() {
+            self.until_leader_is(true).await;
+            let Err(error) = self.request_check().await else { return };
+            if pause == PAUSE_MAX {
+                tracing::warn!(target: TARGET, "a corruption check cannot begin: {error}");
+            }
+            sleep(pause).await;
+            pause = PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    async fn request_check(&self) -> Result<(), Error> {
+        // A member that catches up would otherwise repeat the command, and each replaces the check before it.
+        self.read_barrier().await?;
+        self.check_members().await?;
+        self.propose(None, Op::Check(Empty {})).await.map(drop)
+    }
+
+    /// Waits for the check at the start, if there is one: as long as a call may take, and `patience` without a
+    /// leader. The check goes on after that.
+    pub(in crate::service) async fn until_checked(&self, patience: Duration) {
+        if !self.0.config.options.corruption_check_at_start {
+            return;
+        }
+        let (node, mut digests) = (self.0.config.node, self.0.node.digests());
+        let confirmed = digests.wait_for(|it| {
+            is_confirmed(&it.by_index, &self.0.membership.borrow().membership, node)
+        });
+        let obstacle = tokio::select! {
+            biased;
+            _ = self.until_state_differs() => return,
+            () = confirmed.map(drop) => {
+                return tracing::info!(target: TARGET, "the store has passed the corruption check at the start");
+            }
+            () = self.without_leader(patience) => "there is no leader",
+            () = sleep_until(self.deadline()) => "it has no result yet",
+        };
+        tracing::warn!(target: TARGET, "this member serves clients before the end of its corruption check: {obstacle}");
+    }
+
+    /// Raises the alarm of each member that differs, while this node leads.
+    pub(in crate::service) async fn judge_digests(self) {
+        let mut digests = self.0.node.digests();
+        // An alarm that is disarmed is raised again by the next check, not by the same one.
+        let mut raised: BTreeMap<Option<NodeId>, LogIndex> = BTreeMap::new();
+        while digests.changed().await.is_ok() {
+            if !self.leads() {
+                // A new leader receives the digests of its followers again.
+                continue;
+            }
+            let named = self.0.reader.tables(|it| it.differing().map(NodeId).collect());
+            let membership = self.0.membership.borrow().membership.clone();
+            let differing = judge(&digests.borrow_and_update().by_index, &membership, &named);
+            for (member, index) in differing {
+                let id = member.map_or(0, NodeId::get);
+                if raised.get(&member) >= Some(&index) {
+                    continue;
+                }
+                if named.contains(&NodeId(id)) || self.propose(None, Op::Differs(id)).await.is_ok()
+                {
+                    raised.insert(member, index);
+                    log_verdict(member, index);
+                } else {
+                    sleep(self.election_timeout()).await;
+                    digests.mark_changed();
+                }
+            }
+        }
+    }
+}
+
+impl State {
+    /// Whether clients wait for the check at the start.
+    pub(in crate::service) fn is_checking_at_start(&self) -> bool {
+        self.config.options.corruption_check_at_start
+            && !self.readiness.has_replayed_now.load(Acquire)
+    }
+}
+
+fn log_verdict(member: Option<NodeId>, index: LogIndex) {
+    let found = match member {
+        Some(node) => {
+            format!("the store of node {node} is damaged or differs from that of the majority")
+        }
+        None => "the stores of the voters differ, and no majority agrees".to_owned(),
+    };
+    tracing::error!(target: TARGET, "the alarm CORRUPT is raised: after entry {index} {found}");
+}
