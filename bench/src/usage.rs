@@ -17,6 +17,8 @@ pub struct Usage {
     pub cpu: Duration,
     /// Bytes that were passed on to the disk.
     pub written_bytes: u64,
+    /// Bytes that were read from files, also from the cache of the kernel.
+    pub read_bytes: u64,
     /// How often a thread of them began to wait or lost its core.
     pub context_switches: u64,
 }
@@ -35,6 +37,7 @@ impl Usage {
         Ok(Self {
             cpu: cpu_time(process)?,
             written_bytes: number(&io, "write_bytes:")?,
+            read_bytes: number(&io, "rchar:")?,
             context_switches,
         })
     }
@@ -45,6 +48,7 @@ impl Usage {
         Self {
             cpu: self.cpu.saturating_sub(earlier.cpu),
             written_bytes: self.written_bytes.saturating_sub(earlier.written_bytes),
+            read_bytes: self.read_bytes.saturating_sub(earlier.read_bytes),
             context_switches: self.context_switches.saturating_sub(earlier.context_switches),
         }
     }
@@ -96,6 +100,7 @@ impl std::iter::Sum for Usage {
         usages.fold(Self::default(), |sum, usage| Self {
             cpu: sum.cpu + usage.cpu,
             written_bytes: sum.written_bytes + usage.written_bytes,
+            read_bytes: sum.read_bytes + usage.read_bytes,
             context_switches: sum.context_switches + usage.context_switches,
         })
     }

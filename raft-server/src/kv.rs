@@ -70,8 +70,8 @@ pub mod services {
 /// The settings that the cluster replicates, under their names in the configuration file.
 pub mod settings {
     pub use raft_server_protocol::settings::{
-        BrokenRule, ReplicatedSetting, SettingChange, SettingError, SettingValue, names,
-        names_and_kinds, nearest, session_limit, settings, store_settings,
+        BrokenRule, ReplicatedSetting, Retention, SettingChange, SettingError, SettingValue, names,
+        names_and_kinds, nearest, retention_settings, session_limit, settings, store_settings,
     };
 }
 
@@ -87,7 +87,7 @@ pub mod state_machine {
     #[cfg(feature = "server")]
     pub use raft_server_store::{
         CapturedSummary, EtcdSnapshot, EtcdSnapshotError, ImportedState, ImportedSummary,
-        KvOptions, KvReader, KvStateMachine, OpenError, ReadError,
+        KvOptions, KvReader, KvStateMachine, OpenError, ReadError, StoreFigures,
     };
 }
 

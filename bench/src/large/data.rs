@@ -37,28 +37,31 @@ impl Data {
 
     pub(crate) async fn fill(&self, client: &Client) -> anyhow::Result<()> {
         let begun = Instant::now();
-        self.write(client, 0..self.keys).await?;
+        self.write(client, 0..self.keys, 1).await?;
         let seconds = begun.elapsed().as_secs_f64();
         println!("filled with {} keys, {} MiB, in {seconds:.0} s", self.keys, self.bytes() >> 20);
         Ok(())
     }
 
-    /// Writes new values of these keys.
+    /// Writes new values of the keys with these numbers times `distance`.
     pub(crate) async fn write(
         &self,
         client: &Client,
         keys: std::ops::Range<u64>,
+        distance: u64,
     ) -> anyhow::Result<()> {
         let pool = Bytes::from_iter(std::iter::repeat_with(|| fastrand::u8(..)).take(POOL_BYTES));
         let mut writers = JoinSet::new();
         for writer in 0..WRITERS {
             let (client, pool, keys) = (client.clone(), pool.clone(), keys.clone());
             writers.spawn(async move {
+                let end = keys.end;
                 let batches = keys.step_by(usize::try_from(BATCH)?);
                 for first in
                     batches.skip(usize::try_from(writer)?).step_by(usize::try_from(WRITERS)?)
                 {
-                    let then = (first..first + BATCH).map(|key| TxnOp::Put(put(key, &pool)));
+                    let then = (first..end.min(first + BATCH))
+                        .map(|it| TxnOp::Put(put(it * distance, &pool)));
                     let txn =
                         Txn { compare: Vec::new(), then: then.collect(), otherwise: Vec::new() };
                     client.txn(txn).await.context("the store cannot be filled")?;

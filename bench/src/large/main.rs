@@ -10,6 +10,7 @@ mod control;
 mod data;
 mod program;
 mod replacement;
+mod small_compaction;
 mod steps;
 mod table;
 

@@ -49,6 +49,8 @@ impl Steps<'_> {
         table.step("restart", within(30, 5), self.restart()).await;
         table.step("kill", fails_over, self.kill()).await;
         table.step("count", within(20, 10), self.count()).await;
+        let spread = if table.has("small-compaction") { self.spread().await } else { Ok(()) };
+        table.step("small-compaction", within(60, 5), self.compact_little(spread)).await;
         let rewritten = if table.has("compaction") { self.rewrite().await } else { Ok(0) };
         table.step("compaction", within(60, 30), self.compact(rewritten)).await;
         table.step("backup", within(20, 20), self.back_up()).await;
@@ -61,7 +63,7 @@ impl Steps<'_> {
 
     /// After a bulk load or a compaction RocksDB keeps the disk busy for a while. That is not the work of the
     /// next step.
-    async fn wait_for_compactions(&self) {
+    pub(crate) async fn wait_for_compactions(&self) {
         let written = || self.cluster.usage().map_or(0, |usage| usage.written_bytes);
         for _ in 0..COMPACTION_SECONDS_MAX {
             let before = written();
@@ -96,7 +98,9 @@ impl Steps<'_> {
     /// Writes a part of the keys again. Returns the size of the largest store before.
     async fn rewrite(&self) -> anyhow::Result<u64> {
         let used = DiskUse::largest(&self.dir, NODES)?.store;
-        self.data.write(&self.client, 0..(self.data.keys / REWRITTEN).next_multiple_of(32)).await?;
+        self.data
+            .write(&self.client, 0..(self.data.keys / REWRITTEN).next_multiple_of(32), 1)
+            .await?;
         Ok(used)
     }
 

@@ -56,6 +56,8 @@ mod random_work;
 mod read;
 mod snapshot;
 mod storage;
+#[cfg(test)]
+mod sweep_cost;
 mod tables;
 #[cfg(test)]
 mod test_store;
@@ -67,6 +69,7 @@ pub use maintenance::digests::DAMAGED_DIGEST;
 pub use options::KvOptions;
 pub use read::cost::has_ranges;
 pub use read::etcd_cost::CommandReads;
+pub use read::figures::StoreFigures;
 pub use read::history::{EventFilter, HeldStore, History, HistoryBytes};
 pub use read::long_range::{ListedRevision, LongRange, RangeTurn};
 pub use read::range_read::{RangeRead, RangeRest};

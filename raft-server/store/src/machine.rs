@@ -11,11 +11,10 @@ use raft_core::ports::{
 use raft_core::{Identity, LogId, LogIndex};
 use raft_server_protocol::commands;
 use raft_server_protocol::commands::{
-    Command, FormatError, Outcome, Output, Query, Revision, Rules, SessionSerial, StoreRefusal,
+    Command, FormatError, Outcome, Query, Revision, Rules, SessionSerial, StoreRefusal,
 };
 
 use crate::access::Grants;
-use crate::apply::session::Lookup;
 use crate::apply::store::Store;
 use crate::apply::{etcd, native};
 use crate::error::{OpenError, ReadError};
@@ -168,6 +167,11 @@ impl KvStateMachine {
             Some(Version4::InSession(session, command)) => {
                 return self.apply_in_session(id, session, &command).map_err(ApplyError::Storage);
             }
+            Some(Version4::Retain(retention)) => {
+                self.upgrade().map_err(ApplyError::Storage)?;
+                self.store.retain(retention);
+                return Ok(Bytes::new());
+            }
             None => {}
         }
         let (rules, command) = match Command::decode_shared(bytes) {
@@ -180,7 +184,7 @@ impl KvStateMachine {
             }
             Err(FormatError::Empty | FormatError::Damaged) => {
                 let refused = Outcome::Refused(StoreRefusal::Malformed);
-                return Ok(self.output(refused, Rules::of_malformed(bytes)));
+                return Ok(self.store.output(refused, Rules::of_malformed(bytes)));
             }
         };
         // A node that lagged has proposed it, unaware that authentication is enabled. Sessions, and the compaction
@@ -199,11 +203,16 @@ impl KvStateMachine {
         .map_err(|error| ApplyError::Storage(self.record_failure(&error)))
     }
 
-    fn apply_version3(&mut self, id: LogId, bytes: &Bytes) -> Result<Bytes, StorageFailure> {
+    fn upgrade(&mut self) -> Result<(), StorageFailure> {
         if !self.store.staged.indexes_changes() {
             self.directory.upgrade(&self.identity).map_err(|error| self.record_failure(&error))?;
             self.store.upgrade();
         }
+        Ok(())
+    }
+
+    fn apply_version3(&mut self, id: LogId, bytes: &Bytes) -> Result<Bytes, StorageFailure> {
+        self.upgrade()?;
         let command = store::Command::from_bytes(bytes).unwrap_or_default();
         let requests_digest = matches!(command.op, Some(Op::Check(_)));
         let output = if let Some(Op::Checked(checked)) = &command.op
@@ -214,7 +223,8 @@ impl KvStateMachine {
                 rights.and_then(|user| Ok(Grants::of_user(user).permit_op(&checked.op)?));
             self.apply_command(rules, id, &checked, permitted)
         } else {
-            etcd::apply(&mut self.store, id, command, &Rules::V3).map(|it| self.etcd_output(it))
+            etcd::apply(&mut self.store, id, command, &Rules::V3)
+                .map(|it| self.store.etcd_output(it))
         };
         if requests_digest && output.is_ok() {
             self.digests.begin(&self.store.database, id.index);
@@ -228,7 +238,7 @@ impl KvStateMachine {
         session: SessionSerial,
         command: &Bytes,
     ) -> Result<Bytes, StorageFailure> {
-        let known = self.output_in_session(&Rules::V2, id, Some(session));
+        let known = self.store.output_in_session(&Rules::V2, id, Some(session));
         if let Some(output) = known.map_err(|error| self.record_failure(&error))? {
             return Ok(output);
         }
@@ -237,26 +247,6 @@ impl KvStateMachine {
         let revision = self.store.state.revision;
         self.store.sessions.keep_output(session, id.index, &output, revision, &Rules::V2);
         Ok(output)
-    }
-
-    /// The output of a command that its session has applied before, or refuses.
-    fn output_in_session(
-        &mut self,
-        rules: &Rules,
-        id: LogId,
-        session: Option<SessionSerial>,
-    ) -> Result<Option<Bytes>, ReadError> {
-        self.store.expire_sessions(id.index);
-        let Some(session) = session else { return Ok(None) };
-        Ok(match self.store.sessions.look_up(&self.store.database, session)? {
-            Lookup::New => None,
-            Lookup::Applied(output) => Some(output),
-            Lookup::Refused(refusal) => Some(self.output(Outcome::Refused(refusal), rules)),
-        })
-    }
-
-    fn etcd_output(&self, outcome: Option<output::Outcome>) -> Bytes {
-        store::Output { revision: self.store.state.revision.field(), outcome }.to_bytes()
     }
 
     fn apply_command(
@@ -269,15 +259,15 @@ impl KvStateMachine {
         if command.op.reads_the_past() {
             self.store.write_for_reads()?;
         }
-        if let Some(output) = self.output_in_session(rules, id, command.session)? {
+        if let Some(output) = self.store.output_in_session(rules, id, command.session)? {
             return Ok(output);
         }
         // After the session: a retry of a command that was applied gets its output.
         if let Err(denied) = permitted {
-            return Ok(self.etcd_output(Some(output::Outcome::Failure(denied.into()))));
+            return Ok(self.store.etcd_output(Some(output::Outcome::Failure(denied.into()))));
         }
         let outcome = native::apply(&mut self.store, id.index, &command.op, rules)?;
-        let output = self.output(outcome, rules);
+        let output = self.store.output(outcome, rules);
         if let Some(session) = command.session {
             let revision = self.store.state.revision;
             self.store.sessions.keep_output(session, id.index, &output, revision, rules);
@@ -397,10 +387,6 @@ impl KvStateMachine {
         std::mem::replace(&mut self.maintenance, maintenance).stop(&replaced);
         replaced.directory().remove_when_dropped();
         Ok(())
-    }
-
-    fn output(&self, outcome: Outcome, rules: &Rules) -> Bytes {
-        Output { revision: self.store.state.revision, outcome }.encode_by(rules)
     }
 
     /// Records that the storage failed. Nothing is applied or flushed after that.

@@ -18,7 +18,7 @@ use crate::storage::database::{Database, Family};
 use crate::storage::directory::StoreDirectory;
 use crate::storage::staged::EMPTY;
 
-const IDENTITY: Identity = Identity {
+pub(crate) const IDENTITY: Identity = Identity {
     cluster: ClusterId(7),
     group: GroupId(1),
     node: NodeId(1),

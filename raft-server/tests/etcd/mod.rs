@@ -6,6 +6,7 @@ mod certificates;
 mod connection;
 mod corruption;
 mod grpc;
+mod history;
 mod json;
 mod limits;
 mod locks;

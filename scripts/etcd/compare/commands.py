@@ -14,7 +14,8 @@ HERE = pathlib.Path(__file__).parent
 TIMEOUT_SECONDS = 60
 # Ids, terms, hashes and sizes in JSON.
 MASKED_FIELDS = OWN_FIELDS | {
-    "memberID", "hash", "dbSize", "dbSizeInUse", "raftIndex", "raftTerm", "raftAppliedIndex", "token",
+    "memberID", "hash", "dbSize", "dbSizeInUse", "dbSizeQuota",
+    "raftIndex", "raftTerm", "raftAppliedIndex", "token",
 }
 # The same in any text, and the addresses, versions and times of each side.
 MASKED_TEXTS = [

@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use raft_core::{ClusterId, MEMBERS_MAX, NodeId};
+use raft_server_daemon::config::AUTO_COMPACTION_OF_NEW_CLUSTERS;
 use raft_server_daemon::loopback::ports::LoopbackPorts;
 use raft_server_protocol::certificates::{Authority, CertificateError, Validity};
 use raft_storage::data_directory::{DirectoryError as LockError, DirectoryLock};
@@ -274,6 +275,7 @@ fn node_config(cluster: &Cluster, node: &DevNode) -> String {
         node.http,
         node.etcd()
     );
+    text += AUTO_COMPACTION_OF_NEW_CLUSTERS;
     for member in &cluster.nodes {
         text += &format!(
             "\n[[members]]\nid = {}\npeer = \"{}\"\nclient = \"{}\"\n",

@@ -7,7 +7,7 @@ use raft_core::{ClusterId, MEMBERS_MAX};
 use raft_server_daemon::certificates::cluster_directory::CLIENT_AUTHORITY_FILE;
 use raft_server_daemon::certificates::host::Host;
 use raft_server_daemon::certificates::layout::{AUTHORITY_FILE, REVOKED_FILE};
-use raft_server_daemon::config::Member;
+use raft_server_daemon::config::{AUTO_COMPACTION_OF_NEW_CLUSTERS, Member};
 
 use super::args::{Http, InitArgs};
 
@@ -115,6 +115,7 @@ impl InitArgs {
         text += &format!(
             "tls_certificate = \"node.pem\"\ntls_key = \"node.key\"\ntls_crl = \"{REVOKED_FILE}\"\n"
         );
+        text += AUTO_COMPACTION_OF_NEW_CLUSTERS;
         text += "\n# The members of the new cluster; `raft-server members` changes them later. Other settings go above.";
         for (id, host) in self.members() {
             let (peer, client) =

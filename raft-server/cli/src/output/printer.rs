@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 use super::expiries::Expiries;
 use super::stdout::{json_line, write};
 use super::tcp_use::TcpUse;
+use super::stores::Stores;
 use super::{explanation, json as values, settings, text};
 
 /// The format of results.
@@ -208,6 +209,7 @@ impl Printer {
         reports: &[(String, Result<StatusReport, String>)],
         expiries: &Expiries,
         tcp_use: &TcpUse,
+        stores: &Stores,
     ) -> io::Result<()> {
         write(&match self.format {
             Format::Table | Format::Raw => text::status_table(reports).into_bytes(),
@@ -215,8 +217,9 @@ impl Printer {
                 let value =
                     |(endpoint, report): &(String, Result<StatusReport, String>)| match report {
                         Ok(report) => {
-                            let status =
-                                tcp_use.added_to(values::status(endpoint, report), report.node);
+                            let status = values::status(endpoint, report);
+                            let status = stores.added_to(status, report.node);
+                            let status = tcp_use.added_to(status, report.node);
                             expiries.added_to(status, report.node)
                         }
                         Err(error) => json!({ "endpoint": endpoint, "error": error }),
@@ -225,7 +228,7 @@ impl Printer {
             }
         })?;
         // Scripts count the rows and the columns of stdout.
-        let notes = [expiries.line(), tcp_use.line()].into_iter().flatten();
+        let notes = stores.lines().chain(expiries.line()).chain(tcp_use.line());
         for line in notes.filter(|_| self.format == Format::Table) {
             raft_server_daemon::terminal::stderr::lines(line);
         }

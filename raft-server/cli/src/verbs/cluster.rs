@@ -10,7 +10,7 @@ use raft_server_protocol::commands::Revision;
 use super::cluster_args::ClusterArgs;
 use super::each_node::{Responses, at_each_node};
 use super::outcome::{Ended, VerbError};
-use crate::output::{Expiries, Printer, TcpUse};
+use crate::output::{Expiries, Printer, Stores, TcpUse};
 
 #[derive(Args, Debug)]
 pub(crate) struct CompactArgs {
@@ -55,16 +55,19 @@ pub(crate) async fn compact_log(args: ClusterArgs) -> Result<Ended, VerbError> {
 pub(crate) async fn status(args: ClusterArgs) -> Result<Ended, VerbError> {
     let expiries = RefCell::new(Expiries::default());
     let tcp_use = RefCell::new(TcpUse::default());
+    let stores = RefCell::new(Stores::default());
     let reports = at_each_node(&args, async |client, address| {
         let report = client.status_of(address).await?;
         expiries.borrow_mut().record(report.node, client.certificate_expiry_of(address));
         let peers = overview_at(client, address).await.map(|overview| overview.peers_over_tcp);
         tcp_use.borrow_mut().record(report.node, client.is_over_tcp(address), peers);
+        let overview = overview_at(client, address).await;
+        stores.borrow_mut().record(report.node, overview.and_then(|it| it.store));
         Ok(report)
     })
     .await?;
     Printer::new(args.output)
-        .status(&reports, &expiries.into_inner(), &tcp_use.into_inner())
+        .status(&reports, &expiries.into_inner(), &tcp_use.into_inner(), &stores.into_inner())
         .map_err(VerbError::Print)?;
     led(&reports, |report| report.leader)
 }

@@ -2,6 +2,7 @@
 //! whole. The rest of the program uses only the checked [`Config`].
 
 mod auth_token;
+mod auto_compaction;
 mod checked;
 mod defaults;
 mod etcd;
@@ -24,6 +25,9 @@ pub mod saved_text;
 mod setting;
 mod settings;
 
+pub use auto_compaction::{
+    AUTO_COMPACTION_OF_NEW_CLUSTERS, CompactionMode, CompactionRetention, RetentionError,
+};
 pub use checked::{ClientSettings, Config, Listen};
 pub use defaults::{ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX};
 pub use etcd::{ClientIdentity, EtcdAddress, EtcdListener, EtcdPort, EtcdSecurity};

@@ -72,7 +72,7 @@ impl FromStr for Size {
     untagged,
     expecting = "expected a whole number that is not negative, or a number with a unit in quotes"
 )]
-enum QuantityText {
+pub(super) enum QuantityText {
     Number(u64),
     Text(String),
 }

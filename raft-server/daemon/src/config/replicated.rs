@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use raft_server_protocol::settings::{SettingValue, names, names_and_kinds, nearest};
+use raft_server_protocol::settings::{Retention, SettingValue, names, names_and_kinds, nearest};
 use serde::{Serialize, Serializer};
 
 use super::quantity::{QuantityError, Size, Span};
@@ -21,6 +21,11 @@ pub enum ReplicatedError {
          again"
     )]
     OfNode(&'static str),
+    #[error(
+        "{0} is a setting of each node: for the whole cluster, set auto_compaction_period=8h or \
+         auto_compaction_revisions=1000"
+    )]
+    RetentionOfNode(&'static str),
     #[error("{name}: {error}")]
     Quantity { name: &'static str, error: QuantityError },
     #[error("{name}: `{text}` is not a number")]
@@ -36,7 +41,7 @@ pub fn replicated_name(name: &str) -> Result<&'static str, ReplicatedError> {
 
 /// Whether a node has a value of its own, in its configuration.
 pub fn is_of_node(name: &str) -> bool {
-    KEYS.contains(&name)
+    KEYS.contains(&name) || Retention::NAMES.contains(&name)
 }
 
 /// The value of a setting that the cluster can replicate, from its text.
@@ -64,6 +69,9 @@ fn kind(name: &str) -> Result<(&'static str, SettingValue), ReplicatedError> {
         return Ok(found);
     }
     if let Some(own) = KEYS.iter().find(|own| **own == name) {
+        if own.starts_with("auto_compaction_") {
+            return Err(ReplicatedError::RetentionOfNode(own));
+        }
         return Err(ReplicatedError::OfNode(own));
     }
     let name = name.escape_debug().to_string();

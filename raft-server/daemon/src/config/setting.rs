@@ -13,6 +13,8 @@ pub(super) enum Kind {
     Address,
     Members,
     Roles,
+    CompactionMode,
+    Retention,
     Name,
     Names,
     Url,
@@ -38,6 +40,8 @@ impl Kind {
             Self::Address => "IP:PORT",
             Self::Members => "ID=PEER/CLIENT,...",
             Self::Roles => "TABLES",
+            Self::CompactionMode => "MODE",
+            Self::Retention => "RETENTION",
             Self::Name => "NAME",
             Self::Names => "NAME,...",
             Self::Url => "URL",
@@ -63,8 +67,9 @@ impl Kind {
             | Self::LogFilter => "string",
             Self::Names | Self::Urls => "string, or array of strings",
             Self::List => "array of strings, or string with commas",
+            Self::CompactionMode => "string",
             Self::Number => "integer",
-            Self::Bytes => "integer, or string with a unit",
+            Self::Bytes | Self::Retention => "integer, or string with a unit",
             Self::Duration => "string with a unit",
             Self::Boolean => "boolean",
             Self::Directory | Self::File => "string, a path",
@@ -77,6 +82,7 @@ impl Kind {
         match self {
             Self::Bytes => "bytes; `KiB`, `MiB`, `GiB`",
             Self::Duration => "`ms`, `s`, `m`",
+            Self::Retention => "hours or revisions; `s`, `m`, `h`",
             Self::ClusterId
             | Self::Number
             | Self::Boolean
@@ -86,6 +92,7 @@ impl Kind {
             | Self::Members
             | Self::Roles
             | Self::List
+            | Self::CompactionMode
             | Self::Name
             | Self::Names
             | Self::Url

@@ -15,6 +15,7 @@ use raft_server_service::service::{ServiceLimits, ServiceOptions};
 use serde::Deserialize;
 
 use super::auth_token::rebase_keys;
+use super::auto_compaction::{CompactionMode, CompactionRetention};
 use super::defaults::{
     ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX, FORWARD_WRITES, RUNTIME_THREADS_DEFAULT_MAX,
     RUNTIME_THREADS_MAX, SHUTDOWN_GRACE, SLOW_REQUEST_TIME, SNAPSHOT_BYTES_PER_SECOND,
@@ -345,6 +346,21 @@ settings! {
         /// and two election timeouts, or after three election timeouts without a leader, whichever is first.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         corruption_check_at_start: bool, "RAFT_SERVER_CORRUPTION_CHECK_AT_START", Boolean, value(false), "-";
+    }
+    "History of keys" {
+        /// What `auto_compaction_retention` counts. `periodic` is time: the leader compacts once in that time, but at
+        /// least every hour. `revision` is revisions: it compacts every five minutes.
+        auto_compaction_mode: CompactionMode, "RAFT_SERVER_AUTO_COMPACTION_MODE", CompactionMode,
+            value("periodic"), "`periodic`, `revision`";
+        /// The history that automatic compaction keeps: a time such as `30m`, or a number of hours or revisions. 0
+        /// keeps all. The value of the leader is in force, unless `auto_compaction_period` or
+        /// `auto_compaction_revisions` is set for the whole cluster.
+        auto_compaction_retention: CompactionRetention, "RAFT_SERVER_AUTO_COMPACTION_RETENTION", Retention,
+            value(0), "0 or more";
+        /// The size of its key-value store at which this node raises the alarm `NOSPACE`: the cluster refuses writes
+        /// until that is disarmed. 0 disables the quota.
+        quota_bytes: Size, "RAFT_SERVER_QUOTA_BYTES", Bytes,
+            value(Size(0)), "0, or 8MiB or more with a port for clients of etcd";
     }
     "Compaction and snapshots" {
         /// Entries that the log keeps although they are durable in the key-value store, so that a

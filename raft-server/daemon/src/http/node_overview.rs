@@ -55,6 +55,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
         reads: services.as_ref().map(|services| services.reads),
         write_times: Some(histogram(&counters.proposal_time, &counters.long_proposals)),
         sync_times: Some(histogram(&counters.persist_time, &counters.long_persists)),
+        store: services.as_ref().map(|services| services.store.into()),
         services: services.map(|services| Services {
             leases: services.leases,
             watches: services.watches,

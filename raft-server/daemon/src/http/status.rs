@@ -17,6 +17,7 @@ use serde::Serialize;
 
 use super::watched::{Watched, unix_seconds};
 use crate::config::{Member, Written};
+use crate::overview::Store;
 
 /// The content of the page.
 #[derive(Serialize)]
@@ -46,6 +47,8 @@ pub(super) struct View {
     progress: BTreeMap<u64, Progress>,
     peers: BTreeMap<u64, Peer>,
     queues: Queues,
+    /// Absent at the end of a shutdown.
+    store: Option<Store>,
     space: Space,
 }
 
@@ -162,6 +165,7 @@ pub(super) async fn view(watched: &Watched) -> View {
     let status = watched.node.status().await;
     let raft = &status.raft;
     let about = &watched.about;
+    let services = watched.services.status();
     View {
         cluster_id: about.identity.cluster.to_string(),
         node_id: about.identity.node.get(),
@@ -194,7 +198,7 @@ pub(super) async fn view(watched: &Watched) -> View {
         snapshots: status.snapshots.iter().map(snapshot).collect(),
         snapshot_transfers: status.transfers.clone(),
         membership: membership(raft),
-        settings: settings(raft),
+        settings: settings(raft, services.iter().flat_map(|it| it.retention.iter().copied())),
         members: addresses(&raft.membership, &about.members),
         refused_by: status
             .refused_by
@@ -209,6 +213,7 @@ pub(super) async fn view(watched: &Watched) -> View {
             reads: status.queues.reads,
             waiting: status.queues.pending,
         },
+        store: services.as_ref().map(|services| services.store.into()),
         space: space(watched.space.report()),
     }
 }
@@ -246,12 +251,15 @@ fn membership(raft: &raft_core::Status) -> Members {
     }
 }
 
-fn settings(raft: &raft_core::Status) -> BTreeMap<&'static str, Setting> {
+fn settings(
+    raft: &raft_core::Status,
+    further: impl Iterator<Item = ReplicatedSetting>,
+) -> BTreeMap<&'static str, Setting> {
     let setting = |ReplicatedSetting { name, value, replicated }| {
         (name, Setting { value: Written(value), cluster: replicated.map(Written) })
     };
     let settings = replicated_settings(&raft.settings, &raft.membership.settings);
-    settings.into_iter().map(setting).collect()
+    settings.into_iter().chain(further).map(setting).collect()
 }
 
 /// The members with what is known of them; those of the configuration while there is no membership.

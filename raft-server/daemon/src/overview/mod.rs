@@ -23,7 +23,7 @@ pub(crate) use history::History;
 pub use member::MemberOverview;
 pub use node::{
     Disk, Finding, Follower, Histogram, ListedMember, Log, NodeOverview, ProtocolEvent, Services,
-    Transfer, unix_microseconds,
+    Store, Transfer, unix_microseconds,
 };
 pub use request::overview_at;
 pub use survey::Survey;

@@ -5,6 +5,7 @@
 
 use std::time::SystemTime;
 
+use raft_server_store::StoreFigures;
 use serde::{Deserialize, Serialize};
 
 use super::chart_point::ChartPoint;
@@ -43,6 +44,7 @@ pub struct NodeOverview {
     /// The times to make a batch of entries durable.
     pub(crate) sync_times: Option<Histogram>,
     pub services: Option<Services>,
+    pub store: Option<Store>,
     pub disk: Option<Disk>,
     /// Negative once the certificate has expired.
     pub certificate_seconds_left: Option<i64>,
@@ -123,6 +125,18 @@ pub struct Services {
     pub(crate) slow_watches: u64,
 }
 
+/// The key-value store.
+#[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Store {
+    pub size_bytes: u64,
+    /// Without the compacted versions that are still on disk. An estimate.
+    pub used_bytes: u64,
+    pub keys: u64,
+    pub revision: u64,
+    pub compact_revision: u64,
+}
+
 /// The disk of the data directory.
 #[derive(Clone, Copy, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -167,6 +181,14 @@ impl NodeOverview {
     /// Whether the node leads, as far as it knows.
     pub fn leads(&self) -> bool {
         self.role == "leader"
+    }
+}
+
+impl From<StoreFigures> for Store {
+    fn from(figures: StoreFigures) -> Self {
+        let StoreFigures { size_bytes, used_bytes, keys, revision, compact_revision, .. } = figures;
+        let (revision, compact_revision) = (revision.get(), compact_revision.get());
+        Self { size_bytes, used_bytes, keys, revision, compact_revision }
     }
 }
 

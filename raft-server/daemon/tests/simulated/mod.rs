@@ -29,6 +29,7 @@
 
 mod any_call;
 mod applied_log;
+mod auto_compaction;
 mod both_ports;
 mod callers;
 mod coordination;

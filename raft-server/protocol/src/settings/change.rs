@@ -5,6 +5,7 @@ use std::time::Duration;
 use raft_core::{ClusterSettings, CommitNotification, LeasePolicy, LeaseSettings, Settings};
 use serde::{Deserialize, Serialize};
 
+use super::retention::Retention;
 use super::rule::BrokenRule;
 use super::table::{drift_in_force, names, session_limit};
 use super::value::SettingValue;
@@ -58,6 +59,17 @@ pub enum SettingError {
         "lease_clock_drift_max has an effect only with leases: set lease=true in the same change"
     )]
     DriftWithoutLease,
+    /// The key-value store has the retention, and the membership the other settings.
+    #[error(
+        "auto_compaction_period and auto_compaction_revisions have no version, and are changed in a command of \
+         their own"
+    )]
+    RetentionWithOthers,
+    /// One retention is in force.
+    #[error(
+        "auto_compaction_period and auto_compaction_revisions replace each other: set one of them"
+    )]
+    TwoRetentions,
     /// The settings would contradict each other.
     #[error(transparent)]
     Rule(#[from] BrokenRule),
@@ -101,6 +113,28 @@ pub fn change(
     }
     *cluster = changed;
     Ok(())
+}
+
+/// The retention of the cluster after changes of it, which is absent after a reset. `None` if they are changes of
+/// other settings.
+#[doc(hidden)]
+pub fn retention_change(
+    changes: &[SettingChange],
+) -> Option<Result<Option<Retention>, SettingError>> {
+    let after = |before: Option<Retention>, change: &SettingChange| {
+        let set = match Retention::NAMES.iter().position(|name| *name == change.name) {
+            Some(0) => change.duration()?.map(Retention::Period),
+            Some(_) => change.number()?.map(Retention::Revisions),
+            None => return Err(SettingError::RetentionWithOthers),
+        };
+        match [before, set].map(|it| it.filter(|it| !it.keeps_all())) {
+            [Some(_), Some(_)] => Err(SettingError::TwoRetentions),
+            [Some(_), None] => Ok(before),
+            [None, _] => Ok(set.or(before)),
+        }
+    };
+    let has_one = changes.iter().any(|change| Retention::NAMES.contains(&change.name.as_str()));
+    has_one.then(|| changes.iter().try_fold(None, after))
 }
 
 impl SettingChange {
@@ -298,6 +332,24 @@ mod tests {
             let refused = refusal(&[set(limit.name(), SettingValue::Number(1))]);
             assert_eq!(refused, SettingError::OfStore(limit.name()).to_string());
         }
+    }
+
+    #[test]
+    fn change_of_the_retention_names_one_and_nothing_else() {
+        let [period, revisions] = Retention::NAMES;
+        let time = |seconds| set(period, SettingValue::Duration(Duration::from_secs(seconds)));
+        let some = set(revisions, SettingValue::Number(7));
+        for (changes, expected) in [
+            (vec![time(0)], Ok(Some(Retention::ALL))),
+            (vec![some.clone(), time(0)], Ok(Some(Retention::Revisions(7)))),
+            (vec![time(0), some.clone(), reset(period)], Ok(Some(Retention::Revisions(7)))),
+            (vec![reset(revisions)], Ok(None)),
+            (vec![time(1), some.clone()], Err(SettingError::TwoRetentions)),
+            (vec![some, reset("lease")], Err(SettingError::RetentionWithOthers)),
+        ] {
+            assert_eq!(retention_change(&changes), Some(expected), "{changes:?}");
+        }
+        assert_eq!(retention_change(&[reset("lease")]), None);
     }
 
     #[test]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use raft_core::{ClusterSettings, CommitNotification, LeasePolicy, Settings};
 
+use super::retention::Retention;
 use super::value::SettingValue::{self, Boolean, Bytes, Duration as Time, Number};
 use crate::commands::{Rules, SessionLimit, SessionLimits};
 
@@ -99,10 +100,23 @@ pub fn store_settings(limits: &SessionLimits) -> Vec<ReplicatedSetting> {
     rows.map(setting).into()
 }
 
+/// The settings of automatic compaction. One retention is in force, so at least one of them is zero.
+#[must_use]
+pub fn retention_settings(own: Retention, cluster: Option<Retention>) -> [ReplicatedSetting; 2] {
+    let (time, revisions) = match cluster.unwrap_or(own) {
+        Retention::Period(time) => (time, 0),
+        Retention::Revisions(revisions) => (Duration::ZERO, revisions),
+    };
+    let [by_time, by_revisions] = Retention::NAMES;
+    [(by_time, Time(time)), (by_revisions, Number(revisions))]
+        .map(|(name, value)| ReplicatedSetting { name, value, replicated: cluster.map(|_| value) })
+}
+
 /// The names of all settings that the cluster can replicate, each with a value of its kind.
 pub fn names_and_kinds() -> impl Iterator<Item = (&'static str, SettingValue)> {
     let of_nodes = settings(&Settings::default(), &ClusterSettings::NONE);
     let all = of_nodes.into_iter().chain(store_settings(&SessionLimits::default()));
+    let all = all.chain(retention_settings(Retention::ALL, None));
     all.map(|setting| (setting.name, setting.value))
 }
 

@@ -9,7 +9,7 @@ use raft_server_node::{ChangeMembershipError, NodeHandle, ProposeError, Transfer
 use raft_server_protocol::commands::{
     Command, Limits, Op, Outcome, Output, Revision, StoreRefusal,
 };
-use raft_server_protocol::settings::SettingChange;
+use raft_server_protocol::settings::{Retention, SettingChange, SettingError, retention_change};
 use raft_server_protocol::space::SpaceMonitor;
 use raft_server_protocol::wire::{
     LeaderHint, MemberChange, Refusal, RequestBody, ResponseBody, SnapshotRequest, SnapshotResponse,
@@ -31,7 +31,7 @@ use super::response_size::output_bytes_max;
 use super::saves::{PART_BYTES, Saves};
 use super::status::status;
 use super::{admission, settings, timing};
-use crate::service::{Candidate, ConnectionBudget, NoOutput, Refused, Services};
+use crate::service::{Candidate, ConnectionBudget, NoOutput, Refused, Retry, Services};
 
 /// Serves the requests of all connections.
 #[derive(Debug)]
@@ -160,7 +160,7 @@ impl Service {
                 (Box::pin(self.change_membership(change.clone(), *if_version)).await, None)
             }
             RequestBody::Settings => {
-                let report = Box::pin(settings::report(&self.node, &self.disk_reads)).await;
+                let report = Box::pin(settings::report(&self.services, &self.disk_reads)).await;
                 (report.map_or_else(ResponseBody::Refused, ResponseBody::Settings), None)
             }
             RequestBody::ChangeSettings { changes, if_version } => {
@@ -233,20 +233,22 @@ impl Service {
         encoded: Bytes,
         account: Option<&Account>,
     ) -> ResponseBody {
-        let error = match self.commands.propose(command, encoded, account).await {
-            Ok(output) => return ResponseBody::Output(output),
-            Err(CommandError::NoOutput(NoOutput::Node(error))) => error,
-            Err(CommandError::NoOutput(NoOutput::Crowded(refusal))) => {
-                ProposeError::Refused(refusal)
-            }
-            Err(CommandError::NoOutput(NoOutput::NoSpace(no_space, space_use))) => {
+        let proposed = self.commands.propose(command, encoded, account).await;
+        proposed.map_or_else(|failure| self.without_output(failure), ResponseBody::Output)
+    }
+
+    fn without_output(&self, failure: CommandError) -> ResponseBody {
+        let error = match failure {
+            CommandError::NoOutput(NoOutput::Node(error)) => error,
+            CommandError::NoOutput(NoOutput::Crowded(refusal)) => ProposeError::Refused(refusal),
+            CommandError::NoOutput(NoOutput::NoSpace(no_space, space_use)) => {
                 return ResponseBody::Refused(admission::refusal_for_space(no_space, space_use));
             }
-            Err(CommandError::NoOutput(NoOutput::NotCalled(_) | NoOutput::Failed(_))) => {
+            CommandError::NoOutput(NoOutput::NotCalled(_) | NoOutput::Failed(_)) => {
                 ProposeError::Unknown { leader: None }
             }
-            Err(CommandError::Denied(denied)) => return invalid(&denied),
-            Err(CommandError::Unreadable(error)) => {
+            CommandError::Denied(denied) => return invalid(&denied),
+            CommandError::Unreadable(error) => {
                 return ResponseBody::Failed { reason: format!("unreadable output: {error}") };
             }
         };
@@ -351,9 +353,29 @@ impl Service {
         changes: &[SettingChange],
         if_version: Option<LogIndex>,
     ) -> ResponseBody {
+        match retention_change(changes) {
+            None => {}
+            Some(Ok(retention)) if if_version.is_none() => return self.retain(retention).await,
+            Some(Ok(_)) => return invalid(&SettingError::RetentionWithOthers),
+            Some(Err(error)) => return invalid(&error),
+        }
         match settings::change(&self.node, changes, if_version).await {
             Ok(changed) => self.membership_changed(changed),
             Err(error) => ResponseBody::Refused(Refusal::Invalid { reason: error.to_string() }),
+        }
+    }
+
+    async fn retain(&self, retention: Option<Retention>) -> ResponseBody {
+        if let Some(reason) = self.services.obstacle_to_retention().await {
+            return invalid(&reason);
+        }
+        let proposal = Services::retention_proposal(retention);
+        match self.services.propose_with(&proposal, Retry::Never).await {
+            Ok(_) => {
+                let version = self.node.status().await.raft.membership_version;
+                ResponseBody::MembershipChanged { version }
+            }
+            Err(failure) => self.without_output(CommandError::NoOutput(failure)),
         }
     }
 

@@ -7,14 +7,15 @@ use raft_server_protocol::settings::{SettingChange, SettingError, store_settings
 use raft_server_protocol::wire::{Refusal, SettingReport, SettingsReport};
 
 use super::disk_reads::DiskReads;
+use crate::service::Services;
 
 /// The settings in force at this node.
 pub(super) async fn report(
-    node: &NodeHandle,
+    services: &Services,
     reads: &DiskReads,
 ) -> Result<SettingsReport, Refusal> {
     let limits = reads.session_limits().await?;
-    let raft = node.status().await.raft;
+    let raft = services.node().status().await.raft;
     let of_nodes = settings::settings(&raft.settings, &raft.membership.settings);
     Ok(SettingsReport {
         node: raft.node,
@@ -23,6 +24,7 @@ pub(super) async fn report(
         settings: of_nodes
             .into_iter()
             .chain(store_settings(&limits))
+            .chain(services.retention_settings())
             .map(SettingReport::from)
             .collect(),
     })

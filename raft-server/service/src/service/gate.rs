@@ -1,4 +1,4 @@
-//! What a command of either port passes before it is proposed: readiness, rights, alarms, its cost, and room for its
+//! What a command of either port passes before it is proposed: readiness, rights, alarms, the quota, its cost, and room for its
 //! output. The proposer adds [`disk_space`](super::disk_space).
 //!
 //! The store checks rights again when it applies a command, and alarms if that is of version 3.
@@ -91,6 +91,10 @@ impl Services {
             // It may have been disarmed at another member.
             Box::pin(self.catch_up_for(candidate)).await?;
             self.alarm_against(candidate).map_or(Ok(()), |alarm| Err(Refused::Alarm(alarm)))?;
+        }
+        if self.exceeds_quota(candidate) {
+            Box::pin(self.raise_quota_alarm()).await;
+            return Err(Refused::Alarm(AlarmType::Nospace));
         }
         Ok(Passed { user, room, _turn: turn })
     }

@@ -30,7 +30,7 @@ use crate::timing;
 use crate::timing::Stage;
 
 /// How long a physical compaction waits for the sweep of this node, and how often it looks.
-const SWEEP_TIME_MAX: Duration = Duration::from_secs(600);
+pub(super) const SWEEP_TIME_MAX: Duration = Duration::from_secs(600);
 const SWEEP_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The keys of a range that its response does not contain yet. Their revision is not removed while this exists.

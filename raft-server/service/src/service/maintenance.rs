@@ -15,7 +15,7 @@ use raft_server_store::etcd_types::{ETCD_VERSION, Error, revision_of};
 use tokio::time::{Instant, timeout};
 
 use super::caller::Caller;
-use super::keys::other_outcome;
+use super::keys::{SWEEP_TIME_MAX, other_outcome};
 use super::read_threads::ReadKind;
 use super::state::Services;
 
@@ -24,9 +24,8 @@ impl Services {
     pub async fn status(&self, caller: &Caller, _: Empty) -> Result<StatusResponse, Error> {
         self.permit(caller, |_| Ok(())).await?;
         let raft = self.0.node.status().await.raft;
-        let size =
-            self.read(ReadKind::Key, |reader, _| Ok::<_, Error>(reader.size_bytes())).await?;
-        let size = i64::try_from(size).unwrap_or(i64::MAX).max(1);
+        let store = self.read(ReadKind::Key, |reader, _| Ok::<_, Error>(reader.figures())).await?;
+        let size = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX).max(1);
         let alarm = |it: AlarmMember| {
             format!("memberID:{} alarm:{} ", it.member_id, it.alarm().as_str_name())
         };
@@ -34,13 +33,14 @@ impl Services {
         Ok(StatusResponse {
             header: self.header(),
             version: ETCD_VERSION.to_owned(),
-            db_size: size,
+            db_size: size(store.size_bytes),
             leader: raft.leader.map_or(0, NodeId::get),
             raft_index: raft.commit_index.get(),
             raft_term: raft.term.get(),
             raft_applied_index: raft.applied_index.get(),
             errors: no_leader.into_iter().chain(self.all_alarms().into_iter().map(alarm)).collect(),
-            db_size_in_use: size,
+            db_size_in_use: size(store.used_bytes),
+            db_size_quota: size(self.0.size_bytes_max(store.size_bytes)),
             is_learner: raft.membership.learners.contains(&raft.node),
         })
     }
@@ -63,9 +63,12 @@ impl Services {
         Ok(AlarmResponse { header: self.header_at(output.revision), ..response })
     }
 
-    /// Has no effect: a compaction frees the space by itself.
+    /// Frees the space of all compacted versions at this member, which serves its clients meanwhile.
     pub async fn defragment(&self, caller: &Caller, _: Empty) -> Result<HeaderResponse, Error> {
         self.permit_administration(caller, "defragment the store").await?;
+        // Another member may have served the compaction. Without a quorum this one frees what it can.
+        let _ = timeout(self.election_timeout(), self.read_barrier()).await;
+        timeout(SWEEP_TIME_MAX, self.0.reader.sweep_fully()).await.map_err(|_| Error::TIMED_OUT)?;
         Ok(HeaderResponse::default())
     }
 

@@ -6,13 +6,16 @@
 //!
 //! Every node runs the tasks of the services, with or without a port for etcd's API: any of them may lead.
 
+mod alarms;
 mod auth;
+mod auto_compaction;
 mod barriers;
 mod budgets;
 mod call_counts;
 mod caller;
 mod cluster;
 pub(crate) mod console;
+mod compaction_schedule;
 mod contact;
 mod contention;
 mod corruption;
@@ -43,6 +46,7 @@ mod proposal_batches;
 mod proposals;
 mod proposer;
 mod quorum_guard;
+mod quota;
 mod read_threads;
 mod readiness;
 mod room;

@@ -5,6 +5,8 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use raft_core::NodeId;
+use raft_server_protocol::settings::ReplicatedSetting;
+use raft_server_store::StoreFigures;
 use raft_server_store::etcd_types::{Code, Error};
 
 use super::call_counts::{MethodCounters, MethodStatus};
@@ -47,6 +49,12 @@ pub struct ServicesStatus {
     pub slow_requests: u64,
     /// Ranges and transactions without writes that were served, at both ports.
     pub reads: u64,
+    /// The size and the revisions of the store.
+    pub store: StoreFigures,
+    /// The size at which the store refuses writes: the quota, or else what its disk permits.
+    pub store_bytes_max: u64,
+    /// The settings of automatic compaction.
+    pub retention: Vec<ReplicatedSetting>,
 }
 
 impl Services {
@@ -110,7 +118,11 @@ impl ServicesMonitor {
         let state = self.0.upgrade()?;
         let (counters, read) = (&state.counters, |it: &AtomicU64| it.load(Ordering::Relaxed));
         let (watches, current) = (counters.watches.used(), state.hub.current_watches());
+        let store = state.reader.figures();
         Some(ServicesStatus {
+            store,
+            store_bytes_max: state.size_bytes_max(store.size_bytes),
+            retention: state.retention_settings().into(),
             watches: watches as u64,
             slow_watches: watches.saturating_sub(current) as u64,
             watch_streams: counters.watch_streams.used() as u64,

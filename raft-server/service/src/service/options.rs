@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{ClusterId, NodeId, Settings};
+use raft_server_protocol::settings::Retention;
 use raft_server_protocol::space::SpaceMonitor;
 use raft_server_store::etcd_types::{OPS_MAX, REQUEST_BYTES_MAX};
 use raft_transport_quic::UdpNetwork;
@@ -43,6 +44,10 @@ pub struct ServiceOptions {
     pub corruption_check_interval: Option<Duration>,
     /// Whether this member requests a corruption check when it starts. Its clients wait a few seconds for the result.
     pub corruption_check_at_start: bool,
+    /// What automatic compaction keeps while this node leads, unless the cluster has set that.
+    pub retention: Retention,
+    /// The size of its store at which this node raises the alarm `NOSPACE`.
+    pub quota_bytes: Option<u64>,
     /// What one identity may hold.
     pub limits: ServiceLimits,
     /// What reports slow and traced requests of both ports. Without it none is timed.
@@ -79,6 +84,8 @@ impl Default for ServiceOptions {
             is_readiness_strict: false,
             corruption_check_interval: None,
             corruption_check_at_start: false,
+            retention: Retention::ALL,
+            quota_bytes: None,
             limits: ServiceLimits::default(),
             reporter: None,
         }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use raft_core::{NodeId, RoleKind};
@@ -11,7 +11,7 @@ use raft_server_protocol::commands::Revision;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::ResponseHeader;
 use raft_server_store::{CallError, KvReader, Waiting};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
 use super::barriers::Barriers;
@@ -55,6 +55,7 @@ pub(super) struct State {
     pub(super) threads: ReadThreads,
     pub(super) readiness: Readiness,
     pub(super) budgets: Budgets,
+    pub(super) quota: Quota,
     pub(super) large_commands: LargeCommands,
     /// The one place of the commands that read many keys.
     pub(super) long_commands: Arc<Budget>,
@@ -72,6 +73,15 @@ pub(super) struct State {
     pub(super) with_version4: watch::Sender<Vec<NodeId>>,
     pub(super) passwords: Passwords,
     pub(super) membership: watch::Receiver<MembershipInForce>,
+}
+
+/// The state of the [`quota`](super::quota).
+#[derive(Debug)]
+pub(super) struct Quota {
+    /// The size of the store when it was measured, and the writes of this member since.
+    pub(super) size_bytes: AtomicU64,
+    /// Held while the alarm is being raised.
+    pub(super) raising: Mutex<()>,
 }
 
 /// What [`readiness`](super::readiness) has found.
@@ -110,6 +120,7 @@ impl Services {
             ReadThreads::new(reader.clone(), config.network.clone(), config.disk_reads_max);
         let state = State {
             budgets: Budgets::new(&config.options.limits),
+            quota: Quota { size_bytes: reader.size_bytes().into(), raising: Mutex::new(()) },
             readiness: Readiness::default(),
             large_commands: LargeCommands::new(),
             long_commands: Budget::new(1),

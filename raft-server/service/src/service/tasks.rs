@@ -64,6 +64,8 @@ impl Services {
         tasks.spawn(&node, services.clone().judge_digests());
         tasks.spawn(&node, services.clone().follow_own_alarm());
         tasks.spawn(&node, services.clone().expire_leases());
+        tasks.spawn(&node, services.clone().compact_automatically());
+        tasks.spawn(&node, services.clone().follow_size());
         for requested in requested {
             tasks.spawn(&node, services.clone().forward_renewals(requested));
         }

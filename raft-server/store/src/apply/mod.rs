@@ -6,5 +6,6 @@ mod executor;
 #[cfg(test)]
 mod frozen;
 pub(crate) mod native;
+mod outputs;
 pub(crate) mod session;
 pub(crate) mod store;

@@ -12,8 +12,8 @@ use rocksdb::WriteBatch;
 use super::changes;
 use super::session::Sessions;
 use crate::error::ReadError;
-use crate::format::layout;
 use crate::format::layout::{STATE_KEY, State};
+use crate::format::{layout, sample};
 use crate::read::view::View;
 use crate::storage::database::{Database, Family};
 use crate::storage::session_index;
@@ -175,6 +175,10 @@ impl Store {
                 Some(record) => batch.put(key, record),
                 None => batch.delete(key),
             }
+        }
+        self.staged.samples().iter().for_each(|sample| sample.write_to(&mut batch));
+        if self.database.sweep_state().is_sampled() {
+            sample::put_sampled(&mut batch, self.state.revision);
         }
         self.sessions.write_to(&self.database, &mut batch);
         batch.put(STATE_KEY, self.state.encode());

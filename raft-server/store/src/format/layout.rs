@@ -3,7 +3,8 @@
 //! | column family | key | value |
 //! | --- | --- | --- |
 //! | `default` | `state` | term, index, revision, compact revision, keys, and the limits of sessions, 0 for the default: seven numbers |
-//! | `default` | `swept` | the compact revision up to which superseded versions are removed: one number; may be missing |
+//! | `default` | `swept` | the compact revision of the last sweep that has ended: one number; may be missing |
+//! | `default` | `superseded`, and keys that begin with `superseded:` | [samples](super::sample) |
 //! | `default` | `sessions` | the applied index up to which the next records are complete: one number |
 //! | `default` | `session:`, then a session id | serial, index of its last command: two numbers |
 //! | `versions` | user key, at a revision | create revision, mod revision, version: three numbers; if the highest bit of the version is set, a lease; then the value |

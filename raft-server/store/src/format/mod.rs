@@ -2,4 +2,5 @@
 
 pub(crate) mod layout;
 pub(crate) mod record_keys;
+pub(crate) mod sample;
 pub(crate) mod version4;

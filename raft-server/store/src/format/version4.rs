@@ -4,9 +4,13 @@
 //! | --- | --- |
 //! | 0 | the number of revisions that are skipped |
 //! | 1 | a session, a serial, and a command of version 3 |
+//! | 40 | an amount, and a byte for the retention: 0 none, 1 milliseconds, 2 revisions |
+
+use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use raft_server_protocol::commands::{SessionId, SessionSerial};
+use raft_server_protocol::settings::Retention;
 
 /// A command that release 0.1.1 stops at.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -20,6 +24,8 @@ pub enum Version4 {
     /// Applies a command of version 3 once, however often it is in the log. The output is that of the command, or one
     /// of version 2 if the session has ended or has not kept it.
     InSession(SessionSerial, Bytes),
+    /// Sets what automatic compaction keeps in the whole cluster, or leaves that to the nodes. It upgrades the store.
+    Retain(Option<Retention>),
 }
 
 impl Version4 {
@@ -34,6 +40,16 @@ impl Version4 {
             Self::InSession(SessionSerial { session, serial }, command) => {
                 let [session, serial] = [session.0, *serial].map(u64::to_be_bytes);
                 [&[Self::VERSION, 1][..], &session, &serial, command].concat()
+            }
+            Self::Retain(retention) => {
+                let (amount, unit) = match *retention {
+                    None => (0, 0),
+                    Some(Retention::Period(time)) => {
+                        (u64::try_from(time.as_millis()).unwrap_or(u64::MAX), 1)
+                    }
+                    Some(Retention::Revisions(revisions)) => (revisions, 2),
+                };
+                [&[Self::VERSION, 40][..], &amount.to_be_bytes(), &[unit]].concat()
             }
         }
         .into()
@@ -50,6 +66,12 @@ impl Version4 {
                 let serial = rest.try_get_u64().ok()?;
                 Some(Self::InSession(SessionSerial { session: SessionId(first), serial }, rest))
             }
+            40 => Some(Self::Retain(match rest[..] {
+                [0] => None,
+                [1] => Some(Retention::Period(Duration::from_millis(first))),
+                [2] => Some(Retention::Revisions(first)),
+                _ => return None,
+            })),
             _ => None,
         }
     }

@@ -1,6 +1,7 @@
 //! A thread for one kind of background work.
 
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender, TrySendError};
+use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ const TARGET: &str = "raft_server::kv::state_machine::background";
 #[derive(Debug)]
 pub(crate) struct Background {
     name: &'static str,
-    wake: Option<SyncSender<()>>,
+    wake: Option<Arc<SyncSender<()>>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -31,7 +32,7 @@ impl Background {
             }
         };
         let thread = std::thread::Builder::new().name(name.to_owned()).spawn(run)?;
-        Ok(Self { name, wake: Some(wake), thread: Some(thread) })
+        Ok(Self { name, wake: Some(Arc::new(wake)), thread: Some(thread) })
     }
 
     /// Requests the task; a task that begins later considers everything written until now.
@@ -43,6 +44,11 @@ impl Background {
                 tracing::error!(target: TARGET, thread = self.name, "a background thread has stopped");
             }
         }
+    }
+
+    /// Where others request the task. It does not keep the thread running.
+    pub(crate) fn wake(&self) -> Weak<SyncSender<()>> {
+        self.wake.as_ref().map(Arc::downgrade).unwrap_or_default()
     }
 
     /// Accepts no further requests. Returns whether the thread still runs.

@@ -3,5 +3,7 @@
 pub(crate) mod background;
 pub(crate) mod counter;
 pub(crate) mod digests;
+pub(crate) mod part;
+pub(crate) mod samples;
 pub(crate) mod sweep;
 pub(crate) mod threads;

@@ -1,17 +1,23 @@
 //! Frees the versions that a compaction of the store has released, one range of keys after another.
 //!
-//! RocksDB rewrites table files for that, and reports neither that a compaction failed, as without free space,
-//! nor that it kept versions. So each range is read before, which finds whether anything is to be freed, and
-//! after. What is left is tried again later.
+//! RocksDB rewrites table files for that. So a range is left alone until its [samples](crate::format::sample) show
+//! that enough of it is released, and the work is proportional to what is freed. A *full* sweep, which others request,
+//! leaves no range alone.
+//!
+//! RocksDB reports neither that a compaction failed, as without free space, nor that it kept versions. So a range is
+//! read before, which finds whether anything is to be freed, and after. What is left is tried again later.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use raft_server_protocol::commands::{Revision, Rules};
+use rocksdb::Range;
 
+use super::part::{Part, parts};
+use super::samples;
 use crate::error::ReadError;
 use crate::read::reader;
-use crate::storage::database::Database;
+use crate::storage::database::{Database, Family};
 use crate::storage::sweep_order::Rank;
 use crate::storage::versions::Written;
 
@@ -20,6 +26,10 @@ const TARGET: &str = "raft_server::kv::state_machine::sweep";
 
 /// Bytes of table files that one step rewrites, approximately.
 const STEP_BYTES: usize = 128 << 20;
+/// A range is rewritten once one of so many of its bytes is released.
+const REWRITTEN_FOR_ONE_BYTE: u64 = 5;
+/// A smaller store has too few samples, and is rewritten for any released version.
+const SMALL_BYTES: usize = 4 << 20;
 /// In a large store the nodes take turns, so that two of three always have their whole disk for requests.
 const TURNS: u64 = 3;
 const TURN: Duration = Duration::from_secs(10);
@@ -35,23 +45,20 @@ const HELD_PAUSE: Duration = Duration::from_millis(20);
 /// later horizon, with which release 0.1.0 does not open the database.
 const KEPT_BYTES_MAX: u64 = 2 << 20;
 
-/// The keys from `start`, included, to `end`, excluded.
-#[derive(Clone, PartialEq, Eq, Debug)]
-struct Part {
-    start: Vec<u8>,
-    end: Option<Vec<u8>>,
-}
-
 /// The sweep in progress.
 #[derive(Debug)]
 pub(crate) struct Sweep {
     rank: Rank,
+    step_bytes: usize,
+    /// The request that it serves, if it is a full one.
+    request: Option<u64>,
     /// The compact revision that it began with.
     revision: Revision,
     /// It frees what was superseded before this revision: the compact revision, or the next one.
     horizon: Revision,
     /// What was superseded at the horizon itself, in the parts so far.
     kept_bytes: u64,
+    is_small: bool,
     is_large: bool,
     parts: VecDeque<Part>,
     /// Steps without an effect since the last one that had one.
@@ -60,11 +67,18 @@ pub(crate) struct Sweep {
 
 impl Sweep {
     pub(crate) const fn new(rank: Rank) -> Self {
+        Self::in_steps_of(STEP_BYTES, rank)
+    }
+
+    pub(crate) const fn in_steps_of(step_bytes: usize, rank: Rank) -> Self {
         Self {
             rank,
+            step_bytes,
+            request: None,
             revision: Revision::ZERO,
             horizon: Revision::ZERO,
             kept_bytes: 0,
+            is_small: false,
             is_large: false,
             parts: VecDeque::new(),
             failures: 0,
@@ -89,47 +103,96 @@ impl Sweep {
     }
 
     fn try_step(&mut self, database: &Database, time: Duration) -> Result<Step, ReadError> {
+        let request = database.sweep_state().open_request();
+        if request.is_some() && self.request.is_none() {
+            self.parts.clear();
+        }
         if self.parts.is_empty() {
             let compact_revision = database.state(None)?.compact_revision;
-            if compact_revision <= database.sweep_ended() {
+            if compact_revision <= database.sweep_ended() && request.is_none() {
+                samples::estimate(database, compact_revision)?;
                 return Ok(Step::Done(None));
             }
             if !database.holds().release_before(compact_revision) {
                 return Ok(Step::Done(Some(HELD_PAUSE)));
             }
             self.begin(database, compact_revision)?;
+            self.request = request;
         }
-        if self.is_large
-            && let Some(wait) = time_until_turn(self.rank.get(), time)
-        {
-            return Ok(Step::Done(Some(wait)));
-        }
-        let Some(part) = self.parts.pop_front() else { return Ok(Step::Done(None)) };
-        match free(database, &part, self.horizon, &mut self.kept_bytes) {
-            Ok(true) => self.failures = 0,
-            failed => {
-                self.parts.push_back(part);
-                return failed.map(|_| Step::NothingFreed);
+        let Some(part) = self.parts.front().cloned() else { return Ok(Step::Done(None)) };
+        let is_sampled = database.sweep_state().is_sampled();
+        if !is_sampled || self.is_due(database, &part)? {
+            if self.is_large
+                && self.request.is_none()
+                && let Some(wait) = time_until_turn(self.rank.get(), time)
+            {
+                return Ok(Step::Done(Some(wait)));
+            }
+            if !is_sampled {
+                samples::take(database, &part)?;
+            }
+            match self.free_if_due(database, &part) {
+                Ok(true) => self.failures = 0,
+                failed => {
+                    self.parts.rotate_left(1);
+                    return failed.map(|_| Step::NothingFreed);
+                }
             }
         }
-        if self.horizon == self.revision && self.kept_bytes > KEPT_BYTES_MAX {
-            // A large deletion was the last change. With a full disk there may never be another revision.
-            self.parts = parts(database.version_files()?).into();
-            database.raise_horizon(self.revision.next())?;
-            self.horizon = self.revision.next();
-        }
-        if self.parts.is_empty() {
-            database.end_sweep(self.revision)?;
-            tracing::debug!(target: TARGET, compact_revision = %self.revision, "removed superseded versions");
-        }
+        self.end_part(database)?;
         Ok(Step::Done(Some(Duration::ZERO)))
     }
 
     fn begin(&mut self, database: &Database, compact_revision: Revision) -> Result<(), ReadError> {
         database.release_versions(compact_revision)?;
+        samples::estimate(database, compact_revision)?;
         (self.revision, self.horizon, self.kept_bytes) = (compact_revision, compact_revision, 0);
-        self.parts = parts(database.version_files()?).into();
+        let files = database.version_files()?;
+        self.is_small = files.iter().map(|(.., bytes)| bytes).sum::<usize>() < SMALL_BYTES;
+        self.parts = parts(files, self.step_bytes).into();
         self.is_large = self.parts.len() > 1;
+        Ok(())
+    }
+
+    /// Whether a part is to be rewritten.
+    fn is_due(&self, database: &Database, part: &Part) -> Result<bool, ReadError> {
+        if self.is_small || self.request.is_some() {
+            return Ok(true);
+        }
+        let released = samples::released_bytes(database, part, self.revision)?;
+        Ok(released > 0 && released >= stored_bytes(database, part) / REWRITTEN_FOR_ONE_BYTE)
+    }
+
+    /// Returns false if versions are left that were to be freed.
+    fn free_if_due(&mut self, database: &Database, part: &Part) -> Result<bool, ReadError> {
+        if self.is_due(database, part)? {
+            if !free(database, part, self.horizon, &mut self.kept_bytes)? {
+                return Ok(false);
+            }
+            samples::forget(database, part, self.horizon)?;
+        }
+        Ok(true)
+    }
+
+    /// Passes on to the next part, or ends the sweep. After an error the same part is the next one.
+    fn end_part(&mut self, database: &Database) -> Result<(), ReadError> {
+        if self.horizon == self.revision && self.kept_bytes > KEPT_BYTES_MAX {
+            // A large deletion was the last change. With a full disk there may never be another revision.
+            self.parts = parts(database.version_files()?, self.step_bytes).into();
+            database.raise_horizon(self.revision.next())?;
+            self.horizon = self.revision.next();
+            return Ok(());
+        }
+        if self.parts.len() == 1 {
+            samples::complete(database)?;
+            samples::estimate(database, self.revision)?;
+            database.end_sweep(self.revision)?;
+            if let Some(request) = self.request.take() {
+                database.sweep_state().end_request(request);
+            }
+            tracing::debug!(target: TARGET, compact_revision = %self.revision, "removed superseded versions");
+        }
+        self.parts.pop_front();
         Ok(())
     }
 }
@@ -151,31 +214,12 @@ fn time_until_turn(rank: u64, time: Duration) -> Option<Duration> {
     Some(if now < begins { begins - now } else { begins + round - now })
 }
 
-/// Divides all keys at the bounds of table files, which are given with their level, lowest key and size.
-fn parts(files: Vec<(i32, Vec<u8>, usize)>) -> Vec<Part> {
-    let mut sizes = std::collections::BTreeMap::<i32, usize>::new();
-    for (level, _, bytes) in &files {
-        *sizes.entry(*level).or_default() += bytes;
-    }
-    // The files of a level, except the first one, have no common keys.
-    let largest = sizes.into_iter().filter(|(level, _)| *level > 0).max_by_key(|(_, bytes)| *bytes);
-    let mut files: Vec<(Vec<u8>, usize)> = files
-        .into_iter()
-        .filter(|(level, ..)| largest.is_some_and(|(largest, _)| largest == *level))
-        .map(|(_, start, bytes)| (start, bytes))
-        .collect();
-    files.sort();
-    let (mut parts, mut start, mut part_bytes) = (Vec::new(), Vec::new(), 0);
-    for (lowest, bytes) in files {
-        if part_bytes > 0 && part_bytes + bytes > STEP_BYTES && lowest > start {
-            let end = Some(lowest.clone());
-            parts.push(Part { start: std::mem::replace(&mut start, lowest), end });
-            part_bytes = 0;
-        }
-        part_bytes += bytes;
-    }
-    parts.push(Part { start, end: None });
-    parts
+/// The bytes of a part in table files, by their indexes.
+fn stored_bytes(database: &Database, part: &Part) -> u64 {
+    // RocksDB needs an end that is not below the start.
+    let end = part.end.clone().unwrap_or_else(|| [&[0xff; 16][..], &part.start].concat());
+    let (versions, range) = (database.family(Family::Versions), Range::new(&part.start, &end));
+    database.db().get_approximate_sizes_cf(versions, &[range]).into_iter().sum()
 }
 
 /// Frees what was superseded before a revision. Returns whether nothing of it is left. There are two attempts: a
@@ -283,14 +327,13 @@ mod tests {
         drop(snapshot);
         assert_eq!(steps(&mut sweep, database), None);
         assert_eq!(database.sweep_ended(), Revision(4));
-        let all = Part { start: vec![], end: None };
-        assert_eq!(first_superseded(database, &all, Revision(4), &mut 0).unwrap(), None);
+        assert_eq!(first_superseded(database, &Part::ALL, Revision(4), &mut 0).unwrap(), None);
     }
 
     /// Readers make steps fail at any point, and processes end before the next attempt.
     #[test]
     fn random_sweeps_end_only_when_nothing_superseded_is_left() {
-        let all = Part { start: vec![], end: None };
+        let all = Part::ALL;
         for seed in 0..4 {
             let mut rng = fastrand::Rng::with_seed(seed);
             let (mut store, mut sweep) = (TestDatabase::new(), Sweep::new(Rank::new(1)));
@@ -349,23 +392,6 @@ mod tests {
         assert_eq!((database.sweep_ended(), rewritten), (Revision(9), 0));
     }
 
-    #[test]
-    fn parts_cover_all_keys_in_steps_of_a_bounded_size() {
-        assert_eq!(parts(vec![]), [Part { start: vec![], end: None }]);
-        let file = |level, key: u8, size| (level, vec![key], size);
-        let large = STEP_BYTES / 2;
-        let files = vec![
-            file(6, 9, large),
-            file(0, 1, 10 * large),
-            file(6, 3, large),
-            file(6, 5, large),
-            file(5, 4, large),
-            file(6, 7, large),
-        ];
-        let bounds = [(vec![], Some(vec![7])), (vec![7], None)];
-        assert_eq!(parts(files), bounds.map(|(start, end)| Part { start, end }));
-    }
-
     /// Two of three nodes have their whole disk for requests.
     #[test]
     fn nodes_take_turns() {
@@ -388,8 +414,9 @@ mod tests {
     #[test]
     fn sweep_of_a_large_store_waits_for_the_turn_of_its_node() {
         let store = TestDatabase::new();
-        let parts = parts(vec![(6, vec![1], STEP_BYTES), (6, vec![2], STEP_BYTES)]).into();
-        let mut sweep = Sweep { is_large: true, parts, ..Sweep::new(Rank::new(1)) };
+        let parts =
+            parts(vec![(6, vec![1], STEP_BYTES), (6, vec![2], STEP_BYTES)], STEP_BYTES).into();
+        let mut sweep = Sweep { is_small: true, is_large: true, parts, ..Sweep::new(Rank::new(1)) };
         assert_eq!(sweep.step(store.database(), Duration::ZERO), Some(TIME));
         assert_eq!(sweep.parts.len(), 2);
         sweep.rank.set(2);

@@ -28,6 +28,7 @@ impl Maintenance {
             let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             sweep.step(&swept, time)
         })?;
+        database.sweep_state().set_wake(sweeper.wake());
         // An earlier process may not have finished.
         sweeper.request();
         let flushed = Arc::clone(database);

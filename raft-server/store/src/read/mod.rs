@@ -5,6 +5,7 @@ pub(crate) mod cached;
 pub(crate) mod cost;
 pub(crate) mod counted;
 pub(crate) mod etcd_cost;
+pub(crate) mod figures;
 pub(crate) mod hash;
 pub(crate) mod history;
 pub(crate) mod long_range;

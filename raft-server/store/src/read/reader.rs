@@ -163,7 +163,8 @@ impl KvReader {
         Ok(self.database().state(None)?.keys)
     }
 
-    /// The revision up to which the space of superseded versions has been freed, 0 if none has. It reaches the compact revision with a delay.
+    /// The revision up to which the space of superseded versions has been freed, 0 if none has. It reaches the compact
+    /// revision with a delay. Ranges of keys keep their versions while those are less than a fifth of their size.
     #[must_use]
     pub fn swept_revision(&self) -> Revision {
         self.database().sweep_ended()

@@ -14,9 +14,9 @@ use crate::error::ReadError;
 use crate::format::layout::{STATE_KEY, State};
 use crate::format::record_keys;
 use crate::format::record_keys::{CHANGES, TABLES};
-use crate::storage::database;
 use crate::storage::database::{Database, Family};
 use crate::storage::directory::OwnedDirectory;
+use crate::storage::tuning;
 
 /// Memory for blocks of the checkpoint. Each block is read once.
 const BLOCK_CACHE_BYTES: usize = 4 << 20;
@@ -231,7 +231,7 @@ fn open(directory: &OwnedDirectory) -> Result<DB, ReadError> {
     table.set_cache_index_and_filter_blocks(true);
     let families = [
         ("default", Options::default()),
-        (Family::Versions.name(), database::versions_options()),
+        (Family::Versions.name(), tuning::versions_options()),
         (Family::Sessions.name(), Options::default()),
     ];
     let families = families.map(|(name, mut options)| {

@@ -1,4 +1,4 @@
-//! The RocksDB database below the store: its settings, its column families, and the revisions
+//! The RocksDB database below the store: its column families, and the revisions
 //! that the writer and the readers share.
 
 use std::path::Path;
@@ -10,9 +10,8 @@ use raft_server_protocol::commands::Revision;
 use raft_storage::{DeletedFiles, remove_incomplete_writes};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, BottommostLevelCompaction, Cache, ColumnFamily,
-    ColumnFamilyDescriptor, CompactOptions, DB, DBCompressionType, DEFAULT_COLUMN_FAMILY_NAME,
-    FlushOptions, LiveFile, Options, ReadOptions, ReadTier, WriteBatch, WriteOptions,
+    BottommostLevelCompaction, ColumnFamily, CompactOptions, DB, DEFAULT_COLUMN_FAMILY_NAME,
+    FlushOptions, LiveFile, ReadOptions, ReadTier, WriteBatch, WriteOptions,
 };
 
 use super::change_blocks::ChangeBlocks;
@@ -20,34 +19,16 @@ use super::directory::OwnedDirectory;
 use super::holds::{Hold, Holds};
 use super::recent::RecentVersions;
 use super::staged::Newest;
+use super::sweep_state::SweepState;
 use super::tally::Tallies;
+use super::tuning::{column_families, database_options};
 use crate::error::{OpenError, ReadError};
 use crate::format::layout::{NEWEST, SESSIONS, STATE_KEY, SWEPT_KEY, State, VERSIONS};
 use crate::format::record_keys::CHANGES;
+use crate::format::sample::SAMPLED_KEY;
 use crate::format::{layout, record_keys};
 use crate::options::KvOptions;
 use crate::tables::table_set::Tables;
-
-const MIB: usize = 1 << 20;
-/// Limits table files that are written in the background. Without it they take whole cores for a
-/// moment, on every node at the same time, and requests wait. Flushes and compactions share it, so it also
-/// limits the writes of large values: to a third of it.
-const BACKGROUND_BYTES_A_SECOND: i64 = 192 << 20;
-const REFILL_MICROS: i64 = 10_000;
-/// Compactions go before flushes once in so many times; RocksDB's default.
-const FAIRNESS: i32 = 10;
-const BLOOM_BITS_PER_KEY: f64 = 10.0;
-/// Part of a memtable's size that its bloom filter takes.
-const MEMTABLE_BLOOM_RATIO: f64 = 0.05;
-
-/// A batch has its keys in their order, so the search for the place of one in the write buffer begins at the one
-/// before it. RocksDB does that among keys with the same prefix: the empty one here.
-const INSERTION_NEAR_THE_LAST_KEY: &str =
-    "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.0";
-
-/// Table files that a flush has written and that are compacted together, unless fewer of them have 256 MiB. More of
-/// them are read for a key that is in none, but each version is written less often.
-const NEW_FILES: i32 = 8;
 
 /// A column family other than the default one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -85,10 +66,14 @@ pub(crate) struct Database {
     swept: AtomicU64,
     /// The compact revision of the last completed sweep.
     sweep_ended: AtomicU64,
+    sweep_state: SweepState,
     /// The revision of the write in progress, or of the last one.
     writing: AtomicU64,
     /// The revision of the last write. Equal to `writing` while no write is in progress.
     written: AtomicU64,
+    /// The compact revision and the number of keys of the last write.
+    compact_revision: AtomicU64,
+    keys: AtomicU64,
     /// The applied index of the last write.
     written_applied: AtomicU64,
     /// The applied index that survives a crash. Never falls.
@@ -133,8 +118,11 @@ impl Database {
             newest,
             swept: AtomicU64::new(0),
             sweep_ended: AtomicU64::new(0),
+            sweep_state: SweepState::default(),
             writing: AtomicU64::new(0),
             written: AtomicU64::new(0),
+            compact_revision: AtomicU64::new(0),
+            keys: AtomicU64::new(0),
             written_applied: AtomicU64::new(0),
             durable_applied: AtomicU64::new(0),
             skipped_to: AtomicU64::new(0),
@@ -160,7 +148,9 @@ impl Database {
         self.flush()?;
         self.holds.release_before(state.compact_revision);
         self.raise_swept(state.compact_revision)?;
-        self.sweep_ended.store(self.recorded_sweep()?, Ordering::Release);
+        self.sweep_ended.store(self.recorded_revision(SWEPT_KEY)?, Ordering::Release);
+        self.sweep_state.set_sampled(self.recorded_revision(SAMPLED_KEY)? == state.revision.get());
+        self.publish_counts(&state);
         self.writing.store(state.revision.get(), Ordering::Release);
         self.written.store(state.revision.get(), Ordering::Release);
         Ok(state)
@@ -173,6 +163,13 @@ impl Database {
             .map_err(|source| ReadError::io("writing a restored state", source))
     }
 
+    /// Writes records that only the sweep reads. A crash may undo that.
+    pub(crate) fn write_samples(&self, batch: WriteBatch) -> Result<(), ReadError> {
+        self.db
+            .write_opt(batch, &self.unlogged)
+            .map_err(|source| ReadError::io("recording superseded versions", source))
+    }
+
     /// Makes the restored records and their state record durable, and publishes that state. It
     /// contains no version that a sweep up to `swept` would remove.
     pub(crate) fn finish_restore(&self, state: State, swept: Revision) -> Result<(), ReadError> {
@@ -183,9 +180,14 @@ impl Database {
         self.end_sweep(swept)
     }
 
-    /// The compact revision that the last completed sweep has recorded.
-    fn recorded_sweep(&self) -> Result<u64, ReadError> {
-        let record = self.db.get_pinned(SWEPT_KEY);
+    fn publish_counts(&self, state: &State) {
+        self.compact_revision.store(state.compact_revision.get(), Ordering::Release);
+        self.keys.store(state.keys, Ordering::Release);
+    }
+
+    /// The revision in a record of the sweep.
+    fn recorded_revision(&self, key: &[u8]) -> Result<u64, ReadError> {
+        let record = self.db.get_pinned(key);
         let record = record.map_err(|source| ReadError::io("reading what is removed", source))?;
         // Without a record the next sweep looks at everything.
         let revision = record.and_then(|record| <[u8; 8]>::try_from(&*record).ok());
@@ -234,6 +236,10 @@ impl Database {
 
     pub(crate) const fn holds(&self) -> &Holds {
         &self.holds
+    }
+
+    pub(crate) const fn sweep_state(&self) -> &SweepState {
+        &self.sweep_state
     }
 
     pub(crate) const fn change_blocks(&self) -> &ChangeBlocks {
@@ -320,6 +326,7 @@ impl Database {
         self.writing.store(revision, Ordering::Release);
         self.recent.write(changes, || self.db.write_opt(batch, &self.unlogged))?;
         self.written.store(revision, Ordering::Release);
+        self.publish_counts(state);
         self.written_applied.store(state.applied.index.get(), Ordering::Release);
         Ok(())
     }
@@ -332,6 +339,16 @@ impl Database {
     /// The revision of the last write.
     pub(crate) fn revision(&self) -> Revision {
         Revision(self.written.load(Ordering::Acquire))
+    }
+
+    /// The compact revision of the last write.
+    pub(crate) fn compact_revision(&self) -> Revision {
+        Revision(self.compact_revision.load(Ordering::Acquire))
+    }
+
+    /// The number of keys after the last write.
+    pub(crate) fn keys(&self) -> u64 {
+        self.keys.load(Ordering::Acquire)
     }
 
     /// Whether no write has begun since [`Database::revision`] returned `revision`: data that was
@@ -386,7 +403,7 @@ impl Database {
         self.db.compact_range_cf_opt(versions, Some(start), end, &options);
     }
 
-    /// Records that everything is freed that was superseded before a revision.
+    /// Records that the sweep for a compact revision has ended.
     pub(crate) fn end_sweep(&self, compact_revision: Revision) -> Result<(), ReadError> {
         self.db
             .put_opt(SWEPT_KEY, compact_revision.get().to_be_bytes(), &self.unlogged)
@@ -449,87 +466,4 @@ fn open_error(path: &Path, source: rocksdb::Error) -> OpenError {
         return OpenError::Locked { path };
     }
     OpenError::Database { path, source }
-}
-
-fn database_options() -> Options {
-    // Each part of a table file waits for the one before: on a slow disk they would queue in front of the log.
-    let mut options = Options::default()
-        .get_options_from_string("strict_bytes_per_sync=true")
-        .expect("RocksDB has this option");
-    options.create_if_missing(true);
-    options.create_missing_column_families(true);
-    // Without a write-ahead log this keeps the column families consistent after a crash.
-    options.set_atomic_flush(true);
-    options.set_bytes_per_sync(MIB as u64);
-    options.set_max_background_jobs(2);
-    options.set_ratelimiter(BACKGROUND_BYTES_A_SECOND, REFILL_MICROS, FAIRNESS);
-    options.set_max_open_files(1024);
-    // With that limit an opening reads at most 16 files. By default it starts as many threads for each family.
-    options.set_max_file_opening_threads(1);
-    // Each opening begins a new list of the table files, for which the default reserves 4 MiB.
-    options.set_manifest_preallocation_size(MIB / 8);
-    options.set_keep_log_file_num(4);
-    options.set_max_log_file_size(4 * MIB);
-    options.set_stats_dump_period_sec(0);
-    options
-}
-
-fn column_families(options: &KvOptions) -> Vec<ColumnFamilyDescriptor> {
-    // Without locks, unlike the LRU cache. 0: blocks have any size.
-    let cache = Cache::new_hyper_clock_cache(options.block_cache_bytes, 0);
-    let versions = {
-        let mut table = table_options(&cache);
-        table.set_bloom_filter(BLOOM_BITS_PER_KEY, false);
-        let mut family = versions_options()
-            .get_options_from_string(INSERTION_NEAR_THE_LAST_KEY)
-            .expect("RocksDB has this option");
-        family.set_block_based_table_factory(&table);
-        family.set_write_buffer_size(options.write_buffer_bytes);
-        family.set_compression_type(DBCompressionType::None);
-        family.set_memtable_prefix_bloom_ratio(MEMTABLE_BLOOM_RATIO);
-        family.set_memtable_whole_key_filtering(true);
-        family.set_level_zero_file_num_compaction_trigger(NEW_FILES);
-        family
-    };
-    let small = options.write_buffer_bytes.min(8 * MIB);
-    let sessions = family_options(&table_options(&cache), small);
-    // A command of a session writes more into this one: its buffer is not to be full first.
-    let default = family_options(&table_options(&cache), 2 * small);
-    vec![
-        ColumnFamilyDescriptor::new("default", default),
-        ColumnFamilyDescriptor::new(VERSIONS, versions),
-        ColumnFamilyDescriptor::new(SESSIONS, sessions),
-    ]
-}
-
-/// Options whose keys have timestamps of 64 bits.
-///
-/// Blob files must stay off. A compaction clears old timestamps, and RocksDB then finds that the key of such a version
-/// differs from the one in its blob file.
-pub(crate) fn versions_options() -> Options {
-    Options::default()
-        .get_options_from_string("comparator=leveldb.BytewiseComparator.u64ts")
-        .expect("RocksDB has this comparator")
-}
-
-/// Indexes and filters are divided into blocks, and the block cache holds those that are used: otherwise each
-/// open table file has its own in memory, which grows with the number of keys.
-fn table_options(cache: &Cache) -> BlockBasedOptions {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
-    table.set_format_version(5);
-    table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
-    table.set_partition_filters(true);
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    table.set_pin_top_level_index_and_filter(true);
-    table
-}
-
-fn family_options(table: &BlockBasedOptions, write_buffer_bytes: usize) -> Options {
-    let mut options = Options::default();
-    options.set_block_based_table_factory(table);
-    options.set_write_buffer_size(write_buffer_bytes);
-    options.set_compression_type(DBCompressionType::None);
-    options
 }

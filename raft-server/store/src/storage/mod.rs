@@ -12,5 +12,7 @@ pub(crate) mod session_index;
 pub(crate) mod shared;
 pub(crate) mod staged;
 pub(crate) mod sweep_order;
+pub(crate) mod sweep_state;
 pub(crate) mod tally;
+pub(crate) mod tuning;
 pub(crate) mod versions;

@@ -8,6 +8,7 @@ use raft_server_protocol::commands::Revision;
 
 use crate::etcd_types::LeaseId;
 use crate::format::layout::Version;
+use crate::format::sample::Sample;
 
 /// Memory for records that is kept from one batch to the next.
 pub(crate) const KEPT_BYTES: usize = 64 << 10;
@@ -50,11 +51,13 @@ impl NewVersion {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Before {
     pub(crate) lease: Option<LeaseId>,
+    /// May be an estimate.
+    pub(crate) value_bytes: usize,
 }
 
 impl Before {
     pub(crate) const fn of(version: &Version<'_>) -> Self {
-        Self { lease: version.lease }
+        Self { lease: version.lease, value_bytes: version.value.len() }
     }
 }
 
@@ -104,6 +107,10 @@ pub(crate) struct Staged {
     operations: Option<Vec<Operation>>,
     /// The number of operations before the current transaction.
     committed_operations: usize,
+    /// Of the versions that the changes supersede.
+    samples: Vec<Sample>,
+    /// Their number before the current transaction.
+    committed_samples: usize,
     /// Records of the tables, in the order of their changes. `None` removes one.
     records: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
@@ -123,6 +130,7 @@ impl Staged {
     pub(crate) fn begin(&mut self) {
         self.undo = Some(Vec::new());
         self.committed_operations = self.operations().len();
+        self.committed_samples = self.samples.len();
     }
 
     /// Keeps the changes since [`Staged::begin`].
@@ -135,6 +143,7 @@ impl Staged {
         if let Some(operations) = &mut self.operations {
             operations.truncate(self.committed_operations);
         }
+        self.samples.truncate(self.committed_samples);
         for undo in self.undo.take().unwrap_or_default().into_iter().rev() {
             match undo {
                 Undo::Remove(key) => {
@@ -152,6 +161,7 @@ impl Staged {
     pub(crate) fn change(&mut self, key: &Bytes, change: Change, before: Option<Before>) {
         let value_bytes = change.set.as_ref().map_or(0, |set| set.value.len());
         self.bytes += (size_of::<(Bytes, Change)>() + key.len() + value_bytes) as u64;
+        self.samples.extend(before.and_then(|it| Sample::of(key, it.value_bytes, change.at)));
         if let Some(operations) = &mut self.operations {
             let is_repeated = self.newest.get(key).is_some_and(|staged| staged.at == change.at);
             operations.push(Operation {
@@ -214,11 +224,16 @@ impl Staged {
         &self.records
     }
 
+    pub(crate) fn samples(&self) -> &[Sample] {
+        &self.samples
+    }
+
     /// Removes all changes.
     pub(crate) fn clear(&mut self) {
         self.newest.clear();
         self.superseded.clear();
         self.records.clear();
+        self.samples.clear();
         if let Some(operations) = &mut self.operations {
             operations.clear();
             operations.shrink_to(KEPT_BYTES / size_of::<Operation>());

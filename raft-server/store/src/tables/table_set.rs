@@ -1,9 +1,11 @@
 //! What an upgraded store contains besides keys: leases, members, alarms, users and roles.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use prost::Message;
 use raft_server_protocol::commands::Revision;
+use raft_server_protocol::settings::Retention;
 use rocksdb::{DB, ReadOptions};
 
 use super::lease_table::LeaseTable;
@@ -11,6 +13,7 @@ use super::tokens::Tokens;
 use crate::access::Users;
 use crate::error::ReadError;
 use crate::etcd_types::etcd::{AlarmMember, AlarmType};
+use crate::etcd_types::store::status::Retention::{RetainedMilliseconds, RetainedRevisions};
 use crate::etcd_types::store::{Lease, Member, Role, Status, User};
 use crate::format::layout::DamagedRecord;
 use crate::format::record_keys;
@@ -27,6 +30,8 @@ pub struct Tables {
     pub members: BTreeMap<u64, Member>,
     /// The kind and the member of each.
     pub(crate) alarms: BTreeSet<(i32, u64)>,
+    /// What automatic compaction keeps, if that is set for the whole cluster.
+    pub retention: Option<Retention>,
     pub users: Users,
     pub tokens: Tokens,
 }
@@ -76,6 +81,10 @@ impl Tables {
                 self.indexed_after = Some(Revision(status.indexed_after));
                 self.users.is_enabled = status.is_auth_enabled;
                 self.users.revision = status.auth_revision;
+                self.retention = status.retention.map(|retention| match retention {
+                    RetainedMilliseconds(time) => Retention::Period(Duration::from_millis(time)),
+                    RetainedRevisions(revisions) => Retention::Revisions(revisions),
+                });
             }
             Some(USER) => {
                 let user: User = decode(value)?;
@@ -91,6 +100,12 @@ impl Tables {
             indexed_after: self.indexed_after.unwrap_or_default().get(),
             is_auth_enabled: self.users.is_enabled,
             auth_revision: self.users.revision,
+            retention: self.retention.map(|retention| match retention {
+                Retention::Period(time) => {
+                    RetainedMilliseconds(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+                }
+                Retention::Revisions(revisions) => RetainedRevisions(revisions),
+            }),
         }
     }
 

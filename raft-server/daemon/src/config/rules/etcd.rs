@@ -5,6 +5,7 @@ use std::time::Duration;
 use raft_server_service::service::ServiceOptions;
 
 use super::findings::{Findings, Problem};
+use super::history::history;
 use super::member_urls;
 use crate::config::etcd::{EtcdListener, EtcdPort};
 use crate::config::member::Member;
@@ -53,6 +54,7 @@ pub(super) fn services(
     }
     options.is_readiness_strict = settings.strict_readiness.unwrap_or_default();
     super::etcd_limits::limit(settings, &mut options, findings);
+    history(settings, &mut options, findings);
     options
 }
 

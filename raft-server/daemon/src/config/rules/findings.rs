@@ -118,6 +118,12 @@ pub enum Problem {
          or a login, run a collector beside the node"
     )]
     TraceEndpoint(String),
+    #[error("quota_bytes is {0}, but must be at least 8MiB, or 0 for no quota")]
+    SmallQuota(u64),
+    #[error(
+        "quota_bytes needs the port for clients of etcd, where its alarm is disarmed: set listen_etcd"
+    )]
+    QuotaWithoutPort,
     #[error("members names {0} nodes, but at most {MEMBERS_MAX} are supported")]
     TooMany(usize),
     #[error("{0} must be at least 1")]
@@ -182,6 +188,11 @@ pub enum Warning {
     PeersUnauthenticated,
     #[error("a single member: its loss is the loss of all data; use three or more")]
     Single,
+    #[error(
+        "auto_compaction_mode is revision, and auto_compaction_retention is a time: as in etcd, that keeps {0} \
+         revisions, one for each nanosecond; write a number, or set the mode to periodic"
+    )]
+    RevisionsAsTime(u64),
     #[error(
         "election_timeout {election:?} is less than five times heartbeat_interval {heartbeat:?}: a \
          short delay may cause an election"

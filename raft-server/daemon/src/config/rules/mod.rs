@@ -6,6 +6,7 @@ mod etcd;
 mod etcd_limits;
 mod etcd_port;
 mod findings;
+mod history;
 mod listen;
 mod member_urls;
 mod members;

@@ -26,9 +26,16 @@ function showMembers(cluster) {
   fill(table.tBodies[0], cluster.members.map((member) => memberRow(member, cluster)));
   const responding = cluster.members.filter((member) => member.overview).length;
   const total = (name, value) => element("span", "", `${name} `, element("b", "", value));
+  const stores = cluster.members.map((member) => member.overview?.store).filter(known);
+  const highest = (name) => (stores.length ? Math.max(...stores.map((store) => store[name])) : null);
+  const newest = stores.find((store) => store.revision === highest("revision"));
   fill(byId("totals"), [
     total("Responding", `${responding} of ${cluster.members.length}`),
     total("Term", count(cluster.term)),
+    total("Store", bytes(highest("size_bytes"))),
+    total("Keys", count(newest?.keys)),
+    total("Revision", count(newest?.revision)),
+    total("Compacted", count(highest("compact_revision"))),
     total("Leases", count(cluster.leases)),
     total("Watches", count(cluster.watches)),
   ]);

@@ -1,4 +1,4 @@
-//! Metrics of watches, leases and the port for clients of etcd.
+//! Metrics of the store, watches, leases and the port for clients of etcd.
 
 use std::fmt;
 
@@ -9,6 +9,7 @@ use super::calls::name_of;
 
 /// Writes the metrics of the services.
 pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
+    store(page, status)?;
     for (name, help, value) in [
         (
             "etcd_debugging_mvcc_watcher_total",
@@ -62,4 +63,35 @@ pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Re
         "grpc_code",
         status.requests.iter().map(|(code, count)| (name_of(*code), *count)),
     )
+}
+
+fn store(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
+    let store = &status.store;
+    for (name, help, value) in [
+        (
+            "etcd_mvcc_db_total_size_in_bytes",
+            "Size of the key-value store: its table files and write buffers",
+            store.size_bytes,
+        ),
+        (
+            "etcd_mvcc_db_total_size_in_use_in_bytes",
+            "Estimated size of the store without the compacted versions that are still on disk",
+            store.used_bytes,
+        ),
+        (
+            "etcd_server_quota_backend_bytes",
+            "quota_bytes; without one, the size of the store plus the free space above the reserve",
+            status.store_bytes_max,
+        ),
+        ("etcd_debugging_mvcc_keys_total", "Keys in the store", store.keys),
+        ("etcd_debugging_mvcc_current_revision", "The newest revision", store.revision.get()),
+        (
+            "etcd_debugging_mvcc_compact_revision",
+            "The oldest revision that can be read",
+            store.compact_revision.get(),
+        ),
+    ] {
+        page.gauge(name, help, value)?;
+    }
+    Ok(())
 }

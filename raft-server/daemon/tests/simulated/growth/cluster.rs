@@ -8,6 +8,7 @@ use raft_server_store::etcd_types::etcd::{
     AlarmRequest, AlarmType, CompactionRequest, Empty, HashKvRequest, MemberAddRequest,
     MemberListRequest, MemberRequest, MemberUpdateRequest, MoveLeaderRequest,
 };
+use tokio::time::timeout;
 
 use super::keys::put;
 use super::meter::Growth::{Constant, Linear, Scan};
@@ -24,8 +25,6 @@ async fn maintenance(world: &World<'_>) {
     let World { services, administrator: caller, .. } = world;
     let status = async |_| _ = services.status(caller, Empty {}).await.unwrap();
     world.repeat(Constant, "Maintenance/Status", status).await;
-    let defragment = async |_| _ = services.defragment(caller, Empty {}).await.unwrap();
-    world.repeat(Constant, "Maintenance/Defragment", defragment).await;
     let alarm = async |_| {
         for action in [AlarmAction::Activate, AlarmAction::Get, AlarmAction::Deactivate] {
             let (action, alarm) = (action.into(), AlarmType::Nospace.into());
@@ -50,6 +49,12 @@ async fn maintenance(world: &World<'_>) {
         services.compact(caller, request).await.unwrap();
     };
     world.repeat(Constant, "KV/Compact: a quarter of the history", compact).await;
+    // That thread does not run in virtual time.
+    let defragment = async |_| {
+        let call = timeout(Duration::from_millis(50), services.defragment(caller, Empty {}));
+        call.await.ok().transpose().unwrap();
+    };
+    world.repeat(Constant, "Maintenance/Defragment: until it waits", defragment).await;
 }
 
 async fn members(world: &World<'_>) {

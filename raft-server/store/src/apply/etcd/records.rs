@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use raft_core::LogId;
+use raft_server_protocol::settings::Retention;
 use tokio::time::Instant;
 
 use crate::apply::store::Store;
@@ -23,6 +24,13 @@ impl Store {
         let mut tables = self.database.tables_mut();
         tables.indexed_after = Some(self.state.revision);
         self.staged.index_changes();
+        self.staged.set_record(record_keys::table(STATUS, &[]), Some(&tables.status()));
+    }
+
+    /// Sets what automatic compaction keeps.
+    pub(crate) fn retain(&mut self, retention: Option<Retention>) {
+        let mut tables = self.database.tables_mut();
+        tables.retention = retention;
         self.staged.set_record(record_keys::table(STATUS, &[]), Some(&tables.status()));
     }
 

@@ -12,8 +12,8 @@ use rocksdb::{
 
 use crate::error::ReadError;
 use crate::format::layout;
-use crate::storage::database;
 use crate::storage::database::{Database, Family};
+use crate::storage::tuning;
 
 /// The size of a file.
 const FILE_BYTES: u64 = 32 << 20;
@@ -52,7 +52,7 @@ pub(super) fn options() -> Options {
     table.set_format_version(5);
     table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     table.set_partition_filters(true);
-    let mut options = database::versions_options();
+    let mut options = tuning::versions_options();
     options.set_block_based_table_factory(&table);
     options.set_compression_type(DBCompressionType::None);
     options

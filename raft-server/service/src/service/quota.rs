@@ -1,0 +1,102 @@
+//! The quota on the size of the store.
+//!
+//! Sizes differ between members, so none decides the outcome of a command. A member refuses the writes of its own
+//! clients, and raises the alarm that refuses all others.
+
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use raft_core::ReadableBytes;
+use raft_server_protocol::commands::Revision;
+use raft_server_protocol::space::SpaceUse;
+use raft_server_store::etcd_types::etcd::AlarmType;
+use tokio::time::{sleep, timeout_at};
+
+use super::gate::Candidate;
+use super::state::{Services, State};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::services::quota";
+
+/// The time between two looks at the size.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// What a write takes in the store besides its command, approximately.
+const OVERHEAD_BYTES: u64 = 256;
+/// When less than one such part of the quota is left, each compaction frees all that it can.
+const LAST_PART: u64 = 10;
+
+impl Services {
+    /// Whether a command would take the store beyond the quota.
+    pub(super) fn exceeds_quota(&self, candidate: Candidate<'_>) -> bool {
+        let Some(quota) = self.0.config.options.quota_bytes else { return false };
+        let (space_use, bytes) = match candidate {
+            Candidate::Etcd(_, op) => (op.space_use(), op.encoded_len()),
+            Candidate::Native { command, .. } => (command.space_use(), command.encode().len()),
+        };
+        let bytes = bytes as u64 + OVERHEAD_BYTES;
+        // To measure takes a lock of the database, so the sum of the writes tells when that is needed.
+        space_use == SpaceUse::Writes
+            && self.0.quota.size_bytes.fetch_add(bytes, Relaxed) + bytes >= quota
+            && self.measure() + bytes >= quota
+    }
+
+    /// Raises `NOSPACE`, unless it is raised. The next write repeats an attempt that fails.
+    pub(super) async fn raise_quota_alarm(&self) {
+        let Ok(_turn) = timeout_at(self.deadline(), self.0.quota.raising.lock()).await else {
+            return;
+        };
+        if self.0.reader.tables(|tables| tables.has_alarm(AlarmType::Nospace)) {
+            return;
+        }
+        let size = ReadableBytes(self.measure());
+        match self.raise_alarm(AlarmType::Nospace, self.0.config.node).await {
+            Ok(()) => tracing::warn!(
+                target: TARGET, %size,
+                "the store has reached quota_bytes, and the cluster refuses writes: compact, then run `etcdctl defrag \
+                 --cluster` and `etcdctl alarm disarm`"
+            ),
+            Err(error) => {
+                tracing::debug!(target: TARGET, %error, "the alarm NOSPACE was not raised")
+            }
+        }
+    }
+
+    /// Raises the alarm for the writes of other members, and has compactions free all that they can while space is short.
+    pub(super) async fn follow_size(self) {
+        let (reader, quota) = (&self.0.reader, self.0.config.options.quota_bytes);
+        let (mut revision, mut swept) = (reader.revision(), Revision::ZERO);
+        loop {
+            sleep(INTERVAL).await;
+            // After the alarm is disarmed, only a write raises it again.
+            let has_changed = std::mem::replace(&mut revision, reader.revision()) != revision;
+            let left = quota.map(|quota| (quota.saturating_sub(self.measure()), quota));
+            let is_tight = left.is_some_and(|(left, quota)| left < quota / LAST_PART);
+            if (is_tight || self.is_short_of_space()) && reader.compact_revision() > swept {
+                swept = reader.compact_revision();
+                drop(reader.sweep_fully());
+            }
+            if has_changed && left.is_some_and(|(left, _)| left == 0) {
+                self.raise_quota_alarm().await;
+            }
+        }
+    }
+
+    fn measure(&self) -> u64 {
+        let bytes = self.0.reader.size_bytes();
+        self.0.quota.size_bytes.store(bytes, Relaxed);
+        bytes
+    }
+}
+
+impl State {
+    /// The size at which a store of this size refuses writes: the quota, or else what its disk permits. Alerts for etcd
+    /// divide by it, so it is never zero.
+    pub(super) fn size_bytes_max(&self, size_bytes: u64) -> u64 {
+        let of_disk = || {
+            let space = self.config.space.as_ref()?.report();
+            Some(size_bytes.saturating_add(space.free_bytes.saturating_sub(space.reserve_bytes)))
+        };
+        let bytes = self.config.options.quota_bytes.or_else(of_disk).unwrap_or(u64::MAX);
+        bytes.clamp(1, i64::MAX.unsigned_abs())
+    }
+}

@@ -1,0 +1,78 @@
+//! Samples of the superseded versions. They tell where a sweep would free how much, without a read of the versions.
+//!
+//! | key in `default` | value |
+//! | --- | --- |
+//! | `superseded` | the revision up to which the samples are complete; may be missing |
+//! | `superseded:`, user key, the revision that superseded the version | the bytes that the sample stands for |
+//!
+//! A version is sampled with a probability that is proportional to its size. Samples are no part of the replicated
+//! state, and releases that do not know them ignore them. A wrong one costs space or time, and never a version.
+
+use raft_server_protocol::commands::Revision;
+use rocksdb::WriteBatch;
+
+/// Key of the revision up to which the samples are complete.
+pub(crate) const SAMPLED_KEY: &[u8] = b"superseded";
+/// The lowest key of the samples, and the lowest one above them.
+pub(crate) const SAMPLES: [&[u8]; 2] = [b"superseded:", b"superseded;"];
+
+/// There is one sample for 2 to the power of this many bytes, on average: 32 KiB.
+const SAMPLE_BITS: u32 = 15;
+/// What a version takes in a table file besides its key and value, approximately.
+const OVERHEAD_BYTES: usize = 40;
+/// An odd number whose bits have no pattern: 2 to the power of 64, divided by the golden ratio.
+const MIXER: u64 = 0x9e37_79b9_7f4a_7c15;
+
+/// A record that is not written yet.
+#[derive(Debug)]
+pub(crate) struct Sample {
+    key: Vec<u8>,
+    bytes: u64,
+}
+
+impl Sample {
+    /// The sample of a version, if it has one. It depends on the arguments alone, so a version that is sampled twice
+    /// counts once.
+    pub(crate) fn of(key: &[u8], value_bytes: usize, superseded: Revision) -> Option<Self> {
+        let bytes = (key.len() + value_bytes + OVERHEAD_BYTES) as u64;
+        let mixed = (u64::from(crc32c::crc32c(key)) << 32 ^ superseded.get()).wrapping_mul(MIXER);
+        let drawn = (mixed ^ (mixed >> 32)).wrapping_mul(MIXER) >> (u64::BITS - SAMPLE_BITS);
+        (drawn < bytes).then(|| Self {
+            key: [SAMPLES[0], key, &superseded.get().to_be_bytes()].concat(),
+            bytes: bytes.max(1 << SAMPLE_BITS),
+        })
+    }
+
+    pub(crate) fn write_to(&self, batch: &mut WriteBatch) {
+        batch.put(&self.key, self.bytes.to_be_bytes());
+    }
+}
+
+/// The revision and the bytes of a record. One that does not decode stands for nothing.
+pub(crate) fn decode(key: &[u8], value: &[u8]) -> (Revision, u64) {
+    let revision = key.last_chunk().map_or(0, |number| u64::from_be_bytes(*number));
+    (Revision(revision), <[u8; 8]>::try_from(value).map_or(0, u64::from_be_bytes))
+}
+
+/// Adds the record that the samples are complete up to a revision.
+pub(crate) fn put_sampled(batch: &mut WriteBatch, revision: Revision) {
+    batch.put(SAMPLED_KEY, revision.get().to_be_bytes());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Keys that change in turn must not have all samples or none.
+    #[test]
+    fn samples_stand_for_the_bytes_of_each_key() {
+        for value_bytes in [60, 4_000, 100_000] {
+            let versions = (16 << 20) / (value_bytes as u64 + 41);
+            for (first, key) in [(0, b"a"), (1, b"b")] {
+                let sample = |number| Sample::of(key, value_bytes, Revision(first + 2 * number));
+                let bytes: u64 = (0..versions).filter_map(sample).map(|it| it.bytes).sum();
+                assert!((13 << 20..19 << 20).contains(&bytes), "{bytes} for {value_bytes}");
+            }
+        }
+    }
+}

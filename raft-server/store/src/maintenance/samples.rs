@@ -1,0 +1,104 @@
+//! Reads and writes the [samples](crate::format::sample) for the sweep.
+
+use raft_server_protocol::commands::Revision;
+use rocksdb::{ReadOptions, WriteBatch};
+
+use super::part::Part;
+use crate::error::ReadError;
+use crate::format::sample::{self, SAMPLES, Sample};
+use crate::read::reader;
+use crate::storage::database::Database;
+
+/// A batch is written when it has so many bytes.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// The estimated bytes of a part that were superseded at a revision or before. RocksDB may have dropped some of them
+/// by itself.
+pub(super) fn released_bytes(
+    database: &Database,
+    part: &Part,
+    revision: Revision,
+) -> Result<u64, ReadError> {
+    sum_before(database, part, revision.next(), |_| Ok(()))
+}
+
+/// Publishes the same for the whole database.
+pub(super) fn estimate(database: &Database, compact_revision: Revision) -> Result<(), ReadError> {
+    let bytes = released_bytes(database, &Part::ALL, compact_revision)?;
+    database.sweep_state().set_released_bytes(bytes);
+    Ok(())
+}
+
+/// Removes the samples of what was superseded before a revision, once that is freed.
+pub(super) fn forget(database: &Database, part: &Part, before: Revision) -> Result<(), ReadError> {
+    let mut batch = WriteBatch::default();
+    let freed = sum_before(database, part, before, |key| {
+        batch.delete(key);
+        write_if_full(database, &mut batch)
+    })?;
+    let state = database.sweep_state();
+    state.set_released_bytes(state.released_bytes().saturating_sub(freed));
+    database.write_samples(batch)
+}
+
+/// Reads all versions of a part, and writes the samples that the writer would have written. It has not if it was of an
+/// earlier release, or if the versions were restored from a stream.
+pub(super) fn take(database: &Database, part: &Part) -> Result<(), ReadError> {
+    let mut versions =
+        reader::view(database, None, Revision::ZERO).versions_once(part.end.as_deref());
+    versions.seek(&part.start);
+    let mut batch = WriteBatch::default();
+    while let Some(written) = versions.get()? {
+        if let Some((version, superseded)) = written.version.zip(written.superseded)
+            && let Some(sample) = Sample::of(written.key, version.value.len(), superseded)
+        {
+            sample.write_to(&mut batch);
+            write_if_full(database, &mut batch)?;
+        }
+        versions.next()?;
+    }
+    database.write_samples(batch)
+}
+
+/// Records that every part has its samples.
+pub(super) fn complete(database: &Database) -> Result<(), ReadError> {
+    if database.sweep_state().is_sampled() {
+        return Ok(());
+    }
+    database.sweep_state().set_sampled(true);
+    // Each later batch of the writer has this record too. If an outdated one is last, the samples are taken again.
+    let mut batch = WriteBatch::default();
+    sample::put_sampled(&mut batch, database.revision());
+    database.write_samples(batch)
+}
+
+/// The bytes of the samples from before a revision. `visit` gets the key of each.
+fn sum_before(
+    database: &Database,
+    part: &Part,
+    before: Revision,
+    mut visit: impl FnMut(&[u8]) -> Result<(), ReadError>,
+) -> Result<u64, ReadError> {
+    let bound = |key: &Vec<u8>| [SAMPLES[0], &key[..]].concat();
+    let mut options = ReadOptions::default();
+    options.set_iterate_upper_bound(part.end.as_ref().map_or_else(|| SAMPLES[1].to_vec(), bound));
+    let (mut records, mut sum) = (database.db().raw_iterator_opt(options), 0_u64);
+    records.seek(bound(&part.start));
+    while let Some((key, value)) = records.item() {
+        let (superseded, bytes) = sample::decode(key, value);
+        if superseded < before {
+            sum = sum.saturating_add(bytes);
+            visit(key)?;
+        }
+        records.next();
+    }
+    records.status().map_err(|source| ReadError::io("reading what is superseded", source))?;
+    Ok(sum)
+}
+
+fn write_if_full(database: &Database, batch: &mut WriteBatch) -> Result<(), ReadError> {
+    if batch.size_in_bytes() < BATCH_BYTES {
+        return Ok(());
+    }
+    database.write_samples(std::mem::take(batch))
+}

@@ -1,0 +1,49 @@
+//! The size of the store, and how its space is freed on request.
+
+use raft_server_protocol::commands::Revision;
+
+use super::reader::KvReader;
+
+/// The size and the revisions of a store at one moment.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct StoreFigures {
+    /// As [`KvReader::size_bytes`].
+    pub size_bytes: u64,
+    /// The same without the compacted versions that are still on disk. An estimate.
+    pub used_bytes: u64,
+    /// The number of keys.
+    pub keys: u64,
+    /// The newest revision.
+    pub revision: Revision,
+    /// The oldest revision that can be read.
+    pub compact_revision: Revision,
+}
+
+impl KvReader {
+    /// The present figures, which are read one after the other. Does not wait for the disk.
+    #[must_use]
+    pub fn figures(&self) -> StoreFigures {
+        let (database, size_bytes) = (self.database(), self.size_bytes());
+        StoreFigures {
+            size_bytes,
+            used_bytes: size_bytes.saturating_sub(database.sweep_state().released_bytes()),
+            keys: database.keys(),
+            compact_revision: database.compact_revision(),
+            revision: database.revision(),
+        }
+    }
+
+    /// The oldest revision that can be read.
+    #[must_use]
+    pub fn compact_revision(&self) -> Revision {
+        self.database().compact_revision()
+    }
+
+    /// Begins to free the space of all compacted versions, however few they are. That reads the whole store, and
+    /// continues if the future is dropped. The future ends with it, or when the store is closed or replaced.
+    #[doc(hidden)]
+    pub fn sweep_fully(&self) -> impl Future<Output = ()> + Send + use<> {
+        self.database().sweep_state().request()
+    }
+}

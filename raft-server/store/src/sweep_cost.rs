@@ -1,0 +1,224 @@
+//! What a sweep reads and rewrites, as RocksDB counts it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_core::LogId;
+use raft_server_protocol::commands::{self, Put, Revision, Rules};
+use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
+use rocksdb::{WaitForCompactOptions, WriteBatch};
+use tempfile::TempDir;
+
+use crate::apply::store::Store;
+use crate::apply::{etcd, native};
+use crate::etcd_types::etcd::{LeaseRequest, PutRequest};
+use crate::etcd_types::store::command::Op;
+use crate::etcd_types::store::{Command, Lease};
+use crate::format::layout::VERSIONS;
+use crate::format::sample::{SAMPLED_KEY, SAMPLES};
+use crate::maintenance::sweep::Sweep;
+use crate::options::KvOptions;
+use crate::read::reader::view;
+use crate::storage::database::{Database, Family};
+use crate::storage::directory::StoreDirectory;
+use crate::storage::sweep_order::Rank;
+use crate::test_store::IDENTITY;
+
+const KEYS: usize = 4_000;
+static VALUE: [u8; 4 << 10] = [b'v'; 4 << 10];
+const BYTES: u64 = (KEYS * VALUE.len()) as u64;
+/// A sixteenth of the store.
+const STEP_BYTES: usize = 1 << 20;
+/// Within the turn of the node.
+const TIME: Duration = Duration::from_secs(10);
+
+#[test]
+fn compaction_of_a_hundredth_reads_less_than_a_tenth() {
+    let mut store = Filled::new();
+    store.put((0..KEYS).step_by(100));
+    let read = store.compact();
+    assert!(read < BYTES / 10, "{read} of {BYTES} bytes");
+    let released = store.database().sweep_state().released_bytes();
+    assert!((1..BYTES / 25).contains(&released), "{released}");
+}
+
+#[test]
+fn only_ranges_with_many_released_versions_are_rewritten() {
+    let mut store = Filled::new();
+    (0..20).for_each(|_| store.put(2_000..2_040));
+    let read = store.compact();
+    assert!(read < BYTES / 2, "{read} of {BYTES} bytes");
+    assert_eq!(store.versions(), KEYS as u64);
+    assert!(store.compact() < BYTES / 100, "the range is due again");
+}
+
+#[test]
+fn what_compactions_leave_adds_up_across_restarts() {
+    let mut store = Filled::new();
+    for round in 0..8 {
+        store.put((round..KEYS).step_by(16));
+        store = store.reopened();
+        let read = store.compact();
+        assert!(round > 0 || read < BYTES / 10, "{read} bytes after a restart");
+        assert!(store.versions() < KEYS as u64 * 14 / 10, "{} versions", store.versions());
+    }
+}
+
+#[test]
+fn versions_that_can_be_read_make_no_range_due() {
+    let mut store = Filled::new();
+    let revision = store.store.state.revision;
+    store.put(0..KEYS / 2);
+    store.database().flush().unwrap();
+    store.store.compact(revision).unwrap();
+    store.store.write().unwrap();
+    assert!(store.sweep(usize::MAX) < BYTES / 100);
+}
+
+#[test]
+fn full_sweep_frees_what_others_have_left() {
+    let mut store = Filled::new();
+    store.put((0..KEYS).step_by(100));
+    store.compact();
+    assert!(store.versions() > KEYS as u64);
+    drop(store.database().sweep_state().request());
+    store.sweep(usize::MAX);
+    let state = store.database().sweep_state();
+    assert_eq!((store.versions(), state.released_bytes()), (KEYS as u64, 0));
+    assert_eq!(state.open_request(), None);
+}
+
+/// As after an earlier release or a restore from a stream. The process ends in the middle of the first sweep.
+#[test]
+fn store_without_samples_is_read_once() {
+    let mut store = Filled::new();
+    store.put(KEYS - 1_000..KEYS - 500);
+    store.put([0]);
+    let revision = store.store.state.revision;
+    store.put(500..1_000);
+    let mut batch = WriteBatch::default();
+    batch.delete_range(SAMPLED_KEY, SAMPLES[1]);
+    store.database().write_samples(batch).unwrap();
+    store = store.reopened();
+    store.store.compact(revision).unwrap();
+    store.put([1]);
+    store.sweep(3);
+    store = store.reopened();
+    store.sweep(usize::MAX);
+    assert!(store.versions() < KEYS as u64 + 600, "{} versions", store.versions());
+    store = store.reopened();
+    let read = store.compact();
+    assert!(read < BYTES * 3 / 4, "{read} of {BYTES} bytes");
+    assert!(store.versions() < KEYS as u64 + 100, "{} versions", store.versions());
+}
+
+/// The end of a lease does not read all values of its keys.
+#[test]
+fn keys_of_a_lease_that_has_ended_are_freed() {
+    let mut store = Filled::new();
+    store.store.upgrade();
+    let mut run = |op| {
+        let command = Command { account: None, op: Some(op) };
+        etcd::apply(&mut store.store, LogId::ORIGIN, command, &Rules::V3).unwrap();
+    };
+    run(Op::Grant(Lease { id: 1, ttl: 60, ..Lease::default() }));
+    for number in 0..500 {
+        let (key, value) = (format!("2000/{number}").into(), Bytes::from_static(&VALUE));
+        run(Op::Put(PutRequest { key, value, lease: 1, ..PutRequest::default() }));
+    }
+    run(Op::Revoke(LeaseRequest { id: 1 }));
+    store.compact();
+    assert_eq!(store.versions(), KEYS as u64);
+}
+
+/// A store without background threads of its own.
+struct Filled {
+    store: Store,
+    dir: TempDir,
+}
+
+impl Filled {
+    fn new() -> Self {
+        let mut filled = Self::open(tempfile::tempdir().unwrap());
+        filled.put(0..KEYS);
+        filled.database().compact_versions(&[], None);
+        filled
+    }
+
+    fn open(dir: TempDir) -> Self {
+        let (_, directory) = StoreDirectory::open(dir.path(), &IDENTITY).unwrap();
+        let (database, state) = Database::open(directory, &KvOptions::default()).unwrap();
+        // No number of new files makes RocksDB merge them: that is the cost of writes.
+        let options =
+            [("target_file_size_base", "500000"), ("level0_file_num_compaction_trigger", "20")];
+        database.db().set_options_cf(database.family(Family::Versions), &options).unwrap();
+        Self { store: Store::of(database, state).unwrap(), dir }
+    }
+
+    fn reopened(self) -> Self {
+        let Self { store, dir } = self;
+        store.database.flush().unwrap();
+        drop(store);
+        Self::open(dir)
+    }
+
+    fn database(&self) -> &Arc<Database> {
+        &self.store.database
+    }
+
+    fn put(&mut self, keys: impl IntoIterator<Item = usize>) {
+        for key in keys {
+            let (key, value) = (format!("{key:04}").into(), Bytes::from_static(&VALUE));
+            let put = commands::Op::Put(Put { key, value, prev_kv: false });
+            native::apply(&mut self.store, LogId::ORIGIN.index, &put, &Rules::CURRENT).unwrap();
+        }
+        self.store.write().unwrap();
+    }
+
+    /// Releases everything that is superseded. Returns what the sweep has read.
+    fn compact(&mut self) -> u64 {
+        self.store.state.revision = self.store.state.revision.next();
+        self.store.compact(self.store.state.revision).unwrap();
+        self.store.write().unwrap();
+        self.sweep(usize::MAX)
+    }
+
+    /// The bytes that this thread reads, and those of the files that RocksDB replaces.
+    fn sweep(&self, steps_max: usize) -> u64 {
+        let (database, mut sweep) = (self.database(), Sweep::in_steps_of(STEP_BYTES, Rank::new(1)));
+        let before = self.files();
+        set_perf_stats(PerfStatsLevel::EnableCount);
+        let mut context = PerfContext::default();
+        context.reset();
+        for pause in std::iter::from_fn(|| sweep.step(database, TIME)).take(steps_max) {
+            assert_eq!(pause, Duration::ZERO);
+        }
+        // RocksDB looks for work of its own when a reader ends, and when a file is added.
+        drop(database.db().snapshot());
+        database.flush().unwrap();
+        database.db().wait_for_compact(&WaitForCompactOptions::default()).unwrap();
+        let after = self.files();
+        let replaced = before.iter().filter(|(name, _)| !after.contains_key(*name));
+        context.metric(PerfMetric::BlockReadByte) + replaced.map(|(_, bytes)| bytes).sum::<u64>()
+    }
+
+    /// The bytes of each table file.
+    fn files(&self) -> BTreeMap<String, u64> {
+        let files = self.database().db().live_files().unwrap().into_iter();
+        let files = files.filter(|file| file.column_family_name == VERSIONS);
+        files.map(|file| (file.name, file.size as u64)).collect()
+    }
+
+    fn versions(&self) -> u64 {
+        let (mut versions, mut count) =
+            (view(self.database(), None, Revision::ZERO).versions_once(None), 0);
+        versions.seek(&[]);
+        while versions.get().unwrap().is_some() {
+            versions.next().unwrap();
+            count += 1;
+        }
+        count
+    }
+}

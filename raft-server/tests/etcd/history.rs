@@ -1,0 +1,99 @@
+//! Automatic compaction, the quota, and the figures of the store.
+
+use serde_json::{Value, json};
+
+use super::nodes::{Nodes, PLAIN, bytes};
+use crate::process::cluster::Cluster;
+use crate::process::http;
+use crate::process::membership::succeed;
+use crate::process::poll::until_blocking;
+
+fn started(settings: &str) -> Nodes {
+    let mut nodes = Nodes::new(1, &format!("{PLAIN}{settings}"));
+    nodes.cluster.start(1);
+    nodes.wait_until_ready(1);
+    nodes
+}
+
+fn until_metric(cluster: &Cluster, name: &str, value: u64) {
+    let page = || http::get(cluster, "/metrics");
+    until_blocking(|| page().contains(&format!("\n{name} {value}\n")).then_some(()), page);
+}
+
+fn until_compacted(cluster: &Cluster, revision: u64) {
+    until_metric(cluster, "etcd_debugging_mvcc_compact_revision", revision);
+}
+
+/// Release 0.1.0 could not read an upgraded store.
+#[test]
+fn node_compacts_by_its_configuration_without_an_upgrade_of_the_store() {
+    let mut cluster = Cluster::new(1);
+    let text = std::fs::read_to_string(cluster.config(1)).unwrap();
+    std::fs::write(cluster.config(1), format!("auto_compaction_retention = '100ms'\n{text}"))
+        .unwrap();
+    cluster.start(1);
+    for key in ["a", "b", "a"] {
+        succeed(&cluster, &["put", key, "1"]);
+    }
+    until_compacted(&cluster, 3);
+    until_metric(&cluster, "etcd_debugging_mvcc_keys_total", 2);
+    let status: Value =
+        serde_json::from_str(&succeed(&cluster, &["status", "-o", "json"])).unwrap();
+    let store = &status[0]["store"];
+    assert_eq!([&store["keys"], &store["revision"], &store["compact_revision"]], [2, 3, 3]);
+    assert!(store["size_bytes"].as_u64() > Some(0), "{store}");
+    let identity = std::fs::read_to_string(cluster.data_dir(1).join("store/IDENTITY")).unwrap();
+    assert!(identity.starts_with("raft-kv 3"), "{identity}");
+}
+
+#[test]
+fn retention_of_the_cluster_replaces_that_of_the_node_and_survives_a_restart() {
+    let mut nodes = started("auto_compaction_retention = 8\n");
+    for _ in 0..9 {
+        nodes.ok(1, "kv/put", &json!({ "key": bytes("a") }));
+    }
+    let shown = |cluster: &Cluster| {
+        let report = succeed(cluster, &["settings", "get", "-o", "json"]);
+        let settings = &serde_json::from_str::<Value>(&report).unwrap()["settings"];
+        ["period", "revisions"].map(|it| settings[format!("auto_compaction_{it}")]["value"].clone())
+    };
+    assert_eq!(shown(&nodes.cluster), [json!("28800s"), json!(0)]);
+    succeed(&nodes.cluster, &["settings", "set", "auto_compaction_revisions=3"]);
+    until_compacted(&nodes.cluster, 7);
+    nodes.cluster.kill(1);
+    nodes.cluster.start(1);
+    nodes.wait_until_ready(1);
+    assert_eq!(shown(&nodes.cluster), [json!("0s"), json!(3)]);
+    succeed(&nodes.cluster, &["settings", "reset", "auto_compaction_revisions"]);
+    assert_eq!(shown(&nodes.cluster), [json!("28800s"), json!(0)]);
+}
+
+/// With authentication, which the commands of the node must pass.
+#[test]
+fn quota_raises_the_alarm_until_the_store_is_compacted_and_the_alarm_is_disarmed() {
+    let nodes = started("quota_bytes = '8MiB'\n");
+    let root = json!({ "name": "root", "password": "secret" });
+    nodes.ok(1, "auth/user/add", &root);
+    nodes.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
+    nodes.ok(1, "auth/enable", &json!({}));
+    let token = nodes.ok(1, "auth/authenticate", &root)["token"].take();
+    let call = |path, body: &Value| nodes.call(1, token.as_str().unwrap(), path, body).whole().1;
+
+    let large = json!({ "key": bytes("a"), "value": bytes(&"v".repeat(512 << 10)) });
+    let mut responses = (0..20).map(|_| call("kv/put", &large));
+    let refusal = responses.find(|it| it["header"].is_null()).unwrap();
+    assert_eq!(refusal["message"], "etcdserver: mvcc: database space exceeded");
+    let status = call("maintenance/status", &json!({}));
+    assert_eq!(status["errors"], json!(["memberID:1 alarm:NOSPACE "]));
+    assert_eq!(status["dbSizeQuota"], (8 << 20).to_string());
+
+    call("kv/compaction", &json!({ "revision": status["header"]["revision"] }));
+    call("maintenance/defragment", &json!({}));
+    let small = json!({ "key": bytes("a") });
+    assert_eq!(call("kv/put", &small)["message"], refusal["message"]);
+    call(
+        "maintenance/alarm",
+        &json!({ "action": "DEACTIVATE", "memberID": 1, "alarm": "NOSPACE" }),
+    );
+    assert!(call("kv/put", &large)["header"].is_object());
+}
