@@ -2,12 +2,13 @@
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=proto");
-    let files = protox::compile(["etcd.proto", "store.proto"], ["proto"])?;
+    let files = protox::compile(["etcd.proto", "store.proto", "follow.proto"], ["proto"])?;
     let mut json = pbjson_build::Builder::new();
     for file in &files.file {
         json.register_file_descriptor(file.clone());
     }
-    json.ignore_unknown_fields().preserve_proto_field_names().build(&[".etcd"])?;
+    let served = [".etcd", ".follow.StateRequest", ".follow.State", ".follow.Part"];
+    json.ignore_unknown_fields().preserve_proto_field_names().build(&served)?;
     prost_build::Config::new().bytes(["."]).compile_fds(files)?;
     Ok(())
 }

@@ -46,7 +46,8 @@ enum Command {
     /// Save the state of a node to a file, verify such a file, or make a new cluster out of it
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
-    /// Make the data directory of a member of a new cluster out of a snapshot of etcd
+    /// Make the data directory of a member of a new cluster out of a snapshot of etcd, or keep that cluster in step
+    /// with a running etcd
     Import(Box<import::ImportArgs>),
     /// Recover a cluster that has lost its quorum for good, from the data of a stopped node
     Recover(Box<recover::RecoverArgs>),

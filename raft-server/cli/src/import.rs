@@ -1,40 +1,71 @@
-//! `raft-server import`: makes a new cluster out of a snapshot of etcd.
+//! `raft-server import`: makes a new cluster out of a snapshot of etcd, and lets it follow.
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use raft_server_daemon::process::exit::Failure;
 use raft_server_daemon::server;
 use serde_json::json;
 
 use crate::config_args::ConfigArgs;
+use crate::follow::{self, SidesArgs, Task};
 use crate::output::{Format, print_json, print_text};
 
 /// How a cluster is made.
 const HELP: &str = "\
 Run it for each member of the new cluster, each with its own configuration and the
-same file, then start the nodes without --bootstrap.";
+same file, then start the nodes without --bootstrap.
+
+To move while clients write:
+  raft-server import etcd.db --follow --config node.toml     on each member; then start it
+  raft-server import --follow --from URLS --to URLS          leave it running
+  raft-server import --finish --fence --from URLS --to URLS  the cut-over
+
+The configuration and the settings are read only with a file.";
 
 #[derive(Args, Debug)]
-#[command(after_help = HELP)]
+#[command(after_help = HELP, group = ArgGroup::new("task").args(["follow", "compare", "finish"]))]
 pub(crate) struct ImportArgs {
-    /// A file of `etcdctl snapshot save`, or member/snap/db of a stopped member of etcd 3.4 to 3.6
-    file: PathBuf,
+    /// A file of `etcdctl snapshot save`, or member/snap/db of a stopped member of etcd 3.4 to 3.7
+    #[arg(required_unless_present = "from", conflicts_with_all = ["SidesArgs", "compare", "finish", "fence"])]
+    file: Option<PathBuf>,
+    /// With a file: the new cluster takes no writes until --finish. With --from: keep it in step, and show its lag
+    #[arg(long)]
+    follow: bool,
+    /// Catch up, and compare all keys of both sides. Clients may go on writing
+    #[arg(long)]
+    compare: bool,
+    /// Catch up, compare what has changed, and let the new cluster take writes. Refused if the source is written to
+    #[arg(long)]
+    finish: bool,
+    /// With --finish: stop all writes at the source, by raising its alarm CORRUPT
+    #[arg(long, conflicts_with_all = ["follow", "compare"])]
+    fence: bool,
     /// Revisions to skip, the same number for each member: use 1000000000 if etcd was written to after the snapshot.
     /// Unless it is 0, earlier revisions count as compacted
-    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(long, value_name = "N", default_value_t = 0, conflicts_with = "task")]
     bump_revision: u64,
     /// Output format
     #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     output: Format,
     #[command(flatten)]
     config: ConfigArgs,
+    #[command(flatten)]
+    sides: SidesArgs,
 }
 
-/// Imports the file, and prints what the data directory holds.
+/// Imports the file, and prints what the data directory holds. Without a file it works on the running clusters.
 pub(crate) fn run(args: ImportArgs) -> Result<(), Failure> {
+    let Some(file) = &args.file else {
+        let task = match (args.finish, args.compare) {
+            (true, _) => Task::Finish { fences: args.fence },
+            (false, true) => Task::Compare,
+            (false, false) => Task::Follow,
+        };
+        return follow::run(args.sides, task, args.output);
+    };
     let (config, _) = args.config.load()?;
-    let summary = server::import(&config, &args.file, args.bump_revision)?;
+    let summary = server::import(&config, file, args.bump_revision, args.follow)?;
     let revision = summary.revision.get().saturating_add(args.bump_revision);
     let compacted = if args.bump_revision == 0 { summary.compact_revision.get() } else { revision };
     if args.output == Format::Json {
@@ -51,12 +82,17 @@ pub(crate) fn run(args: ImportArgs) -> Result<(), Failure> {
     }
     print_text(&format!(
         "{} holds {} keys, {} leases, {} users and {} roles at revision {revision}, with authentication {}; import \
-         the same file on the other members, then start all of them",
+         the same file on the other members, then start all of them{}",
         config.data_dir.display(),
         summary.keys,
         summary.leases,
         summary.users,
         summary.roles,
-        if summary.is_auth_enabled { "enabled" } else { "disabled" }
+        if summary.is_auth_enabled { "enabled" } else { "disabled" },
+        if args.follow {
+            ", and run `raft-server import --follow --from URLS --to URLS`"
+        } else {
+            ""
+        }
     ))
 }

@@ -17,7 +17,7 @@ use raft_server_protocol::commands::{
 use crate::access::Grants;
 use crate::apply::store::Store;
 use crate::apply::{etcd, native};
-use crate::error::{OpenError, ReadError};
+use crate::error::{CallError, OpenError, ReadError};
 use crate::etcd_types;
 use crate::etcd_types::store::command::Op;
 use crate::etcd_types::store::output;
@@ -164,6 +164,9 @@ impl KvStateMachine {
                 self.store.skip(revisions);
                 return Ok(Bytes::new());
             }
+            Some(Version4::Follow(command)) => {
+                return self.apply_following(id, command).map_err(ApplyError::Storage);
+            }
             Some(Version4::InSession(session, command)) => {
                 return self.apply_in_session(id, session, &command).map_err(ApplyError::Storage);
             }
@@ -232,6 +235,15 @@ impl KvStateMachine {
         output.map_err(|error| self.record_failure(&error))
     }
 
+    fn apply_following(&mut self, id: LogId, command: Bytes) -> Result<Bytes, StorageFailure> {
+        let outcome = match etcd::apply_part(&mut self.store, id, command) {
+            Ok(()) => None,
+            Err(CallError::Refused(error)) => Some(output::Outcome::Failure(error.into())),
+            Err(CallError::Failed(error)) => return Err(self.record_failure(&error)),
+        };
+        Ok(self.etcd_output(outcome))
+    }
+
     fn apply_in_session(
         &mut self,
         id: LogId,
@@ -263,7 +275,7 @@ impl KvStateMachine {
             return Ok(output);
         }
         // After the session: a retry of a command that was applied gets its output.
-        if let Err(denied) = permitted {
+        if let Err(denied) = permitted.and_then(|()| native::admit(&self.store, &command.op)) {
             return Ok(self.store.etcd_output(Some(output::Outcome::Failure(denied.into()))));
         }
         let outcome = native::apply(&mut self.store, id.index, &command.op, rules)?;

@@ -15,7 +15,7 @@ fn begin(nodes: &Nodes, token: &str) -> (u16, Reply) {
     (reply.status(), reply)
 }
 
-fn save(nodes: &Nodes, token: &str) -> Vec<u8> {
+pub(super) fn save(nodes: &Nodes, token: &str) -> Vec<u8> {
     let ((status, mut reply), mut file) = (begin(nodes, token), Vec::new());
     assert_eq!(status, 200);
     while file.len() % 512 != 32 {

@@ -5,6 +5,7 @@ mod auth;
 mod certificates;
 mod connection;
 mod corruption;
+mod following;
 mod grpc;
 mod history;
 mod json;

@@ -32,7 +32,7 @@ pub(crate) mod poll;
 pub(crate) mod recover;
 mod removed_node;
 mod repeated_recovery;
-mod running;
+pub(crate) mod running;
 mod settings;
 mod setup;
 mod shutdown;

@@ -9,7 +9,7 @@ use super::cluster::{BINARY, Cluster, capture};
 use super::poll::{ended, until_blocking};
 
 /// A process whose output goes to files. Dropping this kills it.
-pub(super) struct Running {
+pub(crate) struct Running {
     process: Child,
     stdout: PathBuf,
     stderr: PathBuf,
@@ -17,7 +17,7 @@ pub(super) struct Running {
 
 impl Running {
     /// Starts a command whose arguments are separated by blanks. A cluster has one at a time.
-    pub(super) fn start(cluster: &Cluster, arguments: &str) -> Self {
+    pub(crate) fn start(cluster: &Cluster, arguments: &str) -> Self {
         let (stdout, stderr) = (cluster.path("running.out"), cluster.path("running.err"));
         let mut command = Command::new(BINARY);
         command.args(arguments.split(' ')).env("RAFT_CLIENT", cluster.path("client.toml"));
@@ -25,33 +25,33 @@ impl Running {
         Self { process: command.spawn().unwrap(), stdout, stderr }
     }
 
-    pub(super) fn stdout(&self) -> String {
+    pub(crate) fn stdout(&self) -> String {
         std::fs::read_to_string(&self.stdout).unwrap()
     }
 
-    pub(super) fn stderr(&self) -> String {
+    pub(crate) fn stderr(&self) -> String {
         std::fs::read_to_string(&self.stderr).unwrap()
     }
 
     /// All that it has printed.
-    pub(super) fn printed(&self) -> String {
+    pub(crate) fn printed(&self) -> String {
         self.stdout() + &self.stderr()
     }
 
-    pub(super) fn until_printed(&self, text: &str) {
+    pub(crate) fn until_printed(&self, text: &str) {
         until_blocking(
             || self.printed().contains(text).then_some(()),
             || format!("`{text}` is not printed: {}", self.printed()),
         );
     }
 
-    pub(super) fn interrupt(&self) {
+    pub(crate) fn interrupt(&self) {
         kill_process(Pid::from_child(&self.process), Signal::INT).unwrap();
     }
 
     /// Waits until it has ended, which must be with this code.
     #[track_caller]
-    pub(super) fn ends_with(&mut self, code: i32) {
+    pub(crate) fn ends_with(&mut self, code: i32) {
         assert_eq!(ended(&mut self.process).code(), Some(code), "{}", self.printed());
     }
 }

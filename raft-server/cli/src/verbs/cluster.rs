@@ -59,10 +59,10 @@ pub(crate) async fn status(args: ClusterArgs) -> Result<Ended, VerbError> {
     let reports = at_each_node(&args, async |client, address| {
         let report = client.status_of(address).await?;
         expiries.borrow_mut().record(report.node, client.certificate_expiry_of(address));
-        let peers = overview_at(client, address).await.map(|overview| overview.peers_over_tcp);
-        tcp_use.borrow_mut().record(report.node, client.is_over_tcp(address), peers);
         let overview = overview_at(client, address).await;
-        stores.borrow_mut().record(report.node, overview.and_then(|it| it.store));
+        let (peers, store) = overview.map(|it| (it.peers_over_tcp, it.store)).unzip();
+        tcp_use.borrow_mut().record(report.node, client.is_over_tcp(address), peers);
+        stores.borrow_mut().record(report.node, store.flatten());
         Ok(report)
     })
     .await?;

@@ -19,7 +19,7 @@ use crate::terminal::stderr::note;
 const SCRATCH_DIRECTORY: &str = "sorting";
 
 /// Creates the content of the data directory that the configuration names, as a restore does. Returns what the
-/// snapshot contains.
+/// snapshot contains. `is_followed`: the cluster goes on to follow the one that saved it.
 ///
 /// # Errors
 /// When the data directory holds anything, the snapshot is damaged, or the disk fails.
@@ -27,6 +27,7 @@ pub fn import(
     config: &Config,
     file: &Path,
     skipped_revisions: u64,
+    is_followed: bool,
 ) -> Result<ImportedSummary, Failure> {
     check_empty(&config.data_dir)?;
     // Opening a pipe would wait for its writer.
@@ -42,7 +43,8 @@ pub fn import(
     let failed = |error: EtcdSnapshotError| {
         Failure::new(Exit::Storage, format!("{} cannot be imported: {error}", file.display()))
     };
-    let snapshot = EtcdSnapshot::open(file, shown("verifying")).map_err(failed)?;
+    let snapshot =
+        EtcdSnapshot::open(file, shown("verifying")).map_err(failed)?.followed(is_followed);
     if !snapshot.is_verified() {
         note(format_args!("{} has no hash: only its structure is checked", file.display()));
     }
@@ -55,8 +57,10 @@ pub fn import(
         let written = imported.and_then(|mut state| {
             let (summary, size_bytes) = (state.summary(), state.size_estimate().unwrap_or(0));
             check_space(config, size_bytes)?;
-            let fingerprint =
-                imported_fingerprint(&config.members, skipped_revisions, &snapshot.hash());
+            // Members that disagree about following would apply the same commands differently.
+            let mark: &[u8] = if is_followed { b"followed" } else { b"" };
+            let origin = [&snapshot.hash()[..], mark].concat();
+            let fingerprint = imported_fingerprint(&config.members, skipped_revisions, &origin);
             let beginning =
                 Beginning { last: summary.applied, size_bytes, skipped_revisions, fingerprint };
             write(draft, config, &mut state, &beginning).map(|()| summary)

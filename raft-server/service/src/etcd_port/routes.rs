@@ -113,6 +113,9 @@ routes! {
     "/etcdserverpb.Auth/RoleGrantPermission", "auth/role/grant" => unary!(change_auth, Change::GrantPermission);
     "/etcdserverpb.Auth/RoleRevokePermission", "auth/role/revoke" => unary!(change_auth, Change::RevokePermission);
 
+    "/raftserver.Follow/State", => unary!(follow_state);
+    "/raftserver.Follow/Step", => unary!(follow_step);
+
     "/v3lockpb.Lock/Lock", "lock/lock" => waiting!(lock, without_code);
     "/v3lockpb.Lock/Unlock", "lock/unlock" => unary!(unlock; without_code);
     "/v3electionpb.Election/Campaign", "election/campaign" => waiting!(campaign, without_code);

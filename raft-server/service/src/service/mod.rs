@@ -24,6 +24,7 @@ mod disk_space;
 mod election;
 mod entry_times;
 mod full_responses;
+mod following;
 mod gate;
 mod identity_budgets;
 mod keys;

@@ -4,14 +4,27 @@ use std::cmp::Ordering;
 
 use raft_core::LogIndex;
 use raft_server_protocol::commands::{
-    Compare, DeleteRange, Deleted, Expected, KeyRange, KeyValue, Op, Outcome, Put, Relation, Rules,
-    Txn, TxnOp, TxnOpResult, TxnResult,
+    Compare, DeleteRange, Deleted, Expected, KeyRange, KeyValue, Op, Outcome, Put, Relation,
+    Revision, Rules, Txn, TxnOp, TxnOpResult, TxnResult,
 };
 
 use super::executor::{Condition, Executor, Operand, Returns};
 use super::store::Store;
 use crate::error::{OperationError, ReadError};
+use crate::etcd_types::Error;
 use crate::read::view::key_value;
+
+/// Only the source changes the keys and the history of a store that follows it.
+pub(crate) fn admit(store: &Store, op: &Op) -> Result<(), Error> {
+    let is_of_sessions = matches!(
+        op,
+        Op::OpenSession | Op::ChangeSessionLimits(_) | Op::Compact(Revision(u64::MAX))
+    );
+    if is_of_sessions || store.database.tables().following.is_none() {
+        return Ok(());
+    }
+    Err(Error::following())
+}
 
 /// Applies an operation by the rules of its command, which is at log index `index`. On an error
 /// nothing has changed.

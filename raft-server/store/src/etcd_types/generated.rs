@@ -16,6 +16,13 @@ pub mod etcd {
     include!(concat!(env!("OUT_DIR"), "/etcd.serde.rs"));
 }
 
+/// The messages, commands and records of a cluster that follows a source.
+#[doc(hidden)]
+pub mod follow {
+    include!(concat!(env!("OUT_DIR"), "/follow.rs"));
+    include!(concat!(env!("OUT_DIR"), "/follow.serde.rs"));
+}
+
 /// Commands of version 3, their outputs and their records.
 pub mod store {
     include!(concat!(env!("OUT_DIR"), "/store.rs"));

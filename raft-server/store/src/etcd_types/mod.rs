@@ -5,6 +5,7 @@
 mod check;
 mod command;
 mod error;
+mod following;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz_target;
 mod generated;
@@ -15,7 +16,8 @@ mod release;
 pub use check::{OPS_MAX, REQUEST_BYTES_MAX, check_key, check_put, check_range, check_txn};
 pub use command::VERSION;
 pub use error::{Code, Error};
-pub use generated::{etcd, store};
+pub use following::{PART_BYTES_MAX, STEP_BYTES_MAX};
+pub use generated::{etcd, follow, store};
 pub use keys::{Interval, LeaseId, key_range, revision_of, successor};
 pub use nesting::check_nesting;
 pub use release::{ETCD_CLUSTER_VERSION, ETCD_VERSION};

@@ -4,9 +4,11 @@
 //! | --- | --- |
 //! | `change:`, revision, part (four bytes) | `Changes` |
 //! | `table:a`, member, kind (four bytes) | etcd's `AlarmMember` |
+//! | `table:f` | `Following` of `proto/follow.proto` |
 //! | `table:k`, lease, user key | empty: the key is attached to the lease |
 //! | `table:l`, lease | `Lease` |
 //! | `table:m`, node | `Member` |
+//! | `table:p`, offset | `Part` of `proto/follow.proto` |
 //! | `table:r`, name | `Role` |
 //! | `table:s` | `Status` |
 //! | `table:u`, name | `User` |
@@ -27,8 +29,10 @@ pub(crate) const TABLES: [&[u8]; 2] = [b"table:", b"table;"];
 /// The byte after `table:`.
 pub(crate) const ALARM: u8 = b'a';
 pub(crate) const ATTACHED: u8 = b'k';
+pub(crate) const FOLLOWING: u8 = b'f';
 pub(crate) const LEASE: u8 = b'l';
 pub(crate) const MEMBER: u8 = b'm';
+pub(crate) const PART: u8 = b'p';
 pub(crate) const ROLE: u8 = b'r';
 pub(crate) const STATUS: u8 = b's';
 pub(crate) const USER: u8 = b'u';

@@ -7,6 +7,7 @@
 //! | 40 | an amount, and a byte for the retention: 0 none, 1 milliseconds, 2 revisions |
 
 use std::time::Duration;
+//! | 50 | no number, but a `Command` of `proto/follow.proto` |
 
 use bytes::{Buf, Bytes};
 use raft_server_protocol::commands::{SessionId, SessionSerial};
@@ -21,6 +22,8 @@ pub enum Version4 {
     /// The lost members may have written revisions that the survivors lack, and clients may have seen them. None of
     /// these is used again, and a watch that continues at one ends as compacted.
     Skip(u64),
+    /// Changes a store that follows a source. The output is one of version 3.
+    Follow(Bytes),
     /// Applies a command of version 3 once, however often it is in the log. The output is that of the command, or one
     /// of version 2 if the session has ended or has not kept it.
     InSession(SessionSerial, Bytes),
@@ -37,6 +40,7 @@ impl Version4 {
     pub fn encode(&self) -> Bytes {
         match self {
             Self::Skip(revisions) => [&[Self::VERSION, 0][..], &revisions.to_be_bytes()].concat(),
+            Self::Follow(command) => [&[Self::VERSION, 50][..], command].concat(),
             Self::InSession(SessionSerial { session, serial }, command) => {
                 let [session, serial] = [session.0, *serial].map(u64::to_be_bytes);
                 [&[Self::VERSION, 1][..], &session, &serial, command].concat()
@@ -59,6 +63,9 @@ impl Version4 {
     pub(crate) fn decode(bytes: &Bytes) -> Option<Self> {
         let [Self::VERSION, kind, ..] = bytes[..] else { return None };
         let mut rest = bytes.slice(2..);
+        if kind == 50 {
+            return Some(Self::Follow(rest));
+        }
         let first = rest.try_get_u64().ok()?;
         match kind {
             0 if rest.is_empty() => Some(Self::Skip(first)),

@@ -4,6 +4,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use crate::etcd_types::store::Lease;
 
+/// The identity whose budget the leases of another cluster count for.
+pub(crate) const IMPORTED_OWNER: &str = "import";
+
 #[derive(Default, Debug)]
 #[doc(hidden)]
 pub struct LeaseTable {

@@ -14,10 +14,13 @@ use crate::access::Users;
 use crate::error::ReadError;
 use crate::etcd_types::etcd::{AlarmMember, AlarmType};
 use crate::etcd_types::store::status::Retention::{RetainedMilliseconds, RetainedRevisions};
+use crate::etcd_types::follow::{Following, Part};
 use crate::etcd_types::store::{Lease, Member, Role, Status, User};
 use crate::format::layout::DamagedRecord;
 use crate::format::record_keys;
-use crate::format::record_keys::{ALARM, ATTACHED, LEASE, MEMBER, ROLE, STATUS, TABLES, USER};
+use crate::format::record_keys::{
+    ALARM, ATTACHED, FOLLOWING, LEASE, MEMBER, PART, ROLE, STATUS, TABLES, USER,
+};
 
 /// The tables in memory. They change when a command is applied, a moment before its keys can be read.
 #[derive(Default, Debug)]
@@ -34,6 +37,10 @@ pub struct Tables {
     pub retention: Option<Retention>,
     pub users: Users,
     pub tokens: Tokens,
+    /// Set from an import with `--follow` to the cut-over.
+    pub following: Option<Following>,
+    /// The beginning of a long step of such a store.
+    pub(crate) parts: Vec<Part>,
 }
 
 impl Tables {
@@ -67,6 +74,8 @@ impl Tables {
                 let alarm: AlarmMember = decode(value)?;
                 self.alarms.insert((alarm.alarm, alarm.member_id));
             }
+            Some(FOLLOWING) => self.following = Some(decode(value)?),
+            Some(PART) => self.parts.push(decode(value)?),
             Some(LEASE) => self.leases.insert(decode::<Lease>(value)?),
             Some(MEMBER) => {
                 let member: Member = decode(value)?;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use raft_core::{RoleKind, Term};
+use raft_server_store::LeaseTable;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::{Expire, Lease, Time, Times};
-use raft_server_store::{KvReader, LeaseTable};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep};
 
@@ -45,7 +45,8 @@ impl Services {
 
     /// Ends the leases whose time is over, while this node leads.
     pub(in super::super) async fn expire_leases(self) {
-        self.until(KvReader::is_upgraded).await;
+        // No store begins to follow after its import.
+        self.until(|reader| reader.is_upgraded() && !self.is_following()).await;
         let mut leadership = self.0.node.subscribe();
         loop {
             let known = *leadership.borrow_and_update();
@@ -132,6 +133,10 @@ impl Services {
         self.0.reader.tables(|tables| {
             // No holder can renew its lease while the leader pauses, and a leader may keep its term through that.
             let now = self.0.node.running_time();
+            if tables.following.is_some() {
+                // Time counts from the cut-over on.
+                return Ok(work(&mut Deadlines::default(), &tables.leases, now));
+            }
             let deadlines = self.0.clock.at((term, now), &tables.leases, self.election_timeout());
             Ok(work(&mut *deadlines.ok_or(Error::NO_LEADER)?, &tables.leases, now))
         })

@@ -37,6 +37,10 @@ pub(crate) fn apply(
 /// Checks rights and alarms. Both may have changed since the command was proposed.
 fn admit(store: &Store, account: Option<&Account>, op: &Op) -> Result<Grants, CallError> {
     let tables = store.database.tables();
+    let is_of_source = !matches!(op, Op::Begin(_) | Op::Publish(_) | Op::Login(_) | Op::Alarm(_));
+    if is_of_source && tables.following.is_some() {
+        return Err(Error::following().into());
+    }
     if matches!(op, Op::Begin(_) | Op::Expire(_) | Op::Publish(_) | Op::Login(_)) {
         return Ok(Grants::of_user(None));
     }

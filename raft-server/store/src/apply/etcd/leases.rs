@@ -133,8 +133,7 @@ fn end(store: &mut Store, lease: Lease, mut keys: Vec<Bytes>, keys_max: usize) -
         put(store, Lease { ending_from, ..lease });
         return false;
     }
-    store.staged.set_record::<Lease>(record_keys::table(LEASE, &lease.id.to_be_bytes()), None);
-    store.database.tables_mut().leases.remove(lease.id);
+    remove(store, lease.id);
     true
 }
 
@@ -143,7 +142,12 @@ fn value_bytes(store: &Store, key: &[u8]) -> Option<usize> {
     Some(store.view().get(key).ok()??.version().ok()?.value.len())
 }
 
-fn put(store: &mut Store, lease: Lease) {
+pub(super) fn put(store: &mut Store, lease: Lease) {
     store.staged.set_record(record_keys::table(LEASE, &lease.id.to_be_bytes()), Some(&lease));
     store.database.tables_mut().leases.insert(lease);
+}
+
+pub(super) fn remove(store: &mut Store, id: i64) {
+    store.staged.set_record::<Lease>(record_keys::table(LEASE, &id.to_be_bytes()), None);
+    store.database.tables_mut().leases.remove(id);
 }

@@ -4,6 +4,7 @@
 //! changes, and release 0.1.0 reads neither the store nor its captured states.
 
 mod command;
+mod follow;
 mod keys;
 mod leases;
 #[cfg(test)]
@@ -12,3 +13,4 @@ mod reads;
 mod records;
 
 pub(crate) use command::apply;
+pub(crate) use follow::apply_part;

@@ -5,6 +5,7 @@ use raft_core::LogId;
 use raft_server_protocol::settings::Retention;
 use tokio::time::Instant;
 
+use crate::access::Users;
 use crate::apply::store::Store;
 use crate::error::{CallError, ReadError};
 use crate::etcd_types::Error;
@@ -107,8 +108,6 @@ impl Store {
         Ok(())
     }
 
-    /// A change of rights is durable before it is in force. The log does not suffice: after a crash without a
-    /// quorum, the node may not know that the entry is committed.
     pub(super) fn change_users(&mut self, mut change: Change, id: LogId) -> Result<(), CallError> {
         // A slice of the command would keep a whole message of the leader in memory.
         if let Change::GrantPermission(grant) = &mut change
@@ -117,16 +116,27 @@ impl Store {
             permission.key = Bytes::copy_from_slice(&permission.key);
             permission.range_end = Bytes::copy_from_slice(&permission.range_end);
         }
-        let (mut users, before) = {
-            let tables = self.database.tables();
-            (tables.users.clone(), tables.status())
-        };
+        let mut users = self.database.tables().users.clone();
         let changed = users.change(change, id.index)?;
-        for name in &changed.users {
+        self.set_users(users, (&changed.users, changed.role.as_slice()), id)
+    }
+
+    /// Puts users into force, of which those with these names and these roles have changed. It ends its command.
+    ///
+    /// A change of rights is durable before it is in force. The log does not suffice: after a crash without a
+    /// quorum, the node may not know that the entry is committed.
+    pub(super) fn set_users(
+        &mut self,
+        mut users: Users,
+        (names, roles): (&[String], &[String]),
+        id: LogId,
+    ) -> Result<(), CallError> {
+        let before = self.database.tables().status();
+        for name in names {
             let key = record_keys::table(USER, name.as_bytes());
             self.staged.set_record(key, users.users.get(name));
         }
-        if let Some(name) = &changed.role {
+        for name in roles {
             let key = record_keys::table(ROLE, name.as_bytes());
             self.staged.set_record(key, users.roles.get(name));
         }

@@ -20,26 +20,27 @@ use crate::ReadError;
 use crate::etcd_types::LeaseId;
 use crate::etcd_types::etcd::KeyValue;
 use crate::etcd_types::etcd::permission::Type;
+use crate::etcd_types::follow::{Following, Users};
 use crate::etcd_types::store::change::Kind;
 use crate::etcd_types::store::{Change, Changes, Lease, Role, Status, User};
 use crate::format::layout::Version;
 use crate::format::record_keys;
-use crate::format::record_keys::{LEASE, ROLE, STATUS, USER};
+use crate::format::record_keys::{FOLLOWING, LEASE, ROLE, STATUS, USER};
+use crate::tables::lease_table::IMPORTED_OWNER;
 
 /// The length of a database is a multiple of this, which tells whether a hash follows.
 const SECTOR_BYTES: u64 = 512;
 const HASH_BYTES: u64 = SHA256_OUTPUT_LEN as u64;
 /// The bytes that are hashed at a time.
 const READ_BYTES: usize = 1 << 20;
-/// The identity whose budget the leases count for.
-const LEASE_OWNER: &str = "import";
 
-/// A file of `etcdctl snapshot save`, or the database `member/snap/db` of a stopped member, of etcd 3.4 to 3.6.
+/// A file of `etcdctl snapshot save`, or the database `member/snap/db` of a stopped member, of etcd 3.4 to 3.7.
 #[derive(Debug)]
 pub struct EtcdSnapshot {
     database: BoltFile,
     hash: [u8; SHA256_OUTPUT_LEN],
     is_verified: bool,
+    is_followed: bool,
 }
 
 impl EtcdSnapshot {
@@ -77,7 +78,7 @@ impl EtcdSnapshot {
                 return Err(Error::damaged("its SHA-256 is not that of its content"));
             }
         }
-        Ok(Self { database, hash, is_verified })
+        Ok(Self { database, hash, is_verified, is_followed: false })
     }
 
     /// The SHA-256 of the database.
@@ -90,6 +91,24 @@ impl EtcdSnapshot {
     #[must_use]
     pub const fn is_verified(&self) -> bool {
         self.is_verified
+    }
+
+    /// The same snapshot for a store that goes on to follow the cluster which saved it, and takes no other writes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn followed(self, is_followed: bool) -> Self {
+        Self { is_followed, ..self }
+    }
+
+    /// Its users and roles, as an import stores them.
+    ///
+    /// # Errors
+    /// When the snapshot is damaged.
+    #[doc(hidden)]
+    pub fn users(&self) -> Result<Users, Error> {
+        let status = self.status()?;
+        let (is_enabled, revision) = (status.is_auth_enabled, status.auth_revision);
+        Ok(Users { is_enabled, revision, users: self.read_users()?, roles: self.read_roles()? })
     }
 
     /// Checks every record, and sorts them into files in `directory`, which exists and is empty. The caller removes
@@ -110,6 +129,17 @@ impl EtcdSnapshot {
         let leases = self.add_leases(&mut records)?;
         let status = self.status()?;
         records.push(record_keys::table(STATUS, &[]), status.encode_to_vec())?;
+        if self.is_followed {
+            records
+                .push(record_keys::table(FOLLOWING, &[]), Following::default().encode_to_vec())?;
+        }
+        let (users, roles) = (self.read_users()?, self.read_roles()?);
+        for user in &users {
+            records.push(record_keys::table(USER, user.name.as_bytes()), user.encode_to_vec())?;
+        }
+        for role in &roles {
+            records.push(record_keys::table(ROLE, role.name.as_bytes()), role.encode_to_vec())?;
+        }
         let summary = ImportedSummary {
             // Each lease needs an index of its own, below those of later grants.
             applied: LogId::new(Term(1), LogIndex(leases.len() as u64 + 1)),
@@ -117,8 +147,8 @@ impl EtcdSnapshot {
             compact_revision,
             keys: add_indexes(&mut versions, compact_revision, &leases, &mut records)?,
             leases: leases.len() as u64,
-            users: self.add_users(&mut records)?,
-            roles: self.add_roles(&mut records)?,
+            users: users.len() as u64,
+            roles: roles.len() as u64,
             is_auth_enabled: status.is_auth_enabled,
         };
         versions.rewind()?;
@@ -177,7 +207,7 @@ impl EtcdSnapshot {
                 return Err(invalid(schema::LEASES, key));
             }
             ids.insert(id);
-            let (owner, granted_at) = (LEASE_OWNER.to_owned(), ids.len() as u64);
+            let (owner, granted_at) = (IMPORTED_OWNER.to_owned(), ids.len() as u64);
             let lease = Lease { id, ttl, owner, granted_at, ending_from: None };
             records.push(record_keys::table(LEASE, key), lease.encode_to_vec())
         })?;
@@ -203,9 +233,8 @@ impl EtcdSnapshot {
         Ok(status)
     }
 
-    /// Returns their number.
-    fn add_users(&self, records: &mut Sorter) -> Result<u64, Error> {
-        let mut count = 0;
+    fn read_users(&self) -> Result<Vec<User>, Error> {
+        let mut users = Vec::new();
         self.database.for_each(schema::USERS, |key, value| {
             let schema::User { name, mut password_hash, mut roles, options } =
                 decode(schema::USERS, key, value)?;
@@ -218,16 +247,14 @@ impl EtcdSnapshot {
             }
             roles.sort();
             roles.dedup();
-            count += 1;
-            let user = User { name, password_hash, roles, generation: 1 };
-            records.push(record_keys::table(USER, key), user.encode_to_vec())
+            users.push(User { name, password_hash, roles, generation: 1 });
+            Ok(())
         })?;
-        Ok(count)
+        Ok(users)
     }
 
-    /// Returns their number.
-    fn add_roles(&self, records: &mut Sorter) -> Result<u64, Error> {
-        let mut count = 0;
+    fn read_roles(&self) -> Result<Vec<Role>, Error> {
+        let mut roles = Vec::new();
         self.database.for_each(schema::ROLES, |key, value| {
             let mut role: Role = decode(schema::ROLES, key, value)?;
             // etcd stores an empty key or a kind that it does not know, and grants nothing for them.
@@ -245,10 +272,10 @@ impl EtcdSnapshot {
                 }
                 is_same
             });
-            count += 1;
-            records.push(record_keys::table(ROLE, key), role.encode_to_vec())
+            roles.push(role);
+            Ok(())
         })?;
-        Ok(count)
+        Ok(roles)
     }
 }
 

@@ -1,0 +1,154 @@
+//! A client of etcd's API for one side. It logs in, and turns to the next member when a call fails.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::header::HeaderValue;
+use prost::Message;
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::{
+    AuthenticateRequest, AuthenticateResponse, RangeRequest, RangeResponse,
+};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::endpoints::Endpoints;
+use super::fault::{Fault, Kind};
+use super::responses::{Connection, Responses, broken, silent};
+
+/// As `key` the lowest key, and as `range_end` no end.
+pub(super) const ZERO: Bytes = Bytes::from_static(&[0]);
+pub(super) const AUTHENTICATE: &str = "etcdserverpb.Auth/Authenticate";
+
+const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
+/// A call is repeated for so long, which outlasts an election, and at each member.
+const PATIENCE: Duration = Duration::from_secs(8);
+const PAUSE: Duration = Duration::from_millis(100);
+
+pub(super) struct Client {
+    side: &'static str,
+    endpoints: Endpoints,
+    /// A user, and the file with its password.
+    login: Option<(String, PathBuf)>,
+    /// The number of the present connection, and that connection once it is made.
+    current: Mutex<(usize, Option<Connection>)>,
+}
+
+impl Client {
+    pub(super) fn new(
+        side: &'static str,
+        endpoints: Endpoints,
+        login: Option<(String, PathBuf)>,
+    ) -> Self {
+        Self { side, endpoints, login, current: Mutex::default() }
+    }
+
+    /// A call with one response. It may take effect several times.
+    pub(super) async fn call<M: Message + Default>(
+        &self,
+        path: &str,
+        request: &impl Message,
+    ) -> Result<M, Fault> {
+        self.patiently(async |connection| connection.call(path, request).await).await
+    }
+
+    /// A call with many responses, at a member that has every write from before it.
+    pub(super) async fn stream(
+        &self,
+        path: &str,
+        request: &impl Message,
+    ) -> Result<Responses, Fault> {
+        self.revision().await?;
+        self.patiently(async |connection| connection.begin(path, request).await).await
+    }
+
+    pub(super) async fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Fault> {
+        self.call("etcdserverpb.KV/Range", request).await
+    }
+
+    /// The newest revision, by a linearizable read.
+    pub(super) async fn revision(&self) -> Result<i64, Fault> {
+        let request = RangeRequest { key: ZERO, count_only: true, ..RangeRequest::default() };
+        Ok(self.range(&request).await?.header.unwrap_or_default().revision)
+    }
+
+    async fn patiently<T>(
+        &self,
+        attempt: impl AsyncFn(&Connection) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let (deadline, mut attempts) = (Instant::now() + PATIENCE, 0);
+        loop {
+            let (number, connection) = self.connection().await;
+            let outcome = match connection {
+                Ok(connection) => attempt(&connection).await,
+                Err(fault) => Err(fault),
+            };
+            let fault = match outcome {
+                Ok(value) => return Ok(value),
+                Err(fault) => self.with_advice(fault),
+            };
+            if !matches!(fault.kind, Kind::Connection | Kind::Silent) {
+                return Err(fault);
+            }
+            let mut current = self.current.lock().await;
+            if current.0 == number {
+                *current = (number + 1, None);
+            }
+            drop(current);
+            attempts += 1;
+            if attempts >= self.endpoints.count() && Instant::now() >= deadline {
+                return Err(Fault::new(Kind::Unreachable, fault));
+            }
+            sleep(PAUSE).await;
+        }
+    }
+
+    fn with_advice(&self, fault: Fault) -> Fault {
+        let lacks_user = self.login.is_none() && fault.message.ends_with("user name is empty");
+        if !lacks_user && !fault.message.ends_with(": permission denied") {
+            return fault;
+        }
+        let flag = self.endpoints.flag;
+        let advice =
+            format!("name a user with the role root, with {flag}-user and {flag}-password-file");
+        Fault::new(Kind::Lasting, format!("{fault}: {advice}"))
+    }
+
+    async fn connection(&self) -> (usize, Result<Connection, Fault>) {
+        let mut current = self.current.lock().await;
+        let number = current.0;
+        if let Some(connection) = &current.1 {
+            return (number, Ok(connection.clone()));
+        }
+        let connected = self.connect(number).await;
+        // The calls that wait for the lock try the next member.
+        *current = connected.as_ref().map_or((number + 1, None), |it| (number, Some(it.clone())));
+        (number, connected)
+    }
+
+    async fn connect(&self, number: usize) -> Result<Connection, Fault> {
+        let url = self.endpoints.url(number);
+        let origin = format!("{} at {url}", self.side);
+        let sender = timeout(CONNECT_TIME_MAX, self.endpoints.connect(url)).await;
+        let sender =
+            sender.map_err(|_| silent(&origin))?.map_err(|error| broken(&origin, &error))?;
+        let mut connection = Connection { sender, url: url.to_string(), origin, token: None };
+        let Some((name, file)) = &self.login else { return Ok(connection) };
+        let password = std::fs::read_to_string(file).map_err(|error| {
+            Fault::new(Kind::Lasting, format!("reading {} failed: {error}", file.display()))
+        })?;
+        let password = password.trim_end_matches(['\r', '\n']).to_owned();
+        let request = AuthenticateRequest { name: name.clone(), password };
+        match connection.call::<AuthenticateResponse>(AUTHENTICATE, &request).await {
+            Ok(response) => connection.token = HeaderValue::try_from(response.token).ok(),
+            Err(fault) if fault.is(&Error::AUTH_NOT_ENABLED) => {}
+            Err(fault) if matches!(fault.kind, Kind::Refused(_)) => {
+                let message = format!("{fault} (user {name}, password in {})", file.display());
+                return Err(Fault::new(Kind::Lasting, message));
+            }
+            Err(fault) => return Err(fault),
+        }
+        Ok(connection)
+    }
+}

@@ -1,0 +1,173 @@
+//! The last comparison, after which the new cluster takes writes.
+
+use std::time::Duration;
+
+use raft_server_daemon::terminal::stderr::note;
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
+use raft_server_store::etcd_types::etcd::{AlarmRequest, AlarmResponse, AlarmType};
+use raft_server_store::etcd_types::follow::Finish;
+use raft_server_store::etcd_types::follow::step::Action;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::compare::Extent;
+use super::fault::{Fault, Kind, again};
+use super::leases::{Leases, Ttls};
+use super::sides::Sides;
+use super::users::Rights;
+
+/// A source without a fence must stay unchanged for so long after the last comparison.
+const QUIET_TIME: Duration = Duration::from_secs(1);
+/// The fence waits until catching up takes less than this, or was done so often.
+const ROUND_TIME_MAX: Duration = Duration::from_secs(1);
+const ROUNDS_MAX: u32 = 4;
+/// How long the look at the source after the cut-over may take.
+const LAST_LOOK_TIME_MAX: Duration = Duration::from_secs(2);
+/// The member that the alarm of the fence names: "moved" in ASCII. So clearing it clears no alarm of a real member.
+const FENCE_MEMBER: u64 = 0x6d_6f76_6564;
+
+/// What the source had, and the revision up to which the sides are compared.
+pub(super) struct Seen {
+    revision: i64,
+    leases: Leases,
+    rights: Rights,
+}
+
+/// What both sides have.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Equal {
+    pub(super) revision: i64,
+    pub(super) keys: i64,
+    pub(super) leases: usize,
+    pub(super) users: usize,
+    pub(super) roles: usize,
+}
+
+impl Sides {
+    /// Copies what the source has now, and compares the keys.
+    pub(super) async fn catch_up(&self, extent: Extent, ttls: Ttls) -> Result<Seen, Fault> {
+        let rights = self.copy_differing_users().await?;
+        self.copy_revisions(self.source.revision().await?).await?;
+        let (revision, leases) = tokio::try_join!(self.compare(extent), self.copy_leases(ttls))?;
+        Ok(Seen { revision, leases, rights })
+    }
+
+    /// Returns what has moved, and the time from the beginning of the last comparison.
+    pub(super) async fn cut_over(&self, fences: bool) -> Result<(Equal, Duration), Fault> {
+        again(async || self.copy_uncounted_users().await).await?;
+        for _ in 0..ROUNDS_MAX {
+            let began = Instant::now();
+            again(async || self.catch_up(Extent::Changes, Ttls::OfNew).await).await?;
+            if !fences || began.elapsed() < ROUND_TIME_MAX {
+                break;
+            }
+        }
+        let began = Instant::now();
+        let equal = if fences {
+            self.finish_behind_fence().await?
+        } else {
+            again(async || self.finish(QUIET_TIME, &mut false).await).await?
+        };
+        let pause = began.elapsed();
+        match timeout(LAST_LOOK_TIME_MAX, self.source.revision()).await {
+            Ok(Ok(newest)) if newest != equal.revision => {
+                let message = format!(
+                    "the cut-over is finished at revision {}, but the source was written to since, up to revision \
+                     {newest}: stop what writes there. The new cluster lacks these writes",
+                    equal.revision
+                );
+                Err(Fault::new(Kind::Lasting, message))
+            }
+            Ok(_) | Err(_) => Ok((equal, pause)),
+        }
+    }
+
+    async fn finish_behind_fence(&self) -> Result<Equal, Fault> {
+        note(
+            "stopping the writes at the source; `etcdctl alarm disarm` there would permit them again",
+        );
+        let mut may_be_finished = false;
+        let finished = async {
+            self.fence(AlarmAction::Activate).await?;
+            again(async || self.finish(Duration::ZERO, &mut may_be_finished).await).await
+        };
+        let fault = match finished.await {
+            Ok(equal) => return Ok(equal),
+            Err(fault) => fault,
+        };
+        // Never may both sides take writes.
+        let source = if may_be_finished || fault.is(&Error::not_following()) {
+            "the source stays fenced".to_owned()
+        } else if let Err(fault) = self.fence(AlarmAction::Deactivate).await {
+            format!("the source may still be fenced, so run `etcdctl alarm disarm` there: {fault}")
+        } else {
+            "the source takes writes again".to_owned()
+        };
+        Err(Fault::new(Kind::Lasting, format!("{fault}; {source}")))
+    }
+
+    async fn fence(&self, action: AlarmAction) -> Result<(), Fault> {
+        let (action, alarm) = (action.into(), AlarmType::Corrupt.into());
+        let request = AlarmRequest { action, member_id: FENCE_MEMBER, alarm };
+        self.source
+            .call::<AlarmResponse>("etcdserverpb.Maintenance/Alarm", &request)
+            .await
+            .map(drop)
+    }
+
+    async fn finish(&self, quiet: Duration, may_be_finished: &mut bool) -> Result<Equal, Fault> {
+        let seen = self.catch_up(Extent::Changes, Ttls::OfAll).await?;
+        // The step fails if the new cluster changes after this state, so the state is read before its users.
+        let (state, leases) = self.state_and_leases().await?;
+        let rights = Rights::of(&self.target).await?;
+        let equal = self.count(&seen).await?;
+        sleep(quiet).await;
+        self.check_unchanged(&seen).await?;
+        if leases != seen.leases || !seen.rights.are_in(&rights) {
+            return Err(Fault::new(Kind::Raced, "the leases or the users of the two sides differ"));
+        }
+        let finish = Finish { revision: seen.revision, generation: state.generation };
+        match self.step(Action::Finish(finish)).await {
+            Ok(()) => Ok(equal),
+            // An earlier attempt of the call has taken effect.
+            Err(fault) if fault.is(&Error::not_following()) => Ok(equal),
+            Err(fault) if fault.kind == Kind::Raced => Err(fault),
+            Err(fault) => {
+                *may_be_finished = true;
+                let message =
+                    format!("the cut-over may be finished or not, so repeat the command: {fault}");
+                Err(Fault::new(Kind::Lasting, message))
+            }
+        }
+    }
+
+    /// Compares the numbers of keys.
+    pub(super) async fn count(&self, seen: &Seen) -> Result<Equal, Fault> {
+        Ok(Equal {
+            revision: seen.revision,
+            keys: self.compare_counts(seen.revision).await?,
+            leases: seen.leases.len(),
+            users: seen.rights.users.len(),
+            roles: seen.rights.roles.len(),
+        })
+    }
+
+    async fn check_unchanged(&self, seen: &Seen) -> Result<(), Fault> {
+        let (rights, leases) = tokio::try_join!(Rights::of(&self.source), self.source_leases())?;
+        let newest = self.source.revision().await?;
+        let change = if newest != seen.revision {
+            format!("it is at revision {newest}, not {}", seen.revision)
+        } else if !leases.iter().eq(seen.leases.keys()) {
+            "a lease was granted or has ended".to_owned()
+        } else if rights != seen.rights {
+            "its users or roles have changed".to_owned()
+        } else {
+            return Ok(());
+        };
+        let message = format!(
+            "the source was written to after the last comparison: {change}. The new cluster still follows: stop \
+             what writes, or add --fence, and repeat the command"
+        );
+        Err(Fault::new(Kind::Lasting, message))
+    }
+}

@@ -1,0 +1,186 @@
+//! The URLs of a cluster, and connections of HTTP/2 to them.
+
+use std::fmt::{self, Display};
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use http_body_util::Full;
+use hyper::Uri;
+use hyper::client::conn::http2::{Builder, SendRequest};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use rustls::{ClientConfig, RootCertStore};
+use rustls_pki_types::pem::PemObject;
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+/// A watch that is not read fills the window of its stream, and must leave room for the other calls.
+const STREAM_WINDOW_BYTES: u32 = 4 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 64 << 20;
+
+pub(super) type Sender = SendRequest<Full<Bytes>>;
+
+/// The URL of a member for clients.
+#[derive(Clone, Debug)]
+pub(super) struct Url {
+    has_tls: bool,
+    /// An IPv6 address has its brackets.
+    host: String,
+    port: u16,
+}
+
+pub(super) struct Endpoints {
+    /// The flag that names them.
+    pub(super) flag: &'static str,
+    /// At least one.
+    urls: Vec<Url>,
+    tls: Option<TlsConnector>,
+}
+
+impl FromStr for Url {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        const FORM: &str = "write http://HOST:PORT or https://HOST:PORT";
+        let uri: Uri = text.parse().map_err(|_| FORM)?;
+        let is_bare = uri.path() == "/" && !text.contains(['@', '?']);
+        match (uri.scheme_str(), uri.host(), uri.port_u16()) {
+            (Some(scheme @ ("http" | "https")), Some(host), Some(port)) if is_bare => {
+                Ok(Self { has_tls: scheme == "https", host: host.to_owned(), port })
+            }
+            _ => Err(FORM),
+        }
+    }
+}
+
+impl Display for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "http{}://{}:{}", if self.has_tls { "s" } else { "" }, self.host, self.port)
+    }
+}
+
+impl Endpoints {
+    /// `identity`: the files of a certificate and of its key.
+    pub(super) fn new(
+        flag: &'static str,
+        urls: Vec<Url>,
+        authority: Option<PathBuf>,
+        identity: Option<(PathBuf, PathBuf)>,
+    ) -> Result<Self, String> {
+        let Some(first) = urls.first() else { return Err(format!("{flag} names no URL")) };
+        if urls.iter().any(|url| url.has_tls != first.has_tls) {
+            return Err(format!("{flag} names http:// and https:// URLs: use one kind"));
+        }
+        let tls = match (first.has_tls, authority) {
+            (true, Some(authority)) => Some(connector(&authority, identity)?),
+            (true, None) => {
+                return Err(format!("{first} needs its certificate authority: add {flag}-cacert"));
+            }
+            (false, None) if identity.is_none() => None,
+            (false, _) => {
+                return Err(format!("{first} has no TLS: write https://, or name no certificates"));
+            }
+        };
+        Ok(Self { flag, urls, tls })
+    }
+
+    /// The URL of the connection with this number. They take turns.
+    pub(super) fn url(&self, number: usize) -> &Url {
+        &self.urls[number % self.urls.len()]
+    }
+
+    pub(super) const fn count(&self) -> usize {
+        self.urls.len()
+    }
+
+    pub(super) async fn connect(&self, url: &Url) -> std::io::Result<Sender> {
+        let host = url.host.trim_matches(['[', ']']);
+        let stream = TcpStream::connect((host, url.port)).await?;
+        stream.set_nodelay(true)?;
+        let Some(tls) = &self.tls else { return handshake(stream).await };
+        let name = ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?;
+        handshake(tls.connect(name, stream).await?).await
+    }
+}
+
+async fn handshake(
+    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+) -> std::io::Result<Sender> {
+    let (sender, connection) = Builder::new(TokioExecutor::new())
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .handshake(TokioIo::new(stream))
+        .await
+        .map_err(std::io::Error::other)?;
+    // It ends with the last sender and the last stream.
+    tokio::spawn(connection);
+    Ok(sender)
+}
+
+fn connector(
+    authority: &Path,
+    identity: Option<(PathBuf, PathBuf)>,
+) -> Result<TlsConnector, String> {
+    let mut roots = RootCertStore::empty();
+    for certificate in certificates(authority)? {
+        roots.add(certificate).map_err(|error| unusable(authority, &error))?;
+    }
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let builder = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("the provider supports the default versions")
+        .with_root_certificates(roots);
+    let mut config = match identity {
+        None => builder.with_no_client_auth(),
+        Some((certificate, key)) => {
+            let key = PrivateKeyDer::from_pem_file(&key).map_err(|error| unusable(&key, &error))?;
+            let config = builder.with_client_auth_cert(certificates(&certificate)?, key);
+            config.map_err(|error| unusable(&certificate, &error))?
+        }
+    };
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    Ok(TlsConnector::from(Arc::new(config)))
+}
+
+fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+    match read.map_err(|error| unusable(file, &error))? {
+        found if found.is_empty() => Err(unusable(file, &"it has no certificate in PEM")),
+        found => Ok(found),
+    }
+}
+
+fn unusable(file: &Path, reason: &dyn Display) -> String {
+    format!("{} cannot be used: {reason}", file.display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn url_has_a_scheme_a_host_and_a_port_and_nothing_else() {
+        for text in ["http://a:1", "https://[::1]:2379"] {
+            assert_eq!(text.parse::<Url>().unwrap().to_string(), text);
+        }
+        for text in ["a:1", "http://a", "unix://a:1", "http://a:1/v3", "http://root:secret@a:1", ""]
+        {
+            assert!(text.parse::<Url>().is_err(), "{text}");
+        }
+    }
+
+    /// The password would be sent in plain text by a user who believes otherwise.
+    #[test]
+    fn certificates_are_refused_beside_a_url_without_tls() {
+        let refusal = |urls: &str, authority: Option<&str>| {
+            let urls = urls.split(',').map(|url| url.parse().unwrap()).collect();
+            Endpoints::new("--to", urls, authority.map(PathBuf::from), None).err().unwrap()
+        };
+        assert!(refusal("http://a:1", Some("ca.pem")).contains("has no TLS"));
+        assert!(refusal("https://a:1,http://b:1", Some("ca.pem")).contains("use one kind"));
+        assert!(refusal("https://a:1", None).contains("add --to-cacert"));
+    }
+}

@@ -1,0 +1,101 @@
+//! Why a part of the work has failed, and whether it is repeated.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use raft_server_store::etcd_types::{Code, Error};
+use tokio::time::sleep;
+
+/// How often a command that ends by itself tries its work, and the pause in between.
+const ATTEMPTS: u32 = 5;
+const PAUSE: Duration = Duration::from_millis(200);
+
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(super) struct Fault {
+    pub(super) kind: Kind,
+    pub(super) message: String,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) enum Kind {
+    /// The same call may succeed on another connection.
+    Connection,
+    /// Nothing has arrived for a long time. A watch has nothing to send while nobody writes.
+    Silent,
+    /// No member has served the call for some time.
+    Unreachable,
+    /// A side has changed during the work, which may begin again.
+    Raced,
+    /// The history begins at this revision; 0 if that is not known.
+    Compacted(i64),
+    /// A response is longer than this client takes.
+    TooLong,
+    /// The keys or events of the two sides differ.
+    Differs,
+    Refused(Error),
+    /// The operator has to act.
+    Lasting,
+}
+
+impl Fault {
+    pub(super) fn new(kind: Kind, message: impl Display) -> Self {
+        Self { kind, message: message.to_string() }
+    }
+
+    /// The error with which a server has ended a call.
+    pub(super) fn of_status(origin: &str, error: Error) -> Self {
+        let (message, text) = (format!("{origin}: {error}"), error.text());
+        let is_of_token =
+            ["invalid auth token", "user name is empty", "revision of auth store is old"]
+                .iter()
+                .any(|cause| text.contains(cause));
+        let may_pass = [
+            Code::Unavailable,
+            Code::DeadlineExceeded,
+            Code::Cancelled,
+            Code::ResourceExhausted,
+            Code::Internal,
+            Code::Unknown,
+        ];
+        let kind = if error == Error::COMPACTED {
+            Kind::Compacted(0)
+        } else if error.code() == Code::Aborted
+            || [Error::USER_NOT_FOUND, Error::ROLE_NOT_FOUND].contains(&error)
+        {
+            Kind::Raced
+        } else if is_of_token
+            || text.contains("not supported for learner")
+            || may_pass.contains(&error.code()) && !text.starts_with("auth: ")
+        {
+            Kind::Connection
+        } else {
+            Kind::Refused(error)
+        };
+        Self { kind, message }
+    }
+
+    pub(super) fn is(&self, error: &Error) -> bool {
+        matches!(&self.kind, Kind::Refused(refused) if refused == error)
+    }
+
+    pub(super) fn is_unimplemented(&self) -> bool {
+        matches!(&self.kind, Kind::Refused(refused) if refused.code() == Code::Unimplemented)
+    }
+
+    /// Whether the work may succeed if it begins again at once.
+    pub(super) const fn may_pass(&self) -> bool {
+        matches!(self.kind, Kind::Connection | Kind::Silent | Kind::Raced | Kind::Compacted(_))
+    }
+}
+
+/// Repeats work a few times while its faults may pass.
+pub(super) async fn again<T>(mut work: impl AsyncFnMut() -> Result<T, Fault>) -> Result<T, Fault> {
+    for _ in 1..ATTEMPTS {
+        match work().await {
+            Err(fault) if fault.may_pass() => sleep(PAUSE).await,
+            ended => return ended,
+        }
+    }
+    work().await
+}

@@ -1,0 +1,148 @@
+//! The three commands that reach both sides, and what they print.
+
+use std::time::{Duration, Instant};
+
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::process::signals::Signals;
+use raft_server_daemon::terminal::stderr::note;
+use raft_server_store::etcd_types::Error;
+use serde_json::json;
+use tokio::time::sleep;
+
+use super::args::SidesArgs;
+use super::compare::Extent;
+use super::cut_over::Equal;
+use super::fault::{Fault, Kind, again};
+use super::lag::Samples;
+use super::leases::Ttls;
+use super::sides::Sides;
+use crate::output::{Format, print_json, print_text};
+
+/// The pause between two lines, and that after a fault.
+const SECOND: Duration = Duration::from_secs(1);
+/// The pause between two comparisons, and between two looks at what has no events.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// The pause after a snapshot, which is work for the source.
+const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Task {
+    Follow,
+    Compare,
+    Finish { fences: bool },
+}
+
+/// Runs until the task is done, or a signal arrives.
+pub(crate) fn run(args: SidesArgs, task: Task, format: Format) -> Result<(), Failure> {
+    let failed = |error| Failure::new(Exit::Failure, format!("cannot start the runtime: {error}"));
+    let sides = args.load()?;
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
+    runtime.block_on(async {
+        let mut signals = Signals::install().map_err(failed)?;
+        tokio::select! {
+            done = work(&sides, task, format) => done.map_err(|fault| Failure::new(Exit::Failure, fault)),
+            name = signals.next() => match task {
+                Task::Follow => Ok(()),
+                Task::Compare | Task::Finish { .. } => {
+                    Err(Failure::new(Exit::Failure, format!("interrupted by {name}: repeat the command")))
+                }
+            },
+        }
+    })
+}
+
+async fn work(sides: &Sides, task: Task, format: Format) -> Result<(), Fault> {
+    again(async || sides.check().await).await?;
+    match task {
+        Task::Follow => {
+            let fault = follow(sides, format).await;
+            if !fault.is(&Error::not_following()) {
+                return Err(fault);
+            }
+            note("the cut-over is finished");
+            Ok(())
+        }
+        Task::Compare => {
+            let compare =
+                async || sides.count(&sides.catch_up(Extent::AllKeys, Ttls::OfAll).await?).await;
+            print_equal(again(compare).await?, None, format)
+        }
+        Task::Finish { fences } => {
+            let (equal, pause) = sides.cut_over(fences).await?;
+            print_equal(equal, Some(pause), format)
+        }
+    }
+}
+
+/// Each part goes on while another one waits or fails.
+async fn follow(sides: &Sides, format: Format) -> Fault {
+    let (mut compacted, mut samples, mut shown) = (1, Samples::default(), None);
+    let revisions = repeat(async || sides.copy_revisions(i64::MAX).await.map(|()| SECOND));
+    let comparisons = repeat(async || sides.compare(Extent::Changes).await.map(|_| INTERVAL));
+    let leases = repeat(async || sides.copy_leases(Ttls::OfNew).await.map(|_| INTERVAL));
+    let compactions = repeat(async || {
+        compacted = sides.copy_compaction(compacted).await?;
+        Ok(INTERVAL)
+    });
+    let users = repeat(async || {
+        Ok(if sides.copy_changed_users().await? { SNAPSHOT_INTERVAL } else { INTERVAL })
+    });
+    let lines = repeat(async || {
+        let (of_source, state) = (sides.source.revision().await?, sides.state().await?);
+        let lag = samples.add(Instant::now(), of_source, state.revision, state.compared_revision);
+        if shown.replace(lag) != Some(lag) {
+            print(&json!(lag), &lag.to_string(), format)?;
+        }
+        Ok(SECOND)
+    });
+    tokio::select! {
+        fault = revisions => fault,
+        fault = comparisons => fault,
+        fault = leases => fault,
+        fault = compactions => fault,
+        fault = users => fault,
+        fault = lines => fault,
+    }
+}
+
+/// Repeats work, which returns the pause after it, until a fault lasts.
+async fn repeat(mut work: impl AsyncFnMut() -> Result<Duration, Fault>) -> Fault {
+    loop {
+        let pause = match work().await {
+            Ok(pause) => pause,
+            Err(Fault { kind: Kind::Silent, .. }) => Duration::ZERO,
+            Err(fault) if fault.may_pass() || fault.kind == Kind::Unreachable => {
+                note(format_args!("{fault}; trying again"));
+                SECOND
+            }
+            Err(fault) => return fault,
+        };
+        sleep(pause).await;
+    }
+}
+
+/// `pause`: that of the cut-over, if it is finished.
+fn print_equal(equal: Equal, pause: Option<Duration>, format: Format) -> Result<(), Fault> {
+    let Equal { revision, keys, leases, users, roles } = equal;
+    let mut value = json!({ "revision": revision, "keys": keys, "leases": leases, "users": users, "roles": roles });
+    let rest = format!("{leases} leases, {users} users and {roles} roles");
+    let Some(pause) = pause else {
+        let text = format!(
+            "both sides have the same {keys} keys at revision {revision}; {rest} are copied"
+        );
+        return print(&value, &text, format);
+    };
+    value["seconds"] = pause.as_secs_f64().into();
+    let text = format!(
+        "the cut-over is finished after {:.2} s, at revision {revision} with {keys} keys, {rest}; give the URLs of \
+         the new cluster to the clients, and stop the source",
+        pause.as_secs_f64()
+    );
+    print(&value, &text, format)
+}
+
+fn print(value: &serde_json::Value, text: &str, format: Format) -> Result<(), Fault> {
+    let printed = if format == Format::Json { print_json(value) } else { print_text(text) };
+    printed.map_err(|failure| Fault::new(Kind::Lasting, failure))
+}

@@ -1,0 +1,57 @@
+//! The source and the new cluster, and the two calls that only the latter serves.
+
+use raft_server_store::etcd_types::Error;
+use raft_server_store::etcd_types::etcd::HeaderResponse;
+use raft_server_store::etcd_types::follow::step::Action;
+use raft_server_store::etcd_types::follow::{State, StateRequest, Step};
+use tokio::sync::Mutex;
+
+use super::client::Client;
+use super::fault::{Fault, Kind};
+
+const STATE: &str = "raftserver.Follow/State";
+
+pub(super) struct Sides {
+    pub(super) source: Client,
+    pub(super) target: Client,
+    /// The store keeps the parts of one step at a time.
+    pub(super) long_step: Mutex<()>,
+}
+
+impl Sides {
+    /// The state of the new cluster, which must follow.
+    pub(super) async fn state(&self) -> Result<State, Fault> {
+        self.state_with(StateRequest::default()).await
+    }
+
+    pub(super) async fn state_with(&self, request: StateRequest) -> Result<State, Fault> {
+        match self.target.call::<State>(STATE, &request).await {
+            Ok(state) if state.is_following => Ok(state),
+            Ok(_) => Err(Fault::of_status("--to", Error::not_following())),
+            Err(fault) if fault.is_unimplemented() => {
+                let advice =
+                    "--to must name a cluster that began with `raft-server import --follow`";
+                Err(Fault::new(Kind::Lasting, format!("{fault}: {advice}")))
+            }
+            Err(fault) => Err(fault),
+        }
+    }
+
+    /// Whether the source is a cluster that follows, as the new one is if both flags name it.
+    pub(super) async fn source_follows(&self) -> Result<bool, Fault> {
+        match self.source.call::<State>(STATE, &StateRequest::default()).await {
+            Err(fault) if fault.is_unimplemented() => Ok(false),
+            state => Ok(state?.is_following),
+        }
+    }
+
+    /// Changes the new cluster.
+    pub(super) async fn step(&self, action: Action) -> Result<(), Fault> {
+        let parts = Step { action: Some(action) }.parts();
+        let _turn = if parts.len() > 1 { Some(self.long_step.lock().await) } else { None };
+        for part in &parts {
+            self.target.call::<HeaderResponse>("raftserver.Follow/Step", part).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,217 @@
+//! `raft-server import --follow`, with another cluster of this program as the source.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use raft_server::kv::state_machine::Put;
+use serde_json::{Value, json};
+
+use super::migration::save;
+use super::nodes::{Nodes, PLAIN, bytes};
+use crate::process::poll::until_blocking;
+use crate::process::running::Running;
+use crate::runtime::runtime;
+
+struct Move {
+    source: Nodes,
+    target: Nodes,
+}
+
+impl Move {
+    /// Starts a node that follows, from a snapshot of the source.
+    fn of(source: Nodes) -> Self {
+        let (mut target, file) = (Nodes::new(1, PLAIN), source.cluster.path("etcd.db"));
+        std::fs::write(&file, save(&source, "")).unwrap();
+        let config = target.cluster.config(1);
+        let arguments = format!("import {} --follow --config {}", file.display(), config.display());
+        Running::start(&target.cluster, &arguments).ends_with(0);
+        target.cluster.start(1);
+        target.wait_until_ready(1);
+        Self { source, target }
+    }
+
+    /// Starts a command, whose output is in the directory of `beside`.
+    fn start(&self, beside: &Nodes, flags: &str) -> Running {
+        let (from, to) = (self.source.address(1), self.target.address(1));
+        Running::start(
+            &beside.cluster,
+            &format!("import --from http://{from} --to http://{to} {flags}"),
+        )
+    }
+
+    #[track_caller]
+    fn run(&self, flags: &str, code: i32, text: &str) {
+        let mut command = self.start(&self.target, flags);
+        command.ends_with(code);
+        assert!(command.printed().contains(text), "{}", command.printed());
+    }
+
+    fn until_target(&self, path: &str, body: &Value, holds: impl Fn(&Value) -> bool) {
+        let response = || self.target.post(1, path, body).1;
+        until_blocking(|| holds(&response()).then_some(()), || format!("{path}: {}", response()));
+    }
+}
+
+fn put(nodes: &Nodes, key: &str, value: &str) -> Value {
+    nodes.ok(1, "kv/put", &json!({ "key": bytes(key), "value": bytes(value) }))["header"]["revision"].clone()
+}
+
+fn all_keys() -> Value {
+    json!({ "key": bytes("\0"), "range_end": bytes("\0") })
+}
+
+fn lease_ids(list: &Value) -> Vec<&str> {
+    let leases = list["leases"].as_array().into_iter().flatten();
+    let mut ids: Vec<_> = leases.map(|lease| lease["ID"].as_str().unwrap()).collect();
+    ids.sort_unstable();
+    ids
+}
+
+#[test]
+fn new_cluster_has_the_revisions_leases_and_compactions_of_its_source_and_then_takes_writes() {
+    let source = Nodes::started(1);
+    source.ok(1, "lease/grant", &json!({ "ID": 1, "TTL": 600 }));
+    source.ok(1, "kv/put", &json!({ "key": bytes("ends"), "lease": 1 }));
+    let moving = Move::of(source);
+    let Move { source, target } = &moving;
+    let refusal = target.post(1, "kv/put", &json!({ "key": bytes("a") })).1.to_string();
+    assert!(refusal.contains("follows another one"), "{refusal}");
+    let native = Put { key: "a".into(), value: "v".into(), prev_kv: false };
+    let refusal = runtime().block_on(async { target.cluster.client().put(native).await });
+    assert!(refusal.unwrap_err().to_string().contains("follows another one"));
+
+    let mut follower = moving.start(source, "--follow");
+    // Lease 3 has no keys, and the value needs several parts.
+    for id in [2, 3] {
+        source.ok(1, "lease/grant", &json!({ "ID": id, "TTL": 600 }));
+    }
+    source.ok(1, "kv/put", &json!({ "key": bytes("stays"), "lease": 2 }));
+    put(source, "large", &"v".repeat(1 << 20));
+    let op = |key: u32| json!({ "request_put": { "key": bytes(&format!("k{key}")) } });
+    source.ok(1, "kv/txn", &json!({ "success": (0..100).map(op).collect::<Vec<_>>() }));
+    source.ok(1, "kv/deleterange", &json!({ "key": bytes("k1"), "range_end": bytes("k3") }));
+    source.ok(1, "lease/revoke", &json!({ "ID": 1 }));
+    follower.until_printed("revision 7 of 7: 0 revisions and 0 s behind");
+    source.ok(1, "kv/compaction", &json!({ "revision": 4 }));
+    let at = |revision: u64| json!({ "key": bytes("a"), "revision": revision });
+    moving.until_target("kv/range", &at(3), |it| it.to_string().contains("compacted"));
+    moving.until_target("lease/leases", &json!({}), |it| lease_ids(it) == ["2", "3"]);
+    target.ok(1, "kv/range", &at(4));
+
+    put(source, "last", "1");
+    moving.run("--finish --fence", 0, "at revision 8 with 81 keys, 2 leases");
+    follower.ends_with(0);
+    assert_eq!(
+        source.post(1, "kv/put", &json!({ "key": bytes("a") })).1["error"],
+        "etcdserver: corrupt cluster"
+    );
+    let resumed = json!({ "create_request": { "key": bytes("last"), "start_revision": 8 } });
+    let mut watch = target.call(1, "", "watch", &resumed);
+    let _created = (watch.status(), watch.next());
+    assert_eq!(watch.next()["result"]["events"][0]["kv"]["mod_revision"], "8");
+    assert_eq!(put(target, "last", "2"), "9");
+    assert_eq!(watch.next()["result"]["events"][0]["kv"]["version"], "2");
+    target.ok(1, "lease/revoke", &json!({ "ID": 2 }));
+    assert_eq!(target.ok(1, "kv/range", &all_keys())["count"], "80");
+    moving.run("--follow", 1, "follows no other one");
+}
+
+#[test]
+fn cut_over_is_refused_while_a_client_writes_and_leases_expire_only_after_it() {
+    let moving = Move::of(Nodes::started(1));
+    let Move { source, target } = &moving;
+    source.ok(1, "lease/grant", &json!({ "ID": 1, "TTL": 3 }));
+    let renew = || source.call(1, "", "lease/keepalive", &json!({ "ID": 1 })).whole();
+    let while_running = |work: &(dyn Fn() + Sync), command: &dyn Fn()| {
+        let has_ended = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                until_blocking(
+                    || {
+                        work();
+                        has_ended.load(Ordering::Relaxed).then_some(())
+                    },
+                    String::new,
+                )
+            });
+            command();
+            has_ended.store(true, Ordering::Relaxed);
+        });
+    };
+    let refused = || moving.run("--finish", 1, "written to after the last comparison: it is at");
+    while_running(&|| drop((renew(), put(source, "a", "1"))), &refused);
+    // More than a second has passed since the lease was copied.
+    assert_eq!(target.ok(1, "lease/timetolive", &json!({ "ID": 1 }))["TTL"], "3");
+    assert_eq!(target.post(1, "kv/put", &json!({ "key": bytes("a") })).0, 400);
+    while_running(&|| drop(renew()), &|| moving.run("--finish", 0, "1 keys, 1 leases"));
+    assert_eq!(
+        target.ok(1, "kv/range", &all_keys())["kvs"],
+        source.ok(1, "kv/range", &all_keys())["kvs"]
+    );
+    moving.until_target("lease/leases", &json!({}), |it| lease_ids(it).is_empty());
+}
+
+#[test]
+fn password_that_has_changed_since_the_snapshot_is_carried() {
+    let source = Nodes::started(1);
+    source.ok(1, "auth/user/add", &json!({ "name": "root", "password": "old" }));
+    source.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
+    let moving = Move::of(source);
+    let Move { source, target } = &moving;
+    source.ok(1, "auth/enable", &json!({}));
+    moving.run("--compare", 1, "with --from-user and --from-password-file");
+    let log_in = |nodes: &Nodes, password| {
+        nodes.post(1, "auth/authenticate", &json!({ "name": "root", "password": password }))
+    };
+    let flags = |password: &str| {
+        let file = source.cluster.path("password");
+        std::fs::write(&file, format!("{password}\n")).unwrap();
+        let old = source.cluster.path("old");
+        std::fs::write(&old, "old").unwrap();
+        let (file, old) = (file.display(), old.display());
+        format!(
+            "--from-user root --from-password-file {file} --to-user root --to-password-file {old}"
+        )
+    };
+    let token = log_in(source, "old").1["token"].as_str().unwrap().to_owned();
+    let as_root = |path, body| assert_eq!(source.call(1, &token, path, &body).whole().0, 200);
+    as_root("auth/user/add", json!({ "name": "web", "password": "old" }));
+    moving.run(&format!("--compare {}", flags("wrong")), 1, "authentication failed");
+    moving.run(&format!("--compare {}", flags("old")), 0, "2 users");
+    as_root("auth/user/changepw", json!({ "name": "web", "password": "new" }));
+    moving.run(&format!("--finish --fence {}", flags("old")), 0, "2 users");
+    let web = |password| {
+        target.post(1, "auth/authenticate", &json!({ "name": "web", "password": password })).0
+    };
+    assert_eq!([web("old"), web("new")], [400, 200]);
+}
+
+#[test]
+fn other_cluster_and_history_that_is_gone_are_refused_with_the_remedy() {
+    let fill = |last: &str| {
+        let nodes = Nodes::started(1);
+        let op = |key: u32| json!({ "request_put": { "key": bytes(&format!("k{key}")) } });
+        nodes.ok(1, "kv/txn", &json!({ "success": (0..100).map(op).collect::<Vec<_>>() }));
+        put(&nodes, "z", last);
+        nodes
+    };
+    let mut moving = Move::of(fill("1"));
+    moving.run("--compare", 0, "the same 101 keys at revision 3");
+    // It differs only beyond the first page.
+    let source = std::mem::replace(&mut moving.source, fill("2"));
+    for flags in ["--compare", "--finish"] {
+        moving.run(flags, 1, "differ at revision 3, first at the key \"z\"");
+    }
+    let to = moving.target.address(1);
+    let arguments = format!("import --finish --from http://{to} --to http://{to}");
+    let mut itself = Running::start(&source.cluster, &arguments);
+    itself.ends_with(1);
+    itself.until_printed("--from names a cluster that follows");
+    moving.source = source;
+    let newest = put(&moving.source, "z", "3");
+    moving.source.ok(1, "kv/compaction", &json!({ "revision": newest }));
+    moving.run(
+        "--follow",
+        1,
+        "up to revision 4, and the new cluster is at revision 3: begin again",
+    );
+}
