@@ -44,6 +44,7 @@ debian_package() {
     rm -f "$out"/raft-server_*.deb
     CARGO_TARGET_DIR="$stage" "${CARGO:-cargo}" deb --package raft-server --no-build --no-strip \
         --deb-revision "$revision" --compress-type gzip --compress-system --output "$out/"
+    scripts/package/etcd_name.sh "$version-$revision" "$out"
 }
 
 # Its directories are those of /usr/local.
@@ -57,6 +58,8 @@ tarball() {
         echo "$program-static is not static" >&2
         exit 1
     fi
+    mkdir -p "$root/libexec/raft-server"
+    ln -s ../../bin/raft-server "$root/libexec/raft-server/etcd"
     cp --recursive "$share" "$root"
     rm "$root/share/doc/raft-server/changelog.Debian.gz"
     mv "$root/share/zsh/vendor-completions" "$root/share/zsh/site-functions"
@@ -68,6 +71,8 @@ tarball() {
 
     rm -rf "$out/container"
     install -D "$root/bin/raft-server" "$out/container/root/usr/bin/raft-server"
+    mkdir -p "$out/container/root/usr/local/bin"
+    ln -s ../../bin/raft-server "$out/container/root/usr/local/bin/etcd"
     install -D -m 644 -t "$out/container/root/usr/share/doc/raft-server" "$root"/share/doc/raft-server/{copyright,crates}
     install -d -m 700 "$out/container/state/raft-server"
     cp "$packaging/Containerfile" "$out/container"

@@ -118,7 +118,7 @@ fn port_warnings(config: &Config) -> Vec<String> {
     let udp = |address: SocketAddr| ("UDP", address, UdpSocket::bind(address).err());
     let tcp = |address: SocketAddr| ("TCP", address, TcpListener::bind(address).err());
     let listen = &config.listen;
-    let ports = [Some(udp(listen.peer)), Some(udp(listen.client))];
+    let ports = [Some(udp(listen.peer)), listen.client.map(udp)];
     let log = config.data_dir.join(server::LOG_DIRECTORY);
     let node_runs = || !wait_until_unlocked(&log, Duration::from_millis(100));
     let warning = |(protocol, address, error): (&str, SocketAddr, Option<std::io::Error>)| {

@@ -1,6 +1,7 @@
 //! The commands of the program.
 
 use std::ffi::OsString;
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -11,7 +12,7 @@ use raft_server_daemon::terminal::stderr::note;
 use crate::completions::{self, CompletionsArgs};
 use crate::manual_pages::{self, ManualPagesArgs};
 use crate::{
-    cert, check, config, dev, import, init, log, recover, serve, snapshot, variables, verbs,
+    cert, check, config, dev, etcd, import, init, log, recover, serve, snapshot, variables, verbs,
 };
 
 /// A replicated key-value store on Raft.
@@ -27,6 +28,8 @@ struct Cli {
 enum Command {
     /// Run a node in the foreground
     Serve(Box<serve::ServeArgs>),
+    /// Run a node from the flags, variables or configuration file of etcd, as this program does under the name `etcd`
+    Etcd(etcd::EtcdArgs),
     /// Run a cluster of nodes on this machine, for development
     Dev(dev::DevArgs),
     /// Write the configurations, certificates and units of a new cluster or of a further node, one directory for each
@@ -65,6 +68,12 @@ enum Command {
 #[must_use]
 pub fn run() -> ExitCode {
     let arguments: Vec<OsString> = std::env::args_os().collect();
+    if let [program, flags @ ..] = arguments.as_slice()
+        && Path::new(program).file_name().is_some_and(|name| name == "etcd")
+    {
+        let outcome = etcd::run(etcd::EtcdArgs { flags: flags.to_vec() });
+        return outcome.unwrap_or_else(|failure| failure.report(&[]));
+    }
     let command = variables::without_empty(Cli::command());
     let parsed = command.clone().try_get_matches_from(&arguments).and_then(|matches| {
         let variables = variables::in_effect(&command, &matches);
@@ -83,6 +92,7 @@ pub fn run() -> ExitCode {
 fn outcome(command: Command, variables: &[String]) -> Result<ExitCode, Failure> {
     match command {
         Command::Serve(args) => serve::run(*args)?,
+        Command::Etcd(args) => return etcd::run(args),
         Command::Dev(args) => dev::run(&args)?,
         Command::Init(args) => init::run(args)?,
         Command::Check(args) => check::run(*args, variables)?,

@@ -20,6 +20,7 @@ mod config_args;
 mod data_dir_args;
 mod dev;
 mod follow;
+mod etcd;
 mod import;
 mod init;
 mod log;

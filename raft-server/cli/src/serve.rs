@@ -1,6 +1,7 @@
 //! `raft-server serve`: runs one node in the foreground.
 
 use clap::Args;
+use raft_server_daemon::config::Config;
 use raft_server_daemon::data::ownership::KeptOwner;
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::process::signals::Signals;
@@ -32,9 +33,17 @@ pub(crate) fn run(args: ServeArgs) -> Result<(), Failure> {
         exit_with(parent)?;
     }
     let (config, warnings) = args.config.load()?;
+    run_node(config, warnings.iter().map(ToString::to_string))
+}
+
+/// Starts the log with these warnings, and runs the node of a configuration.
+pub(crate) fn run_node(
+    config: Config,
+    warnings: impl Iterator<Item = String>,
+) -> Result<(), Failure> {
     let mut environment = Environment::default();
     environment.log_level = Some(telemetry::start(&config.log));
-    for warning in &warnings {
+    for warning in warnings {
         tracing::warn!(target: TARGET, "{warning}");
     }
     // The allocator acquires and returns memory all the time. The kernel clears a huge page as a whole,

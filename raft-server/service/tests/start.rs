@@ -23,7 +23,7 @@ pub(crate) fn config(node: u64, nodes: u64, directory: &Path) -> Config {
         |id| Member { id, peer: format!("127.0.0.1:{id}"), client: format!("127.0.0.2:{id}") };
     let members = (1..=nodes).map(member).collect();
     let mut config = with_defaults(CLUSTER, NodeId(node), members, directory).unwrap();
-    config.listen.client = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+    config.listen.client = Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)));
     config
 }
 

@@ -6,6 +6,7 @@ mod certificates;
 mod connection;
 mod corruption;
 mod following;
+mod flags;
 mod grpc;
 mod history;
 mod json;

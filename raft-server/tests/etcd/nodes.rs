@@ -73,10 +73,7 @@ impl Nodes {
 
     /// Sends a request with these lines of its head.
     pub(crate) fn send(&self, node: u64, head: &str, body: &str) -> Reply {
-        let mut stream = TcpStream::connect(self.address(node)).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
-        Reply(BufReader::new(stream))
+        send_to(self.address(node), head, body)
     }
 
     /// With HTTP/1.0 a stream has no chunks.
@@ -98,6 +95,14 @@ impl Nodes {
         assert_eq!(status, 200, "{path} {body}: {response}");
         response
     }
+}
+
+/// Sends a request with these lines of its head.
+pub(crate) fn send_to(address: SocketAddr, head: &str, body: &str) -> Reply {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+    Reply(BufReader::new(stream))
 }
 
 pub(crate) const PLAIN: &str = "etcd_security = \"plain\"\n";

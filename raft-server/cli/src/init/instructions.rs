@@ -52,16 +52,16 @@ pub(super) fn further_instructions(
     config: &Config,
 ) -> String {
     let mut text = format!(
-        "Node {} of cluster {} is in {}.\n\n1. Install raft-server on {host}, and open UDP and TCP {} and {}",
+        "Node {} of cluster {} is in {}.\n\n1. Install raft-server on {host}, and open UDP and TCP {}",
         member.id,
         config.cluster,
         directory.display(),
-        config.listen.peer.port(),
-        config.listen.client.port()
+        config.listen.peer.port()
     );
     text.extend(
         config
-            .etcd
+            .listen.client.map(|address| format!(" and {}", address.port())));
+    text.extend(config.etcd
             .iter()
             .flat_map(EtcdPort::tcp_addresses)
             .map(|it| format!(", and TCP {}", it.port())),

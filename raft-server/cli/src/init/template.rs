@@ -39,7 +39,9 @@ impl Template {
         let members = &self.config.members;
         let own = members.iter().find(|member| member.id == self.config.node.get());
         let own = own.expect("a valid configuration lists its node");
-        let (peer, client) = (at_host(&own.peer, &node.host), at_host(&own.client, &node.host));
+        let peer = at_host(&own.peer, &node.host);
+        let client =
+            if own.client.is_empty() { String::new() } else { at_host(&own.client, &node.host) };
         if let Some(other) = members.iter().find(|it| it.id == node.id || it.peer == peer) {
             let remedy = "a further node needs an id and a host of its own";
             let text = format!("{} has the member {other} already: {remedy}", self.path.display());
@@ -89,10 +91,9 @@ impl Template {
     fn bind(&self, settings: &mut Table, (member, host): (&Member, &Host), listen: Option<IpAddr>) {
         let earlier = &self.config.listen;
         let bound = listen.unwrap_or_else(|| self.address_for_peers(host));
-        for (key, port, advertised) in [
-            ("listen_peer", earlier.peer.port(), &member.peer),
-            ("listen_client", earlier.client.port(), &member.client),
-        ] {
+        let client = earlier.client.map(|it| ("listen_client", it.port(), &member.client));
+        let peer = ("listen_peer", earlier.peer.port(), &member.peer);
+        for (key, port, advertised) in [peer].into_iter().chain(client) {
             let address = SocketAddr::new(bound, port).to_string();
             settings.remove(key);
             if address != *advertised {

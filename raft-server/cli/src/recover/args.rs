@@ -136,7 +136,7 @@ fn members(args: &RecoverArgs, inspected: &Inspected) -> Result<Vec<Member>, Fai
     }
     let node = inspected.report.node;
     let info = inspected.membership().nodes.get(&NodeId(node)).cloned().unwrap_or_default();
-    if info.peer_address.is_empty() || info.client_address.is_empty() {
+    if info.peer_address.is_empty() {
         let message = format!(
             "the log has no addresses of node {node}: name them with --members \
              {node}=PEER/CLIENT"

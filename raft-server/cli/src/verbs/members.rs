@@ -331,6 +331,11 @@ async fn snapshot_to(client: &Client, node: NodeId) -> Option<Reached> {
 
 /// A member whose addresses other machines can connect to.
 fn checked(member: Member) -> Result<Member, VerbError> {
+    if member.client.is_empty() {
+        return Err(VerbError::Usage(format!(
+            "`{member}` has no client address: write ID=PEER/CLIENT"
+        )));
+    }
     for address in [&member.peer, &member.client] {
         if let Err(fault) = check_advertised(address) {
             return Err(VerbError::Usage(format!("`{address}` {fault}")));

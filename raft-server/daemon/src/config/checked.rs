@@ -82,8 +82,8 @@ impl Config {
 pub struct Listen {
     /// For peers (UDP).
     pub peer: SocketAddr,
-    /// For clients (UDP).
-    pub client: SocketAddr,
+    /// For clients of the native protocol (UDP); `None` disables the port.
+    pub client: Option<SocketAddr>,
     /// Whether the ports for peers and for clients use TCP where UDP does not get through.
     pub tcp_fallback: bool,
     /// For probes, metrics and status (TCP); none disables the port.

@@ -14,7 +14,8 @@ pub struct Member {
     pub id: u64,
     /// The address for the other nodes, `HOST:PORT` (UDP).
     pub peer: String,
-    /// The address for clients, `HOST:PORT` (UDP).
+    /// The address for clients, `HOST:PORT` (UDP); empty if the member has no port for the native protocol.
+    #[serde(default)]
     pub client: String,
 }
 
@@ -35,9 +36,9 @@ impl FromStr for Member {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let error = || MemberError(text.to_owned());
         let (id, addresses) = text.trim().split_once('=').ok_or_else(error)?;
-        let (peer, client) = addresses.split_once('/').ok_or_else(error)?;
+        let (peer, client) = addresses.split_once('/').unwrap_or((addresses, ""));
         let id = id.trim().parse().map_err(|_| error())?;
-        if peer.trim().is_empty() || client.trim().is_empty() {
+        if peer.trim().is_empty() || client.trim().is_empty() && addresses.contains('/') {
             return Err(error());
         }
         Ok(Self { id, peer: peer.trim().to_owned(), client: client.trim().to_owned() })
@@ -59,7 +60,8 @@ impl FromStr for Members {
 
 impl fmt::Display for Member {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}={}/{}", self.id, self.peer, self.client)
+        let separator = if self.client.is_empty() { "" } else { "/" };
+        write!(f, "{}={}{separator}{}", self.id, self.peer, self.client)
     }
 }
 
@@ -102,9 +104,10 @@ mod tests {
 
     #[test]
     fn member_in_a_flag_is_parsed_and_printed_alike() {
-        let text = "3=node-3.example:7001/10.0.0.3:7101";
-        assert_eq!(text.parse::<Member>().unwrap().to_string(), text);
-        for wrong in ["3", "3=a:1", "x=a:1/b:2", "=a:1/b:2", "1=/b:2", "1=a:1/"] {
+        for text in ["3=node-3.example:7001/10.0.0.3:7101", "3=a:1"] {
+            assert_eq!(text.parse::<Member>().unwrap().to_string(), text);
+        }
+        for wrong in ["3", "3=", "x=a:1/b:2", "=a:1/b:2", "1=/b:2", "1=a:1/"] {
             assert_eq!(wrong.parse::<Member>(), Err(MemberError(wrong.to_owned())));
         }
     }

@@ -118,7 +118,8 @@ settings! {
         /// of a running cluster are changed with `raft-server members`, not here. In the file each is
         /// a table
         /// `[[members]]` with the keys `id`, `peer` and `client`; in a flag or variable each is
-        /// ID=PEER/CLIENT. Peer and client addresses are HOST:PORT.
+        /// ID=PEER/CLIENT. Peer and client addresses are HOST:PORT. A member with `listen_client = "off"` has
+        /// no client address: leave out `client`, or write ID=PEER.
         members: Members, "RAFT_SERVER_MEMBERS", Members, required,
             format!("1 to {MEMBERS_MAX} members with distinct ids from 1 and distinct addresses");
     }
@@ -126,9 +127,10 @@ settings! {
         /// The address to bind for the other nodes (UDP, and TCP with `tcp_fallback`).
         listen_peer: String, "RAFT_SERVER_LISTEN_PEER", Address,
             text("this member's peer address, if that is numeric"), "-";
-        /// The address to bind for clients (UDP, and TCP with `tcp_fallback`).
+        /// The address to bind for clients of the native protocol (UDP, and TCP with `tcp_fallback`), or `off`. The commands of this program that
+        /// send requests, and the dashboard, need that port.
         listen_client: String, "RAFT_SERVER_LISTEN_CLIENT", Address,
-            text("this member's client address, if that is numeric"), "differs from `listen_peer`";
+            text("this member's client address, if that is numeric"), "differs from `listen_peer`, or `off`";
         /// Use TCP, at the port numbers of `listen_peer` and `listen_client`, where UDP is blocked or the MTU is too
         /// small for it. If such a TCP port is taken, the node starts with a warning, and that port is reached over UDP only.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]

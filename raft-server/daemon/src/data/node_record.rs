@@ -103,6 +103,12 @@ impl NodeRecord {
         })
     }
 
+    /// Whether a bootstrap was interrupted: the next start has to repeat it.
+    #[must_use]
+    pub fn is_bootstrapping(&self) -> bool {
+        self.stage == Stage::Creating && self.bootstrap.is_some()
+    }
+
     /// What the peers compare: nodes that were bootstrapped with different memberships, or of which
     /// one missed a recovery of the cluster, refuse each other.
     pub(crate) fn fingerprint(&self) -> Option<u64> {

@@ -63,7 +63,7 @@ impl Directory {
         self,
         config: &Config,
         (node, transport): (&NodeHandle, &Arc<QuicTransport>),
-        client: SocketAddr,
+        client: Option<SocketAddr>,
         tasks: &mut JoinSet<()>,
     ) {
         if self.record.bootstrap.is_none() {
@@ -88,6 +88,11 @@ const EMPTY_LOG: &str = "the log is empty: the first leader needs the vote of ev
 
 /// What an operator does about a node that has no membership.
 fn waiting(config: &Config, incarnation: Incarnation) -> String {
+    if config.listen.client.is_none() {
+        return "this node has no membership and waits for a leader that admits it: if it is not listed by \
+                `etcdctl member list`, run `etcdctl member add`"
+            .to_owned();
+    }
     let node = config.node;
     let own = config.members.iter().find(|member| member.id == node.get());
     let own = own.map_or_else(|| node.to_string(), ToString::to_string);

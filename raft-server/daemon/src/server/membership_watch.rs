@@ -12,6 +12,11 @@ use crate::terminal::printable::printable;
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::server::membership_watch";
 
+/// What a node logs whose operator has only etcd's commands.
+const EXCLUDED: &str = "the cluster does not admit this node: it was removed, or has lost its data. Stop it, and move its \
+                        data directory away. To bring it back, run `etcdctl member remove` if it is still listed, \
+                        then `etcdctl member add`, and start it as that command says";
+
 /// What prevents this node from taking part.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Obstacle {
@@ -26,7 +31,7 @@ enum Obstacle {
 
 /// Watches a node, and logs each obstacle once when it arises. Returns when the node must stop: its
 /// data belongs to another cluster.
-pub(super) async fn watch(node: NodeHandle, identity: Identity) -> Failure {
+pub(super) async fn watch(node: NodeHandle, identity: Identity, has_native_port: bool) -> Failure {
     let mut membership = node.membership();
     let mut refusals = node.refusals();
     let mut leadership = node.subscribe();
@@ -42,7 +47,8 @@ pub(super) async fn watch(node: NodeHandle, identity: Identity) -> Failure {
             logged = found;
             match found {
                 Some(Obstacle::OtherBootstrap) => return other_bootstrap(&refused_by),
-                Some(obstacle) => log(obstacle, &identity),
+                Some(obstacle) if has_native_port => log(obstacle, &identity),
+                Some(_) => tracing::error!(target: TARGET, "{EXCLUDED}"),
                 None => tracing::info!(target: TARGET, "the cluster admits this node"),
             }
         }

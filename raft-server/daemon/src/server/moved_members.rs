@@ -85,8 +85,8 @@ pub(super) struct MovedMembers {
     pub(super) node: NodeHandle,
     pub(super) own: NodeId,
     pub(super) transport: Arc<QuicTransport>,
-    /// The address of the port for clients.
-    pub(super) client: SocketAddr,
+    /// The address of the port for clients, if it is open.
+    pub(super) client: Option<SocketAddr>,
     pub(super) listed: Vec<Member>,
     pub(super) data_dir: PathBuf,
 }
@@ -172,8 +172,10 @@ impl MovedMembers {
 
     /// Whether the ports of this node receive what is sent to the addresses of a member.
     async fn listens_as(&self, member: &Member) -> bool {
+        let client = self.client.filter(|_| !member.client.is_empty());
+        let client = client.map(|local| (local, &member.client));
         for (local, address) in
-            [(self.transport.local_addr(), &member.peer), (self.client, &member.client)]
+            [(self.transport.local_addr(), &member.peer)].into_iter().chain(client)
         {
             if !resolve(address).await.iter().any(|address| listens_at(local, *address)) {
                 return false;

@@ -23,6 +23,10 @@ use crate::data::{node_log, ownership};
 use crate::process::exit::{Exit, Failure};
 use crate::terminal::progress::ShownSource;
 
+/// What etcd has in its data directory. It stays beside the new data: until that is complete, it is what keeps
+/// a node from starting with an empty store.
+const ETCD_DIRECTORIES: [&str; 2] = ["member", "fixtures"];
+
 /// Whether the new cluster may have the id of the saved one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ClusterIdRule {
@@ -172,6 +176,7 @@ pub(super) fn check_empty(data_dir: &Path) -> Result<(), Failure> {
     let is_interrupted = is_restoring(data_dir);
     let is_known = |name: &str| {
         [LOST_AND_FOUND, LOCK_FILE].contains(&name)
+            || ETCD_DIRECTORIES.contains(&name)
             || name.starts_with('.')
             || is_interrupted && [DRAFT_DIRECTORY, LOG_DIRECTORY, STORE_DIRECTORY].contains(&name)
     };

@@ -53,9 +53,10 @@ impl Server {
     #[doc(hidden)]
     pub async fn run(self, mut signals: Signals) -> Result<(), Failure> {
         let node = self.node.clone();
+        let has_native_port = self.clients.open_address().is_some();
         tokio::select! {
             reason = node.stopped() => Err(stop_failure(&reason)),
-            failure = membership_watch::watch(node.clone(), self.identity) => Err(failure),
+            failure = membership_watch::watch(node.clone(), self.identity, has_native_port) => Err(failure),
             never = supervisor::report_running(&node, self.identity.node) => match never {},
             signal = signals.next() => {
                 tracing::info!(target: TARGET, signal, grace = ?self.grace, "shutting down; a second signal exits at once");

@@ -89,12 +89,12 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
         target: TARGET,
         node = %config.node, cluster = %config.cluster, incarnation = %identity.incarnation,
         peer = %transport.as_ref().map_or(config.listen.peer, |it| it.local_addr()),
-        client = %clients.address(),
+        client = %clients.open_address().map_or_else(|| "off".to_owned(), |it| it.to_string()),
         http = ?http.as_ref().map(|http| http.address), data = %config.data_dir.display(), "started"
     );
     if let (Some(directory), Some(transport)) = (directory, &transport) {
         directory.log_first_steps(config);
-        directory.keep_current(config, (&node, transport), clients.address(), &mut tasks);
+        directory.keep_current(config, (&node, transport), clients.open_address(), &mut tasks);
     }
     // Only this function sets it.
     let _ = watched.set(Watched {
@@ -276,7 +276,9 @@ fn watch_space(config: &Config, tasks: &mut JoinSet<()>) -> Arc<SpaceMonitor> {
 }
 
 fn client_api(config: &Config, tls: TlsIdentity, space: Arc<SpaceMonitor>) -> ClientApiConfig {
-    let mut api = ClientApiConfig::new(config.listen.client, config.cluster, config.node, tls);
+    let listen = config.listen.client.unwrap_or(config.listen.peer);
+    let mut api = ClientApiConfig::new(listen, config.cluster, config.node, tls);
+    api.is_open = config.listen.client.is_some();
     api.space = Some(space);
     api.services = config.services.clone();
     api.access = config.access.clone();

@@ -30,6 +30,8 @@ pub const IDENTITY_RESPONSE_BYTES_MAX_DEFAULT: usize = 128 << 20;
 pub struct ClientApiConfig {
     /// The address to listen at (UDP); port 0 lets the system choose.
     pub listen: SocketAddr,
+    /// Whether the port is opened. If not, only the services behind it run, for other ports. Default: true.
+    pub is_open: bool,
     /// The network that the address belongs to.
     pub network: UdpNetwork,
     /// The cluster of the node.
@@ -99,6 +101,7 @@ impl ClientApiConfig {
     pub fn new(listen: SocketAddr, cluster: ClusterId, node: NodeId, tls: TlsIdentity) -> Self {
         Self {
             listen,
+            is_open: true,
             network: UdpNetwork::MACHINE,
             cluster,
             node,

@@ -46,7 +46,8 @@ const INITIAL_RTT: Duration = Duration::from_millis(50);
 /// once; [`ClientApi::shutdown`] responds to the requests in flight first.
 #[derive(Debug)]
 pub struct ClientApi {
-    endpoint: Endpoint,
+    /// `None` unless the port is open.
+    endpoint: Option<Endpoint>,
     address: SocketAddr,
     context: Arc<Context>,
     stopping: watch::Sender<bool>,
@@ -78,11 +79,17 @@ impl ClientApi {
         let handshakes =
             config.network.start_handshakes(&thread_name).map_err(ClientApiError::Thread)?;
         let listen = |source| ClientApiError::Listen { address: config.listen, source };
-        let endpoint = config
-            .network
-            .server_endpoint(config.listen, endpoint_config(), server, handshakes.clone())
-            .map_err(listen)?;
-        let address = endpoint.local_addr().map_err(listen)?;
+        let endpoint = config.is_open.then(|| {
+            config.network.server_endpoint(
+                config.listen,
+                endpoint_config(),
+                server,
+                handshakes.clone(),
+            )
+        });
+        let endpoint = endpoint.transpose().map_err(listen)?;
+        let address =
+            endpoint.as_ref().map_or(Ok(config.listen), Endpoint::local_addr).map_err(listen)?;
         let (stopping, stop) = watch::channel(false);
         let space_watch = config.space.clone().map(|space| {
             tokio::spawn(redirect_while_short_of_space(space, node.clone())).abort_handle()
@@ -91,8 +98,10 @@ impl ClientApi {
         let (services, service_tasks) = Services::start(services_config(&config), node, reader);
         let context = Arc::new(Context::new(config, buffers, services));
         tokio::spawn(follow_rank(membership, Arc::downgrade(&context)));
-        handshakes.spawn_handshake(accept(endpoint.clone(), Arc::clone(&context), stop));
-        info!(target: TARGET, %address, "listening for clients");
+        if let Some(endpoint) = &endpoint {
+            handshakes.spawn_handshake(accept(endpoint.clone(), Arc::clone(&context), stop));
+            info!(target: TARGET, %address, "listening for clients");
+        }
         Ok(Self { endpoint, address, context, stopping, space_watch, service_tasks })
     }
 
@@ -100,6 +109,12 @@ impl ClientApi {
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// The same, unless [`ClientApiConfig::is_open`] keeps the port closed.
+    #[must_use]
+    pub fn open_address(&self) -> Option<SocketAddr> {
+        self.endpoint.as_ref().map(|_| self.address)
     }
 
     /// The services of this node, for further ports. They end with this port.
@@ -130,7 +145,9 @@ impl ClientApi {
             let saves = self.context.service.saves();
             saves.end();
             saves.ended().await;
-            self.endpoint.wait_idle().await;
+            if let Some(endpoint) = &self.endpoint {
+                endpoint.wait_idle().await;
+            }
         });
         if drained.await.is_err() {
             debug!(target: TARGET, "closing client connections with requests in flight");
@@ -141,7 +158,9 @@ impl ClientApi {
 
 impl Drop for ClientApi {
     fn drop(&mut self) {
-        self.endpoint.close(CloseCode::Shutdown.into(), b"the node shuts down");
+        if let Some(endpoint) = &self.endpoint {
+            endpoint.close(CloseCode::Shutdown.into(), b"the node shuts down");
+        }
         self.context.service.saves().end();
         if let Some(space_watch) = &self.space_watch {
             space_watch.abort();

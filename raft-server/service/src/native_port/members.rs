@@ -54,7 +54,8 @@ impl Members {
         let members = in_force.membership.members();
         if members.is_empty() {
             let listed = self.listed.read().unwrap_or_else(PoisonError::into_inner);
-            return listed.iter().map(|(node, found)| (*node, found.client.clone())).collect();
+            let listed = listed.iter().filter(|(_, found)| !found.client.is_empty());
+            return listed.map(|(node, found)| (*node, found.client.clone())).collect();
         }
         let known = members.into_iter().map(|node| (node, self.client_of(&in_force, node)));
         known.filter_map(|(node, address)| Some((node, address?))).collect()
@@ -165,7 +166,7 @@ impl Members {
         let known = membership.nodes.get(&node).map(of_member).filter(|text| !text.is_empty());
         known.cloned().or_else(|| {
             let listed = self.listed.read().unwrap_or_else(PoisonError::into_inner);
-            listed.get(&node).map(|listed| of_listed(listed).clone())
+            listed.get(&node).map(|listed| of_listed(listed).clone()).filter(|it| !it.is_empty())
         })
     }
 }

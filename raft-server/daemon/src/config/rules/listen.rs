@@ -11,19 +11,13 @@ use crate::config::settings::Settings;
 /// The addresses of this node's sockets.
 pub(super) fn listen(settings: &Settings, own: Option<&Member>, findings: &mut Findings) -> Listen {
     let peer = own.map(|member| member.peer.as_str());
-    let client = own.map(|member| member.client.as_str());
     let listen = Listen {
         peer: listen_address(findings, "listen_peer", settings.listen_peer.as_deref(), peer),
-        client: listen_address(
-            findings,
-            "listen_client",
-            settings.listen_client.as_deref(),
-            client,
-        ),
+        client: client(settings, own, findings),
         tcp_fallback: settings.tcp_fallback.unwrap_or(TCP_FALLBACK),
         http: http(settings, findings),
     };
-    if listen.peer == listen.client && listen.peer.port() != 0 {
+    if Some(listen.peer) == listen.client && listen.peer.port() != 0 {
         findings.problems.push(Problem::SamePort(listen.peer));
     }
     listen
@@ -48,6 +42,25 @@ fn http(settings: &Settings, findings: &mut Findings) -> Vec<SocketAddr> {
 /// Whether the HTTP port has this address.
 pub(super) fn is_for_http(settings: &Settings, address: SocketAddr) -> bool {
     settings.listen_http.iter().flat_map(|list| &list.0).any(|it| it.parse() == Ok(address))
+}
+
+/// The address of the native port. A client address that was forgotten does not close the port.
+fn client(
+    settings: &Settings,
+    own: Option<&Member>,
+    findings: &mut Findings,
+) -> Option<SocketAddr> {
+    match (settings.listen_client.as_deref(), own.map(|member| member.client.as_str())) {
+        (Some("off"), _) => None,
+        (None, Some("")) => {
+            findings.missing(
+                "listen_client",
+                "this member has no client address; give it one in members, or set listen_client to `off`",
+            );
+            None
+        }
+        (set, own) => Some(listen_address(findings, "listen_client", set, own)),
+    }
 }
 
 /// Warns of members that the socket for peers cannot reach. One that is bound to `[::]` uses both families.
@@ -85,4 +98,29 @@ pub(super) fn listen_address(
         (None, None, _) => {}
     }
     SocketAddr::from(([127, 0, 0, 1], 0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn native_port_is_closed_only_on_request() {
+        for (set, own, is_open, problems) in [
+            (None, "1=a:1/127.0.0.1:2", true, 0),
+            (Some("off"), "1=a:1/127.0.0.1:2", false, 0),
+            (Some("off"), "1=a:1", false, 0),
+            (None, "1=a:1", false, 1),
+        ] {
+            let settings =
+                Settings { listen_client: set.map(str::to_owned), ..Settings::default() };
+            let mut findings = Findings::default();
+            let found = client(&settings, Some(&own.parse().unwrap()), &mut findings);
+            assert_eq!(
+                (found.is_some(), findings.problems.len()),
+                (is_open, problems),
+                "{set:?} {own}"
+            );
+        }
+    }
 }

@@ -54,6 +54,9 @@ fn addresses(members: &[Member], findings: &mut Findings) {
     let mut seen = BTreeMap::new();
     for member in members {
         for (kind, address) in [("peer", &member.peer), ("client", &member.client)] {
+            if kind == "client" && address.is_empty() {
+                continue;
+            }
             let whose = format!("member {}'s {kind} address", member.id);
             if let Err(fault) = check_advertised(address) {
                 findings.problems.push(Problem::Address { whose, address: address.clone(), fault });

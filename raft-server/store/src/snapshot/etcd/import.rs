@@ -49,14 +49,7 @@ impl EtcdSnapshot {
     /// # Errors
     /// When the file cannot be read, is of another kind, is truncated, or has a wrong hash.
     pub fn open(path: &Path, mut progress: impl FnMut(u64)) -> Result<Self, Error> {
-        let file = File::open(path).map_err(Error::Read)?;
-        // etcd locks its database, and reuses pages while it runs.
-        let lock = rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockShared);
-        if lock == Err(rustix::io::Errno::WOULDBLOCK) {
-            let advice = "etcd is using it: stop etcd, or save a snapshot";
-            return Err(Error::Read(std::io::Error::other(advice)));
-        }
-        let length = file.metadata().map_err(Error::Read)?.len();
+        let (file, length) = open_locked(path)?;
         let end = length - length % SECTOR_BYTES;
         let database = BoltFile::open(file.try_clone().map_err(Error::Read)?, length)?;
         if ![0, HASH_BYTES].contains(&(length - end)) {
@@ -79,6 +72,28 @@ impl EtcdSnapshot {
             }
         }
         Ok(Self { database, hash, is_verified, is_followed: false })
+    }
+
+    /// The members of etcd in such a file, each with its name and its peer URLs. Reads only these records.
+    ///
+    /// # Errors
+    /// When the file cannot be read, is of another kind, or is damaged.
+    pub fn members(path: &Path) -> Result<Vec<(String, Vec<String>)>, Error> {
+        #[derive(serde::Deserialize)]
+        struct Record {
+            #[serde(default)]
+            name: String,
+            #[serde(rename = "peerURLs")]
+            peer_urls: Vec<String>,
+        }
+        let ((file, length), mut members) = (open_locked(path)?, Vec::new());
+        BoltFile::open(file, length)?.for_each(schema::MEMBERS, |key, value| {
+            let record: Record =
+                serde_json::from_slice(value).map_err(|_| invalid(schema::MEMBERS, key))?;
+            members.push((record.name, record.peer_urls));
+            Ok(())
+        })?;
+        Ok(members)
     }
 
     /// The SHA-256 of the database.
@@ -277,6 +292,19 @@ impl EtcdSnapshot {
         })?;
         Ok(roles)
     }
+}
+
+/// Returns the file and its length.
+fn open_locked(path: &Path) -> Result<(File, u64), Error> {
+    let file = File::open(path).map_err(Error::Read)?;
+    // etcd locks its database, and reuses pages while it runs.
+    let lock = rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockShared);
+    if lock == Err(rustix::io::Errno::WOULDBLOCK) {
+        let advice = "etcd is using it: stop etcd, or save a snapshot";
+        return Err(Error::Read(std::io::Error::other(advice)));
+    }
+    let length = file.metadata().map_err(Error::Read)?.len();
+    Ok((file, length))
 }
 
 /// Adds the index of changes, and that of the keys of leases. Returns the number of keys.

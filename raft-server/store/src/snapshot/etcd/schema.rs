@@ -21,8 +21,10 @@ pub(super) const LEASES: &str = "lease";
 pub(super) const AUTH: &str = "auth";
 pub(super) const USERS: &str = "authUsers";
 pub(super) const ROLES: &str = "authRoles";
+/// Each value is JSON, with `name` and `peerURLs`.
+pub(super) const MEMBERS: &str = "members";
 /// The buckets about the members, which a new cluster does not take over.
-pub(super) const OF_MEMBERS: [&str; 4] = ["alarm", "cluster", "members", "members_removed"];
+pub(super) const OF_MEMBERS: [&str; 4] = ["alarm", "cluster", MEMBERS, "members_removed"];
 
 /// Ascending.
 pub(super) const COMPACTIONS: [&[u8]; 2] = [b"finishedCompactRev", b"scheduledCompactRev"];

@@ -207,6 +207,20 @@ fn database(buckets: Vec<Bucket>) -> Vec<u8> {
     std::fs::read(path).unwrap()
 }
 
+#[test]
+fn members_of_etcd_are_read_with_and_without_a_name() {
+    let records = [
+        r#"{"id":1,"peerURLs":["http://a:1"],"name":"a","clientURLs":["http://a:2"]}"#,
+        r#"{"id":2,"peerURLs":["http://b:1"],"isLearner":true}"#,
+    ];
+    let records = (1..).zip(records).map(|(id, record)| (vec![id], record.into())).collect();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, database(vec![(schema::MEMBERS, records)])).unwrap();
+    let expected = [("a", "http://a:1"), ("", "http://b:1")];
+    let expected = expected.map(|(name, url)| (name.to_owned(), vec![url.to_owned()]));
+    assert_eq!(EtcdSnapshot::members(file.path()).unwrap(), expected);
+}
+
 fn position(revision: u64) -> Vec<u8> {
     Position { revision: Revision(revision), ..Position::default() }.encode()
 }

@@ -1,0 +1,55 @@
+//! The self-signed certificate of `--auto-tls`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use raft_server_daemon::data::ownership::KeptOwner;
+use raft_server_daemon::process::exit::{Exit, Failure};
+use rcgen::{CertificateParams, KeyPair};
+use time::{Duration, OffsetDateTime};
+
+use crate::new_files::{NewFiles, PRIVATE, PUBLIC};
+
+/// A certificate that no client can verify. It is new at each start, so it does not expire on the disk.
+#[derive(Debug)]
+pub(super) struct AutoTls {
+    directory: PathBuf,
+    years: i64,
+}
+
+impl AutoTls {
+    pub(super) fn new(data_dir: &Path, years: Option<i64>) -> Result<Self, String> {
+        let years = years.unwrap_or(1);
+        if !(1..=1000).contains(&years) {
+            return Err(format!("--self-signed-cert-validity is {years}, and must be 1 to 1000"));
+        }
+        // A directory with only hidden files counts as empty for an import.
+        Ok(Self { directory: data_dir.join(".auto-tls"), years })
+    }
+
+    /// The files of the certificate and of its key.
+    pub(super) fn files(&self) -> [PathBuf; 2] {
+        ["cert.pem", "key.pem"].map(|name| self.directory.join(name))
+    }
+
+    /// Writes them, in place of those of the last start.
+    pub(super) fn write(&self) -> Result<(), Failure> {
+        let failed = |error| Failure::new(Exit::Failure, format!("--auto-tls has failed: {error}"));
+        let key = KeyPair::generate().map_err(failed)?;
+        let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
+        let mut params = CertificateParams::new(names).map_err(failed)?;
+        let now = OffsetDateTime::now_utc();
+        params.not_before = now - Duration::HOUR;
+        params.not_after = now + Duration::days(365 * self.years);
+        let certificate = params.self_signed(&key).map_err(failed)?;
+        let _kept = KeptOwner::of(&self.directory);
+        let contents = [(certificate.pem(), PUBLIC), (key.serialize_pem(), PRIVATE)];
+        let mut files = NewFiles::default();
+        for (path, (content, mode)) in self.files().into_iter().zip(contents) {
+            // One that stays is named by the next step.
+            let _ = fs::remove_file(&path);
+            files.add(path, content, mode);
+        }
+        files.write()
+    }
+}

@@ -1,0 +1,120 @@
+//! Runs a node from etcd's flags.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::ExitCode;
+
+use clap::{Args, FromArgMatches};
+use raft_server_daemon::config::{self, Settings, Warning};
+use raft_server_daemon::data::node_record::NodeRecord;
+use raft_server_daemon::process::exit::{Cause, Exit, Failure};
+use raft_server_daemon::server::open_failure;
+use raft_server_daemon::terminal::stderr::note;
+
+use super::given::Given;
+use super::place::Place;
+use super::translate::{Translated, translate};
+use super::{etcd_data, joining, reference, yaml};
+use crate::output::print_text;
+use crate::{serve, variables};
+
+/// The arguments of `etcd`.
+#[derive(Args, Debug)]
+#[command(disable_help_flag = true)]
+pub(crate) struct EtcdArgs {
+    /// The flags of etcd; --help lists them
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    pub(crate) flags: Vec<OsString>,
+}
+
+/// Runs a node until it stops or receives a signal.
+pub(crate) fn run(args: EtcdArgs) -> Result<ExitCode, Failure> {
+    let usage = |error| Failure::with_code(2, error, Cause::Other);
+    let flags = args.flags.into_iter().map(text).collect::<Result<Vec<_>, _>>().map_err(usage)?;
+    let Some(mut given) = Given::of_arguments(&flags).map_err(usage)? else {
+        return print_text(&reference::help()).map(|()| ExitCode::SUCCESS);
+    };
+    if given.is_on("version") {
+        return print_text(&reference::version()).map(|()| ExitCode::SUCCESS);
+    }
+    let translated = with_other_sources(given).and_then(translate).map_err(invalid)?;
+    let Err(failure) = serve(&translated) else { return Ok(ExitCode::SUCCESS) };
+    let code = failure.report(&[]);
+    let origins = translated.settings.origins_in(&failure.to_string());
+    if !origins.is_empty() {
+        note(origins.join(", "));
+    }
+    Ok(code)
+}
+
+/// Adds the variables, or replaces everything by the file.
+fn with_other_sources(mut given: Given) -> Result<Given, String> {
+    let mut variables = Vec::new();
+    for (name, value) in std::env::vars_os() {
+        if let Some(name) = name.to_str().filter(|name| name.starts_with("ETCD_")) {
+            variables
+                .push((name.to_owned(), text(value).map_err(|_| format!("{name} is not UTF-8"))?));
+        }
+    }
+    let of_variable = variables.extract_if(.., |(name, _)| name == "ETCD_CONFIG_FILE").last();
+    let of_variable = of_variable.map(|(_, path)| path).filter(|path| !path.is_empty());
+    let Some(path) = given.text("config-file").or(of_variable) else {
+        return given.add_variables(&variables).map(|()| given);
+    };
+    let mut of_file = yaml::read(Path::new(&path))?;
+    let flags = given.rest().into_iter().map(|(flag, _)| format!("--{}", flag.name));
+    let unused: Vec<_> = flags.chain(variables.into_iter().map(|(name, _)| name)).collect();
+    if !unused.is_empty() {
+        of_file.notes.push(format!("as in etcd, the file {path} replaces {}", unused.join(", ")));
+    }
+    Ok(of_file)
+}
+
+fn serve(translated: &Translated) -> Result<(), Failure> {
+    let settings = translated.settings.settings().map_err(invalid)?.or(of_native_variables()?);
+    let settings = place(translated, &settings)?.settings().or(settings);
+    let (config, warnings) =
+        config::load(settings, None).map_err(|error| Failure::new(Exit::Config, error))?;
+    if let Some(auto_tls) = &translated.auto_tls {
+        auto_tls.write()?;
+    }
+    // After `etcdctl member update` neither the flag nor the data directory says where the member is.
+    let warnings = warnings.iter().filter(|warning| !matches!(warning, Warning::EtcdPeerUrl(_)));
+    let warnings = warnings.map(ToString::to_string);
+    serve::run_node(config, translated.notes.iter().cloned().chain(warnings))
+}
+
+/// A data directory that has a node decides, whatever the initial flags say.
+fn place(translated: &Translated, settings: &Settings) -> Result<Place, Failure> {
+    let Translated { data_dir, initial, .. } = translated;
+    if let Some(record) = NodeRecord::read(data_dir).map_err(|error| open_failure(&error.into()))? {
+        etcd_data::check_unused_since_import(data_dir).map_err(invalid)?;
+        return Ok(Place::recorded(record, initial));
+    }
+    etcd_data::check_absent(data_dir, initial).map_err(invalid)?;
+    let listed = initial.listed().map_err(invalid)?;
+    if initial.is_new {
+        Ok(Place::first(&listed, &initial.token))
+    } else {
+        joining::ask(&listed, settings)
+    }
+}
+
+/// The variables `RAFT_SERVER_*`, for the settings that etcd has no flag for.
+fn of_native_variables() -> Result<Settings, Failure> {
+    let command = variables::without_empty(Settings::augment_args(clap::Command::new("etcd")));
+    let parsed = command.clone().try_get_matches_from(["etcd"]);
+    parsed.and_then(|matches| Settings::from_arg_matches(&matches)).map_err(|error| {
+        let variable = variables::blamed(&command, &error, &[]).unwrap_or_default();
+        let message = error.to_string();
+        invalid(format!("{variable}: {}", message.lines().next().unwrap_or_default()))
+    })
+}
+
+fn text(word: OsString) -> Result<String, String> {
+    word.into_string().map_err(|word| format!("`{}` is not UTF-8", word.display()))
+}
+
+fn invalid(message: String) -> Failure {
+    Failure::new(Exit::Config, message)
+}

@@ -1,0 +1,18 @@
+//! `raft-server etcd`, and the program under the name `etcd`: translates etcd's flags into settings of `serve`.
+
+mod auto_tls;
+mod command;
+mod etcd_data;
+mod flag;
+mod given;
+mod joining;
+mod place;
+mod reference;
+mod security;
+mod table;
+mod translate;
+mod translation;
+mod url;
+mod yaml;
+
+pub(crate) use command::{EtcdArgs, run};

@@ -1,0 +1,134 @@
+//! Translates the flags for TLS. One that restricts who may connect is in force, or refused.
+
+use std::path::Path;
+
+use super::auto_tls::AutoTls;
+use super::given::Given;
+use super::translation::Translation;
+
+/// Translates the flags for peers, whose URLs have TLS or not.
+pub(super) fn of_peers(
+    given: &mut Given,
+    out: &mut Translation,
+    has_tls: bool,
+) -> Result<(), String> {
+    let (certificate, key) = (given.text("peer-cert-file"), given.text("peer-key-file"));
+    for (flag, of_server) in
+        [("peer-client-cert-file", &certificate), ("peer-client-key-file", &key)]
+    {
+        if given.text(flag).is_some_and(|file| Some(&file) != of_server.as_ref()) {
+            return Err(format!(
+                "--{flag} is refused: a node has one certificate for its peers; issue that of --peer-cert-file \
+                 for both servers and clients"
+            ));
+        }
+    }
+    let (authority, is_auto) = (given.text("peer-trusted-ca-file"), given.is_on("peer-auto-tls"));
+    let (names, hosts) =
+        (given.list("peer-cert-allowed-cn"), given.list("peer-cert-allowed-hostname"));
+    let revoked = given.text("peer-crl-file");
+    let skips_source = given.is_on("peer-skip-client-san-verification");
+    let restriction = first_set([
+        ("peer-client-cert-auth", given.is_on("peer-client-cert-auth")),
+        ("peer-trusted-ca-file", authority.is_some()),
+        ("peer-crl-file", revoked.is_some()),
+        ("peer-cert-allowed-cn", names.is_some()),
+        ("peer-cert-allowed-hostname", hosts.is_some()),
+    ]);
+    let has_files = certificate.is_some() || key.is_some();
+    if !has_tls || is_auto && !has_files {
+        if let Some(flag) = restriction {
+            return Err(format!(
+                "--{flag} is refused: peers are checked only with https:// in --listen-peer-urls, and with \
+                 --peer-cert-file, --peer-key-file and --peer-trusted-ca-file"
+            ));
+        }
+        if has_files {
+            given
+                .notes
+                .push("--peer-cert-file has no effect: the peer URLs are http://".to_owned());
+        }
+        out.set("peer_identity", "listen-peer-urls", "none");
+        return Ok(());
+    }
+    for (setting, flag, file) in [
+        ("tls_certificate", "peer-cert-file", certificate),
+        ("tls_key", "peer-key-file", key),
+        ("tls_ca", "peer-trusted-ca-file", authority),
+    ] {
+        let missing = || format!("https:// in --listen-peer-urls needs --{flag}");
+        out.set(setting, flag, file.ok_or_else(missing)?);
+    }
+    out.set("peer_identity", "listen-peer-urls", "address");
+    out.set_some(
+        "peer_check_source",
+        "peer-skip-client-san-verification",
+        skips_source.then_some(false),
+    );
+    out.set_some("tls_crl", "peer-crl-file", revoked);
+    out.set_some("peer_allowed_cn", "peer-cert-allowed-cn", names);
+    out.set_some("peer_allowed_hostname", "peer-cert-allowed-hostname", hosts);
+    Ok(())
+}
+
+/// Translates the flags for clients, of whose URLs one has TLS or none. Returns the certificate to write, if any.
+pub(super) fn of_clients(
+    given: &mut Given,
+    out: &mut Translation,
+    has_tls: bool,
+    data_dir: &Path,
+) -> Result<Option<AutoTls>, String> {
+    let (mut certificate, mut key) = (given.text("cert-file"), given.text("key-file"));
+    let (is_auto, years) = (given.is_on("auto-tls"), given.number("self-signed-cert-validity"));
+    let (authority, revoked) = (given.text("trusted-ca-file"), given.text("client-crl-file"));
+    let hosts = given.list("client-cert-allowed-hostname");
+    let names_users = given.is_on("client-cert-auth");
+    let restriction = first_set([
+        ("client-cert-auth", names_users),
+        ("trusted-ca-file", authority.is_some()),
+        ("client-crl-file", revoked.is_some()),
+        ("client-cert-allowed-hostname", hosts.is_some()),
+    ]);
+    if let Some(flag) = restriction.filter(|_| !has_tls || authority.is_none()) {
+        return Err(format!(
+            "--{flag} is refused: clients are checked only with https:// or unixs:// in --listen-client-urls, and \
+             with --trusted-ca-file"
+        ));
+    }
+    out.table.insert("etcd_plain_passwords".to_owned(), true.into());
+    out.set_some("etcd_cipher_suites", "cipher-suites", given.list("cipher-suites"));
+    let has_files = certificate.is_some() || key.is_some();
+    if !has_tls {
+        if has_files || is_auto {
+            let flag = if has_files { "cert-file" } else { "auto-tls" };
+            given.notes.push(format!("--{flag} has no effect: no client URL has TLS"));
+        }
+        out.set("etcd_security", "listen-client-urls", "plain");
+        return Ok(None);
+    }
+    let auto_tls = (is_auto && !has_files).then(|| AutoTls::new(data_dir, years)).transpose()?;
+    if let Some(auto_tls) = &auto_tls {
+        [certificate, key] = auto_tls.files().map(|file| Some(file.display().to_string()));
+    }
+    for (setting, flag, file) in
+        [("etcd_tls_certificate", "cert-file", certificate), ("etcd_tls_key", "key-file", key)]
+    {
+        let missing = || format!("TLS in --listen-client-urls needs --{flag}");
+        out.set(setting, flag, file.ok_or_else(missing)?);
+    }
+    let security = if authority.is_some() { "mutual-tls" } else { "tls" };
+    out.set("etcd_security", "trusted-ca-file", security);
+    out.set(
+        "client_identity",
+        "client-cert-auth",
+        if names_users { "common-name" } else { "none" },
+    );
+    out.set_some("etcd_tls_ca", "trusted-ca-file", authority);
+    out.set_some("etcd_tls_crl", "client-crl-file", revoked);
+    out.set_some("client_allowed_hostname", "client-cert-allowed-hostname", hosts);
+    Ok(auto_tls)
+}
+
+fn first_set<const N: usize>(flags: [(&'static str, bool); N]) -> Option<&'static str> {
+    flags.into_iter().find_map(|(flag, is_set)| is_set.then_some(flag))
+}

@@ -1,0 +1,339 @@
+//! Translates etcd's flags into settings, except for the ids and the members.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::auto_tls::AutoTls;
+use super::flag::{Flag, Kind, Treatment, Value};
+use super::given::Given;
+use super::place::Initial;
+use super::security;
+use super::translation::{Translation, span};
+use super::url::Url;
+
+/// The streams of a connection of the etcd port.
+const STREAMS_MAX: i64 = 16_384;
+
+/// What the flags mean.
+#[derive(Debug)]
+pub(super) struct Translated {
+    pub(super) settings: Translation,
+    pub(super) data_dir: PathBuf,
+    pub(super) initial: Initial,
+    /// The certificate that has to be written before the start.
+    pub(super) auto_tls: Option<AutoTls>,
+    /// What is to be logged.
+    pub(super) notes: Vec<String>,
+}
+
+/// Translates all flags, or refuses one.
+pub(super) fn translate(mut given: Given) -> Result<Translated, String> {
+    let mut out = Translation::default();
+    let name = given.text("name").unwrap_or_else(|| "default".to_owned());
+    let data_dir = given.text("data-dir").unwrap_or_else(|| format!("{name}.etcd"));
+    out.set("etcd_name", "name", name.as_str());
+    out.set("data_dir", "data-dir", data_dir.as_str());
+    out.table.insert("listen_client".to_owned(), "off".into());
+    out.table.insert("strict_readiness".to_owned(), true.into());
+    let data_dir = PathBuf::from(data_dir);
+
+    let initial = peer_urls(&mut given, &mut out, name)?;
+    security::of_peers(&mut given, &mut out, initial.has_tls)?;
+    let has_tls = client_urls(&mut given, &mut out)?;
+    let auto_tls = security::of_clients(&mut given, &mut out, has_tls, &data_dir)?;
+    metrics_urls(&mut given, &mut out)?;
+    timers(&mut given, &mut out)?;
+    storage(&mut given, &mut out);
+    log(&mut given, &mut out)?;
+    if given.number("max-concurrent-streams").is_some_and(|it| (1..STREAMS_MAX).contains(&it)) {
+        return Err(format!(
+            "--max-concurrent-streams is refused: a connection may have {STREAMS_MAX} streams"
+        ));
+    }
+    for (flag, value) in given.rest() {
+        by_table(flag, value, &mut out, &mut given.notes)?;
+    }
+    Ok(Translated { settings: out, data_dir, initial, auto_tls, notes: given.notes })
+}
+
+/// Treats a flag that needs no more than its row of the table.
+fn by_table(
+    flag: &Flag,
+    value: Value,
+    out: &mut Translation,
+    notes: &mut Vec<String>,
+) -> Result<(), String> {
+    let gate = if flag.kind == Kind::Gate { "feature-gates " } else { "" };
+    let name = format!("--{gate}{}", flag.name);
+    let value: toml::Value = match value {
+        Value::Text(text) => text.into(),
+        Value::Number(number) => number.into(),
+        Value::Time(time) => span(time).into(),
+        Value::Switch(is_on) => is_on.into(),
+    };
+    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    match flag.treatment {
+        Treatment::Setting(key) => out.set(key, flag.name, value),
+        Treatment::NoEffect(reason) => notes.push(format!("{name} has no effect: {reason}")),
+        Treatment::Refused(accepted, _) if accepted.contains(&text.as_str()) => {}
+        Treatment::Refused(_, reason) => return Err(format!("{name}={text} is refused: {reason}")),
+        Treatment::Honoured(_) => return Err(format!("{name} is not supported with these flags")),
+    }
+    Ok(())
+}
+
+fn peer_urls(given: &mut Given, out: &mut Translation, name: String) -> Result<Initial, String> {
+    const LISTEN: &str = "listen-peer-urls";
+    const ADVERTISE: &str = "initial-advertise-peer-urls";
+    let listen = given.list(LISTEN).unwrap_or_else(|| vec!["http://localhost:2380".to_owned()]);
+    let listen = Url::parse_all(LISTEN, &listen)?;
+    let has_tls = listen.iter().any(|url| url.has_tls);
+    if listen.iter().any(|url| url.has_tls != has_tls) {
+        return Err(format!("--{LISTEN} has both http:// and https://: use one of the two"));
+    }
+    let scheme = if has_tls { "https" } else { "http" };
+    let texts = given.list(ADVERTISE).unwrap_or_else(|| vec![format!("{scheme}://localhost:2380")]);
+    let advertised = Url::parse_all(ADVERTISE, &texts)?;
+    out.set("etcd_peer_url", ADVERTISE, advertised.iter().map(Url::to_dial).collect::<Vec<_>>());
+
+    let rank = |url: &&Url| (url.is_loopback(), !advertised.contains(url));
+    let is_local = advertised.iter().all(Url::is_loopback);
+    let bound = listen.iter().find(|url| is_local && advertised.contains(url));
+    let bound = bound.or_else(|| listen.iter().min_by_key(rank)).expect("a list has an item");
+    out.set("listen_peer", LISTEN, bound.socket(LISTEN)?.to_string());
+    for url in listen.iter().filter(|url| *url != bound) {
+        given
+            .notes
+            .push(format!("--{LISTEN}: {} is not bound: peers use {}", url.text, bound.text));
+    }
+    let is_new = match given.text("initial-cluster-state").as_deref() {
+        None | Some("new") => true,
+        Some("existing") => false,
+        Some(other) => {
+            return Err(format!("--initial-cluster-state: `{other}` is not new or existing"));
+        }
+    };
+    let discovery = ["discovery", "discovery-srv", "discovery-endpoints"];
+    let discovery = discovery.map(|flag| given.text(flag).map(|_| flag));
+    Ok(Initial {
+        name,
+        advertised,
+        has_tls,
+        cluster: given.list("initial-cluster"),
+        token: given.text("initial-cluster-token").unwrap_or_else(|| "etcd-cluster".to_owned()),
+        is_new,
+        discovery: discovery.into_iter().flatten().next(),
+    })
+}
+
+/// Returns whether a URL to listen at has TLS.
+fn client_urls(given: &mut Given, out: &mut Translation) -> Result<bool, String> {
+    const LISTEN: &str = "listen-client-urls";
+    const ADVERTISE: &str = "advertise-client-urls";
+    let default = || vec!["http://localhost:2379".to_owned()];
+    let (listen, advertised) = (given.list(LISTEN), given.list(ADVERTISE));
+    if listen.is_some() && advertised.is_none() {
+        return Err(format!("--{LISTEN} needs --{ADVERTISE}"));
+    }
+    out.set("etcd_url", ADVERTISE, advertised.unwrap_or_else(default));
+    let further = given.list("listen-client-http-urls").unwrap_or_default();
+    let mut urls = Vec::new();
+    for text in listen.unwrap_or_else(default).into_iter().chain(further) {
+        let url = if text.starts_with("unix") {
+            text
+        } else {
+            let url = Url::parse(LISTEN, &text)?;
+            format!("{}://{}", url.scheme(), url.socket(LISTEN)?)
+        };
+        if !urls.contains(&url) {
+            urls.push(url);
+        }
+    }
+    let has_tls = urls.iter().any(|url| url.starts_with("https:") || url.starts_with("unixs:"));
+    out.set("etcd_listen_urls", LISTEN, urls);
+    Ok(has_tls)
+}
+
+fn metrics_urls(given: &mut Given, out: &mut Translation) -> Result<(), String> {
+    const FLAG: &str = "listen-metrics-urls";
+    let Some(texts) = given.list(FLAG) else { return Ok(()) };
+    let mut addresses = Vec::new();
+    for url in Url::parse_all(FLAG, &texts)? {
+        if url.has_tls {
+            return Err(format!(
+                "--{FLAG}: {} is refused: this port has no TLS; the client URLs serve /metrics with it",
+                url.text
+            ));
+        }
+        addresses.push(url.socket(FLAG)?.to_string());
+    }
+    out.set("listen_http", FLAG, addresses);
+    Ok(())
+}
+
+fn timers(given: &mut Given, out: &mut Translation) -> Result<(), String> {
+    for (key, flag, default, unit) in [
+        ("heartbeat_interval", "heartbeat-interval", 100, "ms"),
+        ("election_timeout", "election-timeout", 1000, "ms"),
+        ("etcd_token_idle_time", "auth-token-ttl", 300, "s"),
+    ] {
+        match given.number(flag).unwrap_or(default) {
+            0 if unit == "s" => {}
+            number @ 1.. => out.set(key, flag, format!("{number}{unit}")),
+            number => return Err(format!("--{flag} is {number}, and must be above 0")),
+        }
+    }
+    let flag = "watch-progress-notify-interval";
+    let interval = given.time(flag).map(|time| time.max(Duration::from_millis(100)));
+    out.set_some("etcd_progress_interval", flag, interval.map(span));
+    Ok(())
+}
+
+fn storage(given: &mut Given, out: &mut Translation) {
+    let (mode, retention) = ("auto-compaction-mode", "auto-compaction-retention");
+    let (mode_text, retention_text) = (given.text(mode), given.text(retention));
+    if let Some(text) = retention_text.filter(|text| text != "0") {
+        out.set_some("auto_compaction_mode", mode, mode_text);
+        out.set("auto_compaction_retention", retention, text);
+    }
+    let quota = "quota-backend-bytes";
+    out.set_some("quota_bytes", quota, given.number(quota).filter(|bytes| *bytes > 0));
+    let of_hashes = given.time("compact-hash-check-time").unwrap_or(Duration::from_secs(60));
+    let of_hashes = given.is_on("CompactHashCheck").then_some(of_hashes);
+    let interval = given.time("corrupt-check-time").into_iter().chain(of_hashes).min();
+    out.set_some("corruption_check_interval", "corrupt-check-time", interval.map(span));
+}
+
+fn log(given: &mut Given, out: &mut Translation) -> Result<(), String> {
+    let (level, is_debug) = (given.text("log-level"), given.is_on("debug"));
+    let level = match level.map(|level| level.to_ascii_lowercase()).as_deref() {
+        _ if is_debug => Some("debug".to_owned()),
+        None => None,
+        Some(level @ ("debug" | "info" | "warn" | "error")) => Some(level.to_owned()),
+        Some("dpanic" | "panic" | "fatal") => Some("error".to_owned()),
+        Some(other) => {
+            return Err(format!(
+                "--log-level: `{other}` is not debug, info, warn, error, panic or fatal"
+            ));
+        }
+    };
+    out.set_some("log_level", "log-level", level);
+    let format = match given.text("log-format").as_deref() {
+        None | Some("json") => "json",
+        Some("console") => "text",
+        Some(other) => return Err(format!("--log-format: `{other}` is not json or console")),
+    };
+    out.set("log_format", "log-format", format);
+    let flag = "warning-unary-request-duration";
+    out.set(
+        "slow_request_time",
+        flag,
+        span(given.time(flag).unwrap_or(Duration::from_millis(300))),
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::table;
+    use super::*;
+
+    const TLS: &str = "--listen-client-urls=https://localhost:1 --advertise-client-urls=https://a:1 \
+                       --cert-file=c --key-file=k";
+    const PEER_TLS: &str =
+        "--listen-peer-urls=https://10.0.0.1:2 --peer-cert-file=pc --peer-key-file=pk";
+
+    fn translated(line: &str) -> Result<Translated, String> {
+        translate(Given::of_line(line)?)
+    }
+
+    #[track_caller]
+    fn assert_settings(line: &str, expected: &str) {
+        let found = translated(line).unwrap().settings;
+        found.settings().unwrap();
+        for (key, value) in expected.parse::<toml::Table>().unwrap() {
+            assert_eq!(found.table.get(&key), Some(&value), "{key} of {line}");
+        }
+    }
+
+    #[test]
+    fn defaults_are_those_of_etcd() {
+        assert_settings(
+            "",
+            "data_dir = 'default.etcd'\nlisten_peer = '127.0.0.1:2380'\nlisten_client = 'off'\n\
+             etcd_listen_urls = ['http://127.0.0.1:2379']\netcd_url = ['http://localhost:2379']\n\
+             election_timeout = '1000ms'\npeer_identity = 'none'\netcd_plain_passwords = true",
+        );
+    }
+
+    #[test]
+    fn flags_become_their_settings() {
+        assert_settings(
+            &format!(
+                "{TLS} --trusted-ca-file=ca --client-cert-auth --client-crl-file=crl --client-cert-allowed-hostname=h \
+                 {PEER_TLS} --peer-trusted-ca-file=pca --peer-crl-file=pcrl --peer-cert-allowed-cn=m,n \
+                 --quota-backend-bytes=50000000 --auto-compaction-mode=revision --auto-compaction-retention=1000 \
+                 --corrupt-check-time=1h --feature-gates=CompactHashCheck=true,InitialCorruptCheck=true \
+                 --listen-metrics-urls=http://localhost:3,http://[::1]:3 --max-txn-ops=9 --tls-min-version=TLS1.3"
+            ),
+            "etcd_tls_certificate = 'c'\netcd_tls_key = 'k'\netcd_tls_ca = 'ca'\netcd_tls_crl = 'crl'\n\
+             etcd_security = 'mutual-tls'\nclient_identity = 'common-name'\nclient_allowed_hostname = ['h']\n\
+             tls_certificate = 'pc'\ntls_key = 'pk'\ntls_ca = 'pca'\ntls_crl = 'pcrl'\npeer_identity = 'address'\n\
+             peer_allowed_cn = ['m', 'n']\nquota_bytes = 50000000\nauto_compaction_mode = 'revision'\n\
+             auto_compaction_retention = '1000'\ncorruption_check_interval = '60s'\n\
+             corruption_check_at_start = true\nlisten_http = ['127.0.0.1:3', '[::1]:3']\netcd_txn_operations_max = 9",
+        );
+        assert_settings(TLS, "etcd_security = 'tls'");
+        assert_settings(
+            "--listen-peer-urls=http://127.0.0.1:2,http://10.0.0.1:2,http://10.0.0.2:2 \
+             --initial-advertise-peer-urls=http://10.0.0.2:2",
+            "listen_peer = '10.0.0.2:2'",
+        );
+    }
+
+    #[test]
+    fn flag_of_safety_that_would_not_hold_is_refused() {
+        for line in [
+            "--client-cert-auth",
+            "--trusted-ca-file=ca",
+            &format!("{TLS} --client-cert-auth"),
+            &format!("{TLS} --client-crl-file=crl"),
+            &format!("{TLS} --client-cert-allowed-hostname=h"),
+            "--peer-client-cert-auth",
+            "--peer-trusted-ca-file=ca",
+            "--listen-peer-urls=https://10.0.0.1:2 --peer-auto-tls --peer-cert-allowed-cn=m",
+            &format!("{PEER_TLS} --peer-trusted-ca-file=ca --peer-client-cert-file=other"),
+            "--listen-peer-urls=https://10.0.0.1:2,http://10.0.0.2:2",
+            "--listen-metrics-urls=https://10.0.0.1:3",
+            "--force-new-cluster",
+            "--host-whitelist=a",
+            "--bcrypt-cost=12",
+            "--max-concurrent-streams=100",
+        ] {
+            let last = line.rsplit(' ').next().unwrap().split('=').next().unwrap();
+            let error = translated(line).unwrap_err();
+            assert!(error.contains(last), "{line}: {error}");
+        }
+        assert!(translated(PEER_TLS).unwrap_err().contains("--peer-trusted-ca-file"));
+        let harmless =
+            "--force-new-cluster=false --host-whitelist=* --proxy=off --snapshot-count=1";
+        let notes = translated(harmless).unwrap().notes;
+        assert!(matches!(&notes[..], [note] if note.starts_with("--snapshot-count has no effect")));
+    }
+
+    /// A row that says "honoured" needs code that takes the flag, and one that names a setting needs that setting.
+    #[test]
+    fn every_row_of_the_table_is_implemented() {
+        let reference = raft_server_daemon::config::reference();
+        let of_command = ["config-file", "version", "feature-gates"];
+        for flag in table::all().filter(|flag| !of_command.contains(&flag.name)) {
+            let mut given = Given::default();
+            given.set(flag, if flag.kind == Kind::Time { "1s" } else { "1" }).unwrap();
+            let error = translate(given).err().unwrap_or_default();
+            assert!(!error.contains("is not supported"), "{error}");
+            if let Treatment::Setting(key) = flag.treatment {
+                assert!(reference.contains(&format!("### `{key}`")), "{key}");
+            }
+        }
+    }
+}

@@ -1,0 +1,281 @@
+//! The program under the name `etcd`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::{SocketAddr, TcpStream};
+use std::os::unix::net::UnixDatagram;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+use raft_server::loopback_ports::LoopbackPorts;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::migration::save;
+use super::nodes::{Nodes, bytes, send_to};
+use crate::process::cluster::{BINARY, capture};
+use crate::process::poll::{PATIENCE, ended, until_blocking};
+
+/// Members `m0`, `m1` and so on. Dropping this kills them.
+struct Members {
+    directory: TempDir,
+    ports: LoopbackPorts,
+    running: BTreeMap<usize, Child>,
+}
+
+impl Members {
+    fn new(count: usize) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink(BINARY, directory.path().join("etcd")).unwrap();
+        let ports = LoopbackPorts::reserve(count, count).unwrap();
+        Self { directory, ports, running: BTreeMap::new() }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    fn peer_url(&self, member: usize) -> String {
+        format!("http://{}", self.ports.udp().nth(member).unwrap())
+    }
+
+    fn address(&self, member: usize) -> SocketAddr {
+        self.ports.tcp().nth(member).unwrap()
+    }
+
+    fn list(&self, members: &[usize]) -> String {
+        members
+            .iter()
+            .map(|&it| format!("m{it}={}", self.peer_url(it)))
+            .collect::<Vec<_>>()
+            .join(",")
+    }
+
+    /// The flags of a member, but for those of the cluster.
+    fn flags(&self, member: usize) -> [(&'static str, String); 7] {
+        let url = format!("http://{}", self.address(member));
+        [
+            ("name", format!("m{member}")),
+            ("listen-peer-urls", self.peer_url(member)),
+            ("initial-advertise-peer-urls", self.peer_url(member)),
+            ("listen-client-urls", url.clone()),
+            ("advertise-client-urls", url),
+            ("heartbeat-interval", "30".to_owned()),
+            ("election-timeout", "300".to_owned()),
+        ]
+    }
+
+    fn etcd(&self) -> Command {
+        let mut command = Command::new(self.path("etcd"));
+        command.current_dir(self.directory.path()).env_clear().stdin(Stdio::null());
+        command
+    }
+
+    fn spawn(&mut self, member: usize, command: &mut Command) {
+        self.kill(member);
+        let process = command.stderr(capture(&self.path(&format!("m{member}.log")))).spawn();
+        self.running.insert(member, process.unwrap());
+    }
+
+    fn start(&mut self, member: usize, further: &str) {
+        let flags = self.flags(member).map(|(flag, value)| format!("--{flag}={value}"));
+        self.spawn(member, self.etcd().args(flags).args(further.split_whitespace()));
+    }
+
+    /// Adds a member, and starts it with what `etcdctl member add` prints. Returns its id.
+    fn join(&mut self, member: usize, at: usize, is_learner: bool) -> Value {
+        let request = json!({ "peerURLs": [self.peer_url(member)], "isLearner": is_learner });
+        let added = self.ok(at, "", "cluster/member/add", &request);
+        let item = |it: &Value| {
+            let name =
+                if *it == added["member"] { &json!(format!("m{member}")) } else { &it["name"] };
+            format!("{}={}", name.as_str().unwrap_or_default(), it["peerURLs"][0].as_str().unwrap())
+        };
+        let list: Vec<_> = added["members"].as_array().unwrap().iter().map(item).collect();
+        self.start(
+            member,
+            &format!("--initial-cluster {} --initial-cluster-state existing", list.join(",")),
+        );
+        added["member"]["ID"].clone()
+    }
+
+    fn kill(&mut self, member: usize) {
+        if let Some(mut process) = self.running.remove(&member) {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+
+    /// The log of a member that refuses to start.
+    fn refusal(&mut self, member: usize) -> String {
+        let code = ended(self.running.get_mut(&member).unwrap()).code();
+        assert_eq!(code, Some(78), "{}", self.log(member));
+        self.log(member)
+    }
+
+    fn log(&self, member: usize) -> String {
+        fs::read_to_string(self.path(&format!("m{member}.log"))).unwrap()
+    }
+
+    fn post(&self, member: usize, token: &str, path: &str, body: &Value) -> (u16, Value) {
+        until_blocking(|| TcpStream::connect(self.address(member)).ok(), || self.log(member));
+        let head = format!("POST /v3/{path} HTTP/1.0\r\nAuthorization: {token}");
+        send_to(self.address(member), &head, &body.to_string()).whole()
+    }
+
+    /// Repeats a call until it succeeds.
+    fn ok(&self, member: usize, token: &str, path: &str, body: &Value) -> Value {
+        let call = || self.post(member, token, path, body);
+        let succeeded = || Some(call()).filter(|(status, _)| *status == 200);
+        until_blocking(succeeded, || format!("{path}: {}: {}", call().1, self.log(member))).1
+    }
+
+    fn put(&self, member: usize, value: &str) {
+        self.ok(member, "", "kv/put", &json!({ "key": bytes("a"), "value": bytes(value) }));
+    }
+
+    #[track_caller]
+    fn assert_value(&self, member: usize, token: &str, value: &str) {
+        let found = self.ok(member, token, "kv/range", &json!({ "key": bytes("a") }));
+        assert_eq!(found["kvs"][0]["value"], bytes(value));
+    }
+
+    /// Waits until the voters have these names and their peer URLs.
+    fn until_voters(&self, at: usize, voters: &[usize]) {
+        let listed = || self.ok(at, "", "cluster/member/list", &json!({}))["members"].clone();
+        let votes = |it: &Value, member: usize| {
+            it["name"] == format!("m{member}")
+                && it["peerURLs"] == json!([self.peer_url(member)])
+                && it["isLearner"] != true
+        };
+        let is_complete = |all: &Vec<Value>| {
+            all.len() == voters.len()
+                && voters.iter().all(|&it| all.iter().any(|one| votes(one, it)))
+        };
+        until_blocking(
+            || listed().as_array().cloned().filter(is_complete),
+            || listed().to_string(),
+        );
+    }
+}
+
+impl Drop for Members {
+    fn drop(&mut self) {
+        self.running.keys().copied().collect::<Vec<_>>().into_iter().for_each(|it| self.kill(it));
+    }
+}
+
+#[test]
+fn one_member_starts_from_variables_with_a_password_and_again_from_a_file() {
+    let mut members = Members::new(1);
+    let version =
+        String::from_utf8(members.etcd().arg("-version").output().unwrap().stdout).unwrap();
+    let systemd = UnixDatagram::bind(members.path("notify")).unwrap();
+    systemd.set_read_timeout(Some(PATIENCE)).unwrap();
+    let variable = |(flag, value): (&str, String)| {
+        (format!("ETCD_{}", flag.to_uppercase().replace('-', "_")), value)
+    };
+    let mut command = members.etcd();
+    command.envs(members.flags(0).map(variable)).env("ETCD_SNAPSHOT_COUNT", "5");
+    members.spawn(0, command.env("NOTIFY_SOCKET", members.path("notify")));
+    let mut message = [0; 512];
+    while !message.starts_with(b"READY=1") {
+        systemd.recv(&mut message).unwrap_or_else(|_| panic!("{}", members.log(0)));
+    }
+    members.put(0, "1");
+    let status = members.ok(0, "", "maintenance/status", &json!({}));
+    assert!(
+        version.starts_with(&format!("etcd Version: {}\n", status["version"].as_str().unwrap()))
+    );
+    assert!(version.contains("raft-server"), "{version}");
+    let root = json!({ "name": "root", "password": "secret" });
+    members.ok(0, "", "auth/user/add", &root);
+    members.ok(0, "", "auth/user/grant", &json!({ "user": "root", "role": "root" }));
+    members.ok(0, "", "auth/enable", &json!({}));
+    let log = members.log(0);
+    assert_eq!(log.matches("--snapshot-count has no effect").count(), 1, "{log}");
+    assert!(log.contains(r#""client":"off""#), "{log}");
+
+    // The initial flags no longer count, and the file replaces the flags.
+    let keys = members.flags(0).map(|(flag, value)| format!("{flag}: {value}\n")).concat();
+    let initial = "initial-cluster: other=http://127.0.0.1:1\ninitial-cluster-token: other\n";
+    fs::write(members.path("etcd.yml"), keys + initial).unwrap();
+    members.spawn(0, members.etcd().args(["--config-file", "etcd.yml", "--data-dir", "elsewhere"]));
+    let login = members.ok(0, "", "auth/authenticate", &root);
+    assert_eq!(login["header"]["cluster_id"], status["header"]["cluster_id"]);
+    members.assert_value(0, login["token"].as_str().unwrap(), "1");
+    assert_eq!(members.post(0, "", "kv/range", &json!({ "key": bytes("a") })).0, 400);
+}
+
+#[test]
+fn three_members_with_plain_peers_replace_one_at_its_address() {
+    let mut members = Members::new(3);
+    for (member, order) in [[0, 1, 2], [2, 0, 1], [1, 2, 0]].iter().enumerate() {
+        members.start(
+            member,
+            &format!("--initial-cluster {} --initial-cluster-token t", members.list(order)),
+        );
+    }
+    members.put(0, "1");
+    members.until_voters(0, &[0, 1, 2]);
+    let old = members.ok(2, "", "maintenance/status", &json!({}))["header"]["member_id"].clone();
+    members.kill(2);
+    fs::rename(members.path("m2.etcd"), members.path("lost")).unwrap();
+    members.ok(0, "", "cluster/member/remove", &json!({ "ID": old }));
+    assert_ne!(members.join(2, 1, false), old);
+    members.until_voters(0, &[0, 1, 2]);
+    members.kill(0);
+    members.assert_value(2, "", "1");
+    members.put(2, "2");
+    // Its first flags name a member that is gone.
+    members.start(0, &format!("--initial-cluster {}", members.list(&[0, 1, 2])));
+    members.kill(1);
+    members.assert_value(0, "", "2");
+}
+
+/// As kubeadm does it.
+#[test]
+fn cluster_grows_from_one_member_by_a_learner_which_then_moves() {
+    let mut members = Members::new(3);
+    members.start(0, "");
+    members.put(0, "1");
+    let id = members.join(1, 0, true);
+    members.assert_value(1, "", "1");
+    members.ok(0, "", "cluster/member/promote", &json!({ "ID": id }));
+    members.until_voters(0, &[0, 1]);
+    members.ok(
+        0,
+        "",
+        "cluster/member/update",
+        &json!({ "ID": id, "peerURLs": [members.peer_url(2)] }),
+    );
+    members.kill(1);
+    members.start(2, "--data-dir m1.etcd --initial-cluster-state existing");
+    members.put(2, "2");
+    members.until_voters(0, &[0, 2]);
+}
+
+#[test]
+fn directory_of_etcd_is_refused_with_the_command_after_which_the_same_flags_start() {
+    let source = Nodes::started(1);
+    source.ok(1, "kv/put", &json!({ "key": bytes("a"), "value": bytes("1") }));
+    let (database, mut members) = (save(&source, ""), Members::new(1));
+    let of_etcd = members.path("it's/member");
+    ["snap", "wal"].iter().for_each(|name| fs::create_dir_all(of_etcd.join(name)).unwrap());
+    fs::write(of_etcd.join("snap/db"), &database).unwrap();
+    members.start(0, "--data-dir it's");
+    let refusal = members.refusal(0);
+    assert_eq!(fs::read_dir(members.path("it's")).unwrap().count(), 1);
+    let arguments =
+        refusal.lines().find_map(|line| line.strip_prefix("  raft-server ")).expect(&refusal);
+    let imported =
+        Command::new("sh").args(["-c", &format!("\"$0\" {arguments}"), BINARY]).output().unwrap();
+    assert!(imported.status.success(), "{imported:?}");
+    members.start(0, "--data-dir it's");
+    members.assert_value(0, "", "1");
+    assert_eq!(fs::read(of_etcd.join("snap/db")).unwrap(), database);
+
+    fs::write(of_etcd.join("wal/0.wal"), "").unwrap();
+    members.start(0, "--data-dir it's");
+    assert!(members.refusal(0).contains("after its data was imported"));
+}
