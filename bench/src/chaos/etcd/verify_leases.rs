@@ -33,18 +33,32 @@ fn missed_end(lease: &HeldLease, sightings: &[Sighting]) -> Option<Duration> {
     // The first response may be that for a write of the term before, from a member that awaits an election.
     let elected_before = sightings.get(1)?.received;
     let grace = Settings::default().election_timeout_min;
-    let due = elected_before.max(lease.renewed_before) + lease.ttl + grace + LEADER_INTERVAL;
+    let begun = elected_before.max(lease.renewed_before);
+    let mut due = begun + lease.ttl + grace + LEADER_INTERVAL;
+    // The TTL does not run while the leader pauses, which shows as a time without a completed write.
+    for pair in sightings.windows(2) {
+        let silence = pair[1].received.saturating_sub(pair[0].received.max(begun));
+        if silence > grace && pair[0].received < due {
+            due += silence;
+        }
+    }
     let late = sightings.iter().filter(|sighting| sighting.sent > due).count();
     (late > LATE_WRITES_MAX).then_some(due)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::ops::Range;
+
     use super::*;
 
     /// A lease of 2 seconds that is renewed at 1 second, and is seen every 50 ms until it ends. A new leader takes
     /// over at `elected`.
     fn found(ended: u64, elected: u64) -> Option<String> {
+        found_with_pause(ended, elected, &(0..0))
+    }
+
+    fn found_with_pause(ended: u64, elected: u64, pause: &Range<u64>) -> Option<String> {
         let sighting = |at| {
             let (sent, received) = (Duration::from_millis(at), Duration::from_millis(at + 1));
             Sighting { sent, received, term: u64::from(at >= elected) }
@@ -53,7 +67,11 @@ mod tests {
             ttl: Duration::from_secs(2),
             renewed_after: Duration::from_millis(1_000),
             renewed_before: Duration::from_millis(1_010),
-            sightings: (0..ended).step_by(50).map(sighting).collect(),
+            sightings: (0..ended)
+                .step_by(50)
+                .filter(|at| !pause.contains(at))
+                .map(sighting)
+                .collect(),
             ended_before: Duration::from_millis(ended),
             ..HeldLease::default()
         })
@@ -71,5 +89,12 @@ mod tests {
         assert!(found(4_000, 0).unwrap().contains("late"));
         assert_eq!(found(5_800, 3_000), None);
         assert!(found(6_100, 3_000).unwrap().contains("late"));
+    }
+
+    #[test]
+    fn pause_of_the_leader_after_the_last_keep_alive_delays_the_end() {
+        assert_eq!(found_with_pause(5_800, 0, &(1_500..3_500)), None);
+        assert!(found_with_pause(6_100, 0, &(1_500..3_500)).unwrap().contains("late"));
+        assert!(found_with_pause(4_000, 0, &(200..1_000)).unwrap().contains("late"));
     }
 }
