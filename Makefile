@@ -23,7 +23,7 @@ SERVER := $(TARGET_DIR)/release/raft-server
 .DEFAULT_GOAL := help
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-peers etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
-.PHONY: etcd-compare etcd-clients etcd-migration kubernetes patroni alerts runbooks
+.PHONY: etcd-compare etcd-deployments etcd-go etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks
 .PHONY: server benchmarks debug-build lint outside acceptance package package-test ten-minutes dashboard-pictures
 
 help: ## What can be made
@@ -178,6 +178,15 @@ etcd-clients: server ## Run client libraries of etcd against raft-server
 
 etcd-migration: server ## Move data from etcd to three nodes and back; compare it after each move
 	@scripts/etcd/migration.py "$(SERVER)"
+
+etcd-live-move: server ## Move a control plane of Kubernetes under load from etcd to three nodes; show the pause
+	@scripts/etcd/live_move.py "$(SERVER)"
+
+etcd-deployments: server ## Start from the flags and certificates of kubeadm, without UDP, and from etcd's variables
+	@scripts/etcd/deployments.py "$(SERVER)"
+
+etcd-go: server ## Run the storage tests of Kubernetes and the recipes of etcd's Go client on three nodes
+	@scripts/etcd/go_tests.sh "$(TARGET_DIR)" "$(SERVER)"
 
 kubernetes: server ## Run the control plane of Kubernetes on three nodes; kill the leader under load
 	@scripts/etcd/kubernetes.py "$(SERVER)"

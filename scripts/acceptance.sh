@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the trials that are too long for CI, one after another and in at most 45 minutes, and ends with a table. The log
+# Runs the trials that are too long for CI, one after another and in at most 60 minutes, and ends with a table. The log
 # of each is in the directory `acceptance` of the target directory. acceptance_trial.sh installs what a trial needs.
 #
 # usage: acceptance.sh TARGET_DIR
@@ -17,15 +17,18 @@ target_dir="$(realpath -m "$1")"
 logs="$target_dir/acceptance"
 cd "$(dirname "$0")/.."
 
-all_trials=(kubernetes patroni etcd-compare etcd-migration etcd-clients chaos swarm runbooks mutants-listed alerts)
+all_trials=(
+    kubernetes patroni etcd-compare etcd-migration etcd-deployments etcd-live-move etcd-clients etcd-go
+    chaos swarm runbooks mutants-listed alerts
+)
 # Each limit leaves time for the installations and builds of a first run on two cores.
 declare -A minutes_max=(
-    [kubernetes]=6 [patroni]=6 [etcd-compare]=10 [etcd-migration]=4 [etcd-clients]=12
-    [chaos]=7 [swarm]=5 [runbooks]=14 [mutants-listed]=22 [alerts]=15
+    [kubernetes]=6 [patroni]=6 [etcd-compare]=10 [etcd-migration]=4 [etcd-deployments]=6 [etcd-live-move]=6
+    [etcd-clients]=12 [etcd-go]=15 [chaos]=7 [swarm]=5 [runbooks]=14 [mutants-listed]=22 [alerts]=15
 )
 # After SIGTERM a trial has this long to end its processes and to remove its files.
 stop_seconds_max=15
-total_seconds_max=$((45 * 60 - 2 * stop_seconds_max))
+total_seconds_max=$((60 * 60 - 2 * stop_seconds_max))
 # Exit codes of acceptance_trial.sh and of timeout.
 code_skipped=77
 code_time_limit=124
@@ -120,8 +123,8 @@ print_table() {
         [ "${#rows[index]}" -le "$width" ] || width="${#rows[index]}"
     done
     echo
-    printf "%-14s  %-${width}s  %5s  %s\n" trial result time log "${rows[@]}"
-    printf "%-14s  %-${width}s  %5s\n" total "" "$(duration "$SECONDS")"
+    printf "%-16s  %-${width}s  %5s  %s\n" trial result time log "${rows[@]}"
+    printf "%-16s  %-${width}s  %5s\n" total "" "$(duration "$SECONDS")"
 }
 
 duration() {

@@ -17,12 +17,12 @@ trial="$2"
 cd "$(dirname "$0")/.."
 source scripts/builds.sh
 source scripts/debian.sh
+source scripts/go.sh
 
 tools="$target_dir/tools"
 export CARGO_TARGET_DIR="$target_dir" PATH="$tools/debian/usr/bin:$PATH:/usr/sbin"
 kubernetes_version=1.34
 chaos_minutes=3
-compared_requests=30000
 commit_0_1_0=8f323cd
 
 main() {
@@ -40,14 +40,21 @@ main() {
         etcd-compare)
             need_namespaces
             need curl curl
-            need_server etcd etcd-server etcdctl etcd-client
-            # The permitted differences are those of this release.
-            [[ $(etcd --version) == "etcd Version: 3.4."* ]] || skip "needs etcd 3.4, as in Debian 12"
-            variables=(REQUESTS="$compared_requests")
+            need_etcd
             ;;
         etcd-migration)
             need_namespaces
-            need_server etcd etcd-server etcdctl etcd-client
+            need_etcd
+            ;;
+        etcd-deployments | etcd-live-move)
+            need_namespaces
+            need openssl openssl nft nftables
+            need_etcd
+            need_kubernetes
+            ;;
+        etcd-go)
+            need_namespaces
+            find_go "$target_dir" || skip "needs Go $go_version, or micromamba"
             ;;
         etcd-clients)
             need_namespaces
@@ -129,9 +136,13 @@ need_machines() {
     need curl curl openssl openssl strace strace
 }
 
+need_etcd() {
+    find_new_etcd "$target_dir" || need_server etcd etcd-server etcdctl etcd-client
+}
+
 need_kubernetes() {
     local prefix="$tools/kubernetes-$kubernetes_version"
-    if [ -n "${KUBERNETES_BIN:-}" ] || { has kube-apiserver && has kube-controller-manager && has kubectl; }; then
+    if [ -n "${KUBERNETES_BIN:-}" ] || { has kube-apiserver && has kube-controller-manager && has kubeadm; }; then
         return
     fi
     if [ ! -e "$prefix/installed" ]; then

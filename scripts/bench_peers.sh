@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# Measures raft-server and etcd side by side. Installs Debian's etcd-server if no password is needed for
-# that, and names it otherwise. Arguments after the target directory are those of peers-bench; try --help.
+# Measures raft-server and etcd side by side. Builds etcd 3.7 with Go; without Go it installs Debian's etcd-server
+# if no password is needed for that, and names it otherwise. Arguments after the target directory are those of
+# peers-bench; try --help.
 set -euo pipefail
 
 target_dir="$1"
 shift
+source scripts/go.sh
 
-if ! command -v etcd >/dev/null 2>&1; then
+if ! find_new_etcd "$target_dir" && ! command -v etcd >/dev/null 2>&1; then
     install="apt-get install -y etcd-server"
     if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null 2>&1; then
         echo "etcd is missing. On Debian and Ubuntu: sudo $install" >&2

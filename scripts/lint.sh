@@ -9,6 +9,7 @@ set -euo pipefail
 target_dir="$(realpath -m "${1:-${CARGO_TARGET_DIR:-$(dirname "$0")/../target}}")"
 cd "$(dirname "$0")/.."
 source scripts/debian.sh
+source scripts/go.sh
 
 exempt_list=scripts/lint_exempt.txt
 python_linters=(ruff==0.17.5 mypy==2.4.1)
@@ -81,10 +82,11 @@ lint_python() {
 }
 
 lint_go() {
-    if command -v go >/dev/null || install_packages golang-go; then
+    if find_go "$target_dir"; then
+        check gofmt "$#" test -z "$(gofmt -l "$@" | tee /dev/stderr)"
         check "go vet" "$#" in_each_directory run_go_vet "$@"
     else
-        skip "go vet" "go is missing. On Debian: sudo apt-get install -y golang-go"
+        skip "go vet" "Go $go_version is missing. Put it on PATH, or micromamba, which then installs it"
     fi
 }
 

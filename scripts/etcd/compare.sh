@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Sends the same requests to etcd 3.4.23 and to three nodes of raft-server, and fails if the responses differ in a way
-# that compare/permitted.py does not permit.
+# Sends the same requests to the etcd on PATH and to three nodes of raft-server, and fails if the responses differ in a
+# way that compare/permitted.py does not permit. With an etcd before 3.7 only the random requests are sent.
 #
 #   PARTS        `commands` (compare/commands.txt), `random`, or both, which is the default
 #   REQUESTS     the number of random requests; 100000 by default
@@ -30,6 +30,7 @@ compare() {
 require etcd etcd-server etcdctl etcd-client curl curl python3 python3 ip iproute2 unshare util-linux
 create_scratch
 etcd --version | sed -n 1p
+[[ $(etcd --version) == "etcd Version: 3.7."* ]] || PARTS=random
 status=0
 # Each part has new servers, so that a difference in one does not spread to the other.
 for part in ${PARTS:-commands random}; do

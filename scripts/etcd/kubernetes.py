@@ -36,13 +36,16 @@ GAP_MAX = 2
 
 
 def main():
-    server = server_argument()
+    server, programs = server_argument(), find_kubernetes()
+    run(server, lambda trial, store: steps(trial, store, programs))
+
+
+def find_kubernetes(*further):
     programs = find_programs(
-        ["kube-apiserver", "kube-controller-manager", "kubectl"], os.environ.get("KUBERNETES_BIN"),
+        ["kube-apiserver", "kube-controller-manager", "kubectl", *further], os.environ.get("KUBERNETES_BIN"),
         "conda-forge packages them as kubernetes-server and kubernetes-client. Add their directory "
         "to PATH, or name it in KUBERNETES_BIN.")
-    programs |= find_programs(["openssl"], None, "Debian has it in the package openssl.")
-    run(server, lambda trial, store: steps(trial, store, programs))
+    return programs | find_programs(["openssl"], None, "Debian has it in the package openssl.")
 
 
 def steps(trial, store, programs):
@@ -87,8 +90,7 @@ class ControlPlane:
         self.tls = ssl.create_default_context(cafile=self.certificate)
         trial.start("kube-apiserver", [
             programs["kube-apiserver"],
-            "--etcd-servers=" + ",".join(f"http://{it}" for it in store.addresses.values()),
-            f"--etcd-compaction-interval={COMPACTION_INTERVAL}s",
+            f"--etcd-compaction-interval={COMPACTION_INTERVAL}s", *store.apiserver_flags(),
             f"--event-ttl={EVENT_TIME_TO_LIVE}s", f"--watch-cache-sizes={KINDS[-1]}#0",
             "--bind-address=127.0.0.1", f"--secure-port={PORT}",
             # Kubernetes refuses a loopback address as the endpoint of a service.

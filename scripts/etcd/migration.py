@@ -149,13 +149,7 @@ def save(trial, address, file):
 
 def replace_store(trial, store, file):
     """Starts the nodes with new data directories from a file. Returns a client of each."""
-    for node in store.running():
-        trial.kill(f"node-{node}")
-    for node in store.NODES:
-        shutil.rmtree(trial.directory / "store" / f"node-{node}")
-        trial.output([store.server, "import", file, "--config", store.config(node)])
-    for node in store.NODES:
-        store.start(node)
+    store.import_file(file)
     return [trial.until("a login", 30, Client(store.addresses[node]).log_in) for node in store.NODES]
 
 

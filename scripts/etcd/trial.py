@@ -46,14 +46,14 @@ def find_programs(names, directory, advice):
     return {name: os.path.abspath(found[name]) for name in names}
 
 
-def run(server, steps):
-    """Calls `steps(trial, store)` in a new namespace, ends all processes and exits."""
+def run(server, steps, start_store=None):
+    """Calls `steps(trial, store)` in a new namespace, ends all processes and exits. The store is a `Store`."""
     enter_namespace()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: sys.exit(128 + number))
     trial = Trial()
     try:
-        steps(trial, Store(trial, server))
+        steps(trial, (start_store or Store)(trial, server))
         trial.check_processes()
     except FAULTS as fault:
         trial.check("the run is complete", False, fault)
@@ -82,12 +82,12 @@ class Trial:
         self.misses += not holds
         print(f"{'ok' if holds else 'FAILED':<7}{rule:<52} {detail}", flush=True)
 
-    def start(self, name, command, **options):
+    def start(self, name, command, variables=None, **options):
         """Starts a process, which must run until `kill` or the end of the trial."""
         with open(self.directory / f"{name}.log", "ab") as log:
             self.processes[name] = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory,
-                env=self.environment, start_new_session=True, **options)
+                env=self.environment | (variables or {}), start_new_session=True, **options)
 
     def kill(self, name):
         process = self.processes.pop(name)
@@ -161,6 +161,16 @@ class Store:
         self.trial.start(f"node-{node}", [
             self.server, "serve", "--config", self.config(node), "--exit-with-parent", str(os.getpid())])
 
+    def import_file(self, file, *flags):
+        """Starts the nodes again, with new data directories from a snapshot of etcd."""
+        for node in self.running():
+            self.trial.kill(f"node-{node}")
+        for node in self.NODES:
+            shutil.rmtree(self.trial.directory / "store" / f"node-{node}")
+            self.trial.output([self.server, "import", file, *flags, "--config", self.config(node)])
+        for node in self.NODES:
+            self.start(node)
+
     def running(self):
         return [node for node in self.NODES if f"node-{node}" in self.trial.processes]
 
@@ -171,12 +181,18 @@ class Store:
             members = self.call("cluster/member/list", {}, node)["members"]
             return all(member.get("clientURLs") for member in members)
 
-        self.trial.until("three nodes", 30, lambda: all(map(serves, self.NODES)))
+        self.trial.until("all nodes", 30, lambda: all(map(serves, self.running())))
+
+    def leader(self):
+        def leads(node):
+            status = self.call("maintenance/status", {}, node)
+            return status.get("leader") == status["header"]["member_id"]
+
+        return self.trial.until("a leader", 10, lambda: next(filter(leads, self.running()), None))
 
     def kill_leader(self):
         """Kills the leader. Returns its id, and the seconds until the others accept a write."""
-        leader = self.trial.until(
-            "a leader", 10, lambda: int(self.call("maintenance/status", {}).get("leader", 0)))
+        leader = self.leader()
         killed = time.monotonic()
         self.trial.kill(f"node-{leader}")
         self.trial.until("a write", 30, lambda: self.call("kv/put", {"key": encode("failover")}))
@@ -188,8 +204,14 @@ class Store:
             return {**found, "value": base64.b64decode(found.get("value", "")).decode()}
         return None
 
+    def apiserver_flags(self):
+        return ["--etcd-servers=" + ",".join(f"http://{it}" for it in self.addresses.values())]
+
+    def connect(self, address):
+        return http.client.HTTPConnection(address, timeout=10)
+
     def call(self, path, request, node=None):
-        connection = http.client.HTTPConnection(self.addresses[node or self.running()[0]], timeout=10)
+        connection = self.connect(self.addresses[node or self.running()[0]])
         try:
             connection.request("POST", f"/v3/{path}", json.dumps(request))
             response = connection.getresponse()

@@ -22,8 +22,8 @@ MASKED_TEXTS = [
     (r"(https?://)?(127\.0\.0\.1|localhost):\d+", "URL"),
     (r'("(ClusterID|MemberID|RaftTerm)" :) \d+', r"\1 *"),
     (r"(?<![0-9A-Za-z])(?!0{8})[0-9a-f]{12,19}(?![0-9A-Za-z])", "ID"),
-    (r"\b3\.[45]\.\d+\b", "VERSION"),
-    (r"took = \S+", "took = *"),
+    (r"\b3\.[4-7]\.\d+\b", "VERSION"),
+    (r"took (= )?\S+", "took *"),
     (r"remaining\(\d+s\)", "remaining(*)"),
 ]
 

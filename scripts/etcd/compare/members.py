@@ -75,6 +75,9 @@ def decode(body):
 
 
 def masked(fields, names):
+    # Errors repeat their message in a second field up to etcd 3.5, and clients of that time read this one.
+    if "message" in fields and fields.get("error") == fields["message"]:
+        del fields["error"]
     return fields if names.isdisjoint(fields) else fields | dict.fromkeys(names & fields.keys(), "*")
 
 

@@ -1,4 +1,4 @@
-"""The differences between etcd 3.4.23 and raft-server that are known.
+"""The differences between etcd and raft-server that are known: etcd 3.7, and for random requests also 3.4.23.
 
 Each function removes one kind of difference and nothing else. The caller compares what remains.
 """
@@ -8,7 +8,7 @@ import collections
 import re
 from typing import NamedTuple
 
-from generator import FILTERS, SORT_FIELDS
+from generator import FILTERS, SORT_FIELDS, operations
 
 
 class Difference(NamedTuple):
@@ -19,7 +19,8 @@ class Difference(NamedTuple):
     ours: str = ""
 
 
-ERROR_TEXTS = r'(?<="code":3,)"error":.*'
+ERROR_TEXTS = r'(?<="code":3,)"message":.*'
+AUTH_REVISION = r'"authRevision":"\d+"'
 
 PERMITTED = {
     "sort-ties": Difference("etcd's sort is not stable"),
@@ -29,29 +30,19 @@ PERMITTED = {
     "lease-order": Difference("etcd lists the keys of a lease in random order, and leases by their time of expiry"),
     "lease-clock": Difference("each side reads its own clock for the remaining TTL; 2 seconds are tolerated"),
     "compacted-deletion": Difference("etcd before 3.4.36 loses the deletions at the compact revision"),
-    "health-reason": Difference("/health has a reason from etcd 3.5 on", "", r',"reason":"[^"]*"'),
-    "auth-status": Difference(
-        "etcd 3.4 has no AuthStatus", r"Not Found\n+404", r'\{"authRevision":"\d+",[^\n]*\}\n+200'
+    "keys-only-lease": Difference("with keys_only, etcd 3.7 leaves out the lease too; earlier releases send it"),
+    "precondition-status": Difference("FailedPrecondition has the HTTP status 412 in Debian's build of etcd 3.4"),
+    "unknown-path": Difference(
+        "an unknown path gets plain text, as from etcd 3.5", r'\{"code":5,"message":"Not Found"\}', "Not Found"
     ),
-    "hashkv-path": Difference(
-        "etcd 3.4 has no JSON path for HashKV", r"Not Found\n+404", r'\{"compact_revision":"\d+","hash":[^\n]*\}\n+200'
+    "wrong-method": Difference(
+        "a wrong method gets plain text and the status 405, as from etcd 3.5",
+        r'\{"code":12,"message":"Method Not Allowed"\}\n501',
+        r"Method Not Allowed\n405",
     ),
-    "negative-watch": Difference(
-        "etcd 3.4.23 does not refuse a watch from a negative revision",
-        "",
-        r'"cancel_reason":"[^"]*has been compacted","canceled":true,|,"watch_id":"-1"',
-    ),
-    "precondition-status": Difference(
-        "FailedPrecondition has the HTTP status 400 in etcd 3.5, and 412 in this build of 3.4",
-        r"(?m)^412$",
-        r"(?m)^400$",
-    ),
-    "alarm-header": Difference("alarms have a header from etcd 3.5 on", "", r',?"header":\{[^}]*\}'),
-    "compaction-right": Difference(
-        "etcd 3.5 lets only root compact, and 3.4.23 any user",
-        "compacted revision 7",
-        "Error: etcdserver: permission denied",
-    ),
+    "first-error": Difference("of a transaction with two mistakes, etcd 3.7 may name another than earlier releases"),
+    "auth-revision": Difference("enabling authentication counts as a change", AUTH_REVISION, AUTH_REVISION),
+    "quota": Difference("there is no quota unless one is set", r'"dbSizeQuota":"?\d+"?,', ""),
     "decoder-text": Difference(
         "for a body that does not decode, etcd passes on a text of Go's libraries, which names types of Go",
         ERROR_TEXTS,
@@ -88,17 +79,24 @@ def align_txn(request, expected, found):
             continue
         if "request_txn" in operation:
             align_txn(operation["request_txn"], theirs["response_txn"], ours["response_txn"])
-        elif operation.get("request_range", {}).get("sort_target", "KEY") != "KEY":
-            whole = responses[index + 1]["response_range"]
-            align_range(operation["request_range"], theirs["response_range"], ours["response_range"], whole)
+        elif read := operation.get("request_range"):
+            whole = responses[index + 1]["response_range"] if read.get("sort_target", "KEY") != "KEY" else None
+            align_range(read, theirs["response_range"], ours["response_range"], whole)
 
 
 def align_range(request, expected, found, whole):
     """Gives `found` the keys of `expected` if both are a correct selection from the response `whole`."""
-    if request.get("sort_target", "KEY") == "KEY" or "kvs" not in expected or "kvs" not in found:
+    if "kvs" not in expected or "kvs" not in found:
+        return
+    lacks_leases = request.get("keys_only") and not any("lease" in kv for kv in expected["kvs"])
+    if lacks_leases and any([kv.pop("lease", None) for kv in found["kvs"]]):
+        uses["keys-only-lease"] += 1
+    if request.get("sort_target", "KEY") == "KEY" or expected == found:
         return
     bounds = {name: int(request[name]) for name in FILTERS if int(request.get(name, 0))}
     candidates = [kv for kv in whole.get("kvs", []) if is_within(kv, bounds)]
+    if lacks_leases:
+        candidates = [{name: kv[name] for name in kv if name != "lease"} for kv in candidates]
     if not is_sorted_selection(request, found["kvs"], candidates):
         return
     limit = int(request.get("limit", 0))
@@ -127,6 +125,23 @@ def align_status(expected, found):
     if (expected["status"], found["status"], found["body"].get("code")) == (412, 400, 9):
         uses["precondition-status"] += 1
         found["status"] = 412
+
+
+def align_errors(txn, expected, found):
+    """Gives `found` the error of `expected` if the transaction has an operation that can cause each."""
+    puts, reads = list(operations(txn, "request_put")), list(operations(txn, "request_range"))
+    causes = {
+        "key not found": any(put.get("ignore_value") or put.get("ignore_lease") for put in puts),
+        "requested lease not found": any("lease" in put for put in puts),
+        "mvcc: required revision": any("revision" in read for read in reads),
+    }
+    kinds = {
+        next((text for text in causes if causes[text] and text in response["body"].get("message", "")), None)
+        for response in (expected, found)
+    }
+    if len(kinds) == 2 and None not in kinds:
+        uses["first-error"] += 1
+        found.update(expected)
 
 
 def align_events(compacted, expected, found):

@@ -78,6 +78,8 @@ class RandomRun:
                 permitted.align_txn(request, *bodies)
             elif path in LOCAL_PATHS:
                 permitted.align_leases(*bodies)
+        elif path == "kv/txn":
+            permitted.align_errors(request, expected, found)
         return expected == found
 
     def compare_watch(self, request):
