@@ -109,7 +109,7 @@ async fn dial_at(
 ) -> Result<(), DialError> {
     let (handshake, connecting) = HandshakeRuntime::begin(|| {
         let client_config = shared.client_config.clone();
-        let server_name = shared.config.peer_rules.server_name(&address);
+        let server_name = shared.config.peer_rules.server_name(address);
         shared.endpoint.connect_with(client_config, socket_address, server_name)
     });
     let connecting =

@@ -241,7 +241,7 @@ impl KvStateMachine {
             Err(CallError::Refused(error)) => Some(output::Outcome::Failure(error.into())),
             Err(CallError::Failed(error)) => return Err(self.record_failure(&error)),
         };
-        Ok(self.etcd_output(outcome))
+        Ok(self.store.etcd_output(outcome))
     }
 
     fn apply_in_session(

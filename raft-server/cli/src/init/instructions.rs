@@ -58,10 +58,10 @@ pub(super) fn further_instructions(
         directory.display(),
         config.listen.peer.port()
     );
+    text.extend(config.listen.client.map(|address| format!(" and {}", address.port())));
     text.extend(
         config
-            .listen.client.map(|address| format!(" and {}", address.port())));
-    text.extend(config.etcd
+            .etcd
             .iter()
             .flat_map(EtcdPort::tcp_addresses)
             .map(|it| format!(", and TCP {}", it.port())),

@@ -11,8 +11,8 @@ mod screen;
 mod settings;
 mod status_watch;
 mod stdout;
-mod tcp_use;
 mod stores;
+mod tcp_use;
 mod text;
 mod top;
 
@@ -20,7 +20,7 @@ pub(crate) use expiries::Expiries;
 pub(crate) use printer::{Format, Printer};
 pub(crate) use screen::Screen;
 pub(crate) use stdout::{print_json, print_text, show, written};
-pub(crate) use tcp_use::TcpUse;
 pub(crate) use stores::Stores;
+pub(crate) use tcp_use::TcpUse;
 pub(crate) use text::{size, table};
 pub(crate) use top::top_frame;

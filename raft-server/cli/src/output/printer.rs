@@ -19,8 +19,8 @@ use serde_json::{Value, json};
 
 use super::expiries::Expiries;
 use super::stdout::{json_line, write};
-use super::tcp_use::TcpUse;
 use super::stores::Stores;
+use super::tcp_use::TcpUse;
 use super::{explanation, json as values, settings, text};
 
 /// The format of results.

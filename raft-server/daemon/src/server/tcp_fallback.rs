@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use raft_transport_quic::{TcpFallback, UdpNetwork};
 
 use crate::config::Config;
+use crate::config::EtcdListener;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::server::tcp_fallback";
@@ -16,7 +17,8 @@ pub(super) fn network_at(address: SocketAddr, network: &UdpNetwork, config: &Con
         return network.with_tcp_fallback(TcpFallback::Off);
     }
     // The port for clients of etcd is bound later, and must be free then.
-    if config.etcd.iter().any(|etcd| overlap(etcd.listen, address)) {
+    let listeners = config.etcd.iter().flat_map(|etcd| &etcd.listeners);
+    if listeners.filter_map(EtcdListener::tcp_address).any(|etcd| overlap(etcd, address)) {
         tracing::warn!(
             target: TARGET, "TCP {address} is for clients of etcd, so this port is reached over UDP only"
         );

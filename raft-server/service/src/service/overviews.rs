@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use raft_core::NodeId;
-use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::Empty;
 use raft_server_store::etcd_types::store::call::Call;
 use raft_server_store::etcd_types::store::reply::Reply;

@@ -5,9 +5,9 @@
 //! | 0 | the number of revisions that are skipped |
 //! | 1 | a session, a serial, and a command of version 3 |
 //! | 40 | an amount, and a byte for the retention: 0 none, 1 milliseconds, 2 revisions |
+//! | 50 | no number, but a `Command` of `proto/follow.proto` |
 
 use std::time::Duration;
-//! | 50 | no number, but a `Command` of `proto/follow.proto` |
 
 use bytes::{Buf, Bytes};
 use raft_server_protocol::commands::{SessionId, SessionSerial};

@@ -60,7 +60,8 @@ pub(super) fn services(
 
 /// Where clients reach the port.
 fn default_url(port: &EtcdPort, own: Option<&Member>) -> String {
-    let host = own.and_then(|own| Some(own.client.rsplit_once(':').or_else(|| own.peer.rsplit_once(':'))?.0));
+    let host = own
+        .and_then(|own| Some(own.client.rsplit_once(':').or_else(|| own.peer.rsplit_once(':'))?.0));
     // The first socket that other machines reach, if there is one.
     let distance =
         |it: &&EtcdListener| it.tcp_address().map_or(2, |it| u8::from(it.ip().is_loopback()));
