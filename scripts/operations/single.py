@@ -9,6 +9,7 @@ import threading
 from typing import Any
 
 from machines import MIB, fetch
+from trial import Trial
 
 HTTP = "127.0.0.1:8080"
 ETCD = "127.0.0.1:2379"
@@ -21,12 +22,12 @@ def encoded(data: bytes) -> str:
     return base64.b64encode(data).decode()
 
 
-def call(path: str, **request: object) -> Any:
-    return json.loads(fetch(f"http://{ETCD}/v3/{path}", json.dumps(request).encode()))
+def call(path: str, **request: object) -> dict[str, Any]:
+    return dict(json.loads(fetch(f"http://{ETCD}/v3/{path}", json.dumps(request).encode())))
 
 
 class Single:
-    def __init__(self, trial: Any, program: str) -> None:
+    def __init__(self, trial: Trial, program: str) -> None:
         self.ended, self.puts = threading.Event(), 0
         cluster = "0123456789abcdef" * 2
         trial.output([program, "cert", "ca", "--out", "authority", "--cluster-id", cluster])

@@ -24,6 +24,8 @@ MASKED_TEXTS = [
     (r"(?<![0-9A-Za-z])(?!0{8})[0-9a-f]{12,19}(?![0-9A-Za-z])", "ID"),
     (r"\b3\.[4-7]\.\d+\b", "VERSION"),
     (r"took (= )?\S+", "took *"),
+    # Go's protobuf library varies the blanks in the text of a message on purpose.
+    (r"(memberID:\d+) +(alarm:[A-Z]+) ?", r"\1 \2"),
     (r"remaining\(\d+s\)", "remaining(*)"),
 ]
 
