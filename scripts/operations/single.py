@@ -9,7 +9,7 @@ import threading
 from typing import Any
 
 from machines import MIB, fetch
-from trial import Trial
+from trial import Trial  # type: ignore[import-not-found]  # machines puts it on the path
 
 HTTP = "127.0.0.1:8080"
 ETCD = "127.0.0.1:2379"
