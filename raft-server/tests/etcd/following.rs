@@ -19,7 +19,12 @@ struct Move {
 impl Move {
     /// Starts a node that follows, from a snapshot of the source.
     fn of(source: Nodes) -> Self {
-        let (mut target, file) = (Nodes::new(1, PLAIN), source.cluster.path("etcd.db"));
+        Self::with_settings(source, "")
+    }
+
+    fn with_settings(source: Nodes, settings: &str) -> Self {
+        let mut target = Nodes::new(1, &format!("{PLAIN}{settings}"));
+        let file = source.cluster.path("etcd.db");
         std::fs::write(&file, save(&source, "")).unwrap();
         let config = target.cluster.config(1);
         let arguments = format!("import {} --follow --config {}", file.display(), config.display());
@@ -151,6 +156,31 @@ fn cut_over_is_refused_while_a_client_writes_and_leases_expire_only_after_it() {
 }
 
 #[test]
+fn automatic_compaction_begins_with_the_cut_over() {
+    let source = Nodes::started(1);
+    let first = put(&source, "a", "1");
+    put(&source, "a", "2");
+    let moving = Move::with_settings(source, "auto_compaction_retention = '100ms'\n");
+    // Without a fence the command takes ten times the retention.
+    moving.run("--finish", 0, "at revision 3");
+    let read = json!({ "key": bytes("a"), "revision": first });
+    moving.until_target("kv/range", &read, |it| it.to_string().contains("compacted"));
+    let log = moving.target.cluster.log(1);
+    assert!(!log.contains("follows another one"), "{log}");
+}
+
+/// A command that fails clears its alarm. With the same one, both sides would take writes after another has finished.
+#[test]
+fn each_command_has_a_fence_of_its_own() {
+    let first = Move::of(Nodes::started(1));
+    first.run("--finish --fence", 0, "the cut-over is finished");
+    let second = Move::of(first.source);
+    second.run("--finish --fence", 0, "the cut-over is finished");
+    let listed = second.source.ok(1, "maintenance/alarm", &json!({}));
+    assert_eq!(listed["alarms"].as_array().map(Vec::len), Some(2), "{listed}");
+}
+
+#[test]
 fn password_that_has_changed_since_the_snapshot_is_carried() {
     let source = Nodes::started(1);
     source.ok(1, "auth/user/add", &json!({ "name": "root", "password": "old" }));
@@ -186,7 +216,7 @@ fn password_that_has_changed_since_the_snapshot_is_carried() {
 }
 
 #[test]
-fn other_cluster_and_history_that_is_gone_are_refused_with_the_remedy() {
+fn alarm_other_cluster_and_history_that_is_gone_are_refused_with_the_remedy() {
     let fill = |last: &str| {
         let nodes = Nodes::started(1);
         let op = |key: u32| json!({ "request_put": { "key": bytes(&format!("k{key}")) } });
@@ -196,6 +226,11 @@ fn other_cluster_and_history_that_is_gone_are_refused_with_the_remedy() {
     };
     let mut moving = Move::of(fill("1"));
     moving.run("--compare", 0, "the same 101 keys at revision 3");
+    let alarm = |action: &str| json!({ "action": action, "memberID": 1, "alarm": "NOSPACE" });
+    moving.target.ok(1, "maintenance/alarm", &alarm("ACTIVATE"));
+    moving.run("--finish --fence", 1, "has the alarm NOSPACE of member 1");
+    assert!(moving.source.ok(1, "maintenance/alarm", &json!({}))["alarms"].is_null());
+    moving.target.ok(1, "maintenance/alarm", &alarm("DEACTIVATE"));
     // It differs only beyond the first page.
     let source = std::mem::replace(&mut moving.source, fill("2"));
     for flags in ["--compare", "--finish"] {

@@ -86,7 +86,7 @@ impl Client {
             };
             let fault = match outcome {
                 Ok(value) => return Ok(value),
-                Err(fault) => self.with_advice(fault),
+                Err(fault) => self.with_advice(fault, attempts == 0),
             };
             if !matches!(fault.kind, Kind::Connection | Kind::Silent) {
                 return Err(fault);
@@ -104,10 +104,14 @@ impl Client {
         }
     }
 
-    fn with_advice(&self, fault: Fault) -> Fault {
+    fn with_advice(&self, fault: Fault, is_first_attempt: bool) -> Fault {
         let lacks_user = self.login.is_none() && fault.message.ends_with("user name is empty");
         if !lacks_user && !fault.message.ends_with(": permission denied") {
             return fault;
+        }
+        // A connection from before authentication was enabled has no token, and counts as the user of its certificate.
+        if self.login.is_some() && is_first_attempt {
+            return Fault::new(Kind::Connection, fault);
         }
         let flag = self.endpoints.flag;
         let advice =
@@ -150,5 +154,26 @@ impl Client {
             Err(fault) => return Err(fault),
         }
         Ok(connection)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Authentication may be enabled at the source while the command runs.
+    #[test]
+    fn call_that_is_denied_is_repeated_once_after_a_new_login() {
+        let kind = |login, is_first_attempt| {
+            let urls = vec!["http://a:1".parse().unwrap()];
+            let client = Client::new("", Endpoints::new("--to", urls, None, None).unwrap(), login);
+            client
+                .with_advice(Fault::of_status("", Error::PERMISSION_DENIED), is_first_attempt)
+                .kind
+        };
+        let root = || Some(("root".to_owned(), PathBuf::new()));
+        assert_eq!(kind(root(), true), Kind::Connection);
+        assert_eq!(kind(root(), false), Kind::Lasting);
+        assert_eq!(kind(None, true), Kind::Lasting);
     }
 }

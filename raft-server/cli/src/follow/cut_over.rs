@@ -1,15 +1,17 @@
 //! The last comparison, after which the new cluster takes writes.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use raft_server_daemon::terminal::stderr::note;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
-use raft_server_store::etcd_types::etcd::{AlarmRequest, AlarmResponse, AlarmType};
+use raft_server_store::etcd_types::etcd::{AlarmMember, AlarmRequest, AlarmResponse, AlarmType};
 use raft_server_store::etcd_types::follow::Finish;
 use raft_server_store::etcd_types::follow::step::Action;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::client::Client;
 use super::compare::Extent;
 use super::fault::{Fault, Kind, again};
 use super::leases::{Leases, Ttls};
@@ -23,8 +25,10 @@ const ROUND_TIME_MAX: Duration = Duration::from_secs(1);
 const ROUNDS_MAX: u32 = 4;
 /// How long the look at the source after the cut-over may take.
 const LAST_LOOK_TIME_MAX: Duration = Duration::from_secs(2);
-/// The member that the alarm of the fence names: "moved" in ASCII. So clearing it clears no alarm of a real member.
-const FENCE_MEMBER: u64 = 0x6d_6f76_6564;
+/// The members that the alarms of fences name: "moved" in ASCII, and three random bytes. So a command that fails clears
+/// neither the alarm of a real member, nor the fence behind which another command finishes.
+const FENCE_MEMBERS: RangeInclusive<u64> = 0x6d6f_7665_6400_0000..=0x6d6f_7665_64ff_ffff;
+const ALARM: &str = "etcdserverpb.Maintenance/Alarm";
 
 /// What the source had, and the revision up to which the sides are compared.
 pub(super) struct Seen {
@@ -54,6 +58,15 @@ impl Sides {
 
     /// Returns what has moved, and the time from the beginning of the last comparison.
     pub(super) async fn cut_over(&self, fences: bool) -> Result<(Equal, Duration), Fault> {
+        if let Some(alarm) = alarms(&self.target).await?.first() {
+            let message = format!(
+                "the new cluster has the alarm {} of member {}: remove its cause, run `etcdctl alarm disarm` there, \
+                 and repeat the command",
+                alarm.alarm().as_str_name(),
+                alarm.member_id
+            );
+            return Err(Fault::new(Kind::Lasting, message));
+        }
         again(async || self.copy_uncounted_users().await).await?;
         for _ in 0..ROUNDS_MAX {
             let began = Instant::now();
@@ -86,9 +99,9 @@ impl Sides {
         note(
             "stopping the writes at the source; `etcdctl alarm disarm` there would permit them again",
         );
-        let mut may_be_finished = false;
+        let (member, mut may_be_finished) = (fastrand::u64(FENCE_MEMBERS), false);
         let finished = async {
-            self.fence(AlarmAction::Activate).await?;
+            self.fence(AlarmAction::Activate, member).await?;
             again(async || self.finish(Duration::ZERO, &mut may_be_finished).await).await
         };
         let fault = match finished.await {
@@ -98,21 +111,30 @@ impl Sides {
         // Never may both sides take writes.
         let source = if may_be_finished || fault.is(&Error::not_following()) {
             "the source stays fenced".to_owned()
-        } else if let Err(fault) = self.fence(AlarmAction::Deactivate).await {
-            format!("the source may still be fenced, so run `etcdctl alarm disarm` there: {fault}")
         } else {
-            "the source takes writes again".to_owned()
+            self.lift_fence(member).await.map_or_else(
+                |fault| format!("the source may still be fenced, so run `etcdctl alarm disarm` there: {fault}"),
+                str::to_owned,
+            )
         };
         Err(Fault::new(Kind::Lasting, format!("{fault}; {source}")))
     }
 
-    async fn fence(&self, action: AlarmAction) -> Result<(), Fault> {
+    /// Returns what holds for the source afterwards.
+    async fn lift_fence(&self, member: u64) -> Result<&'static str, Fault> {
+        self.fence(AlarmAction::Deactivate, member).await?;
+        let others = alarms(&self.source).await?;
+        Ok(if others.iter().any(|it| FENCE_MEMBERS.contains(&it.member_id)) {
+            "the source stays fenced by another run of this command"
+        } else {
+            "the source takes writes again"
+        })
+    }
+
+    async fn fence(&self, action: AlarmAction, member_id: u64) -> Result<(), Fault> {
         let (action, alarm) = (action.into(), AlarmType::Corrupt.into());
-        let request = AlarmRequest { action, member_id: FENCE_MEMBER, alarm };
-        self.source
-            .call::<AlarmResponse>("etcdserverpb.Maintenance/Alarm", &request)
-            .await
-            .map(drop)
+        let request = AlarmRequest { action, member_id, alarm };
+        self.source.call::<AlarmResponse>(ALARM, &request).await.map(drop)
     }
 
     async fn finish(&self, quiet: Duration, may_be_finished: &mut bool) -> Result<Equal, Fault> {
@@ -170,4 +192,9 @@ impl Sides {
         );
         Err(Fault::new(Kind::Lasting, message))
     }
+}
+
+async fn alarms(client: &Client) -> Result<Vec<AlarmMember>, Fault> {
+    let request = AlarmRequest { action: AlarmAction::Get.into(), ..AlarmRequest::default() };
+    Ok(client.call::<AlarmResponse>(ALARM, &request).await?.alarms)
 }

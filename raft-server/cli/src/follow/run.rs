@@ -44,7 +44,11 @@ pub(crate) fn run(args: SidesArgs, task: Task, format: Format) -> Result<(), Fai
             done = work(&sides, task, format) => done.map_err(|fault| Failure::new(Exit::Failure, fault)),
             name = signals.next() => match task {
                 Task::Follow => Ok(()),
-                Task::Compare | Task::Finish { .. } => {
+                Task::Finish { fences: true } => {
+                    let message = format!("interrupted by {name}, and the source may be fenced: repeat the command");
+                    Err(Failure::new(Exit::Failure, message))
+                }
+                Task::Compare | Task::Finish { fences: false } => {
                     Err(Failure::new(Exit::Failure, format!("interrupted by {name}: repeat the command")))
                 }
             },

@@ -30,6 +30,11 @@ impl Services {
     pub(super) async fn compact_automatically(self) {
         let mut schedule = Schedule::new(self.retention(), Instant::now());
         loop {
+            if self.is_following() {
+                // Clients resume their watches after the cut-over, so the schedule begins with that.
+                self.until(|_| !self.is_following()).await;
+                schedule = Schedule::new(self.retention(), Instant::now());
+            }
             if self.due(&mut schedule).is_some() && self.leads() {
                 match self.compact_if_due(&mut schedule).await {
                     Ok(()) => schedule.on_compacted(Instant::now()),

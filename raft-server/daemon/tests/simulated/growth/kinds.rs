@@ -5,7 +5,7 @@ use raft_server_protocol::wire::{Call, RequestBody, SnapshotRequest};
 use serde::de::DeserializeOwned;
 
 const ROUTES: &str = include_str!("../../../../service/src/etcd_port/routes.rs");
-const WITHOUT_CASE: [&str; 5] = [
+const WITHOUT_CASE: [&str; 7] = [
     // The port answers it with a constant.
     "Health/Check",
     // They only contain an `Op` or a `SnapshotRequest`.
@@ -14,6 +14,9 @@ const WITHOUT_CASE: [&str; 5] = [
     // They are about the process, and a simulated node refuses them.
     "Call::Overview",
     "Call::LogLevel",
+    // They are for a store that was imported with `--follow`, which refuses the writes of all other cases.
+    "Follow/State",
+    "Follow/Step",
 ];
 
 /// The kinds that are in no name of a case.

@@ -37,14 +37,13 @@ pub(crate) fn apply(
 /// Checks rights and alarms. Both may have changed since the command was proposed.
 fn admit(store: &Store, account: Option<&Account>, op: &Op) -> Result<Grants, CallError> {
     let tables = store.database.tables();
-    let is_of_source = !matches!(op, Op::Begin(_) | Op::Publish(_) | Op::Login(_) | Op::Alarm(_));
-    if is_of_source && tables.following.is_some() {
-        return Err(Error::following().into());
-    }
-    if matches!(op, Op::Begin(_) | Op::Expire(_) | Op::Publish(_) | Op::Login(_)) {
+    if matches!(op, Op::Begin(_) | Op::Publish(_) | Op::Login(_) | Op::Check(_) | Op::Differs(_)) {
         return Ok(Grants::of_user(None));
     }
-    if matches!(op, Op::Check(_) | Op::Differs(_)) {
+    if tables.following.is_some() && !matches!(op, Op::Alarm(_)) {
+        return Err(Error::following().into());
+    }
+    if matches!(op, Op::Expire(_)) {
         return Ok(Grants::of_user(None));
     }
     let grants = Grants::of_user(tables.users.rights(account)?);
