@@ -31,6 +31,8 @@ from trial import Store, Trial, find_programs, run
 SOURCE = f"http://{migration.ETCD}"
 PODS = 5
 PAUSE_SECONDS_MAX = 10
+# A writer updates an object after it has created so many more, and deletes it after twice as many.
+STAGGER = 10
 
 
 class Source:
@@ -46,7 +48,7 @@ class Source:
 
 
 class Writers:
-    """Creates all objects, updates them until `finish`, and deletes them."""
+    """Creates, updates and deletes all objects, slowly until `finish`. Each kind of change happens during the move."""
 
     def __init__(self, collections: list[Collection]) -> None:
         self.collections = collections
@@ -56,13 +58,14 @@ class Writers:
         self.work: list[Future[None]] = [self.pool.submit(self.write, number) for number in range(WRITERS)]
 
     def write(self, number: int) -> None:
-        objects = [(it, name) for it in self.collections for name in it.names[number::WRITERS]]
-        for change in (Collection.create, Collection.update, Collection.delete):
-            for collection, name in objects:
-                change(collection, name)
-                self.completed.append(time.monotonic())
-                # The pace lets the objects last for the whole move.
-                self.has_moved.wait(0.1)
+        objects = [(it, name) for name in self.collections[0].names[number::WRITERS] for it in self.collections]
+        changes = (Collection.create, Collection.update, Collection.delete)
+        turns = [(place + kind * STAGGER, kind, place) for place in range(len(objects)) for kind in range(len(changes))]
+        for _, kind, place in sorted(turns):
+            changes[kind](*objects[place])
+            self.completed.append(time.monotonic())
+            # The pace lets the objects last for the whole move.
+            self.has_moved.wait(0.1)
 
     def finish(self) -> None:
         self.has_moved.set()
