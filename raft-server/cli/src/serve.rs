@@ -8,6 +8,7 @@ use raft_server_daemon::process::signals::Signals;
 use raft_server_daemon::process::supervisor;
 use raft_server_daemon::server::start_conditions;
 use raft_server_daemon::{Environment, server, telemetry};
+use raft_server_node::NodeHandle;
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 #[cfg(target_os = "linux")]
 use rustix::thread::disable_transparent_huge_pages;
@@ -33,13 +34,14 @@ pub(crate) fn run(args: ServeArgs) -> Result<(), Failure> {
         exit_with(parent)?;
     }
     let (config, warnings) = args.config.load()?;
-    run_node(config, warnings.iter().map(ToString::to_string))
+    run_node(config, warnings.iter().map(ToString::to_string), |_| std::future::pending())
 }
 
-/// Starts the log with these warnings, and runs the node of a configuration.
-pub(crate) fn run_node(
+/// Starts the log with these warnings, and runs the node of a configuration until a signal or its `end`.
+pub(crate) fn run_node<End: Future<Output = ()>>(
     config: Config,
     warnings: impl Iterator<Item = String>,
+    end: impl FnOnce(NodeHandle) -> End,
 ) -> Result<(), Failure> {
     let mut environment = Environment::default();
     environment.log_level = Some(telemetry::start(&config.log));
@@ -72,7 +74,10 @@ pub(crate) fn run_node(
         })?;
         let starting = server::start_until_signal(config, environment, &mut signals);
         match supervisor::while_starting(starting).await? {
-            Some(server) => server.run(signals).await,
+            Some(server) => {
+                let end = end(server.node.clone());
+                server.run_until(signals, end).await
+            }
             None => Ok(()),
         }
     });

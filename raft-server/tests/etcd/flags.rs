@@ -210,17 +210,21 @@ fn one_member_starts_from_variables_with_a_password_and_again_from_a_file() {
 #[test]
 fn three_members_with_plain_peers_replace_one_at_its_address() {
     let mut members = Members::new(3);
-    for (member, order) in [[0, 1, 2], [2, 0, 1], [1, 2, 0]].iter().enumerate() {
-        members.start(
-            member,
-            &format!("--initial-cluster {} --initial-cluster-token t", members.list(order)),
-        );
-    }
+    let first = |members: &Members, order: &[usize]| {
+        format!("--initial-cluster {} --initial-cluster-token t", members.list(order))
+    };
+    members.start(0, &first(&members, &[0, 1, 2]));
+    members.start(1, &first(&members, &[2, 0, 1]));
+    // In etcd the last of the first members may start as one that joins.
+    members.start(2, &(first(&members, &[1, 2, 0]) + " --initial-cluster-state existing"));
     members.put(0, "1");
     members.until_voters(0, &[0, 1, 2]);
     let old = members.ok(2, "", "maintenance/status", &json!({}))["header"]["member_id"].clone();
     members.kill(2);
     fs::rename(members.path("m2.etcd"), members.path("lost")).unwrap();
+    // Its supervisor starts it again, with the first flags.
+    members.start(2, &first(&members, &[1, 2, 0]));
+    assert!(members.refusal(2).contains("has run before"));
     members.ok(0, "", "cluster/member/remove", &json!({ "ID": old }));
     assert_ne!(members.join(2, 1, false), old);
     members.until_voters(0, &[0, 1, 2]);
@@ -235,7 +239,7 @@ fn three_members_with_plain_peers_replace_one_at_its_address() {
 
 /// As kubeadm does it.
 #[test]
-fn cluster_grows_from_one_member_by_a_learner_which_then_moves() {
+fn cluster_grows_from_one_member_by_a_learner_which_moves_and_exits_when_it_is_removed() {
     let mut members = Members::new(3);
     members.start(0, "");
     members.put(0, "1");
@@ -253,6 +257,11 @@ fn cluster_grows_from_one_member_by_a_learner_which_then_moves() {
     members.start(2, "--data-dir m1.etcd --initial-cluster-state existing");
     members.put(2, "2");
     members.until_voters(0, &[0, 2]);
+    let has_logged = |words| members.log(2).contains(words).then_some(());
+    until_blocking(|| has_logged("established TCP streaming connection"), || members.log(2));
+    members.ok(0, "", "cluster/member/remove", &json!({ "ID": id }));
+    assert!(ended(members.running.get_mut(&2).unwrap()).success(), "{}", members.log(2));
+    assert!(members.log(2).contains("the member has been permanently removed from the cluster"));
 }
 
 #[test]

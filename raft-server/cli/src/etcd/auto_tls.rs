@@ -2,15 +2,17 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use raft_server_daemon::data::ownership::KeptOwner;
 use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_transport_quic::tls::{TcpFiles, TcpLoader};
 use rcgen::{CertificateParams, KeyPair};
 use time::{Duration, OffsetDateTime};
 
 use crate::new_files::{NewFiles, PRIVATE, PUBLIC};
 
-/// A certificate that no client can verify. It is new at each start, so it does not expire on the disk.
+/// A certificate that no authority has issued.
 #[derive(Debug)]
 pub(super) struct AutoTls {
     directory: PathBuf,
@@ -23,8 +25,8 @@ impl AutoTls {
         if !(1..=1000).contains(&years) {
             return Err(format!("--self-signed-cert-validity is {years}, and must be 1 to 1000"));
         }
-        // A directory with only hidden files counts as empty for an import.
-        Ok(Self { directory: data_dir.join(".auto-tls"), years })
+        // Scripts read it where etcd has it.
+        Ok(Self { directory: data_dir.join("fixtures/client"), years })
     }
 
     /// The files of the certificate and of its key.
@@ -32,8 +34,17 @@ impl AutoTls {
         ["cert.pem", "key.pem"].map(|name| self.directory.join(name))
     }
 
-    /// Writes them, in place of those of the last start.
-    pub(super) fn write(&self) -> Result<(), Failure> {
+    /// Writes them, unless they can be used and do not expire soon. Those of etcd cannot: their curve is P-521.
+    pub(super) fn provide(&self) -> Result<(), Failure> {
+        let [certificate, key] = self.files();
+        let found = TcpLoader::load(TcpFiles::new(certificate, key));
+        if found.is_ok_and(|it| it.certificate().expiry_warning(SystemTime::now()).is_none()) {
+            return Ok(());
+        }
+        self.write()
+    }
+
+    fn write(&self) -> Result<(), Failure> {
         let failed = |error| Failure::new(Exit::Failure, format!("--auto-tls has failed: {error}"));
         let key = KeyPair::generate().map_err(failed)?;
         let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
@@ -51,5 +62,23 @@ impl AutoTls {
             files.add(path, content, mode);
         }
         files.write()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn certificate_is_where_etcd_has_it_and_stays_while_it_can_be_used() {
+        let directory = tempfile::tempdir().unwrap();
+        let provided = || {
+            AutoTls::new(directory.path(), None).unwrap().provide().unwrap();
+            fs::read(directory.path().join("fixtures/client/cert.pem")).unwrap()
+        };
+        let first = provided();
+        assert_eq!(provided(), first);
+        fs::write(directory.path().join("fixtures/client/key.pem"), "").unwrap();
+        assert_ne!(provided(), first);
     }
 }

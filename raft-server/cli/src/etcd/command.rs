@@ -14,7 +14,7 @@ use raft_server_daemon::terminal::stderr::note;
 use super::given::Given;
 use super::place::Place;
 use super::translate::{Translated, translate};
-use super::{etcd_data, joining, reference, yaml};
+use super::{etcd_data, joining, reference, removal, yaml};
 use crate::output::print_text;
 use crate::{serve, variables};
 
@@ -76,12 +76,12 @@ fn serve(translated: &Translated) -> Result<(), Failure> {
     let (config, warnings) =
         config::load(settings, None).map_err(|error| Failure::new(Exit::Config, error))?;
     if let Some(auto_tls) = &translated.auto_tls {
-        auto_tls.write()?;
+        auto_tls.provide()?;
     }
     // After `etcdctl member update` neither the flag nor the data directory says where the member is.
     let warnings = warnings.iter().filter(|warning| !matches!(warning, Warning::EtcdPeerUrl(_)));
     let warnings = warnings.map(ToString::to_string);
-    serve::run_node(config, translated.notes.iter().cloned().chain(warnings))
+    serve::run_node(config, translated.notes.iter().cloned().chain(warnings), removal::wait)
 }
 
 /// A data directory that has a node decides, whatever the initial flags say.
@@ -94,9 +94,9 @@ fn place(translated: &Translated, settings: &Settings) -> Result<Place, Failure>
     etcd_data::check_absent(data_dir, initial).map_err(invalid)?;
     let listed = initial.listed().map_err(invalid)?;
     if initial.is_new {
-        Ok(Place::first(&listed, &initial.token))
+        joining::begin(&listed, &initial.token, settings)
     } else {
-        joining::ask(&listed, settings)
+        joining::join(&listed, settings)
     }
 }
 

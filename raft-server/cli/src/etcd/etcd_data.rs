@@ -31,7 +31,9 @@ pub(super) fn check_absent(data_dir: &Path, initial: &Initial) -> Result<(), Str
 pub(super) fn check_unused_since_import(data_dir: &Path) -> Result<(), String> {
     let modified = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).ok();
     let files = fs::read_dir(data_dir.join(LOG)).into_iter().flatten().flatten();
-    let written: Option<SystemTime> = files.filter_map(|file| modified(&file.path())).max();
+    // With `--wal-dir` the log is elsewhere.
+    let files = files.map(|file| file.path()).chain([data_dir.join(DATABASE)]);
+    let written: Option<SystemTime> = files.filter_map(|file| modified(&file)).max();
     let imported = modified(&data_dir.join(LOG_DIRECTORY).join("IDENTITY"));
     if written.zip(imported).is_none_or(|(written, imported)| written <= imported) {
         return Ok(());
@@ -98,6 +100,24 @@ mod tests {
     use super::super::given::Given;
     use super::super::translate::translate;
     use super::*;
+
+    #[test]
+    fn write_of_etcd_after_the_import_is_noticed_in_its_log_and_in_its_database() {
+        for written in [DATABASE, "member/wal/0.wal"] {
+            let directory = tempfile::tempdir().unwrap();
+            let write = |name: &str, seconds| {
+                let path = directory.path().join(name);
+                fs::create_dir_all(path.parent().unwrap()).unwrap();
+                let time = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(seconds);
+                fs::File::create(path).unwrap().set_modified(time).unwrap();
+            };
+            write(written, 1);
+            write("log/IDENTITY", 2);
+            check_unused_since_import(directory.path()).unwrap();
+            write(written, 3);
+            assert!(check_unused_since_import(directory.path()).is_err(), "{written}");
+        }
+    }
 
     /// The first member of kubeadm's cluster lists only itself, and would become a cluster of its own.
     #[test]

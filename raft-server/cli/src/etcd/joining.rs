@@ -1,4 +1,4 @@
-//! The first start after `etcdctl member add`, whose variables hold no id.
+//! The start with an empty data directory. The variables of `etcdctl member add` hold no id, so the members are asked.
 
 use std::time::{Duration, Instant};
 
@@ -16,21 +16,31 @@ const TIME_MAX: Duration = Duration::from_secs(10);
 /// The time limit of one question, and the pause after it.
 const QUESTION_TIME_MAX: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(250);
+/// The time limit of the one question before a new cluster begins, whose other members may not run yet.
+const FIRST_QUESTION_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// The place of a member with the state `new`. That flag stays in a deployment, also after a member has lost its
+/// data. A new data directory would have an id that the cluster never admits, even after `member add`.
+pub(super) fn begin(listed: &Listed, token: &str, settings: &Settings) -> Result<Place, Failure> {
+    let others = others(listed);
+    let mut running = None;
+    if !others.is_empty() {
+        let response = wait_for(ask_for_members(settings, &others, FIRST_QUESTION_TIME_MAX))?;
+        running = response.ok().filter(has_begun);
+    }
+    running.map_or_else(|| Ok(Place::first(listed, token)), |it| place_in(&it, &listed.own))
+}
 
 /// Asks the other members for the cluster, and for the id of the member that has this node's address.
-pub(super) fn ask(listed: &Listed, settings: &Settings) -> Result<Place, Failure> {
-    let others: Vec<_> = listed.others.iter().flatten().map(Url::address).collect();
+pub(super) fn join(listed: &Listed, settings: &Settings) -> Result<Place, Failure> {
+    let others = others(listed);
     if others.is_empty() {
         let message = "--initial-cluster-state is existing, the data directory is empty, and --initial-cluster \
                        names no other member: use the variables that `etcdctl member add` has printed";
         return Err(Failure::new(Exit::Config, message));
     }
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| {
-        Failure::new(Exit::Failure, format!("cannot start the asynchronous runtime: {error}"))
-    })?;
     let deadline = Instant::now() + TIME_MAX;
-    let place = runtime.block_on(supervisor::while_starting(async {
+    wait_for(async {
         loop {
             let response = ask_for_members(settings, &others, QUESTION_TIME_MAX).await;
             match response.and_then(|cluster| place_in(&cluster, &listed.own)) {
@@ -38,31 +48,51 @@ pub(super) fn ask(listed: &Listed, settings: &Settings) -> Result<Place, Failure
                 outcome => return outcome,
             }
         }
-    }));
+    })?
+}
+
+fn others(listed: &Listed) -> Vec<String> {
+    listed.others.iter().flatten().map(Url::address).collect()
+}
+
+fn wait_for<T>(question: impl Future<Output = T>) -> Result<T, Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| {
+        Failure::new(Exit::Failure, format!("cannot start the asynchronous runtime: {error}"))
+    })?;
+    let response = runtime.block_on(supervisor::while_starting(question));
     // A name may still be being resolved.
     runtime.shutdown_background();
-    place
+    Ok(response)
+}
+
+/// Whether the membership is a later one than that of a bootstrap.
+fn has_begun(cluster: &ClusterMembers) -> bool {
+    cluster.version.get() > 0
 }
 
 fn place_in(cluster: &ClusterMembers, own: &[Url]) -> Result<Place, Failure> {
+    const ANEW: &str = "To begin another cluster, first stop all members of this one";
     let is_own = |address: &str| own.iter().any(|url| url.address().eq_ignore_ascii_case(address));
     let url = own.first().map_or("", |url| &url.text);
     let Some(found) = cluster.members.iter().find(|it| is_own(&it.peer_address)) else {
         let message = format!(
             "the cluster has no member with the peer URL {url}: run `etcdctl member add` first, and use the \
-             variables that it prints"
+             variables that it prints. {ANEW}"
         );
         return Err(Failure::new(Exit::Config, message));
     };
     if found.has_started {
         let message = format!(
             "the member with the peer URL {url} has run before, and this data directory is empty: correct \
-             --data-dir or, if the data is lost, run `etcdctl member remove {:x}` and `etcdctl member add`",
+             --data-dir or, if the data is lost, run `etcdctl member remove {:x}` and `etcdctl member add`. {ANEW}",
             found.node.get()
         );
         return Err(Failure::new(Exit::Config, message));
     }
     let members = cluster.members.iter().filter(|it| !it.peer_address.is_empty());
     let members = members.map(|it| member(it.node.get(), it.peer_address.clone())).collect();
-    Ok(Place { cluster: cluster.cluster, node: found.node.get(), members, bootstrap: false })
+    // The first leader needs the vote of this member, which it gives only with the same bootstrap.
+    let bootstrap = !has_begun(cluster);
+    Ok(Place { cluster: cluster.cluster, node: found.node.get(), members, bootstrap })
 }

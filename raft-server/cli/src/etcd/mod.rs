@@ -8,6 +8,7 @@ mod given;
 mod joining;
 mod place;
 mod reference;
+mod removal;
 mod security;
 mod table;
 mod translate;

@@ -1,4 +1,4 @@
-//! Translates the flags for TLS. One that restricts who may connect is in force, or refused.
+//! Translates the flags for TLS. One that restricts which other machines may connect is in force, or refused.
 
 use std::path::Path;
 
@@ -6,11 +6,32 @@ use super::auto_tls::AutoTls;
 use super::given::Given;
 use super::translation::Translation;
 
-/// Translates the flags for peers, whose URLs have TLS or not.
+/// How the sockets for peers, or those for clients, are reached.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Exposure {
+    /// At least one has TLS.
+    Tls,
+    /// In plain text, from this machine only.
+    Local,
+    /// In plain text, from other machines.
+    Open,
+}
+
+impl Exposure {
+    pub(super) const fn of(has_tls: bool, is_local: bool) -> Self {
+        match (has_tls, is_local) {
+            (true, _) => Self::Tls,
+            (false, true) => Self::Local,
+            (false, false) => Self::Open,
+        }
+    }
+}
+
+/// Translates the flags for peers.
 pub(super) fn of_peers(
     given: &mut Given,
     out: &mut Translation,
-    has_tls: bool,
+    exposure: Exposure,
 ) -> Result<(), String> {
     let (certificate, key) = (given.text("peer-cert-file"), given.text("peer-key-file"));
     for (flag, of_server) in
@@ -30,24 +51,20 @@ pub(super) fn of_peers(
     let skips_source = given.is_on("peer-skip-client-san-verification");
     let restriction = first_set([
         ("peer-client-cert-auth", given.is_on("peer-client-cert-auth")),
-        ("peer-trusted-ca-file", authority.is_some()),
         ("peer-crl-file", revoked.is_some()),
         ("peer-cert-allowed-cn", names.is_some()),
         ("peer-cert-allowed-hostname", hosts.is_some()),
     ]);
     let has_files = certificate.is_some() || key.is_some();
-    if !has_tls || is_auto && !has_files {
-        if let Some(flag) = restriction {
+    if exposure != Exposure::Tls || is_auto && !has_files {
+        if let Some(flag) = restriction.filter(|_| exposure != Exposure::Local) {
             return Err(format!(
                 "--{flag} is refused: peers are checked only with https:// in --listen-peer-urls, and with \
                  --peer-cert-file, --peer-key-file and --peer-trusted-ca-file"
             ));
         }
-        if has_files {
-            given
-                .notes
-                .push("--peer-cert-file has no effect: the peer URLs are http://".to_owned());
-        }
+        let files = [("peer-cert-file", has_files), ("peer-trusted-ca-file", authority.is_some())];
+        note_unused(given, restriction, &files, "no certificate of a peer is checked");
         out.set("peer_identity", "listen-peer-urls", "none");
         return Ok(());
     }
@@ -71,11 +88,11 @@ pub(super) fn of_peers(
     Ok(())
 }
 
-/// Translates the flags for clients, of whose URLs one has TLS or none. Returns the certificate to write, if any.
+/// Translates the flags for clients. Returns the certificate to write, if any.
 pub(super) fn of_clients(
     given: &mut Given,
     out: &mut Translation,
-    has_tls: bool,
+    exposure: Exposure,
     data_dir: &Path,
 ) -> Result<Option<AutoTls>, String> {
     let (mut certificate, mut key) = (given.text("cert-file"), given.text("key-file"));
@@ -85,11 +102,15 @@ pub(super) fn of_clients(
     let names_users = given.is_on("client-cert-auth");
     let restriction = first_set([
         ("client-cert-auth", names_users),
-        ("trusted-ca-file", authority.is_some()),
         ("client-crl-file", revoked.is_some()),
         ("client-cert-allowed-hostname", hosts.is_some()),
     ]);
-    if let Some(flag) = restriction.filter(|_| !has_tls || authority.is_none()) {
+    let is_unchecked = match exposure {
+        Exposure::Tls => authority.is_none(),
+        Exposure::Local => false,
+        Exposure::Open => true,
+    };
+    if let Some(flag) = restriction.filter(|_| is_unchecked) {
         return Err(format!(
             "--{flag} is refused: clients are checked only with https:// or unixs:// in --listen-client-urls, and \
              with --trusted-ca-file"
@@ -98,11 +119,13 @@ pub(super) fn of_clients(
     out.table.insert("etcd_plain_passwords".to_owned(), true.into());
     out.set_some("etcd_cipher_suites", "cipher-suites", given.list("cipher-suites"));
     let has_files = certificate.is_some() || key.is_some();
-    if !has_tls {
-        if has_files || is_auto {
-            let flag = if has_files { "cert-file" } else { "auto-tls" };
-            given.notes.push(format!("--{flag} has no effect: no client URL has TLS"));
-        }
+    if exposure != Exposure::Tls {
+        let files = [
+            ("cert-file", has_files),
+            ("auto-tls", is_auto),
+            ("trusted-ca-file", authority.is_some()),
+        ];
+        note_unused(given, restriction, &files, "no client URL has TLS");
         out.set("etcd_security", "listen-client-urls", "plain");
         return Ok(None);
     }
@@ -127,6 +150,12 @@ pub(super) fn of_clients(
     out.set_some("etcd_tls_crl", "client-crl-file", revoked);
     out.set_some("client_allowed_hostname", "client-cert-allowed-hostname", hosts);
     Ok(auto_tls)
+}
+
+fn note_unused(given: &mut Given, restriction: Option<&str>, files: &[(&str, bool)], reason: &str) {
+    let files = files.iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| *flag);
+    let notes = restriction.into_iter().chain(files);
+    given.notes.extend(notes.map(|flag| format!("--{flag} has no effect: {reason}")));
 }
 
 fn first_set<const N: usize>(flags: [(&'static str, bool); N]) -> Option<&'static str> {

@@ -1,15 +1,19 @@
 //! Translates etcd's flags into settings, except for the ids and the members.
 
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::time::Duration;
+
+use raft_server_daemon::config::{ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX};
+use rustix::net::sockopt::ipv6_v6only;
 
 use super::auto_tls::AutoTls;
 use super::flag::{Flag, Kind, Treatment, Value};
 use super::given::Given;
 use super::place::Initial;
-use super::security;
+use super::security::{self, Exposure};
 use super::translation::{Translation, span};
-use super::url::Url;
+use super::url::{Url, of_unix_socket};
 
 /// The streams of a connection of the etcd port.
 const STREAMS_MAX: i64 = 16_384;
@@ -37,13 +41,14 @@ pub(super) fn translate(mut given: Given) -> Result<Translated, String> {
     out.table.insert("strict_readiness".to_owned(), true.into());
     let data_dir = PathBuf::from(data_dir);
 
-    let initial = peer_urls(&mut given, &mut out, name)?;
-    security::of_peers(&mut given, &mut out, initial.has_tls)?;
-    let has_tls = client_urls(&mut given, &mut out)?;
-    let auto_tls = security::of_clients(&mut given, &mut out, has_tls, &data_dir)?;
+    let (initial, exposure) = peer_urls(&mut given, &mut out, name)?;
+    security::of_peers(&mut given, &mut out, exposure)?;
+    let exposure = client_urls(&mut given, &mut out)?;
+    let auto_tls = security::of_clients(&mut given, &mut out, exposure, &data_dir)?;
     metrics_urls(&mut given, &mut out)?;
     timers(&mut given, &mut out)?;
     storage(&mut given, &mut out);
+    limits(&mut given, &mut out);
     log(&mut given, &mut out)?;
     if given.number("max-concurrent-streams").is_some_and(|it| (1..STREAMS_MAX).contains(&it)) {
         return Err(format!(
@@ -82,7 +87,11 @@ fn by_table(
     Ok(())
 }
 
-fn peer_urls(given: &mut Given, out: &mut Translation, name: String) -> Result<Initial, String> {
+fn peer_urls(
+    given: &mut Given,
+    out: &mut Translation,
+    name: String,
+) -> Result<(Initial, Exposure), String> {
     const LISTEN: &str = "listen-peer-urls";
     const ADVERTISE: &str = "initial-advertise-peer-urls";
     let listen = given.list(LISTEN).unwrap_or_else(|| vec!["http://localhost:2380".to_owned()]);
@@ -100,7 +109,8 @@ fn peer_urls(given: &mut Given, out: &mut Translation, name: String) -> Result<I
     let is_local = advertised.iter().all(Url::is_loopback);
     let bound = listen.iter().find(|url| is_local && advertised.contains(url));
     let bound = bound.or_else(|| listen.iter().min_by_key(rank)).expect("a list has an item");
-    out.set("listen_peer", LISTEN, bound.socket(LISTEN)?.to_string());
+    out.set("listen_peer", LISTEN, with_both_families(bound.socket(LISTEN)?).to_string());
+    let exposure = Exposure::of(has_tls, bound.is_loopback());
     for url in listen.iter().filter(|url| *url != bound) {
         given
             .notes
@@ -115,19 +125,34 @@ fn peer_urls(given: &mut Given, out: &mut Translation, name: String) -> Result<I
     };
     let discovery = ["discovery", "discovery-srv", "discovery-endpoints"];
     let discovery = discovery.map(|flag| given.text(flag).map(|_| flag));
-    Ok(Initial {
+    // etcd takes its own default as no value, whatever the name is.
+    let cluster =
+        given.list("initial-cluster").filter(|it| *it != ["default=http://localhost:2380"]);
+    let initial = Initial {
         name,
         advertised,
         has_tls,
-        cluster: given.list("initial-cluster"),
+        cluster,
         token: given.text("initial-cluster-token").unwrap_or_else(|| "etcd-cluster".to_owned()),
         is_new,
         discovery: discovery.into_iter().flatten().next(),
-    })
+    };
+    Ok((initial, exposure))
 }
 
-/// Returns whether a URL to listen at has TLS.
-fn client_urls(given: &mut Given, out: &mut Translation) -> Result<bool, String> {
+/// For Go, `0.0.0.0` includes IPv6 where the machine has sockets for both families. Charts have no other address.
+fn with_both_families(address: SocketAddr) -> SocketAddr {
+    let has_both = || {
+        UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_ok_and(|it| ipv6_v6only(&it) == Ok(false))
+    };
+    if address.ip() == Ipv4Addr::UNSPECIFIED && has_both() {
+        (Ipv6Addr::UNSPECIFIED, address.port()).into()
+    } else {
+        address
+    }
+}
+
+fn client_urls(given: &mut Given, out: &mut Translation) -> Result<Exposure, String> {
     const LISTEN: &str = "listen-client-urls";
     const ADVERTISE: &str = "advertise-client-urls";
     let default = || vec!["http://localhost:2379".to_owned()];
@@ -135,14 +160,17 @@ fn client_urls(given: &mut Given, out: &mut Translation) -> Result<bool, String>
     if listen.is_some() && advertised.is_none() {
         return Err(format!("--{LISTEN} needs --{ADVERTISE}"));
     }
-    out.set("etcd_url", ADVERTISE, advertised.unwrap_or_else(default));
+    let advertised = advertised.unwrap_or_else(default).into_iter();
+    let advertised: Vec<_> = advertised.map(|it| of_unix_socket(&it).unwrap_or(it)).collect();
+    out.set("etcd_url", ADVERTISE, advertised);
     let further = given.list("listen-client-http-urls").unwrap_or_default();
-    let mut urls = Vec::new();
+    let (mut urls, mut is_local) = (Vec::new(), true);
     for text in listen.unwrap_or_else(default).into_iter().chain(further) {
-        let url = if text.starts_with("unix") {
-            text
+        let url = if let Some(url) = of_unix_socket(&text) {
+            url
         } else {
             let url = Url::parse(LISTEN, &text)?;
+            is_local &= url.is_loopback();
             format!("{}://{}", url.scheme(), url.socket(LISTEN)?)
         };
         if !urls.contains(&url) {
@@ -151,7 +179,7 @@ fn client_urls(given: &mut Given, out: &mut Translation) -> Result<bool, String>
     }
     let has_tls = urls.iter().any(|url| url.starts_with("https:") || url.starts_with("unixs:"));
     out.set("etcd_listen_urls", LISTEN, urls);
-    Ok(has_tls)
+    Ok(Exposure::of(has_tls, is_local))
 }
 
 fn metrics_urls(given: &mut Given, out: &mut Translation) -> Result<(), String> {
@@ -204,6 +232,23 @@ fn storage(given: &mut Given, out: &mut Translation) {
     out.set_some("corruption_check_interval", "corrupt-check-time", interval.map(span));
 }
 
+/// Deployments set these far above what their clients send. A lower limit refuses a request, and loses nothing.
+fn limits(given: &mut Given, out: &mut Translation) {
+    for (key, flag, number_max) in [
+        ("etcd_request_bytes_max", "max-request-bytes", ETCD_REQUEST_BYTES_MAX),
+        ("etcd_txn_operations_max", "max-txn-ops", ETCD_TXN_OPERATIONS_MAX as u64),
+    ] {
+        let Some(number) = given.number(flag) else { continue };
+        let number_max = i64::try_from(number_max).unwrap_or(i64::MAX);
+        if number > number_max {
+            given.notes.push(format!(
+                "--{flag} is {number}, and counts as {number_max}: that is its limit"
+            ));
+        }
+        out.set(key, flag, number.min(number_max));
+    }
+}
+
 fn log(given: &mut Given, out: &mut Translation) -> Result<(), String> {
     let (level, is_debug) = (given.text("log-level"), given.is_on("debug"));
     let level = match level.map(|level| level.to_ascii_lowercase()).as_deref() {
@@ -240,6 +285,8 @@ mod tests {
 
     const TLS: &str = "--listen-client-urls=https://localhost:1 --advertise-client-urls=https://a:1 \
                        --cert-file=c --key-file=k";
+    const PLAIN: &str = "--listen-client-urls=http://localhost:1,http://10.0.0.1:1 --advertise-client-urls=http://a:1 \
+                         --listen-peer-urls=http://10.0.0.1:2";
     const PEER_TLS: &str =
         "--listen-peer-urls=https://10.0.0.1:2 --peer-cert-file=pc --peer-key-file=pk";
 
@@ -294,13 +341,11 @@ mod tests {
     #[test]
     fn flag_of_safety_that_would_not_hold_is_refused() {
         for line in [
-            "--client-cert-auth",
-            "--trusted-ca-file=ca",
+            &format!("{PLAIN} --trusted-ca-file=ca --client-cert-auth"),
             &format!("{TLS} --client-cert-auth"),
             &format!("{TLS} --client-crl-file=crl"),
             &format!("{TLS} --client-cert-allowed-hostname=h"),
-            "--peer-client-cert-auth",
-            "--peer-trusted-ca-file=ca",
+            &format!("{PLAIN} --peer-trusted-ca-file=ca --peer-client-cert-auth"),
             "--listen-peer-urls=https://10.0.0.1:2 --peer-auto-tls --peer-cert-allowed-cn=m",
             &format!("{PEER_TLS} --peer-trusted-ca-file=ca --peer-client-cert-file=other"),
             "--listen-peer-urls=https://10.0.0.1:2,http://10.0.0.2:2",
@@ -319,6 +364,48 @@ mod tests {
             "--force-new-cluster=false --host-whitelist=* --proxy=off --snapshot-count=1";
         let notes = translated(harmless).unwrap().notes;
         assert!(matches!(&notes[..], [note] if note.starts_with("--snapshot-count has no effect")));
+    }
+
+    /// Such as the sample file of etcd, envtest, kind, and single members with certificates for peers.
+    #[test]
+    fn flag_that_cannot_weaken_the_node_is_logged_and_not_refused() {
+        for line in [
+            "--strict-reconfig-check=false",
+            "--unsafe-no-fsync",
+            "--cors=http://a",
+            "--max-request-bytes=33554432",
+            "--max-txn-ops=100000",
+            "--client-cert-auth",
+            "--peer-client-cert-auth",
+            &format!("{PLAIN} --trusted-ca-file=ca"),
+            &format!("{PLAIN} --peer-trusted-ca-file=ca"),
+        ] {
+            let last = line.rsplit(' ').next().unwrap().split('=').next().unwrap();
+            let notes = translated(line).unwrap().notes;
+            assert!(matches!(&notes[..], [note] if note.starts_with(last)), "{line}: {notes:?}");
+        }
+        assert_settings("--max-request-bytes=33554432", "etcd_request_bytes_max = 15728640");
+    }
+
+    #[test]
+    fn urls_have_the_forms_of_etcd() {
+        assert_settings(
+            "--listen-peer-urls=http://localhost:0 --listen-client-urls=unix:/a,unix://b:1,unix:///c \
+             --advertise-client-urls=unix:/a",
+            "listen_peer = '127.0.0.1:0'\netcd_listen_urls = ['unix:///a', 'unix://b:1', 'unix:///c']\n\
+             etcd_url = ['unix:///a']",
+        );
+        let named = translated("--name=a --initial-cluster=default=http://localhost:2380");
+        assert!(named.unwrap().initial.listed().unwrap().others.is_empty());
+    }
+
+    #[test]
+    fn peers_of_both_families_reach_the_unspecified_address() {
+        let only_one = std::fs::read_to_string("/proc/sys/net/ipv6/bindv6only");
+        let has_both = only_one.is_ok_and(|it| it.trim() == "0");
+        let expected =
+            if has_both { "listen_peer = '[::]:2'" } else { "listen_peer = '0.0.0.0:2'" };
+        assert_settings("--listen-peer-urls=http://0.0.0.0:2", expected);
     }
 
     /// A row that says "honoured" needs code that takes the flag, and one that names a setting needs that setting.

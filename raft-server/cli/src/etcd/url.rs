@@ -17,8 +17,7 @@ pub(super) struct Url {
 impl Url {
     /// Reads a URL of a flag.
     pub(super) fn parse(flag: &str, text: &str) -> Result<Self, String> {
-        let is_address =
-            |it: &str| it.parse::<SocketAddr>().is_ok() || check_advertised(it).is_ok();
+        let is_address = |it: &str| socket(it).is_some() || check_advertised(it).is_ok();
         match text.split_once("://") {
             Some((scheme @ ("http" | "https"), authority)) if is_address(authority) => Ok(Self {
                 text: text.to_owned(),
@@ -38,10 +37,7 @@ impl Url {
 
     /// The address to bind.
     pub(super) fn socket(&self, flag: &str) -> Result<SocketAddr, String> {
-        let port = self.authority.strip_prefix("localhost:");
-        let numeric =
-            port.map_or_else(|| self.authority.clone(), |port| format!("127.0.0.1:{port}"));
-        numeric.parse().map_err(|_| {
+        socket(&self.authority).ok_or_else(|| {
             format!("--{flag}: the host of `{}` must be an IP address or localhost", self.text)
         })
     }
@@ -72,4 +68,15 @@ impl Url {
     pub(super) fn is_loopback(&self) -> bool {
         self.socket("").is_ok_and(|socket| socket.ip().is_loopback())
     }
+}
+
+/// The URL of a Unix socket as the settings have it; `None` for another one. etcd also takes `unix:/PATH`.
+pub(super) fn of_unix_socket(text: &str) -> Option<String> {
+    let (scheme, rest) = text.split_once(':').filter(|(it, _)| ["unix", "unixs"].contains(it))?;
+    Some(format!("{scheme}://{}", rest.strip_prefix("//").unwrap_or(rest)))
+}
+
+fn socket(authority: &str) -> Option<SocketAddr> {
+    let port = authority.strip_prefix("localhost:");
+    port.map_or_else(|| authority.parse(), |port| format!("127.0.0.1:{port}").parse()).ok()
 }

@@ -49,22 +49,27 @@ pub(super) struct Http {
 }
 
 impl Server {
-    /// Runs until the node stops by itself or a signal arrives.
+    /// Runs until the node stops by itself, a signal arrives, or `end` completes.
     #[doc(hidden)]
-    pub async fn run(self, mut signals: Signals) -> Result<(), Failure> {
+    pub async fn run_until(
+        self,
+        mut signals: Signals,
+        end: impl Future<Output = ()>,
+    ) -> Result<(), Failure> {
         let node = self.node.clone();
         let has_native_port = self.clients.open_address().is_some();
         tokio::select! {
-            reason = node.stopped() => Err(stop_failure(&reason)),
-            failure = membership_watch::watch(node.clone(), self.identity, has_native_port) => Err(failure),
+            reason = node.stopped() => return Err(stop_failure(&reason)),
+            failure = membership_watch::watch(node.clone(), self.identity, has_native_port) => return Err(failure),
             never = supervisor::report_running(&node, self.identity.node) => match never {},
             signal = signals.next() => {
                 tracing::info!(target: TARGET, signal, grace = ?self.grace, "shutting down; a second signal exits at once");
-                signals.exit_at_next();
-                supervisor::report_stopping(self.grace);
-                self.shut_down().await
             }
+            () = end => {}
         }
+        signals.exit_at_next();
+        supervisor::report_stopping(self.grace);
+        self.shut_down().await
     }
 
     /// Transfers the leadership, completes the requests of clients, flushes and stops.
