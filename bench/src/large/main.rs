@@ -27,8 +27,9 @@ use self::program::Program;
 use self::steps::Steps;
 use self::table::Table;
 
-/// What is free on the disk besides the data of the nodes: snapshots, backups and logs.
+/// The free space that a run needs, in stores: also for snapshots, backups and logs.
 const SPACE_FACTOR: u64 = 8;
+const SPACE_FACTOR_OF_ONE_NODE: u64 = 2;
 
 /// Operates a cluster with a large store under load.
 #[derive(Parser, Debug)]
@@ -51,17 +52,25 @@ struct Args {
     /// Only these steps
     #[arg(long = "step", value_name = "NAME")]
     only: Vec<String>,
+    /// One node instead of three, for `--step small-compaction`
+    #[arg(long)]
+    one_node: bool,
 }
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     ensure!(args.gib > 0.0, "--gib must be above 0");
+    ensure!(
+        !args.one_node || args.only == ["small-compaction"],
+        "--one-node needs `--step small-compaction`, and no other step"
+    );
     let temporary = tempfile::tempdir()?;
     let dir = std::path::absolute(args.dir.as_deref().unwrap_or_else(|| temporary.path()))?;
     let data = Data::of_gib(args.gib);
     std::fs::create_dir_all(&dir)?;
-    let (free, needed) = (raft_server::space::free_bytes(&dir)?, data.bytes() * SPACE_FACTOR);
+    let factor = if args.one_node { SPACE_FACTOR_OF_ONE_NODE } else { SPACE_FACTOR };
+    let (free, needed) = (raft_server::space::free_bytes(&dir)?, data.bytes() * factor);
     ensure!(
         free > needed,
         "{} has {} MiB free and the run needs {}: name another directory with --dir",
@@ -76,7 +85,8 @@ async fn main() -> anyhow::Result<()> {
         }
         None => Setup::of_this_build(dir.clone())?,
     };
-    let setup = Setup { keys: args.settings.join("\n"), ..setup };
+    let nodes = if args.one_node { 1 } else { setup.nodes };
+    let setup = Setup { nodes, keys: args.settings.join("\n"), ..setup };
     let mut cluster = Cluster::start(&setup).await?;
     let client = cluster.client(Retry::ExactlyOnce)?;
     data.fill(&client).await?;

@@ -18,7 +18,10 @@ const ROUND: Duration = Duration::from_secs(35);
 impl Steps<'_> {
     /// Supersedes keys that are spread evenly.
     pub(crate) async fn spread(&self) -> anyhow::Result<()> {
+        let before = self.client.get("data/".into()).await?.revision;
         self.data.write(&self.client, 0..self.data.keys / DISTANCE, DISTANCE).await?;
+        // This releases none of them, and empties the write buffers. What RocksDB then merges is a cost of the writes.
+        self.client.compact(before).await?;
         self.wait_for_compactions().await;
         Ok(())
     }

@@ -15,9 +15,9 @@ use raft_server_protocol::commands::{
 };
 
 use crate::access::Grants;
+use crate::apply::etcd;
 use crate::apply::store::Store;
-use crate::apply::{etcd, native};
-use crate::error::{CallError, OpenError, ReadError};
+use crate::error::{CallError, OpenError};
 use crate::etcd_types;
 use crate::etcd_types::store::command::Op;
 use crate::etcd_types::store::output;
@@ -197,13 +197,10 @@ impl KvStateMachine {
             commands::Op::OpenSession | commands::Op::Compact(Revision(u64::MAX))
         );
         let is_denied = !is_harmless && self.store.database.tables().users.is_enabled;
-        self.apply_command(
-            rules,
-            id,
-            &command,
-            if is_denied { Err(Error::USER_EMPTY) } else { Ok(()) },
-        )
-        .map_err(|error| ApplyError::Storage(self.record_failure(&error)))
+        let permitted = if is_denied { Err(Error::USER_EMPTY) } else { Ok(()) };
+        self.store
+            .apply_command(rules, id, &command, permitted)
+            .map_err(|error| ApplyError::Storage(self.record_failure(&error)))
     }
 
     fn upgrade(&mut self) -> Result<(), StorageFailure> {
@@ -224,7 +221,7 @@ impl KvStateMachine {
             let rights = self.store.database.tables().users.rights(command.account.as_ref());
             let permitted =
                 rights.and_then(|user| Ok(Grants::of_user(user).permit_op(&checked.op)?));
-            self.apply_command(rules, id, &checked, permitted)
+            self.store.apply_command(rules, id, &checked, permitted)
         } else {
             etcd::apply(&mut self.store, id, command, &Rules::V3)
                 .map(|it| self.store.etcd_output(it))
@@ -258,32 +255,6 @@ impl KvStateMachine {
         let output = self.apply_version3(id, command)?;
         let revision = self.store.state.revision;
         self.store.sessions.keep_output(session, id.index, &output, revision, &Rules::V2);
-        Ok(output)
-    }
-
-    fn apply_command(
-        &mut self,
-        rules: &'static Rules,
-        id: LogId,
-        command: &Command,
-        permitted: Result<(), Error>,
-    ) -> Result<Bytes, ReadError> {
-        if command.op.reads_the_past() {
-            self.store.write_for_reads()?;
-        }
-        if let Some(output) = self.store.output_in_session(rules, id, command.session)? {
-            return Ok(output);
-        }
-        // After the session: a retry of a command that was applied gets its output.
-        if let Err(denied) = permitted.and_then(|()| native::admit(&self.store, &command.op)) {
-            return Ok(self.store.etcd_output(Some(output::Outcome::Failure(denied.into()))));
-        }
-        let outcome = native::apply(&mut self.store, id.index, &command.op, rules)?;
-        let output = self.store.output(outcome, rules);
-        if let Some(session) = command.session {
-            let revision = self.store.state.revision;
-            self.store.sessions.keep_output(session, id.index, &output, revision, rules);
-        }
         Ok(output)
     }
 
@@ -574,7 +545,7 @@ mod tests {
             let put = Op::Put(Put { key: "a".into(), value, prev_kv: true });
             let command = Command { session, op: if rng.bool() { Op::OpenSession } else { put } };
             let id = LogId::new(Term(1), LogIndex(index));
-            let output = machine.apply_command(&OTHER, id, &command, Ok(())).unwrap();
+            let output = machine.store.apply_command(&OTHER, id, &command, Ok(())).unwrap();
             assert_eq!(output[0], OTHER.version, "seed {seed}, command {index} of {session:?}");
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::LogId;
-use raft_server_protocol::commands::{self, Put, Revision, Rules};
+use raft_server_protocol::commands::{self, DeleteRange, KeyRange, Put, Revision, Rules};
 use rocksdb::perf::{PerfContext, PerfMetric, PerfStatsLevel, set_perf_stats};
 use rocksdb::{WaitForCompactOptions, WriteBatch};
 use tempfile::TempDir;
@@ -98,10 +98,7 @@ fn store_without_samples_is_read_once() {
     store.put([0]);
     let revision = store.store.state.revision;
     store.put(500..1_000);
-    let mut batch = WriteBatch::default();
-    batch.delete_range(SAMPLED_KEY, SAMPLES[1]);
-    store.database().write_samples(batch).unwrap();
-    store = store.reopened();
+    store = store.without_samples();
     store.store.compact(revision).unwrap();
     store.put([1]);
     store.sweep(3);
@@ -133,6 +130,29 @@ fn keys_of_a_lease_that_has_ended_are_freed() {
     assert_eq!(store.versions(), KEYS as u64);
 }
 
+/// Their bytes are less than a fifth of their range. Earlier releases write no samples.
+#[test]
+fn many_small_keys_that_are_deleted_are_freed() {
+    for has_samples in [true, false] {
+        let mut store = Filled::new();
+        let mut run = |op| {
+            native::apply(&mut store.store, LogId::ORIGIN.index, &op, &Rules::CURRENT).unwrap();
+        };
+        for number in 0..2_000 {
+            let key = format!("2000/{number}").into();
+            run(commands::Op::Put(Put { key, value: Bytes::new(), prev_kv: false }));
+        }
+        let range = KeyRange::Prefix("2000/".into());
+        run(commands::Op::DeleteRange(DeleteRange { range, prev_kv: false }));
+        store.store.write().unwrap();
+        if !has_samples {
+            store = store.without_samples();
+        }
+        store.compact();
+        assert_eq!(store.versions(), KEYS as u64, "{has_samples}");
+    }
+}
+
 /// A store without background threads of its own.
 struct Filled {
     store: Store,
@@ -162,6 +182,13 @@ impl Filled {
         store.database.flush().unwrap();
         drop(store);
         Self::open(dir)
+    }
+
+    fn without_samples(self) -> Self {
+        let mut batch = WriteBatch::default();
+        batch.delete_range(SAMPLED_KEY, SAMPLES[1]);
+        self.database().write_samples(batch).unwrap();
+        self.reopened()
     }
 
     fn database(&self) -> &Arc<Database> {

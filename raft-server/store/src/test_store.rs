@@ -1,6 +1,9 @@
 //! Stores for unit tests.
 
-use raft_core::ports::StateMachine;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, Sender};
+
+use raft_core::ports::{DigestSink, StateDigest, StateMachine};
 use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, LogIndex, NodeId, Term};
 use raft_server_protocol::commands::{
     Command, DeleteRange, KeyRange, Op, Put, Revision, SessionId, SessionSerial,
@@ -50,6 +53,13 @@ impl TestStore {
 
     pub(crate) fn reader(&self) -> KvReader {
         self.machine.reader()
+    }
+
+    /// The digests that commands request from now on.
+    pub(crate) fn digests(&mut self) -> Receiver<Option<StateDigest>> {
+        let (sender, ends) = mpsc::channel();
+        self.machine.defer_digests(Arc::new(Ends(sender)));
+        ends
     }
 
     pub(crate) fn put(&mut self, key: &str, value: &str) {
@@ -104,6 +114,16 @@ impl TestStore {
     fn stage(&mut self, command: &Command) {
         self.last = LogId::new(Term(1), LogIndex(self.last.index.get() + 1));
         self.machine.apply(self.last, &command.encode()).unwrap();
+    }
+}
+
+struct Ends(Sender<Option<StateDigest>>);
+
+impl DigestSink for Ends {
+    fn begin(&self, _: LogIndex) {}
+
+    fn end(&self, _: LogIndex, digest: Option<StateDigest>) {
+        let _ = self.0.send(digest);
     }
 }
 

@@ -86,6 +86,8 @@ fn quota_raises_the_alarm_until_the_store_is_compacted_and_the_alarm_is_disarmed
     let status = call("maintenance/status", &json!({}));
     assert_eq!(status["errors"], json!(["memberID:1 alarm:NOSPACE "]));
     assert_eq!(status["dbSizeQuota"], (8 << 20).to_string());
+    let table = succeed(&nodes.cluster, &["status"]);
+    assert!(table.contains("the alarm NOSPACE refuses writes"), "{table}");
 
     call("kv/compaction", &json!({ "revision": status["header"]["revision"] }));
     call("maintenance/defragment", &json!({}));

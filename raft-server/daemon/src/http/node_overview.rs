@@ -45,6 +45,7 @@ pub(crate) async fn node_overview(watched: &Watched) -> NodeOverview {
             probe::ready(&status)
                 .and_then(|()| probe::certified(about.certificate.not_after(), now))
                 .err()
+                .or_else(|| watched.services.quota_problem())
         }),
         membership_version: raft.membership_version.get(),
         members: members(&raft.membership, &about.members),

@@ -6,7 +6,7 @@ use raft_server_protocol::space::{SpaceMonitor, SpaceReport};
 use raft_server_protocol::wire::{FollowerReport, StatusReport, TransferReport};
 use raft_server_store::KvReader;
 
-use crate::service::state_problem;
+use crate::service::{quota_problem, state_problem};
 
 /// The state of a node, and what is wrong with it.
 pub(super) async fn status(
@@ -25,7 +25,8 @@ pub(super) async fn status(
             .map(|found| found.to_string())
             .or_else(|| node.exclusion().map(|found| found.to_string()))
             .or_else(|| state_problem(reader, status.raft.node))
-            .or_else(|| space.as_ref().and_then(SpaceReport::problem)),
+            .or_else(|| space.as_ref().and_then(SpaceReport::problem))
+            .or_else(|| quota_problem(reader)),
     };
     let raft = &status.raft;
     let followers = raft.progress.iter().filter(|(follower, _)| **follower != raft.node);

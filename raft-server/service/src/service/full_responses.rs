@@ -29,7 +29,7 @@ impl Services {
             db_size_in_use: status.db_size_in_use,
             is_learner: status.is_learner,
             storage_version: ETCD_CLUSTER_VERSION.to_owned(),
-            db_size_quota: 0,
+            db_size_quota: self.0.size_bytes_max(status.db_size.unsigned_abs()).cast_signed(),
             downgrade_info: Some(DowngradeInfo::default()),
         })
     }

@@ -40,7 +40,6 @@ impl Services {
             raft_applied_index: raft.applied_index.get(),
             errors: no_leader.into_iter().chain(self.all_alarms().into_iter().map(alarm)).collect(),
             db_size_in_use: size(store.used_bytes),
-            db_size_quota: size(self.0.size_bytes_max(store.size_bytes)),
             is_learner: raft.membership.learners.contains(&raft.node),
         })
     }

@@ -76,6 +76,7 @@ pub(crate) use options::ServicesConfig;
 pub use options::{ServiceLimits, ServiceOptions};
 pub use probes::{Check, Probe};
 pub(crate) use proposer::{NoOutput, Proposal, Retry};
+pub(crate) use quota::quota_problem;
 pub use raft_server_store::etcd_types::ETCD_VERSION;
 pub(crate) use read_threads::{ReadKind, ReadThreads, Turn};
 pub(crate) use room::SMALL_BYTES;

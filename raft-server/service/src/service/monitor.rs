@@ -13,6 +13,7 @@ use super::call_counts::{MethodCounters, MethodStatus};
 use super::corruption::state_problem;
 use super::counters::CountedRequest;
 use super::probes::Check;
+use super::quota::quota_problem;
 use super::state::{Batches, Services, State};
 
 /// Reads the counters of the services. Does not keep the store open.
@@ -110,6 +111,12 @@ impl ServicesMonitor {
         let checking = || "the corruption check at the start has not ended".to_owned();
         let found = state_problem(&state.reader, state.config.node);
         found.or_else(|| state.is_checking_at_start().then(checking))
+    }
+
+    /// Why the cluster refuses writes, while the alarm `NOSPACE` is raised.
+    #[must_use]
+    pub fn quota_problem(&self) -> Option<String> {
+        quota_problem(&self.0.upgrade()?.reader)
     }
 
     /// The current values, which are read one after the other. `None` once the services have ended.

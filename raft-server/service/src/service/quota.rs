@@ -9,6 +9,7 @@ use std::time::Duration;
 use raft_core::ReadableBytes;
 use raft_server_protocol::commands::Revision;
 use raft_server_protocol::space::SpaceUse;
+use raft_server_store::KvReader;
 use raft_server_store::etcd_types::etcd::AlarmType;
 use tokio::time::{sleep, timeout_at};
 
@@ -22,8 +23,10 @@ const TARGET: &str = "raft_server::kv::services::quota";
 const INTERVAL: Duration = Duration::from_secs(1);
 /// What a write takes in the store besides its command, approximately.
 const OVERHEAD_BYTES: u64 = 256;
-/// When less than one such part of the quota is left, each compaction frees all that it can.
+/// When less than one such part of the quota is left, a compaction is followed by a full sweep.
 const LAST_PART: u64 = 10;
+/// That reads the whole store, so it must free at least one such part of the quota.
+const FREED_PART: u64 = 50;
 
 impl Services {
     /// Whether a command would take the store beyond the quota.
@@ -69,13 +72,15 @@ impl Services {
             sleep(INTERVAL).await;
             // After the alarm is disarmed, only a write raises it again.
             let has_changed = std::mem::replace(&mut revision, reader.revision()) != revision;
-            let left = quota.map(|quota| (quota.saturating_sub(self.measure()), quota));
-            let is_tight = left.is_some_and(|(left, quota)| left < quota / LAST_PART);
+            let size = quota.map(|quota| (self.measure(), quota));
+            let is_tight = size.is_some_and(|(size, quota)| {
+                needs_full_sweep(size, reader.figures().used_bytes, quota)
+            });
             if (is_tight || self.is_short_of_space()) && reader.compact_revision() > swept {
                 swept = reader.compact_revision();
                 drop(reader.sweep_fully());
             }
-            if has_changed && left.is_some_and(|(left, _)| left == 0) {
+            if has_changed && size.is_some_and(|(size, quota)| size >= quota) {
                 self.raise_quota_alarm().await;
             }
         }
@@ -98,5 +103,32 @@ impl State {
         };
         let bytes = self.config.options.quota_bytes.or_else(of_disk).unwrap_or(u64::MAX);
         bytes.clamp(1, i64::MAX.unsigned_abs())
+    }
+}
+
+/// Why the cluster refuses writes, while the alarm `NOSPACE` is raised.
+pub(crate) fn quota_problem(reader: &KvReader) -> Option<String> {
+    const TEXT: &str = "the alarm NOSPACE refuses writes: compact, then run `etcdctl defrag --cluster` and `etcdctl \
+                        alarm disarm`";
+    reader.tables(|tables| tables.has_alarm(AlarmType::Nospace)).then(|| TEXT.to_owned())
+}
+
+const fn needs_full_sweep(size_bytes: u64, used_bytes: u64, quota_bytes: u64) -> bool {
+    quota_bytes.saturating_sub(size_bytes) < quota_bytes / LAST_PART
+        && size_bytes.saturating_sub(used_bytes) >= quota_bytes / FREED_PART
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Kubernetes compacts every five minutes, also a store that stays near its quota.
+    #[test]
+    fn store_near_its_quota_is_read_in_full_only_if_that_frees_enough() {
+        let needs = |(size, used)| needs_full_sweep(size, used, 1_000);
+        assert_eq!(
+            [(950, 920), (1_200, 10), (950, 940), (850, 700)].map(needs),
+            [true, true, false, false]
+        );
     }
 }

@@ -3,7 +3,7 @@
 //! | key in `default` | value |
 //! | --- | --- |
 //! | `superseded` | the revision up to which the samples are complete; may be missing |
-//! | `superseded:`, user key, the revision that superseded the version | the bytes that the sample stands for |
+//! | `superseded:`, user key, the revision that superseded the version | the bytes and the deleted keys that the sample stands for |
 //!
 //! A version is sampled with a probability that is proportional to its size. Samples are no part of the replicated
 //! state, and releases that do not know them ignore them. A wrong one costs space or time, and never a version.
@@ -27,31 +27,54 @@ const MIXER: u64 = 0x9e37_79b9_7f4a_7c15;
 #[derive(Debug)]
 pub(crate) struct Sample {
     key: Vec<u8>,
-    bytes: u64,
+    amount: Amount,
+}
+
+/// What samples stand for.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct Amount {
+    pub(crate) bytes: u64,
+    /// The versions that a deletion has superseded.
+    pub(crate) deleted_keys: u64,
 }
 
 impl Sample {
     /// The sample of a version, if it has one. It depends on the arguments alone, so a version that is sampled twice
     /// counts once.
-    pub(crate) fn of(key: &[u8], value_bytes: usize, superseded: Revision) -> Option<Self> {
+    pub(crate) fn of(
+        key: &[u8],
+        value_bytes: usize,
+        superseded: Revision,
+        is_deleted: bool,
+    ) -> Option<Self> {
         let bytes = (key.len() + value_bytes + OVERHEAD_BYTES) as u64;
         let mixed = (u64::from(crc32c::crc32c(key)) << 32 ^ superseded.get()).wrapping_mul(MIXER);
         let drawn = (mixed ^ (mixed >> 32)).wrapping_mul(MIXER) >> (u64::BITS - SAMPLE_BITS);
+        let stands_for = bytes.max(1 << SAMPLE_BITS);
         (drawn < bytes).then(|| Self {
             key: [SAMPLES[0], key, &superseded.get().to_be_bytes()].concat(),
-            bytes: bytes.max(1 << SAMPLE_BITS),
+            amount: Amount {
+                bytes: stands_for,
+                deleted_keys: u64::from(is_deleted) * stands_for / bytes,
+            },
         })
     }
 
     pub(crate) fn write_to(&self, batch: &mut WriteBatch) {
-        batch.put(&self.key, self.bytes.to_be_bytes());
+        batch.put(
+            &self.key,
+            [self.amount.bytes, self.amount.deleted_keys].map(u64::to_be_bytes).concat(),
+        );
     }
 }
 
-/// The revision and the bytes of a record. One that does not decode stands for nothing.
-pub(crate) fn decode(key: &[u8], value: &[u8]) -> (Revision, u64) {
-    let revision = key.last_chunk().map_or(0, |number| u64::from_be_bytes(*number));
-    (Revision(revision), <[u8; 8]>::try_from(value).map_or(0, u64::from_be_bytes))
+/// The revision and the amount of a record. One that does not decode stands for nothing.
+pub(crate) fn decode(key: &[u8], value: &[u8]) -> (Revision, Amount) {
+    let number = |bytes: Option<&[u8; 8]>| bytes.map_or(0, |it| u64::from_be_bytes(*it));
+    let value = if value.len() == 16 { value } else { &[] };
+    let amount =
+        Amount { bytes: number(value.first_chunk()), deleted_keys: number(value.last_chunk()) };
+    (Revision(number(key.last_chunk())), amount)
 }
 
 /// Adds the record that the samples are complete up to a revision.
@@ -69,8 +92,9 @@ mod tests {
         for value_bytes in [60, 4_000, 100_000] {
             let versions = (16 << 20) / (value_bytes as u64 + 41);
             for (first, key) in [(0, b"a"), (1, b"b")] {
-                let sample = |number| Sample::of(key, value_bytes, Revision(first + 2 * number));
-                let bytes: u64 = (0..versions).filter_map(sample).map(|it| it.bytes).sum();
+                let sample =
+                    |number| Sample::of(key, value_bytes, Revision(first + 2 * number), false);
+                let bytes: u64 = (0..versions).filter_map(sample).map(|it| it.amount.bytes).sum();
                 assert!((13 << 20..19 << 20).contains(&bytes), "{bytes} for {value_bytes}");
             }
         }

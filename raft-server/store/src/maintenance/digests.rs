@@ -184,19 +184,8 @@ mod tests {
     use crate::storage::database::Family;
     use crate::test_store::TestStore;
 
-    struct Ends(Sender<Option<StateDigest>>);
-
-    impl DigestSink for Ends {
-        fn begin(&self, _: LogIndex) {}
-
-        fn end(&self, _: LogIndex, digest: Option<StateDigest>) {
-            let _ = self.0.send(digest);
-        }
-    }
-
     fn request(store: &mut TestStore) -> Receiver<Option<StateDigest>> {
-        let (sender, ends) = mpsc::channel();
-        store.machine.defer_digests(Arc::new(Ends(sender)));
+        let ends = store.digests();
         store.run_etcd(Op::Check(Empty {}));
         ends
     }

@@ -5,26 +5,25 @@ use rocksdb::{ReadOptions, WriteBatch};
 
 use super::part::Part;
 use crate::error::ReadError;
-use crate::format::sample::{self, SAMPLES, Sample};
+use crate::format::sample::{self, Amount, SAMPLES, Sample};
 use crate::read::reader;
 use crate::storage::database::Database;
 
 /// A batch is written when it has so many bytes.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// The estimated bytes of a part that were superseded at a revision or before. RocksDB may have dropped some of them
-/// by itself.
-pub(super) fn released_bytes(
+/// An estimate of what was superseded in a part at a revision or before. RocksDB may have dropped some of it by itself.
+pub(super) fn released(
     database: &Database,
     part: &Part,
     revision: Revision,
-) -> Result<u64, ReadError> {
+) -> Result<Amount, ReadError> {
     sum_before(database, part, revision.next(), |_| Ok(()))
 }
 
 /// Publishes the same for the whole database.
 pub(super) fn estimate(database: &Database, compact_revision: Revision) -> Result<(), ReadError> {
-    let bytes = released_bytes(database, &Part::ALL, compact_revision)?;
+    let bytes = released(database, &Part::ALL, compact_revision)?.bytes;
     database.sweep_state().set_released_bytes(bytes);
     Ok(())
 }
@@ -37,7 +36,7 @@ pub(super) fn forget(database: &Database, part: &Part, before: Revision) -> Resu
         write_if_full(database, &mut batch)
     })?;
     let state = database.sweep_state();
-    state.set_released_bytes(state.released_bytes().saturating_sub(freed));
+    state.set_released_bytes(state.released_bytes().saturating_sub(freed.bytes));
     database.write_samples(batch)
 }
 
@@ -47,10 +46,12 @@ pub(super) fn take(database: &Database, part: &Part) -> Result<(), ReadError> {
     let mut versions =
         reader::view(database, None, Revision::ZERO).versions_once(part.end.as_deref());
     versions.seek(&part.start);
-    let mut batch = WriteBatch::default();
+    let (mut batch, mut follows_deletion) = (WriteBatch::default(), false);
     while let Some(written) = versions.get()? {
+        let is_deleted = std::mem::replace(&mut follows_deletion, written.version.is_none());
         if let Some((version, superseded)) = written.version.zip(written.superseded)
-            && let Some(sample) = Sample::of(written.key, version.value.len(), superseded)
+            && let Some(sample) =
+                Sample::of(written.key, version.value.len(), superseded, is_deleted)
         {
             sample.write_to(&mut batch);
             write_if_full(database, &mut batch)?;
@@ -72,22 +73,23 @@ pub(super) fn complete(database: &Database) -> Result<(), ReadError> {
     database.write_samples(batch)
 }
 
-/// The bytes of the samples from before a revision. `visit` gets the key of each.
+/// The sum of the samples from before a revision. `visit` gets the key of each.
 fn sum_before(
     database: &Database,
     part: &Part,
     before: Revision,
     mut visit: impl FnMut(&[u8]) -> Result<(), ReadError>,
-) -> Result<u64, ReadError> {
+) -> Result<Amount, ReadError> {
     let bound = |key: &Vec<u8>| [SAMPLES[0], &key[..]].concat();
     let mut options = ReadOptions::default();
     options.set_iterate_upper_bound(part.end.as_ref().map_or_else(|| SAMPLES[1].to_vec(), bound));
-    let (mut records, mut sum) = (database.db().raw_iterator_opt(options), 0_u64);
+    let (mut records, mut sum) = (database.db().raw_iterator_opt(options), Amount::default());
     records.seek(bound(&part.start));
     while let Some((key, value)) = records.item() {
-        let (superseded, bytes) = sample::decode(key, value);
+        let (superseded, amount) = sample::decode(key, value);
         if superseded < before {
-            sum = sum.saturating_add(bytes);
+            sum.bytes = sum.bytes.saturating_add(amount.bytes);
+            sum.deleted_keys = sum.deleted_keys.saturating_add(amount.deleted_keys);
             visit(key)?;
         }
         records.next();

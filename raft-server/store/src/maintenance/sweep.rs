@@ -28,6 +28,9 @@ const TARGET: &str = "raft_server::kv::state_machine::sweep";
 const STEP_BYTES: usize = 128 << 20;
 /// A range is rewritten once one of so many of its bytes is released.
 const REWRITTEN_FOR_ONE_BYTE: u64 = 5;
+/// What a deleted key counts for besides its bytes. Ranges pass it until it is freed, and a command that would pass
+/// too many is refused.
+const DELETED_KEY_BYTES: u64 = 1 << 10;
 /// A smaller store has too few samples, and is rewritten for any released version.
 const SMALL_BYTES: usize = 4 << 20;
 /// In a large store the nodes take turns, so that two of three always have their whole disk for requests.
@@ -159,8 +162,10 @@ impl Sweep {
         if self.is_small || self.request.is_some() {
             return Ok(true);
         }
-        let released = samples::released_bytes(database, part, self.revision)?;
-        Ok(released > 0 && released >= stored_bytes(database, part) / REWRITTEN_FOR_ONE_BYTE)
+        let released = samples::released(database, part, self.revision)?;
+        let weight =
+            released.deleted_keys.saturating_mul(DELETED_KEY_BYTES).saturating_add(released.bytes);
+        Ok(weight > 0 && weight >= stored_bytes(database, part) / REWRITTEN_FOR_ONE_BYTE)
     }
 
     /// Returns false if versions are left that were to be freed.

@@ -47,3 +47,26 @@ impl KvReader {
         self.database().sweep_state().request()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::read::reader::view;
+    use crate::test_store::TestStore;
+
+    /// A corruption check keeps its files for minutes. Beside a sweep it would take the store beyond its quota.
+    #[test]
+    fn size_leaves_out_replaced_files_that_a_read_still_uses() {
+        let (mut store, value) = (TestStore::new(), "v".repeat(200 << 10));
+        let (reader, database) = (store.reader(), store.reader().database());
+        for _ in 0..2 {
+            ["a", "b", "c"].into_iter().for_each(|key| store.put(key, &value));
+            database.flush().unwrap();
+        }
+        let before = reader.figures().size_bytes;
+        let _read = view(&database, None, Revision::ZERO).versions_once(None);
+        database.compact_versions(&[], None);
+        let after = reader.figures().size_bytes;
+        assert!(after < before + before / 4, "{before} bytes before, {after} after");
+    }
+}

@@ -170,11 +170,11 @@ impl KvReader {
         self.database().sweep_ended()
     }
 
-    /// Space that the store's files and write buffers take up, in bytes.
+    /// Space that the store's files and write buffers take up, in bytes. Replaced ones that a read still uses do not count.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
         const PROPERTIES: [&str; 2] =
-            ["rocksdb.total-sst-files-size", "rocksdb.size-all-mem-tables"];
+            ["rocksdb.live-sst-files-size", "rocksdb.cur-size-all-mem-tables"];
         let database = self.database();
         let families = [Family::Versions, Family::Sessions];
         let of_families = families

@@ -161,7 +161,8 @@ impl Staged {
     pub(crate) fn change(&mut self, key: &Bytes, change: Change, before: Option<Before>) {
         let value_bytes = change.set.as_ref().map_or(0, |set| set.value.len());
         self.bytes += (size_of::<(Bytes, Change)>() + key.len() + value_bytes) as u64;
-        self.samples.extend(before.and_then(|it| Sample::of(key, it.value_bytes, change.at)));
+        let sample = |it: Before| Sample::of(key, it.value_bytes, change.at, change.set.is_none());
+        self.samples.extend(before.and_then(sample));
         if let Some(operations) = &mut self.operations {
             let is_repeated = self.newest.get(key).is_some_and(|staged| staged.at == change.at);
             operations.push(Operation {

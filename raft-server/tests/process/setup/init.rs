@@ -15,7 +15,9 @@ fn nodes_of_init_make_a_cluster_whose_status_shows_the_days_left() {
     directory.succeed("put greeting hello --timeout 20");
     let (_, table, note) = directory.run("status");
     assert_eq!(table.lines().count(), 3, "{table}");
-    assert_eq!(note, "certificates expire in 10 days (node 1), 20 days (node 2)\n");
+    let others: Vec<_> = note.lines().filter(|line| !line.starts_with("store of node ")).collect();
+    assert_eq!(others, ["certificates expire in 10 days (node 1), 20 days (node 2)"]);
+    assert_eq!(note.lines().count(), 3, "{note}");
     assert_eq!(directory.json("status")[1]["certificate_days_left"], 20);
 }
 

@@ -1,5 +1,5 @@
 //! Random commands on two stores and on a model. One store flushes after each command. The other one has random
-//! batches, restarts, and restores the captured state of the first.
+//! batches, restarts, and restores the captured state of the first. A third one follows the model as its source.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -11,6 +11,7 @@ use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, Term};
 use raft_server_protocol::commands;
 use raft_server_protocol::commands::Revision;
+use raft_server_protocol::settings::Retention;
 
 use crate::etcd_types::etcd::event::EventType;
 use crate::etcd_types::etcd::request_op::Request;
@@ -18,12 +19,14 @@ use crate::etcd_types::etcd::{
     CompactionRequest, DeleteRangeRequest, Empty, Event, KeyValue, LeaseRequest, PutRequest,
     RangeRequest, RangeResponse, RequestOp, TxnRequest,
 };
+use crate::etcd_types::follow::step::Action;
+use crate::etcd_types::follow::{self, Events, Following, Step};
 use crate::etcd_types::store::command::Op;
-use crate::etcd_types::store::{Command, Lease};
+use crate::etcd_types::store::{Command, Lease, Output};
 use crate::etcd_types::{Interval, key_range};
 use crate::maintenance::counter::Counter;
 use crate::test_store::TestStore;
-use crate::{EventFilter, History, HistoryBytes, KvReader, Waiting, Work};
+use crate::{EventFilter, History, HistoryBytes, KvReader, Version4, Waiting, Work};
 
 const KEYS: u32 = 400;
 
@@ -33,6 +36,7 @@ struct Model {
     revisions: Vec<(BTreeMap<Bytes, KeyValue>, Vec<Event>)>,
     compacted: usize,
     leases: BTreeSet<i64>,
+    retention: Option<Retention>,
 }
 
 impl Model {
@@ -157,6 +161,11 @@ impl Model {
                 Op::Txn(txn(ops.map(|op| Request::RequestTxn(txn([op])))))
             }
             40..44 if may_put => Op::Txn(self.open_deletion(rng, lease)),
+            44 => {
+                self.retention = rng.bool().then(|| Retention::Revisions(rng.u64(..3)));
+                return Version4::Retain(self.retention).encode();
+            }
+            45 => Op::Check(Empty {}),
             _ => {
                 self.write(may_put.then_some((key, Some((value, lease)))).into_iter().collect());
                 Op::Put(put)
@@ -289,6 +298,47 @@ fn captured(store: &mut TestStore) -> Bytes {
     store.machine.capture().unwrap().read_to_end(usize::MAX).unwrap().into()
 }
 
+/// Compares the outputs, and the digests if the command requests them.
+fn apply_to_both(stores: [&mut TestStore; 2], id: LogId, command: &Bytes) {
+    let is_check =
+        Command::from_bytes(command).is_some_and(|it| matches!(it.op, Some(Op::Check(_))));
+    let [first, second] = stores.map(|store| {
+        let digests = is_check.then(|| store.digests());
+        (store.machine.apply(id, command), digests.map(|it| it.recv().unwrap().unwrap()))
+    });
+    assert_eq!(first, second, "{id}");
+}
+
+/// Steps overlap, as those of a command that is started again do.
+#[test]
+fn store_that_follows_the_model_has_its_keys_and_its_history() {
+    const SEED: u64 = 7;
+    let (mut rng, mut model) = (Rng::with_seed(SEED), Model::default());
+    model.revisions.resize_with(2, Default::default);
+    let mut store = TestStore::new();
+    store.run_etcd(Op::Begin(Empty {}));
+    store.reader().database().tables_mut().following = Some(Following::default());
+    let mut id = store.machine.applied_id();
+    for _ in 0..40 {
+        let first = rng.usize(1..=model.revisions.len());
+        (0..rng.u8(1..40)).for_each(|_| drop(model.command(&mut rng)));
+        let events =
+            model.revisions[first..].iter().flat_map(|(_, events)| events.clone()).collect();
+        let compact = Action::Compact(model.compacted.try_into().unwrap());
+        let steps =
+            [Action::Events(Events { events }), compact].map(|it| Step { action: Some(it) });
+        for part in steps.iter().flat_map(Step::parts) {
+            let command = follow::Command { account: None, part: Some(part) }.encode_to_vec();
+            id = LogId::new(Term(1), LogIndex(id.index.get() + 1));
+            let output = store.machine.apply(id, &Version4::Follow(command.into()).encode());
+            assert_eq!(Output::from_bytes(&output.unwrap()).err(), None, "seed {SEED}, {id}");
+        }
+        store.machine.flush(id).unwrap();
+        check_range(&store.reader(), &model, &mut rng);
+        check_history(&store.reader(), &model, &mut rng, 1);
+    }
+}
+
 #[test]
 fn stores_agree_with_each_other_and_with_a_model() {
     let (mut in_parts, mut counted) = (0, 0);
@@ -300,6 +350,9 @@ fn stores_agree_with_each_other_and_with_a_model() {
         let (mut rng, mut model) = (Rng::with_seed(seed), Model::default());
         model.revisions.push(Default::default());
         let (mut first, mut second) = (TestStore::new(), TestStore::new());
+        // With odd seeds only the second store is swept.
+        let _hold = (seed % 2 == 1)
+            .then(|| first.reader().database().holds().hold(Revision::ZERO).unwrap());
         let (upgrade, mut upgraded_at) = (rng.u64(1..200), usize::MAX);
         for index in 1..1_500 {
             let command = match index.cmp(&upgrade) {
@@ -312,11 +365,7 @@ fn stores_agree_with_each_other_and_with_a_model() {
                 std::cmp::Ordering::Greater => model.command(&mut rng),
             };
             let id = LogId::new(Term(1), LogIndex(index));
-            assert_eq!(
-                first.machine.apply(id, &command),
-                second.machine.apply(id, &command),
-                "{id}"
-            );
+            apply_to_both([&mut first, &mut second], id, &command);
             first.machine.flush(id).unwrap();
             if rng.u8(..20) > 0 || index < upgrade {
                 continue;
@@ -330,6 +379,7 @@ fn stores_agree_with_each_other_and_with_a_model() {
             }
             for reader in [first.reader(), second.reader()] {
                 assert_eq!(reader.revision().get(), model.newest() as u64);
+                assert_eq!(reader.tables(|tables| tables.retention), model.retention);
                 in_parts += u32::from(check_range(&reader, &model, &mut rng));
                 check_history(&reader, &model, &mut rng, upgraded_at);
                 counted += u32::from(check_counted(&reader, &model, &mut rng));
