@@ -22,7 +22,7 @@ SERVER := $(TARGET_DIR)/release/raft-server
 
 .DEFAULT_GOAL := help
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
-.PHONY: bench bench-peers etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
+.PHONY: bench bench-peers bench-tcp etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-deployments etcd-go etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks
 .PHONY: server benchmarks debug-build lint outside acceptance package package-test ten-minutes dashboard-pictures
 
@@ -118,6 +118,9 @@ bench: benchmarks ## Run every benchmark; figures also as JSON in bench/ of the 
 
 bench-peers: benchmarks ## Measure raft-server and etcd side by side, in alternating turns; takes BENCH_ARGS
 	@scripts/bench_peers.sh "$(TARGET_DIR)" $(BENCH_ARGS)
+
+bench-tcp: benchmarks ## Measure writes over UDP and over TCP, in alternating turns; needs nft; takes BENCH_ARGS
+	@scripts/bench_tcp.py "$(TARGET_DIR)/release/load" $(BENCH_ARGS)
 
 etcd-sizes: server ## Serve 100,000 watchers, and end a lease with a million keys under load; takes BENCH_ARGS
 	cd bench/peers && CARGO_TARGET_DIR="$(TARGET_DIR)/peers" $(CARGO) run --release --bin etcd-sizes -- \
