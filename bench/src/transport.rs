@@ -19,7 +19,7 @@ use raft_core::{
     Incarnation, LogId, LogIndex, LogSlice, Message, NodeId, Round, Rpc, Term,
 };
 use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
-use raft_transport_quic::{QuicConfig, QuicTransport};
+use raft_transport_quic::{QuicConfig, QuicTransport, TcpFallback};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
 
 const CLUSTER: ClusterId = ClusterId(1);
@@ -166,7 +166,8 @@ impl Node {
         let runtime = builder.worker_threads(workers).enable_all().build()?;
         let end = Arc::new(End::default());
         let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let config = QuicConfig::new(CLUSTER, node, listen, certificate(node)?);
+        let mut config = QuicConfig::new(CLUSTER, node, listen, certificate(node)?);
+        config.network = config.network.with_tcp_fallback(TcpFallback::On);
         let inside = runtime.enter();
         let transport = QuicTransport::start(config, end.clone())?;
         drop(inside);

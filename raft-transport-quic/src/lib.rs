@@ -15,8 +15,8 @@
 //! Handshakes are limited in number, in total and for each source address, and run on a thread of
 //! their own ([`HandshakeRuntime`]), so that they do not delay established connections.
 //!
-//! Where UDP does not get through, the same connections use TCP at the same port number, and return to UDP by
-//! themselves ([`TcpFallback`]).
+//! With [`TcpFallback::On`] the same connections use TCP at the same port number where UDP does not get through, and
+//! return to UDP by themselves.
 //!
 //! In a simulation all of this runs on one thread, in virtual time and over a simulated network
 //! ([`UdpNetwork::simulated`]).

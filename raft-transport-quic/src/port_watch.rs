@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::tcp_fallback::Routes;
 use crate::udp_network::UdpNetwork;
 
 /// The silence after which the port is probed first. Each further probe waits twice as long as the one
@@ -35,6 +36,7 @@ const PROBE: [u8; 1] = [0];
 #[derive(Debug)]
 pub struct PortWatch {
     network: UdpNetwork,
+    routes: Routes,
     remote: SocketAddr,
     /// Opened when the other side is silent for the first time; never in a simulation.
     socket: Option<UdpSocket>,
@@ -44,7 +46,14 @@ impl PortWatch {
     /// Watches this port. Sends nothing yet.
     #[must_use]
     pub fn new(network: &UdpNetwork, remote: SocketAddr) -> Self {
-        Self { network: network.clone(), remote, socket: None }
+        Self { network: network.clone(), routes: Routes::ONLY_UDP, remote, socket: None }
+    }
+
+    /// For a connection that an endpoint with these routes has dialled. While it uses TCP, the TCP port is watched:
+    /// a firewall reports the UDP port as closed then either always or never.
+    #[must_use]
+    pub fn with_routes(self, routes: &Routes) -> Self {
+        Self { routes: routes.clone(), ..self }
     }
 
     /// Probes the port of a process that runs. Returns false if it is reported as closed all the same,
@@ -101,8 +110,9 @@ impl PortWatch {
 
     /// Sends a probe. The error of a system call can be the report on an earlier probe.
     async fn probe(&mut self) -> Result<()> {
-        if let Some(simulation) = self.network.simulation() {
-            let is_closed = simulation.reports_closed(self.remote);
+        let simulated = self.network.simulation().map(|it| it.reports_closed(self.remote));
+        if let Some(is_closed) = simulated.or_else(|| self.routes.is_tcp_port_closed(self.remote)) {
+            self.socket = None;
             return if is_closed { Err(ErrorKind::ConnectionRefused.into()) } else { Ok(()) };
         }
         let socket = match self.socket.take() {

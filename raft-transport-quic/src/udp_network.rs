@@ -57,15 +57,16 @@ pub trait SimulatedUdp: fmt::Debug + Send + Sync + 'static {
 pub enum TcpFallback {
     /// It dials over TCP, and an endpoint that accepts connections also binds the TCP port. If that fails, it logs a
     /// warning and only dials.
-    #[default]
     On,
-    /// It dials over TCP, and leaves its own TCP port to others.
+    /// It dials over TCP, and leaves its own TCP port to others. It is the default, since the program may bind that
+    /// port later. Two such nodes reach each other over UDP only.
+    #[default]
     DialOnly,
     /// It uses only UDP.
     Off,
 }
 
-/// The UDP network that endpoints use. By default that of this machine, with the [fallback to TCP](TcpFallback).
+/// The UDP network that endpoints use. By default that of this machine, with [`TcpFallback::DialOnly`].
 #[derive(Clone, Default, Debug)]
 pub struct UdpNetwork {
     simulation: Option<Arc<dyn SimulatedUdp>>,
@@ -74,7 +75,7 @@ pub struct UdpNetwork {
 
 impl UdpNetwork {
     /// The network of this machine.
-    pub const MACHINE: Self = Self { simulation: None, tcp: TcpFallback::On };
+    pub const MACHINE: Self = Self { simulation: None, tcp: TcpFallback::DialOnly };
 
     /// A simulated network, as one process sees it.
     #[must_use]

@@ -13,7 +13,7 @@ use raft_transport_quic::{QuicConfig, QuicTransport};
 use tokio::runtime::Runtime;
 
 use crate::authority::{Authority, CLUSTER};
-use crate::firewall::{Firewall, Rules};
+use crate::firewall::{Firewall, Rules, with_tcp_port};
 
 /// Starts nodes on the loopback interface, on ports that the system chooses.
 struct Loopback {
@@ -67,6 +67,9 @@ impl TransportFactory for Loopback {
         let any_port = SocketAddr::from((self.ip, 0));
         let listen = self.addresses.get(&node).copied().unwrap_or(any_port);
         let mut config = QuicConfig::new(CLUSTER, node, listen, self.authority.node(node));
+        if self.firewalls.is_some() {
+            config.network = with_tcp_port();
+        }
         config.incarnation = test_node.incarnation;
         config.bootstrap_fingerprint = test_node.bootstrap_fingerprint;
         let _inside = self.runtime.enter();

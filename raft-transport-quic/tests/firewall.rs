@@ -6,10 +6,16 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use raft_transport_quic::{TcpFallback, UdpNetwork};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+
+/// The network of a node that is reached over TCP, too.
+pub(crate) fn with_tcp_port() -> UdpNetwork {
+    UdpNetwork::MACHINE.with_tcp_fallback(TcpFallback::On)
+}
 
 /// What gets through.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +39,9 @@ pub(crate) struct Firewall {
     pub(crate) address: SocketAddr,
     rules: watch::Sender<Rules>,
     streams: Arc<AtomicUsize>,
-    _tasks: JoinSet<()>,
+    /// The task of each protocol. Its port is closed when that ends.
+    pub(crate) udp: JoinSet<()>,
+    pub(crate) tcp: JoinSet<()>,
 }
 
 impl Firewall {
@@ -49,10 +57,10 @@ impl Firewall {
         tcp.set_nonblocking(true).unwrap();
         let (udp, tcp) = (UdpSocket::from_std(udp).unwrap(), TcpListener::from_std(tcp).unwrap());
         let (address, rules) = (tcp.local_addr().unwrap(), watch::Sender::new(rules));
-        let (mut tasks, streams) = (JoinSet::new(), Arc::default());
-        tasks.spawn(forward_udp(Arc::new(udp), node, rules.subscribe()));
-        tasks.spawn(forward_tcp(tcp, node, rules.subscribe(), Arc::clone(&streams)));
-        Self { address, rules, streams, _tasks: tasks }
+        let streams = Arc::default();
+        let udp = JoinSet::from_iter([forward_udp(Arc::new(udp), node, rules.subscribe())]);
+        let tcp = forward_tcp(tcp, node, rules.subscribe(), Arc::clone(&streams));
+        Self { address, rules, streams, udp, tcp: JoinSet::from_iter([tcp]) }
     }
 
     pub(crate) fn set(&self, rules: Rules) {

@@ -19,7 +19,7 @@ use rustls::pki_types::CertificateRevocationListDer;
 use rustls::pki_types::pem::PemObject;
 
 use crate::authority::{Authority, CLUSTER, Issued};
-use crate::firewall::{Firewall, Rules};
+use crate::firewall::{Firewall, Rules, with_tcp_port};
 use crate::raw::{Counting, ONE, TWO, WAIT_MAX, close_reason, raw_dial, vote};
 use crate::renewal::write;
 
@@ -296,17 +296,22 @@ fn question(of: QuicConfig) -> MembersQuestion {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn joining_node_learns_the_cluster_without_udp() {
-    let on_machine = |node| {
-        let mut config = unauthenticated(CLUSTER, node);
-        config.network = UdpNetwork::MACHINE;
+async fn joining_node_learns_the_cluster_without_udp_if_its_certificate_names_its_source() {
+    let ca = Authority::new("ours");
+    let on_machine = |node, host| {
+        let mut config = named(&ca, node, &[host]);
+        config.network = with_tcp_port();
         config
     };
-    let (one, _) = listing(on_machine(ONE), 9);
+    let (one, _) = listing(on_machine(ONE, "127.0.0.1"), 9);
     for rules in [Rules::NO_UDP, Rules { bytes_from_node: 0, ..Rules::OPEN }] {
         let firewall = Firewall::before(one.local_addr(), rules);
-        let found = question(on_machine(TWO)).ask(&[firewall.address.to_string()]).await;
+        let at = [firewall.address.to_string()];
+        // The firewall forwards from 127.0.0.1.
+        let found = question(on_machine(TWO, "127.0.0.1")).ask(&at).await;
         assert_eq!(found.unwrap().version, LogIndex(9));
+        let refusal = question(on_machine(TWO, "127.0.0.2")).ask(&at).await.unwrap_err();
+        assert!(refusal.to_string().contains("from 127.0.0.1 is not valid"), "{refusal}");
     }
 }
 

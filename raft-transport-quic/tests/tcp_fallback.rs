@@ -6,16 +6,18 @@ use std::time::Duration;
 
 use quinn::Endpoint;
 use raft_core::ports::{PeerAddress, Transport};
-use raft_transport_quic::tls::{Protocol, server_config};
+use raft_transport_quic::tls::{Protocol, SERVER_NAME, client_config, server_config};
 use raft_transport_quic::{
-    PeerStatus, PortCheck, QuicConfig, QuicTransport, TcpFallback, TcpFinding, UdpFinding,
-    UdpNetwork,
+    PeerStatus, PortCheck, PortWatch, QuicConfig, QuicTransport, TcpFallback, TcpFinding,
+    UdpFinding, UdpNetwork,
 };
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpSocket;
 use tokio::time::{interval, timeout};
 
 use crate::authority::Authority;
-use crate::firewall::{Firewall, Rules};
-use crate::raw::{Counting, ONE, TWO, WAIT_MAX, config, configure, start, vote};
+use crate::firewall::{Firewall, Rules, with_tcp_port};
+use crate::raw::{Counting, ONE, TWO, WAIT_MAX, config, configure, vote};
 
 /// Node 1 dials node 2 through a firewall. Node 2 has no address of node 1.
 struct Pair {
@@ -34,6 +36,7 @@ impl Pair {
         let nodes = [ONE, TWO].map(|node| {
             let (mut config, inbox) = (config(node, ca.node(node)), Arc::new(Counting::default()));
             (config.handshake_timeout, config.idle_timeout) = (2 * WAIT_MAX, 2 * WAIT_MAX);
+            config.network = with_tcp_port();
             change(&mut config);
             (QuicTransport::start(config, inbox.clone()).unwrap(), inbox)
         });
@@ -70,6 +73,15 @@ impl Pair {
         self.send_until("messages", || received(0) > to_one && received(1) > to_two).await;
         assert_eq!(self.statuses().map(|status| status.counts.connections), [1, 1]);
     }
+}
+
+/// Starts node 1 with a TCP port. Its peer is node 2.
+fn start_with_tcp_port(ca: &Authority) -> Arc<QuicTransport> {
+    let mut config = config(ONE, ca.node(ONE));
+    (config.network, config.handshake_timeout) = (with_tcp_port(), WAIT_MAX);
+    let node = QuicTransport::start(config, Arc::new(Counting::default())).unwrap();
+    configure(&node, TWO);
+    node
 }
 
 const OBSTACLES: [Rules; 5] = [
@@ -143,6 +155,80 @@ async fn node_without_the_fallback_neither_dials_nor_binds_tcp() {
     assert_eq!((found.udp, found.tcp), (UdpFinding::Passes, TcpFinding::Refused));
 }
 
+/// As a program that was written for release 0.1.1 may.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn program_can_bind_the_tcp_port_of_a_transport_with_default_settings() {
+    for network in [None, Some(UdpNetwork::default())] {
+        let mut config = config(ONE, Authority::new("ours").node(ONE));
+        // No other test uses this address.
+        config.listen = SocketAddr::from((Ipv4Addr::new(127, 0, 0, 10), 0));
+        config.network = network.unwrap_or(config.network);
+        let one = QuicTransport::start(config, Arc::new(Counting::default())).unwrap();
+        TcpListener::bind(one.local_addr()).unwrap();
+    }
+}
+
+/// The system gives out the ports of the two protocols independently.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn stream_does_not_take_the_datagrams_of_a_udp_port_with_the_same_number() {
+    let ca = Authority::new("ours");
+    let node = start_with_tcp_port(&ca);
+    // No other test uses this address.
+    let over_udp = Endpoint::client((Ipv4Addr::new(127, 0, 0, 11), 0).into()).unwrap();
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(over_udp.local_addr().unwrap()).unwrap();
+    let mut stream = socket.connect(node.local_addr()).await.unwrap();
+    stream.write_all(b"raft-dial/1\n").await.unwrap();
+    stream.read_exact(&mut [0; 12]).await.unwrap();
+
+    let tls = client_config(&ca.node(TWO), Protocol::Peer).unwrap();
+    let connecting = over_udp.connect_with(tls, node.local_addr(), SERVER_NAME).unwrap();
+    let mut ignored = Vec::new();
+    tokio::select! {
+        connected = connecting => drop(connected.unwrap()),
+        _ = stream.read_to_end(&mut ignored) => panic!("no response while the stream was open"),
+    }
+}
+
+/// A client would give up a node that only pauses where UDP is rejected, and wait for one that has ended where UDP
+/// is dropped.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn watch_of_a_connection_over_tcp_reports_the_tcp_port() {
+    let ca = Authority::new("ours");
+    let node = start_with_tcp_port(&ca);
+    let tls = client_config(&ca.node(TWO), Protocol::Peer).unwrap();
+    let network = UdpNetwork::MACHINE;
+    let (port, routes) =
+        network.client_endpoint_with_routes((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+    let watch = async |at| {
+        let attempt = || port.connect_with(tls.clone(), at, SERVER_NAME).unwrap();
+        let connection = routes.connect(at, attempt).await.unwrap();
+        (PortWatch::new(&network, at).with_routes(&routes), connection)
+    };
+    let [mut rejects, mut drops] =
+        [(); 2].map(|()| Firewall::before(node.local_addr(), Rules::NO_UDP));
+    rejects.udp.shutdown().await;
+    assert!(watch(rejects.address).await.0.is_reliable().await);
+
+    let (mut watched, _connection) = watch(drops.address).await;
+    drops.tcp.shutdown().await;
+    timeout(WAIT_MAX / 3, watched.closed(|| 0)).await.unwrap();
+}
+
+/// Nodes of release 0.1.1 refuse TCP, and may pause.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refused_tcp_port_is_not_reported_for_a_node_that_was_never_reached_there() {
+    let mut silent = Firewall::before((Ipv4Addr::LOCALHOST, 1).into(), Rules::NO_UDP);
+    silent.tcp.shutdown().await;
+    let tls = client_config(&Authority::new("ours").node(TWO), Protocol::Peer).unwrap();
+    let network = UdpNetwork::MACHINE;
+    let (port, routes) =
+        network.client_endpoint_with_routes((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+    let _connecting = port.connect_with(tls, silent.address, SERVER_NAME).unwrap();
+    let mut watched = PortWatch::new(&network, silent.address).with_routes(&routes);
+    assert!(timeout(Duration::from_secs(1), watched.closed(|| 0)).await.is_err());
+}
+
 /// The certificate of a peer may be checked against that address.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stream_comes_from_the_address_that_the_node_listens_at() {
@@ -162,7 +248,7 @@ async fn node_whose_tcp_port_is_taken_starts_and_one_that_stops_frees_it() {
     // No other test uses this address.
     let taken = TcpListener::bind((Ipv4Addr::new(127, 0, 0, 7), 0)).unwrap();
     let mut config = config(ONE, ca.node(ONE));
-    config.listen = taken.local_addr().unwrap();
+    (config.listen, config.network) = (taken.local_addr().unwrap(), with_tcp_port());
     let start = || QuicTransport::start(config.clone(), Arc::new(Counting::default())).unwrap();
     let one = start();
     let found = PortCheck::of(one.local_addr()).await.unwrap();
@@ -178,7 +264,7 @@ async fn node_whose_tcp_port_is_taken_starts_and_one_that_stops_frees_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn check_tells_blocked_udp_a_small_mtu_and_a_stopped_node_apart() {
     let ca = Authority::new("ours");
-    let (node, _) = start(ONE, ca.node(ONE));
+    let node = start_with_tcp_port(&ca);
     let behind = |rules| Firewall::before(node.local_addr(), rules);
     let [open, blocked, small] = [Rules::OPEN, Rules::NO_UDP, Rules::SMALL_MTU].map(behind);
     // Like a node of release 0.1.1, it knows nothing of probes. No other test uses these addresses.

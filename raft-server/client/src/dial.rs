@@ -10,7 +10,7 @@ use raft_server_protocol::wire::{
     read_extensible, write_frame,
 };
 use raft_transport_quic::tls::{self, Protocol, SERVER_NAME, TlsIdentity};
-use raft_transport_quic::{CloseCode, Names, PortWatch, UdpNetwork, mtu_discovery};
+use raft_transport_quic::{CloseCode, Names, PortWatch, Routes, UdpNetwork, mtu_discovery};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -116,12 +116,13 @@ impl Dialler {
             .to(address)
             .map_err(|error| DialFault::Transient(format!("cannot open a UDP port: {error}")))?
             .ok_or_else(|| DialFault::Permanent(CLOSED.to_owned()))?;
-        routes.connect(address, || self.connect_from(&port, address)).await
+        routes.connect(address, || self.connect_from(&port, &routes, address)).await
     }
 
     async fn connect_from(
         &self,
         port: &Endpoint,
+        routes: &Routes,
         address: SocketAddr,
     ) -> Result<Arc<NodeConnection>, DialFault> {
         let connecting = port
@@ -133,7 +134,7 @@ impl Dialler {
             refusal.close(&connection);
             return Err(DialFault::Permanent(refusal.to_string()));
         }
-        self.exchange_hellos(&connection).await.map_err(|stream_error| {
+        self.exchange_hellos(&connection, routes).await.map_err(|stream_error| {
             match connection.close_reason() {
                 // This side closed it; the stream error is the reason.
                 None | Some(ConnectionError::LocallyClosed) => stream_error,
@@ -146,6 +147,7 @@ impl Dialler {
     async fn exchange_hellos(
         &self,
         connection: &Connection,
+        routes: &Routes,
     ) -> Result<Arc<NodeConnection>, DialFault> {
         let transient = |text: String| DialFault::Transient(text);
         let (mut send, mut receive) = connection.open_bi().await.map_err(fault)?;
@@ -173,7 +175,7 @@ impl Dialler {
             connection.close(CloseCode::Protocol.into(), mismatch.to_string().as_bytes());
             return Err(DialFault::Permanent(mismatch.to_string()));
         }
-        let port = PortWatch::new(&self.network, connection.remote_address());
+        let port = PortWatch::new(&self.network, connection.remote_address()).with_routes(routes);
         let connection = NodeConnection::start(
             connection.clone(),
             (server_hello, extensions, Extensions::has_sessions::<ServerHello>(&frame)),

@@ -7,7 +7,7 @@ use raft_core::ports::PeerAddress;
 use raft_core::{Membership, Settings};
 use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStore};
 use raft_transport_quic::tls::{TlsFiles, TlsIdentity};
-use raft_transport_quic::{QuicConfig, QuicTransport};
+use raft_transport_quic::{QuicConfig, QuicTransport, TcpFallback};
 
 use crate::builder::{Node, NodeBuilder};
 use crate::error::BoxError;
@@ -19,7 +19,8 @@ impl Node {
     /// The certificate names the cluster and the node. The log and the snapshots are files, in `log` and
     /// `snapshots` of `directory`; they are opened and locked now. `founders` are the voters that the cluster
     /// began with, the same at every node and every start. A node that is not among them waits until it is
-    /// added. For `settings` see [`Node::settings`].
+    /// added. `listen` is bound for UDP and, if it is free, for the fallback to TCP. For `settings` see
+    /// [`Node::settings`].
     ///
     /// # Errors
     /// When there is no founder, the certificate is not that of a node, or a file cannot be used.
@@ -48,6 +49,7 @@ impl Node {
         let snapshots = FileSnapshotStore::open(directory.join("snapshots"), identity)?;
         let mut quic = QuicConfig::new(cluster, node, listen, tls);
         quic.incarnation = Some(identity.incarnation);
+        quic.network = quic.network.with_tcp_fallback(TcpFallback::On);
 
         let first = Membership::of_voters(founders.iter().map(|founder| founder.node));
         let builder = Self::builder()

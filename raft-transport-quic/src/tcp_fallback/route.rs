@@ -6,7 +6,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
@@ -44,8 +44,7 @@ const LINGER_TIME: Duration = Duration::from_secs(5);
 pub(super) struct Route {
     remote: SocketAddr,
     token: u64,
-    /// `None` while UDP is used.
-    stream: Mutex<Option<Arc<Stream>>>,
+    path: Mutex<Path>,
     /// Counts towards [`SENDS_PER_CHECK`].
     sends: AtomicU32,
     is_due: Notify,
@@ -54,12 +53,24 @@ pub(super) struct Route {
     responses: watch::Sender<()>,
 }
 
+/// What is known to get through. Without a stream, datagrams are sent over UDP.
+#[derive(Debug)]
+enum Path {
+    /// Also before the first check.
+    Udp,
+    Tcp(Arc<Stream>),
+    /// The stream has ended, and nothing has got through since.
+    Lost,
+    /// The same, and the last attempt to open another one was refused.
+    Refused,
+}
+
 impl Route {
     pub(super) fn new(remote: SocketAddr) -> Self {
         Self {
             remote,
             token: fastrand::u64(..),
-            stream: Mutex::default(),
+            path: Mutex::new(Path::Udp),
             sends: AtomicU32::new(0),
             is_due: Notify::new(),
             is_used: AtomicBool::new(false),
@@ -68,7 +79,19 @@ impl Route {
     }
 
     pub(super) fn stream(&self) -> Option<Arc<Stream>> {
-        self.stream.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        match &*self.path() {
+            Path::Tcp(stream) => Some(Arc::clone(stream)),
+            Path::Udp | Path::Lost | Path::Refused => None,
+        }
+    }
+
+    /// Whether the TCP port is closed; `None` unless TCP is the protocol that has got through last.
+    pub(super) fn is_tcp_port_closed(&self) -> Option<bool> {
+        match *self.path() {
+            Path::Udp => None,
+            Path::Tcp(_) | Path::Lost => Some(false),
+            Path::Refused => Some(true),
+        }
     }
 
     /// Counts a send, and returns the stream for it, if there is one.
@@ -104,9 +127,8 @@ impl Route {
             let began = Instant::now();
             is_due = false;
             match checks.search().await {
-                Found::Udp => {}
-                // The next send begins the next search.
-                Found::Nothing => _ = self.sends.fetch_max(SENDS_PER_CHECK - 1, Ordering::Relaxed),
+                Found::Udp => *self.path() = Path::Udp,
+                Found::Nothing(error) => self.on_nothing_found(&error),
                 Found::Tcp(stream) => match checks.use_stream(stream).await {
                     End::Unused => return,
                     End::UdpWorks => {}
@@ -115,6 +137,21 @@ impl Route {
             }
             sleep_until(began + INTERVAL_MIN).await;
         }
+    }
+
+    fn on_nothing_found(&self, error: &io::Error) {
+        // The next send begins the next search.
+        self.sends.fetch_max(SENDS_PER_CHECK - 1, Ordering::Relaxed);
+        let mut path = self.path();
+        // A node that was reached over UDP may have no TCP port at all.
+        if !matches!(*path, Path::Udp) {
+            let is_refused = error.kind() == io::ErrorKind::ConnectionRefused;
+            *path = if is_refused { Path::Refused } else { Path::Lost };
+        }
+    }
+
+    fn path(&self) -> MutexGuard<'_, Path> {
+        self.path.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -130,7 +167,8 @@ struct Checks<'a> {
 enum Found {
     Udp,
     Tcp(Arc<Stream>),
-    Nothing,
+    /// With the error of TCP.
+    Nothing(io::Error),
 }
 
 /// Why a stream is no longer used.
@@ -167,7 +205,7 @@ impl Checks<'_> {
         let found = tokio::select! {
             biased;
             _ = responses.changed() => Found::Udp,
-            stream = self.probe_and_dial() => stream.map_or(Found::Nothing, Found::Tcp),
+            stream = self.probe_and_dial() => stream.map_or_else(Found::Nothing, Found::Tcp),
         };
         if matches!(found, Found::Udp) {
             self.patience = (2 * began.elapsed()).clamp(PATIENCE_MIN, PATIENCE_MAX);
@@ -176,7 +214,7 @@ impl Checks<'_> {
     }
 
     /// Returns a stream once the probes have had their time.
-    async fn probe_and_dial(&self) -> Option<Arc<Stream>> {
+    async fn probe_and_dial(&self) -> io::Result<Arc<Stream>> {
         // Only one: those of many clients would fill the buffer of a node that has paused.
         self.probe();
         sleep(self.patience).await;
@@ -185,14 +223,14 @@ impl Checks<'_> {
             let stream = Stream::dial(self.local.ip, self.route.remote).await?;
             stream.greet().await.map(|()| stream)
         };
-        let stream = timeout(DIAL_TIME_MAX, greeted).await.ok()?.ok()?;
+        let stream = timeout(DIAL_TIME_MAX, greeted).await??;
         // The probe may have been lost, or a partition has just ended. The dial took two round trips or more.
         let pause = (began.elapsed() / LAST_PROBES).clamp(LAST_PAUSE_MIN, PATIENCE_MIN);
         for _ in 0..LAST_PROBES {
             self.probe();
             sleep(pause).await;
         }
-        Some(Arc::new(stream))
+        Ok(Arc::new(stream))
     }
 
     async fn use_stream(&mut self, stream: Arc<Stream>) -> End {
@@ -202,12 +240,12 @@ impl Checks<'_> {
         );
         let (carried, arrivals) = (Arc::clone(&stream), self.local.arrivals.clone());
         let mut running = Box::pin(async move { carried.run(&arrivals).await });
-        self.set_stream(Some(Arc::clone(&stream)));
+        self.set_path(Path::Tcp(Arc::clone(&stream)));
         let end = tokio::select! {
             error = &mut running => End::Lost(error),
             end = self.watch(&stream) => end,
         };
-        self.set_stream(None);
+        self.set_path(if matches!(end, End::Lost(_)) { Path::Lost } else { Path::Udp });
         match &end {
             End::UdpWorks => {
                 tracing::info!(%address, "using UDP again");
@@ -246,8 +284,8 @@ impl Checks<'_> {
         self.local.send(&probe::new(self.route.token), self.route.remote, None);
     }
 
-    fn set_stream(&self, stream: Option<Arc<Stream>>) {
-        *self.route.stream.lock().unwrap_or_else(PoisonError::into_inner) = stream;
+    fn set_path(&self, path: Path) {
+        *self.route.path() = path;
         self.local.route_changes.send_replace(());
     }
 }

@@ -51,6 +51,11 @@ impl Routes {
         }
     }
 
+    /// Whether the TCP port at a dialled address is closed; `None` unless that address is reached over TCP.
+    pub(crate) fn is_tcp_port_closed(&self, remote: SocketAddr) -> Option<bool> {
+        self.0.as_ref()?.route(remote)?.is_tcp_port_closed()
+    }
+
     pub(crate) const fn has_fallback(&self) -> bool {
         self.0.is_some()
     }

@@ -3,6 +3,7 @@
 use std::io::{self, IoSliceMut};
 use std::net::{SocketAddr, TcpListener};
 use std::pin::Pin;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 
@@ -67,9 +68,11 @@ impl FallbackSocket {
                 self.tables.local.send(datagram, meta.addr, meta.dst_ip);
             }
         }
-        // A node has few peers, but may have thousands of clients: those that get responses probe rarely.
         if !self.is_server {
+            // A node has few peers, but may have thousands of clients: those that get responses probe rarely.
             self.tables.route(meta.addr).inspect(|route| route.postpone_check());
+        } else if let Some(stream) = self.tables.accepted.stream(meta.addr) {
+            stream.shares_address.store(true, Ordering::Relaxed);
         }
     }
 }
@@ -89,6 +92,10 @@ impl AsyncUdpSocket for FallbackSocket {
         };
         let Some(stream) = stream else { return self.udp.try_send(transmit) };
         stream.send(contents.chunks(segment_size.unwrap_or(contents.len()).max(1)));
+        if stream.shares_address.load(Ordering::Relaxed) {
+            // Each of the two endpoints ignores the datagrams for the other one.
+            let _ = self.udp.try_send(transmit);
+        }
         Ok(())
     }
 

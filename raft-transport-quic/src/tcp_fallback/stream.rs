@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::io::{self, ErrorKind};
 use std::mem;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use quinn::Side;
@@ -43,6 +43,9 @@ pub(super) struct Stream {
     closed: Notify,
     reads: AtomicU64,
     established_sends: AtomicU64,
+    /// Whether datagrams have also come from `remote` over UDP. The two protocols assign their ports independently, so
+    /// that may be another endpoint on the same machine.
+    pub(super) shares_address: AtomicBool,
 }
 
 impl Stream {
@@ -71,6 +74,7 @@ impl Stream {
             closed: Notify::new(),
             reads: AtomicU64::new(0),
             established_sends: AtomicU64::new(0),
+            shares_address: AtomicBool::new(false),
         })
     }
 

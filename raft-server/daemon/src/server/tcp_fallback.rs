@@ -24,7 +24,7 @@ pub(super) fn network_at(address: SocketAddr, network: &UdpNetwork, config: &Con
         );
         return network.with_tcp_fallback(TcpFallback::DialOnly);
     }
-    network
+    network.with_tcp_fallback(TcpFallback::On)
 }
 
 /// Whether a socket at one address may keep another socket from being bound.
