@@ -41,7 +41,19 @@ pub mod etcd_api {
 /// The messages of etcd's API, and the commands of version 3, which contain them.
 #[cfg(feature = "server")]
 pub mod messages {
-    pub use raft_server_store::etcd_types::{Code, Error, etcd, store};
+    pub use raft_server_store::etcd_types::{Code, Error, etcd};
+
+    /// Commands of version 3, their outputs and their records, with the fields of release 0.1.1.
+    pub mod store {
+        pub use raft_server_store::etcd_types::released::{
+            Call, Command, Member, PeerMessage, Status, call, command, peer_message,
+        };
+        pub use raft_server_store::etcd_types::store::{
+            Account, AuthChange, Change, Changes, Entries, EntriesTimes, EntryTimes, Expire,
+            Failure, Lease, Leases, Login, Output, Reply, Role, Time, Times, User, auth_change,
+            change, output, reply,
+        };
+    }
 }
 
 /// The native protocol: messages, the hello exchange and frames, for both sides.

@@ -2,7 +2,8 @@
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rerun-if-changed=proto");
-    let files = protox::compile(["etcd.proto", "store.proto", "follow.proto"], ["proto"])?;
+    let names = ["etcd.proto", "store.proto", "follow.proto", "released.proto"];
+    let files = protox::compile(names, ["proto"])?;
     let mut json = pbjson_build::Builder::new();
     for file in &files.file {
         json.register_file_descriptor(file.clone());

@@ -19,6 +19,7 @@ pub(crate) mod nodes;
 mod peculiarities;
 mod probes;
 mod range_stream;
+mod released_types;
 mod restart;
 mod slow_clients;
 mod traces;

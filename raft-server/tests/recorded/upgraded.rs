@@ -95,7 +95,8 @@ fn write(nodes: &Nodes, name: &str, lease: i64) {
     nodes.ok(1, "auth/user/grant", &json!({ "user": name, "role": name }));
 }
 
-/// The responses to reads of everything, without headers and the times that leases have left.
+/// The responses to reads of everything, without headers, the times that leases have left, and fields that the
+/// recorded release lacks.
 fn content(nodes: &Nodes) -> Vec<Value> {
     let log_in = || {
         std::net::TcpStream::connect(nodes.address(1)).ok()?;
@@ -115,8 +116,9 @@ fn content(nodes: &Nodes) -> Vec<Value> {
     }
     let lists = ["lease/leases", "auth/status", "maintenance/alarm", "maintenance/hashkv"];
     content.extend(lists.map(|path| read(path, json!({}))));
+    let left_out = ["header", "TTL", "hash_revision"];
     for response in &mut content {
-        response.as_object_mut().unwrap().retain(|field, _| field != "header" && field != "TTL");
+        response.as_object_mut().unwrap().retain(|field, _| !left_out.contains(&field.as_str()));
     }
     let create = json!({ "create_request": all("start_revision", COMPACT_REVISION) });
     let mut watch = nodes.call(1, &token, "watch", &create);

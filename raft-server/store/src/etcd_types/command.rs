@@ -8,6 +8,7 @@ use super::error::Error;
 use super::generated::etcd::request_op::Request;
 use super::generated::etcd::response_op::Response;
 use super::generated::etcd::{RequestOp, TxnRequest, TxnResponse};
+use super::generated::released;
 use super::generated::store::command::Op;
 use super::generated::store::output::Outcome;
 use super::generated::store::{Command, Output};
@@ -24,6 +25,21 @@ impl Command {
     }
 
     /// Decodes an entry of the log; `None` if it is no command of version 3. Keys and values are slices of it.
+    #[must_use]
+    pub fn from_bytes(bytes: &Bytes) -> Option<Self> {
+        decode(bytes)
+    }
+}
+
+impl released::Command {
+    /// The entry of the log.
+    #[must_use]
+    pub fn to_bytes(&self) -> Bytes {
+        encode(self)
+    }
+
+    /// Decodes an entry of the log; `None` if it is no command of version 3. An operation that is newer than release
+    /// 0.1.1 is absent.
     #[must_use]
     pub fn from_bytes(bytes: &Bytes) -> Option<Self> {
         decode(bytes)

@@ -23,6 +23,11 @@ pub mod follow {
     include!(concat!(env!("OUT_DIR"), "/follow.serde.rs"));
 }
 
+/// Messages of [`store`] as release 0.1.1 has them, for the public API.
+pub mod released {
+    include!(concat!(env!("OUT_DIR"), "/released.rs"));
+}
+
 /// Commands of version 3, their outputs and their records.
 pub mod store {
     include!(concat!(env!("OUT_DIR"), "/store.rs"));

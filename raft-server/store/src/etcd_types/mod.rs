@@ -17,7 +17,7 @@ pub use check::{OPS_MAX, REQUEST_BYTES_MAX, check_key, check_put, check_range, c
 pub use command::VERSION;
 pub use error::{Code, Error};
 pub use following::{PART_BYTES_MAX, STEP_BYTES_MAX};
-pub use generated::{etcd, follow, store};
+pub use generated::{etcd, follow, released, store};
 pub use keys::{Interval, LeaseId, key_range, revision_of, successor};
 pub use nesting::check_nesting;
 pub use release::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
