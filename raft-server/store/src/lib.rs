@@ -65,7 +65,7 @@ mod test_store;
 pub use error::{CallError, OpenError, ReadError};
 pub use format::version4::Version4;
 pub use machine::KvStateMachine;
-pub use maintenance::digests::DAMAGED_DIGEST;
+pub use maintenance::digests::{DAMAGED_DIGEST, digest_time};
 pub use options::KvOptions;
 pub use read::cost::has_ranges;
 pub use read::etcd_cost::CommandReads;

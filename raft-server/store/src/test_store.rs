@@ -111,7 +111,8 @@ impl TestStore {
         self.machine.flush(self.last).unwrap();
     }
 
-    fn stage(&mut self, command: &Command) {
+    /// Applies a command without a flush.
+    pub(crate) fn stage(&mut self, command: &Command) {
         self.last = LogId::new(Term(1), LogIndex(self.last.index.get() + 1));
         self.machine.apply(self.last, &command.encode()).unwrap();
     }

@@ -342,10 +342,12 @@ settings! {
     "Corruption check" {
         /// The time from the end of one comparison of the members' stores to the next one; `0s` for none. Each member
         /// reads its whole store, at 64 MiB a second at most. One that differs from the majority gets the alarm CORRUPT
-        /// and stops serving. The value of the leader counts. The check needs the port for clients of etcd.
+        /// and stops serving. The value of the leader counts, and is raised to 64 seconds for each GiB of the store. The
+        /// check needs the port for clients of etcd.
         corruption_check_interval: Span, "RAFT_SERVER_CORRUPTION_CHECK_INTERVAL", Duration, value("0s"), "-";
         /// Compare the stores of all members when this one starts. It serves clients after the result, after 5 seconds
-        /// and two election timeouts, or after three election timeouts without a leader, whichever is first.
+        /// and two election timeouts, or after three election timeouts without a leader, whichever is first. With
+        /// a store that is too large to be read in that time, it does not wait.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         corruption_check_at_start: bool, "RAFT_SERVER_CORRUPTION_CHECK_AT_START", Boolean, value(false), "-";
     }

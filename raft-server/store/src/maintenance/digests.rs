@@ -3,7 +3,7 @@
 //!
 //! A digest covers what all members have alike at one entry: the revisions, every version that can be read, leases,
 //! users and roles. It leaves out what they free at different times, and what an earlier release writes otherwise:
-//! sessions, the index of changes, members and alarms.
+//! sessions, the index of changes, members, alarms and the retention.
 
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
@@ -15,12 +15,14 @@ use raft_core::ports::{DigestSink, StateDigest};
 use rocksdb::{DB, DBRawIteratorWithThreadMode, ErrorKind, ReadOptions};
 
 use crate::error::ReadError;
+use crate::etcd_types::store::Status;
 use crate::format::layout::State;
 use crate::format::record_keys::{ATTACHED, LEASE, ROLE, STATUS, TABLES, USER};
 use crate::read::hash::Hash;
 use crate::read::reader::view;
 use crate::storage::database::Database;
 use crate::storage::versions::Versions;
+use crate::tables::table_set::decode;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::state_machine::digests";
@@ -37,6 +39,13 @@ const BYTES_PER_SECOND: u64 = 64 << 20;
 const STEP_BYTES: u64 = 1 << 20;
 /// What a record counts for in addition to its bytes: small ones cost processor time.
 const RECORD_BYTES: u64 = 128;
+
+/// How long the digest of a store of this size takes, approximately, if its disk is fast and its values are large.
+#[doc(hidden)]
+#[must_use]
+pub const fn digest_time(size_bytes: u64) -> Duration {
+    Duration::from_millis(size_bytes / (BYTES_PER_SECOND / 1000))
+}
 
 /// Computes one digest at a time.
 #[derive(Default)]
@@ -129,10 +138,20 @@ impl<'a> Scan<'a> {
         }
         tables.seek(TABLES[0]);
         while let Some((key, value)) = tables.item() {
-            if matches!(key.get(TABLES[0].len()), Some(&(ATTACHED | LEASE | ROLE | STATUS | USER)))
-            {
-                hash.bytes(key);
-                hash.bytes(value);
+            match key.get(TABLES[0].len()).copied() {
+                Some(ATTACHED | LEASE | ROLE | USER) => {
+                    hash.bytes(key);
+                    hash.bytes(value);
+                }
+                Some(STATUS) => {
+                    // Release 0.1.1 drops the retention when it writes this record.
+                    let Status { indexed_after, is_auth_enabled, auth_revision, retention: _ } =
+                        decode(value)?;
+                    for number in [indexed_after, is_auth_enabled.into(), auth_revision] {
+                        hash.number(number);
+                    }
+                }
+                Some(_) | None => {}
             }
             if !pace.admits(key.len() + value.len()) {
                 return Ok(None);
@@ -173,10 +192,12 @@ impl Pace {
 #[cfg(test)]
 mod tests {
     use raft_core::ports::StateMachine;
-    use raft_server_protocol::commands::{KeyRange, Revision};
+    use raft_server_protocol::commands::{self, Command, KeyRange, Put, Revision};
+    use raft_server_protocol::settings::Retention;
 
     use super::*;
     use crate::etcd_types::etcd::Empty;
+    use crate::etcd_types::follow::Following;
     use crate::etcd_types::store::command::Op;
     use crate::etcd_types::store::{Lease, Member};
     use crate::format::layout::{self, Version};
@@ -239,6 +260,33 @@ mod tests {
         assert_eq!(ends.recv().unwrap(), Some(expected));
         assert_eq!(digest_of(scan.hash(&mut pace)), Some(expected));
         assert_ne!(digest(&mut other), expected);
+    }
+
+    /// Members write their batches after different commands.
+    #[test]
+    fn store_that_follows_a_source_is_checked_with_its_staged_changes_and_can_be_named() {
+        let [mut written, mut staged] = [with_history(), with_history()];
+        let put = Put { key: "b".into(), value: "1".into(), prev_kv: false };
+        written.run(commands::Op::Put(put.clone()));
+        staged.stage(&Command::without_session(commands::Op::Put(put)));
+        for store in [&mut written, &mut staged] {
+            database(store).tables_mut().following = Some(Following::default());
+        }
+        assert_eq!(digest(&mut staged), digest(&mut written));
+        staged.run_etcd(Op::Differs(2));
+        assert!(staged.reader().tables(|tables| tables.differs(2)));
+    }
+
+    /// A member that has run release 0.1.1 for a while may have lost it.
+    #[test]
+    fn digest_leaves_out_the_retention_but_not_the_rest_of_its_record() {
+        let mut store = with_history();
+        let without = digest(&mut store);
+        store.machine.store_mut().retain(Some(Retention::Revisions(5)));
+        assert_eq!(digest(&mut store), without);
+        database(&mut store).tables_mut().users.is_enabled = true;
+        store.machine.store_mut().retain(None);
+        assert_ne!(digest(&mut store), without);
     }
 
     #[test]

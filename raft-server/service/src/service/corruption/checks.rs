@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use raft_core::{LogIndex, NodeId, RoleKind};
-use raft_server_store::etcd_types::Error;
+use raft_server_store::digest_time;
 use raft_server_store::etcd_types::etcd::Empty;
 use raft_server_store::etcd_types::store::command::Op;
-use tokio::time::{sleep, sleep_until};
+use raft_server_store::etcd_types::{Code, Error};
+use tokio::time::{Instant, sleep};
 
 use super::verdict::{is_confirmed, judge};
 use crate::service::state::{Services, State};
@@ -20,6 +21,9 @@ const TARGET: &str = "raft_server::kv::services::corruption";
 /// The pauses between the attempts to request a check double from the first to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// The pause between periodic checks is at least so many times as long as a check. A shorter one would keep the disks
+/// of a large store busy, and replace the digest of a slow member before its end every time.
+const PAUSE_FOR_ONE_CHECK: u32 = 4;
 
 impl Services {
     /// Requests the check at the start, and the periodic ones while this node leads.
@@ -32,7 +36,7 @@ impl Services {
         // The interval begins at the end of a check, whoever has requested that: a new one would replace it.
         while let Ok(last) = digests.wait_for(|it| !it.is_computing).await.map(|it| it.requested) {
             let due = async {
-                sleep(interval).await;
+                sleep(pause_after_check(interval, self.0.reader.size_bytes())).await;
                 let mut leadership = self.0.node.subscribe();
                 let _ = leadership.wait_for(|it| it.role == RoleKind::Leader).await;
                 self.request_check_while(|| self.leads()).await;
@@ -62,7 +66,7 @@ impl Services {
         // A member that catches up would otherwise repeat the command, and each replaces the check before it.
         self.read_barrier().await?;
         self.check_members().await?;
-        self.propose(None, Op::Check(Empty {})).await.map(drop)
+        requested(self.propose(None, Op::Check(Empty {})).await.map(drop))
     }
 
     /// Waits for the check at the start, if there is one: as long as a call may take, and `patience` without a
@@ -75,6 +79,7 @@ impl Services {
         let confirmed = digests.wait_for(|it| {
             is_confirmed(&it.by_index, &self.0.membership.borrow().membership, node)
         });
+        let wait = wait_at_start(self.deadline() - Instant::now(), self.0.reader.size_bytes());
         let obstacle = tokio::select! {
             biased;
             _ = self.until_state_differs() => return,
@@ -82,7 +87,7 @@ impl Services {
                 return tracing::info!(target: TARGET, "the store has passed the corruption check at the start");
             }
             () = self.without_leader(patience) => "there is no leader",
-            () = sleep_until(self.deadline()) => "it has no result yet",
+            () = sleep(wait) => "it has no result yet",
         };
         tracing::warn!(target: TARGET, "this member serves clients before the end of its corruption check: {obstacle}");
     }
@@ -126,6 +131,22 @@ impl State {
     }
 }
 
+fn pause_after_check(interval: Duration, size_bytes: u64) -> Duration {
+    interval.max(PAUSE_FOR_ONE_CHECK * digest_time(size_bytes))
+}
+
+/// Clients do not wait for a result that cannot come in time.
+fn wait_at_start(time_max: Duration, size_bytes: u64) -> Duration {
+    if digest_time(size_bytes) < time_max { time_max } else { Duration::ZERO }
+}
+
+/// A leader of release 0.1.1 that is called for the command responds that it does not decode. It is in the log all the
+/// same, and each repetition would make the other members read their stores again.
+fn requested(proposed: Result<(), Error>) -> Result<(), Error> {
+    proposed
+        .or_else(|error| if error.code() == Code::InvalidArgument { Ok(()) } else { Err(error) })
+}
+
 fn log_verdict(member: Option<NodeId>, index: LogIndex) {
     let found = match member {
         Some(node) => {
@@ -134,4 +155,29 @@ fn log_verdict(member: Option<NodeId>, index: LogIndex) {
         None => "the stores of the voters differ, and no majority agrees".to_owned(),
     };
     tracing::error!(target: TARGET, "the alarm CORRUPT is raised: after entry {index} {found}");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SIZES: [u64; 2] = [100 << 20, 8 << 30];
+
+    #[test]
+    fn large_store_is_read_for_a_fifth_of_the_time_at_most() {
+        let pauses = SIZES.map(|it| pause_after_check(Duration::from_secs(60), it).as_secs());
+        assert_eq!(pauses, [60, 512]);
+    }
+
+    #[test]
+    fn clients_of_a_large_store_do_not_wait_for_its_check() {
+        assert_eq!(SIZES.map(|it| wait_at_start(Duration::from_secs(7), it).as_secs()), [7, 0]);
+    }
+
+    #[test]
+    fn check_that_an_earlier_release_does_not_decode_is_not_repeated() {
+        let unknown = Error::new(Code::InvalidArgument, "the command does not decode");
+        assert_eq!(requested(Err(unknown)), Ok(()));
+        assert_eq!(requested(Err(Error::NO_LEADER)), Err(Error::NO_LEADER));
+    }
 }
