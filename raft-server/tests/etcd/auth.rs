@@ -38,6 +38,8 @@ fn token_works_at_every_member_until_its_user_loses_the_right_or_the_password() 
         [read(&test, "app/a"), read(&test, "b"), read(&root, "b"), read("", "b"), read("x", "b")],
         [200, 403, 200, 400, 401]
     );
+    let status = |token| nodes.call(2, token, "auth/status", &json!({})).whole();
+    assert_eq!((&status("").1["enabled"], status("x").0), (&json!(true), 401));
     assert_eq!(
         nodes.post(2, "auth/authenticate", &json!({ "name": "test", "password": "root" })).0,
         400

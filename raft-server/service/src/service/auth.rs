@@ -90,14 +90,18 @@ impl Services {
         Ok(HeaderResponse { header: self.header_at(output.revision) })
     }
 
-    /// Whether authentication is enabled.
+    /// Whether authentication is enabled. It needs no login: scripts ask before they choose how to connect.
     pub async fn auth_status(
         &self,
         caller: &Caller,
         _: Empty,
     ) -> Result<AuthStatusResponse, Error> {
-        let read = |users: &Users| Ok((users.is_enabled, users.revision + 1));
-        let (enabled, auth_revision) = self.read_users(caller, |_| true, read).await?;
+        self.prepare_read(false).await?;
+        if let Some(refusal) = self.authorize(caller).err().filter(|it| *it != Error::USER_EMPTY) {
+            return Err(refusal);
+        }
+        let (enabled, auth_revision) =
+            self.0.reader.tables(|tables| (tables.users.is_enabled, tables.users.revision + 1));
         Ok(AuthStatusResponse { header: self.header(), enabled, auth_revision })
     }
 

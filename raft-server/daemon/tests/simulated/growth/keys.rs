@@ -33,7 +33,8 @@ async fn ranges(world: &World<'_>) {
         (Constant, "KV/Range: one key", one("k0/0"), 1),
         (Constant, "KV/Range: the oldest version of a key", oldest, 1),
         (Constant, "KV/Range: some keys", prefix("k1/"), 100),
-        (Linear, "KV/Range: all keys", prefix("k"), all),
+        // Both send the same parts, in other messages.
+        (Linear, "KV/Range KV/RangeStream: all keys", prefix("k"), all),
         (Linear, "KV/Range: a past revision", RangeRequest { revision: past, ..prefix("k") }, all),
         (Linear, "KV/Range: sorted", sorted(SortTarget::Value, 0), all),
         // It copies each key that it reads.

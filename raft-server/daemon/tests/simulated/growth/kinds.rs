@@ -5,9 +5,10 @@ use raft_server_protocol::wire::{Call, RequestBody, SnapshotRequest};
 use serde::de::DeserializeOwned;
 
 const ROUTES: &str = include_str!("../../../../service/src/etcd_port/routes.rs");
-const WITHOUT_CASE: [&str; 7] = [
-    // The port answers it with a constant.
+const WITHOUT_CASE: [&str; 8] = [
+    // The port answers them with a constant.
     "Health/Check",
+    "Health/Watch",
     // They only contain an `Op` or a `SnapshotRequest`.
     "RequestBody::Command",
     "RequestBody::Snapshot",
