@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::Arc;
 
-use raft_server::kv::messages::etcd::{Empty, HeaderResponse};
+use raft_server::kv::messages::etcd::{AlarmRequest, Empty, HeaderResponse};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
     IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
@@ -182,12 +182,19 @@ fn common_name_is_the_user_in_grpc_and_not_in_json() {
     assert_eq!(port.codes("stranger"), [Code::Ok; 3]);
     port.enable_users();
     assert_eq!(port.codes("root"), [Code::Ok; 3]);
-    assert_eq!(port.codes("test"), [Code::Ok, Code::PermissionDenied, Code::Unknown]);
+    assert_eq!(port.codes("test"), [Code::Ok, Code::PermissionDenied, Code::PermissionDenied]);
     assert_eq!(port.codes("stranger")[0], Code::PermissionDenied);
+    // `etcdctl endpoint health` and `endpoint status` need no user.
+    runtime().block_on(async {
+        let mut client = Connection::with_tls(&port.nodes, Some("stranger")).await.unwrap();
+        client.call::<HeaderResponse>("Maintenance/Status", &Empty {}).await.unwrap();
+        client.call::<HeaderResponse>("Maintenance/Alarm", &AlarmRequest::default()).await.unwrap();
+    });
     let call =
         |path, token, body| port.secure(Some("root"), &version::TLS12, &post(path, token, body));
     let response = call("kv/put", "", r#"{"key":"YQ=="}"#);
     assert!(response.contains("user name is empty"), "{response}");
+    assert!(call("maintenance/status", "", "{}").contains("user name is empty"));
     let login = call("auth/authenticate", "", r#"{"name":"root","password":"root"}"#);
     let token = login.split("\"token\":\"").nth(1).unwrap().split('"').next().unwrap();
     assert!(call("kv/put", token, r#"{"key":"YQ=="}"#).contains(" 200 "));
@@ -200,6 +207,10 @@ fn refused_certificate_is_logged_with_the_cause_and_one_that_is_accepted_may_nam
          client_allowed_hostname = ['a.example', 'app.example']",
     );
     assert_eq!(["test", "etcd-ca"].map(|name| port.accepts(Some(name))), [true; 2]);
+    // The health check of HAProxy.
+    let probe = std::net::TcpStream::connect(port.nodes.address(1)).unwrap();
+    rustix::net::sockopt::set_socket_linger(&probe, Some(std::time::Duration::ZERO)).unwrap();
+    drop(probe);
     for (name, cause) in [
         (None, "give the client a certificate"),
         (Some("client"), "not a trusted authority"),
@@ -216,6 +227,7 @@ fn refused_certificate_is_logged_with_the_cause_and_one_that_is_accepted_may_nam
         port.until_logged("is revoked by");
     });
     assert_eq!(["test", "root"].map(|name| port.accepts(Some(name))), [false, true]);
+    assert!(!port.nodes.cluster.log(1).contains("reset by peer"));
 }
 
 #[test]

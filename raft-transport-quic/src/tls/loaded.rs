@@ -17,11 +17,12 @@ use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
 use super::client_authorities::ClientAuthorities;
 use super::crypto::provider;
 use super::error::TlsError;
+use super::etcd_trust::EtcdTrust;
 use super::files::{Contents, Sources, TlsFiles, is_der_list};
 use super::holder::Holder;
 use super::identity::{IdentityError, PeerIdentity};
 use super::revocation::RevocationLists;
-use super::verify::{ClientVerifier, ServerVerifier, reason};
+use super::verify::{ClientVerifier, ServerVerifier, describe, reason};
 
 /// The local certificate with its private key, and what verifies the certificates of others.
 #[derive(Debug)]
@@ -33,6 +34,8 @@ pub(super) struct Loaded {
     /// For nodes that dial this side, and for clients unless they have authorities of their own.
     of_dialling: ClientVerifier,
     of_clients: Option<ClientAuthorities>,
+    /// For nodes, if their certificates need not name them.
+    of_etcd: Option<EtcdTrust>,
     /// Why the trusted authorities do not accept the local certificate, if so. A revocation does not count.
     pub(super) own_refusal: Option<String>,
     /// The file of the certificate.
@@ -66,6 +69,9 @@ impl Loaded {
         if !lists.is_empty() {
             check_names(&files.ca, &authorities, &roots, &roots)?;
         }
+        let of_etcd = sources.holder.is_some().then(|| {
+            EtcdTrust::new(&authorities, &roots, &lists, contents.revocation_lists.as_deref())
+        });
         let mut of_clients = None;
         if let Some((path, pem)) = sources.client_ca.as_ref().zip(contents.client_ca.as_ref()) {
             let found = certificates("CA certificate", path, pem)?;
@@ -81,9 +87,7 @@ impl Loaded {
         }
         let ends = authorities.iter().chain(&chain[1..]).filter_map(self::not_after);
         let authority_not_after = ends.min().unwrap_or(not_after);
-        let intermediates = ClientAuthorities::for_node(of_clients.as_ref(), &chain[1..]);
-        let without_lists = ClientVerifier::new(Arc::clone(&roots), provider(), Vec::new())?;
-        let accepted = without_lists.verify(&chain[0], &intermediates, UnixTime::now());
+        let own_refusal = own_refusal(chain, &roots, of_clients.as_ref(), of_etcd.as_ref())?;
         let of_dialling = ClientVerifier::new(Arc::clone(&roots), provider(), lists)?;
         let own = of_dialling.verify(&chain[0], &chain[1..], UnixTime::now());
         if let Err(Error::InvalidCertRevocationList(problem)) = own {
@@ -95,7 +99,8 @@ impl Loaded {
             of_dialled: ServerVerifier::new(roots, provider(), revocation),
             of_dialling,
             of_clients,
-            own_refusal: accepted.err().map(|error| reason(&error)),
+            of_etcd,
+            own_refusal,
             path: files.certificate.clone(),
             not_before,
             not_after,
@@ -129,7 +134,9 @@ impl Loaded {
         now: UnixTime,
     ) -> Result<(), Error> {
         let intermediates = ClientAuthorities::for_node(self.of_clients.as_ref(), intermediates);
-        self.of_dialled.verify(certificate, &intermediates, now)
+        let by_webpki = || self.of_dialled.verify(certificate, &intermediates, now);
+        let Some(trust) = &self.of_etcd else { return by_webpki() };
+        trust.verify((certificate, &intermediates), Side::Client, now, by_webpki)
     }
 
     /// Verifies the chain of a node or client that dials this side, at any port. The identity that the
@@ -146,7 +153,9 @@ impl Loaded {
             return authorities.verifier.verify(certificate, intermediates, now);
         }
         let intermediates = ClientAuthorities::for_node(self.of_clients.as_ref(), intermediates);
-        self.of_dialling.verify(certificate, &intermediates, now)
+        let by_webpki = || self.of_dialling.verify(certificate, &intermediates, now);
+        let Some(trust) = &self.of_etcd else { return by_webpki() };
+        trust.verify((certificate, &intermediates), Side::Server, now, by_webpki)
     }
 
     /// A warning for operators if the certificate does not permit what its holder does with it.
@@ -187,6 +196,23 @@ impl Loaded {
     }
 }
 
+/// Why these authorities do not accept the local chain, if so.
+fn own_refusal(
+    chain: &[CertificateDer<'_>],
+    roots: &Arc<RootCertStore>,
+    of_clients: Option<&ClientAuthorities>,
+    of_etcd: Option<&EtcdTrust>,
+) -> Result<Option<String>, TlsError> {
+    let (intermediates, now) =
+        (ClientAuthorities::for_node(of_clients, &chain[1..]), UnixTime::now());
+    let without_lists = ClientVerifier::new(Arc::clone(roots), provider(), Vec::new())?;
+    let by_webpki = || without_lists.verify(&chain[0], &intermediates, now);
+    let accepted = of_etcd.map_or_else(by_webpki, |trust| {
+        trust.verify_unless_revoked((&chain[0], &intermediates), Side::Server, now, by_webpki)
+    });
+    Ok(accepted.err().map(|error| reason(&error)))
+}
+
 /// The identity in the local certificate, or else the one that the host has given.
 fn holder(sources: &Sources, certificate: &[u8]) -> Result<PeerIdentity, TlsError> {
     match (PeerIdentity::from_certificate(certificate), &sources.holder) {
@@ -208,11 +234,21 @@ pub(super) fn certified_key(
         path: files.key.clone(),
         detail: error.to_string(),
     })?;
+    let own = chain[0].clone();
     CertifiedKey::from_der(chain, key, &provider()).map_err(|error| {
         if error == Error::InconsistentKeys(InconsistentKeys::KeyMismatch) {
             TlsError::KeyMismatch { key: files.key.clone(), certificate: files.certificate.clone() }
+        } else if let Error::InvalidCertificate(problem) = &error {
+            TlsError::Unusable(format!(
+                "{}: {}",
+                files.certificate.display(),
+                describe(problem, &own)
+            ))
         } else {
-            TlsError::Unusable(error.to_string())
+            TlsError::Unusable(format!(
+                "{}: {error}; a key must be RSA with 2048 to 4096 bits, P-256, P-384 or Ed25519",
+                files.key.display()
+            ))
         }
     })
 }

@@ -19,6 +19,7 @@ mod config;
 mod crypto;
 mod current;
 mod error;
+mod etcd_trust;
 mod files;
 mod holder;
 mod identity;

@@ -8,12 +8,12 @@ use quinn::Side;
 use rustls::Error;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::sign::CertifiedKey;
-use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::certificate_names::CertificateNames;
 use super::crypto::provider;
 use super::current::Verifies;
 use super::error::TlsError;
+use super::etcd_trust::EtcdTrust;
 use super::files::{TlsFiles, read, read_lists};
 use super::holder::Holder;
 use super::loaded::{
@@ -53,8 +53,7 @@ pub(super) struct TcpLoaded {
     /// The earliest of the authorities and of the intermediate certificates.
     pub(super) authority_not_after: SystemTime,
     pub(super) files: TcpFiles,
-    authorities: Vec<CertificateDer<'static>>,
-    verifier: Option<ClientVerifier>,
+    verifier: Option<(ClientVerifier, EtcdTrust)>,
 }
 
 impl TcpFiles {
@@ -104,8 +103,10 @@ impl TcpLoaded {
             if !lists.is_empty() {
                 check_names(path, &authorities, &roots, &roots)?;
             }
+            let file = contents.revocation_lists.as_deref();
+            let trust = EtcdTrust::new(&authorities, &roots, &lists, file);
             let made = ClientVerifier::new(roots, provider(), lists);
-            verifier = Some(made.map_err(|error| unusable(error.to_string()))?);
+            verifier = Some((made.map_err(|error| unusable(error.to_string()))?, trust));
         }
         let ends = authorities.iter().chain(&certified_key.cert[1..]).filter_map(not_after);
         Ok(Self {
@@ -113,7 +114,6 @@ impl TcpLoaded {
             certified_key: Arc::new(certified_key),
             files: files.clone(),
             validity,
-            authorities,
             verifier,
         })
     }
@@ -124,12 +124,11 @@ impl TcpLoaded {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
-        let Some(verifier) = &self.verifier else {
+        let Some((verifier, trust)) = &self.verifier else {
             return Err(refused("no authority of clients is trusted here".to_owned()));
         };
-        if !self.is_trusted_itself(certificate, now) {
-            verifier.verify(certificate, intermediates, now)?;
-        }
+        let by_webpki = || verifier.verify(certificate, intermediates, now);
+        trust.verify((certificate, intermediates), Side::Server, now, by_webpki)?;
         let hosts = &self.files.client_hosts;
         if hosts.is_empty() || hosts.iter().any(|host| is_valid_for_host(certificate, host)) {
             return Ok(());
@@ -138,21 +137,6 @@ impl TcpLoaded {
         Err(refused(format!(
             "the certificate of {subject} names none of the allowed hosts: {hosts}"
         )))
-    }
-
-    /// Small installations have one self-signed certificate as the authority and for every client. A chain cannot begin
-    /// with an authority.
-    fn is_trusted_itself(&self, der: &CertificateDer<'_>, now: UnixTime) -> bool {
-        let is_usable = |(_, certificate): (&[u8], X509Certificate<'_>)| {
-            let validity = certificate.validity();
-            let times = validity.not_before.timestamp()..=validity.not_after.timestamp();
-            let usage = certificate.extended_key_usage();
-            certificate.subject() == certificate.issuer()
-                && i64::try_from(now.as_secs()).is_ok_and(|now| times.contains(&now))
-                && usage.is_ok_and(|it| it.is_none_or(|it| it.value.any || it.value.client_auth))
-        };
-        self.authorities.iter().any(|it| it[..] == der[..])
-            && X509Certificate::from_der(der).is_ok_and(is_usable)
     }
 }
 

@@ -129,7 +129,7 @@ pub(super) fn reason(error: &Error) -> String {
     clippy::wildcard_enum_match_arm,
     reason = "an enum of another crate that grows; the rest is described by its own text"
 )]
-fn describe(problem: &CertificateError, certificate: &CertificateDer<'_>) -> String {
+pub(super) fn describe(problem: &CertificateError, certificate: &CertificateDer<'_>) -> String {
     let holder = Holder::of(certificate);
     let subject = &holder.subject;
     match problem {
@@ -151,6 +151,21 @@ fn describe(problem: &CertificateError, certificate: &CertificateDer<'_>) -> Str
              name did not sign it",
             holder.issuer
         ),
+        CertificateError::UnsupportedSignatureAlgorithmContext { .. } => format!(
+            "the certificate of {subject} is signed in a way that is not supported, such as with SHA-1 or P-521"
+        ),
+        CertificateError::Other(OtherError(cause)) => match cause.downcast_ref() {
+            Some(webpki::Error::UnsupportedCertVersion) => format!(
+                "the certificate of {subject} is of X.509 version 1, which is not supported: issue it with an \
+                 extension, such as extendedKeyUsage"
+            ),
+            Some(webpki::Error::CaUsedAsEndEntity) => {
+                format!(
+                    "the certificate of {subject} is that of an authority: issue it without CA:TRUE"
+                )
+            }
+            _ => format!("the certificate of {subject} is not acceptable: {problem}"),
+        },
         other => format!("the certificate of {subject} is not acceptable: {other}"),
     }
 }

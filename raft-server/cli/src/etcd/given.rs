@@ -75,6 +75,10 @@ impl Given {
             return items(text).iter().try_for_each(|item| self.set_gate(item));
         }
         match flag.kind.parse(text).map_err(|wanted| format!("`{text}` is not {wanted}"))? {
+            Value::Text(text) if text.is_empty() && flag.name == "auth-token" => {
+                return Err("an empty value, with which etcd refuses every password, is not supported: write \
+                            `simple`, and add users with --no-password".to_owned());
+            }
             Value::Text(text) if text.is_empty() => self.values.remove(flag.name),
             value @ (Value::Text(_) | Value::Number(_) | Value::Time(_) | Value::Switch(_)) => {
                 self.values.insert(flag.name, (flag, value))
@@ -180,6 +184,7 @@ mod tests {
         for (line, error) in [
             ("--client-cert-auth false", "--flag=false"),
             ("--name", "needs a value"),
+            ("--auth-token=", "refuses every password"),
             ("--cert-flie=a", "did you mean --cert-file"),
             ("--InitialCorruptCheck", "no flag"),
             ("--feature-gates=debug=true", "no feature gate"),

@@ -103,8 +103,15 @@ pub(super) async fn serve(
     let stream = match timeout(HANDSHAKE_TIME_MAX, tls.accept(stream)).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(_)) if is_excluded => return log_refusal(&port, from, &EXCLUDED),
-        // A probe of a load balancer.
-        Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => return,
+        // A probe of a load balancer. HAProxy ends it with a reset, and would use up the lines of the log.
+        Ok(Err(error))
+            if matches!(
+                error.kind(),
+                io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset
+            ) =>
+        {
+            return;
+        }
         Ok(Err(error)) => {
             return log_refusal(&port, from, &explained(&error));
         }
@@ -115,7 +122,11 @@ pub(super) async fn serve(
         Ok(grants) => grants,
         Err(reason) => return log_refusal(&port, from, &reason),
     };
-    let peer = Peer::new(Arc::clone(&port), Caller::new(grants, from.ip(), true), false);
+    let mut caller = Caller::new(grants, from.ip(), true);
+    if port.config.client_names == ClientNames::CommonName {
+        caller = caller.with_common_name();
+    }
+    let peer = Peer::new(Arc::clone(&port), caller, false);
     let certificate = port.config.tls();
     tokio::select! {
         biased;

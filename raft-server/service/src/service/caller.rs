@@ -23,8 +23,7 @@ pub struct Caller {
     address: IpAddr,
     /// Whether nobody else can read the connection.
     is_confidential: bool,
-    /// Whether the name in its certificate is that of its user.
-    is_named_user: bool,
+    naming: Naming,
     /// SHA-256 of its token.
     token: Option<Bytes>,
     /// The token itself, if it has the form of a signed one.
@@ -33,6 +32,17 @@ pub struct Caller {
     login: Option<Account>,
     /// Of its connection.
     budget: Option<Arc<ConnectionBudget>>,
+}
+
+/// What the name in a certificate means.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Naming {
+    /// It must be that of a user.
+    Uri,
+    /// It is that of a user, or else only permits reading the state of a member.
+    CommonName,
+    /// It names no user.
+    Ignored,
 }
 
 /// A caller with the user that it has proved to be.
@@ -52,7 +62,7 @@ impl Caller {
             grants,
             address,
             is_confidential,
-            is_named_user: true,
+            naming: Naming::Uri,
             token: None,
             signed_token: None,
             login: None,
@@ -67,9 +77,14 @@ impl Caller {
         Self { token: Some(digest_of(token)), signed_token, login: None, ..self.clone() }
     }
 
+    /// The same client, whose name is the common name of its certificate.
+    pub(crate) fn with_common_name(self) -> Self {
+        Self { naming: Naming::CommonName, ..self }
+    }
+
     /// The same client, which only a token makes a user.
     pub(crate) fn without_named_user(self) -> Self {
-        Self { is_named_user: false, ..self }
+        Self { naming: Naming::Ignored, ..self }
     }
 
     /// The same client with calls that wait for room for their responses.
@@ -132,6 +147,16 @@ impl Services {
         }
     }
 
+    /// Checks that a caller may read the status and the alarms. As in etcd, a common name needs no user for that:
+    /// `etcdctl endpoint health` runs with such certificates.
+    pub(super) async fn permit_health_check(&self, caller: &Caller) -> Result<(), Error> {
+        let is_named = caller.naming == Naming::CommonName && caller.grants.certificate().is_some();
+        if is_named && caller.token.is_none() {
+            return self.until_replayed().await;
+        }
+        self.permit(caller, |_| Ok(())).await.map(drop)
+    }
+
     /// Reads, and checks the rights again: the read may have waited until after a revocation.
     pub(super) async fn read_if_permitted<T>(
         &self,
@@ -168,7 +193,7 @@ impl Services {
         // A signature is not verified under the lock of the tables.
         let claims = self.claims_of(caller);
         self.0.reader.tables(|tables| {
-            let name = caller.grants.certificate().filter(|_| caller.is_named_user);
+            let name = caller.grants.certificate().filter(|_| caller.naming != Naming::Ignored);
             let account = match (&caller.token, name) {
                 _ if !tables.users.is_enabled => None,
                 (Some(_), _) if caller.login.is_some() => caller.login.clone(),

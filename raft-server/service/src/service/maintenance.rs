@@ -22,7 +22,7 @@ use super::state::Services;
 impl Services {
     /// The state of this member.
     pub async fn status(&self, caller: &Caller, _: Empty) -> Result<StatusResponse, Error> {
-        self.permit(caller, |_| Ok(())).await?;
+        self.permit_health_check(caller).await?;
         let raft = self.0.node.status().await.raft;
         let store = self.read(ReadKind::Key, |reader, _| Ok::<_, Error>(reader.figures())).await?;
         let size = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX).max(1);
@@ -52,7 +52,7 @@ impl Services {
     ) -> Result<AlarmResponse, Error> {
         if request.action() == AlarmAction::Get {
             self.prepare_read(false).await?;
-            self.permit(caller, |_| Ok(())).await?;
+            self.permit_health_check(caller).await?;
             let mut alarms = self.all_alarms();
             alarms.retain(|it| request.alarm() == AlarmType::None || it.alarm == request.alarm);
             return Ok(AlarmResponse { header: self.header(), alarms });

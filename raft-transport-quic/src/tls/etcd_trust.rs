@@ -1,0 +1,327 @@
+//! What etcd makes of a CA file and of a revocation list, where webpki differs.
+//!
+//! webpki takes only a name and a key from each certificate of the file. In etcd such a certificate must be valid and
+//! allowed to issue others, and is also accepted from its own holder. Deployments rely on that: they list the
+//! self-signed certificates of single clients, which must not be able to issue one for `root`.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::iter::once;
+use std::sync::Arc;
+
+use quinn::Side;
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
+use rustls::{Error, RootCertStore};
+use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
+use x509_parser::num_bigint::BigUint;
+use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate, X509Version};
+
+use super::files::is_der_list;
+use super::holder::Holder;
+use super::verify::refused;
+
+/// The checks of etcd around the verification of a chain. `side` is always this side of the connection.
+#[derive(Debug)]
+pub(super) struct EtcdTrust {
+    /// The certificates of the CA file.
+    listed: Vec<CertificateDer<'static>>,
+    /// Of `listed`, in the same order.
+    roots: Arc<RootCertStore>,
+    /// The serial numbers in all revocation lists.
+    revoked: BTreeSet<BigUint>,
+    /// Whether the list is in DER form. etcd reads only that, and compares no issuer.
+    revokes_for_every_issuer: bool,
+}
+
+impl EtcdTrust {
+    /// `lists` are those in `file`.
+    pub(super) fn new(
+        listed: &[CertificateDer<'static>],
+        roots: &Arc<RootCertStore>,
+        lists: &[CertificateRevocationListDer<'_>],
+        file: Option<&[u8]>,
+    ) -> Self {
+        let mut revoked = BTreeSet::new();
+        for (_, list) in lists.iter().flat_map(|der| CertificateRevocationList::from_der(der)) {
+            revoked.extend(list.iter_revoked_certificates().map(|it| it.serial().clone()));
+        }
+        let revokes_for_every_issuer = file.is_some_and(is_der_list);
+        Self {
+            listed: listed.to_vec(),
+            roots: Arc::clone(roots),
+            revoked,
+            revokes_for_every_issuer,
+        }
+    }
+
+    /// Verifies a chain. `by_webpki` does that with the same authorities and lists.
+    pub(super) fn verify(
+        &self,
+        (certificate, intermediates): (&CertificateDer<'_>, &[CertificateDer<'_>]),
+        side: Side,
+        now: UnixTime,
+        by_webpki: impl FnOnce() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.verify_unless_revoked((certificate, intermediates), side, now, by_webpki)?;
+        if !self.revokes_for_every_issuer && !self.is_trusted_itself(certificate) {
+            return Ok(());
+        }
+        let is_revoked = |der: &[u8]| {
+            X509Certificate::from_der(der).is_ok_and(|(_, it)| self.revoked.contains(&it.serial))
+        };
+        let mut chain = once(&certificate[..]).chain(intermediates.iter().map(|der| &der[..]));
+        chain.find(|der| is_revoked(der)).map_or(Ok(()), |der| {
+            let subject = Holder::of(der).subject;
+            Err(refused(format!("the certificate of {subject} is revoked by its serial number")))
+        })
+    }
+
+    /// The same without the lists.
+    pub(super) fn verify_unless_revoked(
+        &self,
+        (certificate, intermediates): (&CertificateDer<'_>, &[CertificateDer<'_>]),
+        side: Side,
+        now: UnixTime,
+        by_webpki: impl FnOnce() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let checked = if self.is_trusted_itself(certificate) {
+            check(certificate, None, side, now)
+        } else {
+            by_webpki()?;
+            self.check_issuers(certificate, intermediates, side, now)
+        };
+        let subject = || Holder::of(certificate).subject;
+        checked.map_err(|problem| refused(format!("the certificate of {} {problem}", subject())))
+    }
+
+    fn is_trusted_itself(&self, der: &[u8]) -> bool {
+        self.listed.iter().any(|listed| listed[..] == *der)
+            && X509Certificate::from_der(der).is_ok_and(|(_, it)| it.subject() == it.issuer())
+    }
+
+    /// Looks for a path on which every issuer passes [`check`].
+    fn check_issuers(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        side: Side,
+        now: UnixTime,
+    ) -> Result<(), String> {
+        let last_problem = Cell::new(None);
+        let passes = |issuer: &[u8], below: usize| {
+            let Err(problem) = check(issuer, Some(below), side, now) else { return true };
+            let subject = Holder::of(issuer).subject;
+            last_problem.set(Some(format!("depends on that of {subject}, which {problem}")));
+            false
+        };
+        let check_path = |path: &VerifiedPath<'_>| {
+            let between: Vec<_> = path.intermediate_certificates().map(|it| it.der()).collect();
+            // A renewed authority may be listed beside the expired one, with the same name and key.
+            let mut listed = self.listed.iter().zip(&self.roots.roots);
+            let is_valid = between.iter().enumerate().all(|(below, der)| passes(der, below))
+                && listed.any(|(der, root)| root == path.anchor() && passes(der, between.len()));
+            if is_valid { Ok(()) } else { Err(webpki::Error::UnknownIssuer) }
+        };
+        let usage = match side {
+            Side::Server => KeyUsage::client_auth(),
+            Side::Client => KeyUsage::server_auth(),
+        };
+        let found = EndEntityCert::try_from(certificate).and_then(|certificate| {
+            let found = certificate.verify_for_usage(
+                webpki::ALL_VERIFICATION_ALGS,
+                &self.roots.roots,
+                intermediates,
+                now,
+                usage,
+                None,
+                Some(&check_path),
+            );
+            found.map(drop)
+        });
+        found.map_err(|error| {
+            last_problem.take().unwrap_or_else(|| format!("is not acceptable: {error}"))
+        })
+    }
+}
+
+/// Checks one certificate of a chain. For an issuer, `below` counts the intermediate ones below it. The error
+/// completes "the certificate ...".
+fn check(der: &[u8], below: Option<usize>, side: Side, now: UnixTime) -> Result<(), String> {
+    const UNREADABLE: &str = "cannot be read";
+    let (_, certificate) = X509Certificate::from_der(der).map_err(|_| UNREADABLE)?;
+    let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
+    if now > certificate.validity().not_after.timestamp() {
+        return Err(format!("expired on {}", Holder::of(der).not_after));
+    }
+    if now < certificate.validity().not_before.timestamp() {
+        return Err(format!("is not valid before {}", Holder::of(der).not_before));
+    }
+    if let Some(usage) = certificate.extended_key_usage().map_err(|_| UNREADABLE)? {
+        let (name, is_permitted) = match side {
+            Side::Server => ("clientAuth", usage.value.client_auth),
+            Side::Client => ("serverAuth", usage.value.server_auth),
+        };
+        if !is_permitted && !usage.value.any {
+            return Err(format!("restricts its usage and lacks {name}"));
+        }
+    }
+    let Some(below) = below else { return Ok(()) };
+    let constraints = certificate.basic_constraints().map_err(|_| UNREADABLE)?.map(|it| it.value);
+    let usage = certificate.key_usage().map_err(|_| UNREADABLE)?;
+    let is_authority =
+        constraints.is_some_and(|it| it.ca) || certificate.version() == X509Version::V1;
+    if !is_authority || usage.is_some_and(|it| !it.value.key_cert_sign()) {
+        return Err("may not issue others: it lacks CA:TRUE or keyCertSign".to_owned());
+    }
+    match constraints.and_then(|it| it.path_len_constraint) {
+        Some(max) if u32::try_from(below).unwrap_or(u32::MAX) > max => {
+            Err(format!("permits only {max} intermediate authorities"))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::{ClusterId, NodeId};
+    use rcgen::{
+        BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer,
+        DnType, ExtendedKeyUsagePurpose, IsCa, KeyIdMethod, KeyPair, KeyUsagePurpose,
+        RevokedCertParams, date_time_ymd,
+    };
+
+    use super::*;
+    use crate::tls::current::Verifies;
+    use crate::tls::files::{Sources, TlsFiles};
+    use crate::tls::identity::PeerIdentity;
+    use crate::tls::loaded::Loaded;
+    use crate::tls::tcp_files::{TcpFiles, TcpLoaded};
+
+    type Issued = CertifiedIssuer<'static, KeyPair>;
+
+    const REVOKED: u64 = 77;
+
+    /// An authority, unless `change` makes it something else.
+    fn issue(name: &str, by: Option<&Issued>, change: fn(&mut CertificateParams)) -> Issued {
+        let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        change(&mut params);
+        match by {
+            Some(issuer) => CertifiedIssuer::signed_by(params, key, issuer).unwrap(),
+            None => CertifiedIssuer::self_signed(params, key).unwrap(),
+        }
+    }
+
+    fn leaf(by: &Issued) -> Issued {
+        issue("root", Some(by), |it| it.is_ca = IsCa::NoCa)
+    }
+
+    /// What the port for clients, an accepting peer and a dialling peer make of a chain. The first of `listed`
+    /// has revoked [`REVOKED`].
+    fn verdicts(listed: &[&Issued], chain: &[&Issued]) -> [Result<(), String>; 3] {
+        let list = CertificateRevocationListParams {
+            this_update: date_time_ymd(2020, 1, 1),
+            next_update: date_time_ymd(2500, 1, 1),
+            crl_number: 1.into(),
+            issuing_distribution_point: None,
+            revoked_certs: vec![RevokedCertParams {
+                serial_number: REVOKED.into(),
+                revocation_time: date_time_ymd(2020, 1, 1),
+                reason_code: None,
+                invalidity_date: None,
+            }],
+            key_identifier_method: KeyIdMethod::Sha256,
+        };
+        let own = leaf(listed[0]);
+        let directory = tempfile::tempdir().unwrap();
+        let write = |name: &str, content: &[u8]| {
+            std::fs::write(directory.path().join(name), content).unwrap();
+            directory.path().join(name)
+        };
+        let files = TlsFiles {
+            ca: write("ca", listed.iter().map(|it| it.pem()).collect::<String>().as_bytes()),
+            certificate: write("certificate", own.pem().as_bytes()),
+            key: write("key", own.key().serialize_pem().as_bytes()),
+        };
+        let revocation_lists = Some(write("list", list.signed_by(listed[0]).unwrap().der()));
+        let mut tcp = TcpFiles::new(files.certificate.clone(), files.key.clone());
+        (tcp.ca, tcp.revocation_lists) = (Some(files.ca.clone()), revocation_lists.clone());
+        let holder = Some(PeerIdentity::Node { cluster: ClusterId(1), node: NodeId(1) });
+        let sources = Sources { holder, revocation_lists, ..Sources::of(files) };
+        let node = Loaded::new(&sources, &sources.read().unwrap()).unwrap();
+        let port = TcpLoaded::new(&tcp, &tcp.read().unwrap()).unwrap();
+        let chain: Vec<_> = chain.iter().map(|it| it.der().clone()).collect();
+        [
+            port.verify_chain(&chain, Side::Server, UnixTime::now()),
+            node.verify_chain(&chain, Side::Server, UnixTime::now()),
+            node.verify_chain(&chain, Side::Client, UnixTime::now()),
+        ]
+    }
+
+    #[track_caller]
+    fn assert_refused(listed: &[&Issued], chain: &[&Issued], expected: &str) {
+        for verdict in verdicts(listed, chain) {
+            let reason = verdict.expect_err(expected);
+            assert!(reason.contains(expected), "{reason}");
+        }
+    }
+
+    #[track_caller]
+    fn assert_accepted(listed: &[&Issued], chain: &[&Issued]) {
+        assert_eq!(verdicts(listed, chain), [Ok(()), Ok(()), Ok(())]);
+    }
+
+    #[test]
+    fn listed_certificate_that_is_no_authority_issues_no_other() {
+        let ca = issue("ca", None, |_| {});
+        let client = issue("client", None, |it| it.is_ca = IsCa::ExplicitNoCa);
+        assert_accepted(&[&ca, &client], &[&client]);
+        assert_refused(&[&ca, &client], &[&leaf(&client)], "which may not issue others");
+        let signs = |it: &mut CertificateParams| it.key_usages = vec![KeyUsagePurpose::CrlSign];
+        let between = issue("between", Some(&ca), signs);
+        assert_refused(&[&ca], &[&leaf(&between), &between], "which may not issue others");
+    }
+
+    #[test]
+    fn dates_usage_and_path_length_of_an_authority_count() {
+        let ca = issue("ca", None, |it| it.is_ca = IsCa::Ca(BasicConstraints::Constrained(1)));
+        let first = issue("first", Some(&ca), |_| {});
+        let second = issue("second", Some(&first), |_| {});
+        assert_accepted(&[&ca], &[&leaf(&first), &first]);
+        assert_refused(&[&ca], &[&leaf(&second), &second, &first], "permits only 1");
+        let old = issue("old", None, |it| it.not_after = date_time_ymd(2020, 1, 1));
+        assert_refused(&[&ca, &old], &[&leaf(&old)], "which expired on");
+        let of_servers = issue("of servers", None, |it| {
+            it.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        });
+        let found = verdicts(&[&ca, &of_servers], &[&leaf(&of_servers)]);
+        assert_eq!(found.map(|it| it.is_ok()), [false, false, true]);
+    }
+
+    #[test]
+    fn one_self_signed_certificate_serves_peers_and_clients_while_it_is_valid() {
+        let ca = issue("ca", None, |_| {});
+        assert_accepted(&[&ca], &[&ca]);
+        let old = issue("old", None, |it| it.not_after = date_time_ymd(2020, 1, 1));
+        assert_refused(&[&ca, &old], &[&old], "expired on");
+    }
+
+    #[test]
+    fn list_in_der_revokes_a_serial_number_of_every_issuer() {
+        let ca = issue("ca", None, |_| {});
+        let between = issue("between", Some(&ca), |_| {});
+        let revoke = |it: &mut CertificateParams| {
+            (it.is_ca, it.serial_number) = (IsCa::NoCa, Some(REVOKED.into()));
+        };
+        let (below, itself) = (issue("a", Some(&between), revoke), issue("b", None, revoke));
+        assert_refused(&[&ca], &[&below, &between], "is revoked");
+        assert_refused(&[&ca, &itself], &[&itself], "is revoked");
+    }
+
+    #[test]
+    fn authority_in_the_place_of_a_holder_is_refused_with_the_remedy() {
+        let ca = issue("ca", None, |_| {});
+        assert_refused(&[&ca], &[&issue("a", Some(&ca), |_| {})], "issue it without CA:TRUE");
+    }
+}
