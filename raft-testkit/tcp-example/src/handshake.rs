@@ -22,8 +22,7 @@ pub(crate) fn dial(
 ) -> io::Result<Result<(Connection, Writer), PeerRefusal>> {
     let address = shared.peers().set.get(&node).map(|peer| peer.address.clone());
     let address = address.ok_or_else(|| io::Error::other("the node is not in the peer set"))?;
-    let socket = address.to_socket_addrs()?.next().ok_or(io::ErrorKind::AddrNotAvailable)?;
-    let stream = Arc::new(TcpStream::connect_timeout(&socket, HANDSHAKE_TIMEOUT)?);
+    let stream = Arc::new(connect(address)?);
     set_timeouts(&stream, HANDSHAKE_TIMEOUT)?;
     frame::write(&stream, &Head::Hello(shared.hello(purpose)), &[])?;
     match frame::read(&*stream)? {
@@ -56,4 +55,33 @@ pub(crate) fn set_timeouts(stream: &TcpStream, timeout: Duration) -> io::Result<
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(timeout))?;
     stream.set_write_timeout(Some(timeout))
+}
+
+/// A name may have several addresses, such as one of IPv6 and one of IPv4, and the peer may listen at only one.
+fn connect(address: impl ToSocketAddrs) -> io::Result<TcpStream> {
+    let mut failure = io::ErrorKind::AddrNotAvailable.into();
+    for socket in address.to_socket_addrs()? {
+        match TcpStream::connect_timeout(&socket, HANDSHAKE_TIMEOUT) {
+            Ok(stream) => return Ok(stream),
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn every_address_of_a_peer_is_tried() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let listening = listener.local_addr().unwrap();
+        // The port of a connection is taken, and accepts nothing.
+        let other = TcpStream::connect(listening).unwrap();
+        let stream = connect(&[other.local_addr().unwrap(), listening][..]).unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), listening);
+    }
 }
