@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use raft_core::ports::{STATE_CHECK_BYTES, SnapshotStore, StateMachine};
 use raft_core::{ClusterId, Identity, LogId, LogIndex, Membership};
-use raft_server_protocol::commands::{Op, Revision};
+use raft_server_protocol::commands::{Command, Op, Revision};
 use raft_server_store::KvStateMachine;
 use raft_storage::FileSnapshotStore;
 use raft_storage::file_set::{self, CapturedFiles};
@@ -103,6 +103,30 @@ fn damaged_table_file_is_not_sent() {
     let largest = tables.iter().max_by_key(|path| fs::metadata(path).unwrap().len()).unwrap();
     let file = fs::OpenOptions::new().write(true).open(largest).unwrap();
     file.write_all_at(b"damage", 1_000).unwrap();
+    let failure = captured.read_to_end(BYTES_MAX).map(drop).unwrap_err();
+    assert!(failure.reason.contains("checksum"), "{failure}");
+}
+
+/// No section of the other form has these records, and a follower reads them when it opens the files.
+#[test]
+fn damaged_index_of_sessions_is_not_sent() {
+    const PREFIX: &[u8] = b"session:";
+    let mut source = Store::new();
+    for _ in 0..2_000 {
+        source.apply(&Command::without_session(Op::OpenSession));
+    }
+    source.flush();
+    let mut captured = source.machine().capture_files().unwrap();
+    let with_places = |path: PathBuf| {
+        let bytes = fs::read(&path).unwrap();
+        let places = (0_u64..).zip(bytes.windows(PREFIX.len())).filter(|(_, key)| *key == PREFIX);
+        (path, places.map(|(at, _)| at).collect::<Vec<_>>())
+    };
+    let tables = tables(Path::new(captured.files_directory().unwrap()));
+    let (path, places) = tables.into_iter().map(with_places).max_by_key(|it| it.1.len()).unwrap();
+    // The first and the last block have other records too.
+    let file = fs::OpenOptions::new().write(true).open(path).unwrap();
+    file.write_all_at(b"damage", places[places.len() / 2]).unwrap();
     let failure = captured.read_to_end(BYTES_MAX).map(drop).unwrap_err();
     assert!(failure.reason.contains("checksum"), "{failure}");
 }

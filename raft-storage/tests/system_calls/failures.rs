@@ -21,7 +21,7 @@ const FAILURES: [Kept; 5] = [Kept::Nothing, Kept::All, Kept::Some, Kept::Some, K
 
 /// Held by the test that runs: a process that one test starts would hold the locks of the stores that another
 /// one closes and opens again.
-static RUNNING: Mutex<()> = Mutex::new(());
+pub(crate) static RUNNING: Mutex<()> = Mutex::new(());
 
 /// Steps with a store, and what is permitted to remain of them.
 pub(crate) trait Workload {

@@ -1,14 +1,17 @@
 //! The log stores on disk.
 
+use std::fs;
 use std::path::Path;
+use std::sync::PoisonError;
 
 use raft_core::ports::{LogStore, StoreError};
 use raft_core::{BrokenMark, Entry, HardState, LogId, LogIndex, NodeId, Persist, Term};
 use raft_storage::{FileLogOptions, FileLogStore, MemLogStore, OpenError};
 
-use crate::failures::{Progress, Workload, survives_errors, survives_power_failures};
+use crate::failures::{Progress, RUNNING, Workload, survives_errors, survives_power_failures};
 use crate::history::{Found, append, found, found_in, history, id, replace, voters};
-use crate::setup::IDENTITY;
+use crate::setup::{IDENTITY, directory_in_memory};
+use crate::trace::{Operation, can_trace, record, traced_directory};
 
 const TERMS: u64 = 16;
 /// Entries that a compaction keeps.
@@ -188,6 +191,27 @@ fn log_in_files_survives_power_failures_after_a_failed_sync() {
 fn log_in_files_survives_the_failure_of_any_call() {
     let test = "logs::log_in_files_survives_the_failure_of_any_call";
     survives_errors(test, &LogWorkload::new(in_files), 25);
+}
+
+/// The next process would write entries into a file that a power failure removes.
+#[test]
+fn start_syncs_the_name_of_a_segment_that_an_ended_process_has_created() {
+    const SEGMENT: &str = "segments/00000099";
+    if let Some(directory) = traced_directory() {
+        drop(in_files(&directory).unwrap());
+        fs::write(directory.join(SEGMENT), "").unwrap();
+        in_files(&directory).unwrap().recover().unwrap();
+    } else if can_trace() {
+        let _running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
+        let root = directory_in_memory();
+        let directory = root.path().join("traced");
+        let test = "logs::start_syncs_the_name_of_a_segment_that_an_ended_process_has_created";
+        let created = Operation::Create { path: directory.join(SEGMENT), is_truncated: true };
+        let synced = Operation::Sync { path: directory.join("segments"), is_successful: true };
+        let calls = record(test, &directory, &[]);
+        let mut later = calls.iter().skip_while(|call| call.operation != created);
+        assert!(later.any(|call| call.operation == synced), "{calls:.300?}");
+    }
 }
 
 #[cfg(feature = "rocksdb")]
