@@ -142,6 +142,15 @@ async fn member_that_lacks_the_initial_state_of_the_founders_is_noticed() {
     let table = |rows| InMemory(Table((0..rows).map(|row| (row, row)).collect()));
     let nodes = start([table(50), table(50), table(0)]).await;
     assert_eq!(divergences(&nodes[2]).await, [(NodeId(1), LogIndex(1), None)]);
+    #[cfg(feature = "metrics")]
+    {
+        let mut status = nodes[2].status().await;
+        assert!(status.counters.digests_differing > 0);
+        (status.counters.digests_compared, status.counters.digests_differing) = (7, 5);
+        let page = raft_server_node::metrics::text(&status);
+        assert!(page.contains("\nraft_digests_compared_total 7\n"), "{page}");
+        assert!(page.contains("\nraft_digests_differing_total 5\n"), "{page}");
+    }
     assert!(nodes[2].explain().await.to_string().contains("bootstrap_from"));
     within(async {
         while nodes[1].status().await.counters.digests_compared == 0 {

@@ -136,6 +136,12 @@ fn counters(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
             "Entries at which the state machine failed",
             counters.apply_failures,
         ),
+        (
+            "raft_digests_compared",
+            "Digests of the state of a peer that were compared with one of this node",
+            counters.digests_compared,
+        ),
+        ("raft_digests_differing", "Compared digests that differed", counters.digests_differing),
         ("raft_messages_received", "Messages received from peers", counters.messages_received),
         ("raft_messages_sent", "Messages sent to peers", counters.messages_sent),
         ("raft_messages_refused", "Messages refused as invalid", counters.messages_refused),
