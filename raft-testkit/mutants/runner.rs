@@ -1,6 +1,10 @@
-//! `mutant SECONDS IN_HOST`: runs random schedules with the mistake in `RAFT_MUTANT`, until one fails or the
-//! CPU time has passed. IN_HOST is 1 if whole nodes have to run. Prints the seed, the events before it, the
-//! CPU time and the violated rule.
+//! `mutant SECONDS KIND`: runs random schedules with the mistake in `RAFT_MUTANT`, until one fails or the
+//! CPU time has passed. KIND is 0 for cores, 1 for whole nodes, and 2 for those under a test's control. Prints
+//! the seed, the events before it, the CPU time and the violated rule.
+
+// From the directory `examples` of the copy of raft-testkit.
+#[path = "../tests/whole_nodes/random.rs"]
+mod controlled;
 
 use std::ops::Range;
 
@@ -13,7 +17,7 @@ const SEEDS: u64 = 100;
 fn main() {
     let mut arguments = std::env::args().skip(1).map(|argument| argument.parse::<u64>().unwrap());
     let seconds = arguments.next().unwrap();
-    let in_host = arguments.next() == Some(1);
+    let run = [run_core, run_nodes, run_controlled][arguments.next().unwrap() as usize];
     // A panic is a failure that the report contains.
     std::panic::set_hook(Box::new(|_| {}));
     let mut events = 0;
@@ -22,7 +26,7 @@ fn main() {
             return;
         }
         let seeds = from..from + SEEDS;
-        let (more, failure) = if in_host { run_nodes(seeds) } else { run_core(seeds) };
+        let (more, failure) = run(seeds);
         events += more;
         if let Some((seed, report)) = failure {
             // What follows a colon concerns this seed.
@@ -46,6 +50,16 @@ fn run_nodes(seeds: Range<u64>) -> Searched {
     let (statistics, failure) = NodeSwarm::of_seeds(seeds).search();
     let events = statistics.messages + statistics.applied;
     (events, failure.map(|failure| (failure.plan.seed, failure.violation)))
+}
+
+/// Counts no events.
+fn run_controlled(mut seeds: Range<u64>) -> Searched {
+    let failure = |seed| {
+        let panic = std::panic::catch_unwind(|| controlled::run(seed)).err()?;
+        let report = panic.downcast::<String>().map_or_else(|_| String::new(), |report| *report);
+        Some((seed, report.trim_start_matches("FAILED: ").to_owned()))
+    };
+    (0, seeds.find_map(failure))
 }
 
 /// The CPU time of this process.

@@ -377,7 +377,9 @@ impl NodeBuilder {
         let requests = PendingRequests::new(self.queues, response_time_max, Arc::clone(&counters));
         let identity = config.identity();
         let holds = LogHolds::new(self.kept_at_start);
-        let shared = Shared::new(identity, mailbox, counters, snapshots, refusals, holds, &core);
+        let mut shared =
+            Shared::new(identity, mailbox, counters, snapshots, refusals, holds, &core);
+        shared.is_simulated = host.is_simulated();
         let shared = Arc::new(shared);
         let own = identity.node;
         let membership = shared.membership.clone();

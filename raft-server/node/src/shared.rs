@@ -33,6 +33,7 @@ use crate::snapshots::Snapshots;
 /// What a node's handles and its driver share.
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
+    pub(crate) is_simulated: bool,
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) counters: Arc<Counters>,
     /// Taken when the node stops: a handle must not keep the store, and its lock, from the next start.
@@ -101,6 +102,7 @@ impl Shared {
     ) -> Self {
         Self {
             identity,
+            is_simulated: false,
             mailbox,
             counters,
             snapshots: Mutex::new(snapshots),

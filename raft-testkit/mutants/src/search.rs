@@ -119,7 +119,7 @@ fn search_on_all_cores(
         let taken = std::iter::from_fn(|| named.get(next.fetch_add(1, Ordering::Relaxed)));
         let mut found = Vec::new();
         for (number, mutant) in taken.filter(|(_, mutant)| !mutant.in_services) {
-            found.extend(search(runner, *number, mutant.in_host, seconds)?.map(|it| (*number, it)));
+            found.extend(search(runner, *number, mutant, seconds)?.map(|it| (*number, it)));
         }
         Ok(found)
     };
@@ -135,12 +135,13 @@ fn search_on_all_cores(
 }
 
 /// Runs schedules with one mistake until a rule is violated, or for this CPU time.
-fn search(runner: &Path, number: usize, in_host: bool, seconds: u64) -> Result<Option<Found>> {
+fn search(runner: &Path, number: usize, mutant: &Mutant, seconds: u64) -> Result<Option<Found>> {
+    let kind = if mutant.under_control { 2 } else { u64::from(mutant.in_host) };
     // The system ends a step that does not end: a mistake in the list, which no rule can find.
     let output = Command::new("sh")
         .args(["-c", "ulimit -t \"$0\" && exec \"$@\"", &(2 * seconds + 10).to_string()])
         .arg(runner)
-        .args([seconds.to_string(), u64::from(in_host).to_string()])
+        .args([seconds.to_string(), kind.to_string()])
         .env("RAFT_MUTANT", number.to_string())
         .stderr(Stdio::null())
         .output()?;

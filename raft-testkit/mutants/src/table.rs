@@ -24,6 +24,9 @@ pub(crate) struct Mutant {
     /// Whether it is made in the host, so that whole nodes have to run.
     #[serde(default)]
     pub(crate) in_host: bool,
+    /// Whether it needs a call of a port that fails, so that whole nodes have to run under a test's control.
+    #[serde(default)]
+    pub(crate) under_control: bool,
     /// Whether it is made in watches or leases, so that key-value servers have to run.
     #[serde(default)]
     pub(crate) in_services: bool,

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{NodeId, ReadConsistency, Term};
+use raft_server_node::typed::{RequestTypes, TypedHandle};
 use raft_server_node::{Consistency, NodeHandle, ProposeError};
 use tokio::time::{sleep, timeout};
 
 use super::nodes::Nodes;
 use super::observed::digest_of;
 use super::shared::Shared;
+use super::workload::Reader;
 use crate::history::{History, Operation, Seen};
 use crate::trace::record::CommandOutcome;
 
@@ -25,6 +27,16 @@ pub(super) struct Client {
     pub(super) history: Arc<History>,
     /// Its numbers begin with this; those of other clients do not.
     pub(super) number: u64,
+}
+
+/// The types of a read beside the state machine.
+struct Beside;
+
+impl RequestTypes for Beside {
+    type Command = ();
+    type Output = ();
+    type Query = ();
+    type Answer = Vec<u8>;
 }
 
 impl Client {
@@ -115,11 +127,14 @@ impl Client {
         let Some(handle) = self.nodes.handle(node) else { return };
         let recorded = self.nodes.observer().on_request(node, || "read".to_owned());
         let id = self.history.begin(Operation::Length, self.shared.elapsed());
-        let read = handle.read(self.nodes.workload.read(), Consistency::Linearizable);
-        let length = match timeout(RESPONSE_TIME_MAX, read).await {
-            Ok(Ok(read)) => self.writes_in(&read.output),
-            Ok(Err(_)) | Err(_) => None,
+        let reader = self.nodes.workload.reader(handle.identity());
+        let output = if let Some(reader) = reader.filter(|_| self.shared.one_in(2)) {
+            read_beside(handle, reader).await
+        } else {
+            let read = handle.read(self.nodes.workload.read(), Consistency::Linearizable);
+            timeout(RESPONSE_TIME_MAX, read).await.ok().and_then(|read| Some(read.ok()?.output))
         };
+        let length = output.and_then(|output| self.writes_in(&output));
         let seen = length.map_or(Seen::Refused, Seen::Done);
         self.history.end(id, seen, self.shared.elapsed());
         self.nodes.observer().on_response(node, recorded, || outcome_of(seen));
@@ -142,6 +157,13 @@ impl Client {
         let is_done = matches!(timeout(RESPONSE_TIME_MAX, read).await, Ok(Ok(_)));
         self.shared.count(|count| count.local_reads += u64::from(is_done));
     }
+}
+
+/// The handle repeats a refused read, so a short limit keeps the client at work.
+async fn read_beside(handle: NodeHandle, reader: Reader) -> Option<Bytes> {
+    let handle = TypedHandle::<Beside>::new(handle).time_max(Duration::from_millis(500));
+    let handle = handle.queries_beside(1, move |()| Ok(reader().into()));
+    handle.read(&()).await.ok().map(Bytes::from)
 }
 
 /// The outcome of a request as traces show it.

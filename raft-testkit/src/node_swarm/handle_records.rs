@@ -1,9 +1,9 @@
-//! What the rules about fencing, streams of commands, digests and first states need to know.
+//! What the rules about fencing, streams of commands, digests, first states and restarts need to know.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::ports::BootstrapFingerprint;
-use raft_core::{LogId, NodeId, Term};
+use raft_core::{LogId, LogIndex, NodeId, Term};
 
 /// Part of what all parts of a run share.
 #[derive(Debug, Default)]
@@ -13,6 +13,8 @@ pub(super) struct HandleRecords {
     /// How far the state machine of the latest process of each node has flushed. The term is zero until its first
     /// flush or restore.
     pub(super) flushed: BTreeMap<NodeId, LogId>,
+    /// What the state machine on the present disk of each node has reported as durable.
+    pub(super) durable: BTreeMap<NodeId, LogIndex>,
     /// Whether the cluster began with a state.
     pub(super) has_first_state: bool,
     /// The bootstrap fingerprint that the nodes have stated.
@@ -38,6 +40,11 @@ impl HandleRecords {
         if let Some(required) = self.required_terms.get(&command).filter(|&&term| term != id.term) {
             let observed = format!("one for term {required} is entry {id}");
             return Some(("fenced commands take effect only in their term", observed));
+        }
+        let flushed = self.flushed(node).index;
+        if id.index <= flushed {
+            let observed = format!("node {node} has entry {flushed}, and applies entry {id}");
+            return Some(("state machines get no command that they have", observed));
         }
         (self.has_first_state && !self.with_first_state.contains(&node)).then(|| {
             ("every node has the first state", format!("node {node} applies entry {id} without it"))

@@ -24,12 +24,17 @@ struct Journal {
     has_only_files: bool,
 }
 
-fn encode(number: u64) -> Bytes {
+pub(super) fn encode(number: u64) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
 }
 
-fn decode(bytes: &[u8]) -> Option<u64> {
+pub(super) fn decode(bytes: &[u8]) -> Option<u64> {
     bytes.try_into().ok().map(u64::from_be_bytes)
+}
+
+pub(super) fn digest(numbers: &[u64]) -> StateDigest {
+    let value = numbers.iter().fold(0, |digest: u64, number| digest.rotate_left(7) ^ number);
+    StateDigest { version: 1, value }
 }
 
 impl Workload for JournalWorkload {
@@ -91,9 +96,7 @@ impl StateMachine for Journal {
     }
 
     fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        let value =
-            self.numbers.iter().fold(0, |digest: u64, number| digest.rotate_left(7) ^ number);
-        Ok(Some(StateDigest { version: 1, value }))
+        Ok(Some(digest(&self.numbers)))
     }
 
     fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {

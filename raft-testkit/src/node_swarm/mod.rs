@@ -31,6 +31,7 @@
 //!
 //! The state machine is a list of numbers, or one of your own ([`NodeSwarm::workload`]). In one run in four the list is
 //! captured as a set of files, in `/dev/shm` or the temporary directory; in half of these one node does not accept them.
+//! In another one it is a typed state machine on a disk, which loses its unsynced commits at half of the restarts.
 //!
 //! # What is checked
 //!
@@ -38,8 +39,9 @@
 //!   the model among them, without those about leases, settings, outputs and what clients see of reads. The history
 //!   of the clients covers reads and outputs.
 //! - No two nodes apply different entries at one index (state machine safety, Raft §5.4.3).
-//! - The history of the clients is linearizable. What was acknowledged took effect once; what was refused
-//!   did not; what has an unknown outcome took effect at most once.
+//! - A state machine that is opened again has what it reported as durable, and gets no command that it has.
+//! - The history of the clients is linearizable, also with [reads beside the state machine](Workload::reader). What was
+//!   acknowledged took effect once; what was refused did not; what has an unknown outcome took effect at most once.
 //! - After the faults a write succeeds and all nodes agree within a bounded time.
 //! - A majority that is connected accepts writes soon, whatever the others do.
 //! - Every request has an outcome in time, also while a disk or a state machine hangs.
@@ -80,6 +82,7 @@ mod captured_files;
 mod clients;
 mod conditions;
 mod disk;
+mod disk_journal;
 mod embedder;
 mod faults;
 mod handle_records;
@@ -125,4 +128,4 @@ pub use self::planned_change::{PlannedChange, RequiredVersion};
 pub use self::runner::{NodeFailure, NodeSwarm};
 pub use self::shared::Shared;
 pub use self::statistics::NodeStatistics;
-pub use self::workload::Workload;
+pub use self::workload::{Reader, Workload};

@@ -281,7 +281,10 @@ impl Nodes {
         let mut disks = self.places[&node].disks.lock().await;
         self.crash(node);
         *disks = Disks::empty(Incarnation(disks.incarnation.0 + 1));
-        self.shared.records(|all| all.latecomers.insert(node));
+        self.shared.records(|all| {
+            all.latecomers.insert(node);
+            all.durable.remove(&node);
+        });
         self.observer.on_wiped(node, disks.incarnation);
         disks.incarnation
     }

@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use raft_core::ports::{
-    ApplyError, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine, StorageFailure,
+    ApplyError, DigestSink, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine,
+    StorageFailure,
 };
 use raft_core::{LogId, LogIndex, NodeId};
 
@@ -63,15 +64,27 @@ impl ObservedMachine {
     }
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the method of the machine")]
 impl StateMachine for ObservedMachine {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
         let index = self.machine.applied()?;
+        let durable = self.shared.records(|all| all.durable.get(&self.node).copied());
+        if let Some(durable) = durable.filter(|&durable| index < durable) {
+            let observed = format!("node {} reported entry {durable}, and has {index}", self.node);
+            self.shared.violate("durable states survive a crash", &observed);
+        }
         self.shared.records(|all| all.on_state(self.node, LogId { index, ..LogId::ORIGIN }));
         Ok(index)
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        self.machine.durable_applied()
+        let durable = self.machine.durable_applied()?;
+        self.shared.records(|all| all.durable.insert(self.node, durable));
+        Ok(durable)
+    }
+
+    fn is_quick(&self) -> bool {
+        self.machine.is_quick()
     }
 
     fn apply(&mut self, id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
@@ -93,6 +106,10 @@ impl StateMachine for ObservedMachine {
         let Some(digest) = self.machine.state_digest()? else { return Ok(None) };
         self.shared.records(|all| all.has_digests = true);
         Ok(Some(self.skewed(digest)))
+    }
+
+    fn defer_digests(&mut self, sink: Arc<dyn DigestSink>) {
+        self.machine.defer_digests(sink);
     }
 
     fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {

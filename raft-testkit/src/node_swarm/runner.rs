@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use super::journal::JournalWorkload;
+use super::disk_journal::workload_of;
 use super::plan::NodePlan;
 use super::run::{self, Outcome};
 use super::shrink::shrink;
@@ -45,7 +45,7 @@ impl NodeSwarm {
     /// One run for each of these seeds.
     #[must_use]
     pub fn of_seeds(seeds: Range<u64>) -> Self {
-        Self { seeds, workload: Arc::new(|seed| Arc::new(JournalWorkload { seed })) }
+        Self { seeds, workload: Arc::new(workload_of) }
     }
 
     /// Runs nodes around a state machine of your own. `workload` makes the one of a run.

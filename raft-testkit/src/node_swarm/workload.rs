@@ -32,4 +32,14 @@ pub trait Workload: Send + Sync + 'static {
     fn first_state(&self) -> Option<Bytes> {
         None
     }
+
+    /// Reads the storage of the state machine that was opened last for this node. Half of the reads then use it, with
+    /// [`queries_beside`](raft_server_node::typed::TypedHandle::queries_beside). The default is none.
+    fn reader(&self, identity: Identity) -> Option<Reader> {
+        let _ = identity;
+        None
+    }
 }
+
+/// Returns the output of [`Workload::read`] without a call of the state machine.
+pub type Reader = Box<dyn Fn() -> Bytes + Send + Sync>;

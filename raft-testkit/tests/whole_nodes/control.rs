@@ -1,11 +1,13 @@
 //! What a test can do with whole nodes.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::thread;
 use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StateMachine, StorageFailure};
 use raft_core::{LogId, LogIndex, MembershipChange, NodeId, RoleKind};
+use raft_server_node::typed::{RequestTypes, TypedHandle};
 use raft_server_node::{Consistency, ProposeError, StartError, StopReason};
 use raft_testkit::trace::format::Format;
 use raft_testkit::trace::record::RecordKind;
@@ -186,6 +188,24 @@ fn handle_serves_queries_and_requests_that_hosts_forward() {
     c.expect_members(1, "1 2");
     c.block_on(follower.shutdown());
     assert!(matches!(c.stop_reason(2), Some(StopReason::Shutdown)));
+}
+
+/// The cluster would not wait for another thread.
+#[test]
+fn queries_beside_the_state_machine_run_in_the_thread_of_the_test() {
+    struct IsOwnThread;
+
+    impl RequestTypes for IsOwnThread {
+        type Command = ();
+        type Output = ();
+        type Query = ();
+        type Answer = bool;
+    }
+
+    let (mut c, own) = (led_by_node_1(Cluster::new(3)), thread::current().id());
+    let leader = TypedHandle::<IsOwnThread>::new(c.node_handle(1))
+        .queries_beside(1, move |()| Ok(thread::current().id() == own));
+    assert_eq!(c.block_on(leader.read(&())), Ok(true));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod control;
 mod members;
+mod random;
 mod scenarios;
 mod snapshots;
 

@@ -368,6 +368,11 @@ impl NodeHandle {
         let _ = receiver.await;
     }
 
+    /// Whether the node runs in a simulation, which knows nothing of other threads.
+    pub(crate) fn is_simulated(&self) -> bool {
+        self.shared().is_simulated
+    }
+
     pub(super) fn shared(&self) -> &Arc<Shared> {
         &self.inner.shared
     }

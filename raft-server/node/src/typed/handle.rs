@@ -59,7 +59,8 @@ impl<M: RequestTypes> TypedHandle<M> {
     ///
     /// `answer` reads the storage of this node's state machine. It must see every commit and restore that
     /// has returned, and no part of a command. A query that exceeds the time limit keeps its thread until it
-    /// returns. What `answer` holds is freed with the last handle, not by the shutdown of the node.
+    /// returns. What `answer` holds is freed with the last handle, not by the shutdown of the node. In a
+    /// [simulated](crate::NodeBuilder::simulated) node it runs in the task of the caller.
     ///
     /// # Panics
     /// If `threads_max` is zero.

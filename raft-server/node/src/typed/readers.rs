@@ -43,6 +43,9 @@ impl Readers {
     ) -> Result<Bytes, ReadError> {
         let began = Instant::now();
         node.wait_until_fresh(consistency, time_max).await?;
+        if node.is_simulated() {
+            return Ok((self.answer.0)(&query)?);
+        }
         let left = time_max.saturating_sub(began.elapsed());
         Ok(timeout(left, self.run(query)).await.map_err(|_| ReadError::TimedOut)??)
     }
