@@ -1,21 +1,25 @@
 //! The service Auth, and requests of a user with many roles and permissions.
 
+use std::time::Duration;
+
 use base64::prelude::{BASE64_STANDARD, Engine};
 use futures_util::future::try_join_all;
 use raft_server_service::service::Caller;
 use raft_server_store::access::ROOT;
 use raft_server_store::etcd_types::etcd::permission::Type;
 use raft_server_store::etcd_types::etcd::{
-    AuthenticateRequest, Empty, NameRequest, Permission, RoleGrantPermissionRequest, RoleRequest,
-    RoleRevokePermissionRequest, UserAddRequest, UserChangePasswordRequest, UserGrantRoleRequest,
-    UserRevokeRoleRequest,
+    AuthenticateRequest, DeleteRangeRequest, Empty, NameRequest, Permission, RangeRequest,
+    RoleGrantPermissionRequest, RoleRequest, RoleRevokePermissionRequest, UserAddRequest,
+    UserChangePasswordRequest, UserGrantRoleRequest, UserRevokeRoleRequest,
 };
 use raft_server_store::etcd_types::store::auth_change::Change;
 
+use super::elections::QUEUE;
 use super::keys::{prefix, put};
 use super::meter::Growth::{Constant, Linear, Product};
 use super::watches::{Stream, key};
 use super::world::World;
+use crate::simulated::virtual_time::pass;
 
 /// A password, and its hash with a low cost.
 const PASSWORD: (&str, &str) =
@@ -23,6 +27,11 @@ const PASSWORD: (&str, &str) =
 
 pub(super) async fn cases(world: &World<'_>) {
     let World { services, administrator, scale, .. } = world;
+    // The candidates have no user. They would withdraw in whichever case meets the next check of their rights.
+    let RangeRequest { key: first, range_end, .. } = prefix(QUEUE);
+    let candidates = DeleteRangeRequest { key: first, range_end, ..Default::default() };
+    services.delete_range(administrator, candidates).await.unwrap();
+    pass(Duration::from_secs(2)).await;
     add_users(world).await;
     let enable = services.change_auth(administrator, Change::SetEnabled(true));
     world.once(Linear, "Auth/AuthEnable", async { _ = enable.await.unwrap() }).await;
