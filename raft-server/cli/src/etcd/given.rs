@@ -56,10 +56,10 @@ impl Given {
                 None => unknown.push(variable.as_str()),
             }
         }
-        if let Some(name) = added.values.keys().find(|name| self.values.contains_key(*name)) {
-            return Err(format!(
-                "{name} is set by a flag and by a variable: remove one of the two"
-            ));
+        let twice = added.values.keys().copied().filter(|name| self.values.contains_key(name));
+        let twice = twice.collect::<Vec<_>>().join(", ");
+        if !twice.is_empty() {
+            return Err(format!("set by a flag and by a variable: {twice}; remove one of the two"));
         }
         self.values.append(&mut added.values);
         if !unknown.is_empty() {

@@ -97,7 +97,8 @@ impl Sides {
 
     async fn finish_behind_fence(&self) -> Result<Equal, Fault> {
         note(
-            "stopping the writes at the source; `etcdctl alarm disarm` there would permit them again",
+            "stopping the writes at the source, whose clients get `corrupt cluster`; `etcdctl alarm disarm` there \
+             would permit them again",
         );
         let (member, mut may_be_finished) = (fastrand::u64(FENCE_MEMBERS), false);
         let finished = async {
