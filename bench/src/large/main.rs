@@ -91,7 +91,7 @@ async fn main() -> anyhow::Result<()> {
     let client = cluster.client(Retry::ExactlyOnce)?;
     data.fill(&client).await?;
 
-    let program = Program::new(&setup.server, &dir, &cluster)?;
+    let program = Program::new(&setup, &dir, &cluster)?;
     let background = Background::start(&cluster)?;
     let mut table = Table::new(background, args.only);
     let mut steps =

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use bench::cluster::Cluster;
+use bench::cluster::{Cluster, Setup};
 use serde_json::Value;
 use tokio::process::Command;
 
@@ -17,11 +17,11 @@ pub(crate) struct Program {
 
 impl Program {
     /// Writes the client file into the directory of the cluster, which has the certificate.
-    pub(crate) fn new(server: &Path, dir: &Path, cluster: &Cluster) -> anyhow::Result<Self> {
-        let endpoints: Vec<_> = (0..3)
+    pub(crate) fn new(setup: &Setup, dir: &Path, cluster: &Cluster) -> anyhow::Result<Self> {
+        let endpoints: Vec<_> = (0..setup.nodes)
             .map(|place| Ok(cluster.client_address(place)?.to_string()))
             .collect::<anyhow::Result<_>>()?;
-        Self::with_endpoints(server, &dir.join("client.toml"), &endpoints)
+        Self::with_endpoints(&setup.server, &dir.join("client.toml"), &endpoints)
     }
 
     pub(crate) fn with_endpoints(
