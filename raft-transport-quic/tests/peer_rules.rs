@@ -15,6 +15,7 @@ use raft_transport_quic::{
     ClusterMember, MembersError, MembersQuestion, NameLookup, QuicConfig, QuicTransport,
     SimulatedUdp, UdpNetwork,
 };
+use rcgen::{CertificateParams, DnType, KeyPair};
 use rustls::pki_types::CertificateRevocationListDer;
 use rustls::pki_types::pem::PemObject;
 
@@ -91,7 +92,11 @@ fn usual(ca: &Authority, node: NodeId) -> QuicConfig {
 }
 
 fn unauthenticated(cluster: ClusterId, node: NodeId) -> QuicConfig {
-    let tls = TlsIdentity::self_signed(PeerIdentity::Node { cluster, node }).unwrap();
+    let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
+    params.distinguished_name.push(DnType::CommonName, "a node that runs without certificates");
+    let (certificate, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
+    let holder = PeerIdentity::Node { cluster, node };
+    let tls = TlsIdentity::self_signed(holder, &certificate, &key).unwrap();
     with(node, tls, PeerRules::Unauthenticated)
 }
 

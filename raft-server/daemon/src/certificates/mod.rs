@@ -10,4 +10,5 @@ pub mod lists;
 pub mod pem;
 pub(crate) mod renewal;
 pub mod revocations;
+pub(crate) mod self_signed;
 pub mod trust;

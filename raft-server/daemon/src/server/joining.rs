@@ -4,12 +4,13 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use raft_server_node::NodeHandle;
-use raft_transport_quic::tls::{PeerIdentity, TlsIdentity, TlsLoader};
+use raft_transport_quic::tls::{PeerIdentity, TlsLoader};
 use raft_transport_quic::{
     ClusterMember, ClusterMembers, MembersQuestion, QuicTransport, TcpFallback,
 };
 
 use crate::certificates::identity::IdentityError;
+use crate::certificates::self_signed;
 use crate::config::{self, Settings};
 use crate::process::exit::{Exit, Failure};
 
@@ -36,7 +37,7 @@ pub async fn ask_for_members(
         Some(files) => {
             TlsLoader::load_as(holder, files, lists, client_ca).map(|it| it.identity().clone())
         }
-        None => TlsIdentity::self_signed(holder),
+        None => self_signed::issue(holder),
     };
     let tls = tls.map_err(|error| Failure::new(Exit::Config, IdentityError::from(error)))?;
     let mut question = MembersQuestion::new(tls, rules);

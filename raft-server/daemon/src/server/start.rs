@@ -23,7 +23,7 @@ use super::failure::{client_api_failure, start_failure};
 use super::run::{Http, Server};
 use super::{etcd_port, insights, joining, tcp_fallback};
 use crate::certificates::trust::TrustFiles;
-use crate::certificates::{identity, renewal};
+use crate::certificates::{identity, renewal, self_signed};
 use crate::config::Config;
 use crate::http::{About, HostGuard, HttpPort, RoundTrips, Watched, record_history};
 use crate::overview::{EventRing, History};
@@ -144,9 +144,7 @@ fn load_certificate(config: &Config, tasks: &mut JoinSet<()>) -> Result<TlsIdent
             tasks.spawn(renewal::renew(loader, trust));
             tls
         }
-        None => {
-            TlsIdentity::self_signed(identity::holder(config)).map_err(|it| unusable(it.into()))?
-        }
+        None => self_signed::issue(identity::holder(config)).map_err(|it| unusable(it.into()))?,
     };
     for warning in identity::warnings(config, &tls) {
         tracing::warn!(target: TARGET, "{warning}");
