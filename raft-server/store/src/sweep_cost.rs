@@ -90,6 +90,25 @@ fn full_sweep_frees_what_others_have_left() {
     assert_eq!(state.open_request(), None);
 }
 
+#[test]
+fn sweep_that_begins_again_forgets_a_deletion_that_rocksdb_has_freed() {
+    let mut store = Filled::new();
+    let range = KeyRange::Prefix("1".into());
+    let delete = commands::Op::DeleteRange(DeleteRange { range, prev_kv: false });
+    native::apply(&mut store.store, LogId::ORIGIN.index, &delete, &Rules::CURRENT).unwrap();
+    let revision = store.store.state.revision;
+    store.store.compact(revision).unwrap();
+    store.store.write().unwrap();
+    let (database, mut sweep) = (store.database(), Sweep::in_steps_of(STEP_BYTES, Rank::new(1)));
+    while database.horizon().unwrap() <= revision {
+        sweep.step(database, TIME).unwrap();
+    }
+    database.compact_versions(&[], None);
+    drop(database.sweep_state().request());
+    store.sweep(usize::MAX);
+    assert_eq!(database.sweep_state().released_bytes(), 0);
+}
+
 /// As after an earlier release or a restore from a stream. The process ends in the middle of the first sweep.
 #[test]
 fn store_without_samples_is_read_once() {

@@ -3,10 +3,12 @@
 use serde_json::{Value, json};
 
 use super::nodes::{Nodes, PLAIN, bytes};
-use crate::process::cluster::Cluster;
+use crate::process::cluster::{Cluster, SMALL_LOG};
 use crate::process::http;
 use crate::process::membership::succeed;
 use crate::process::poll::until_blocking;
+use crate::process::small_logs::{compact_past, converges, follower, metric};
+use crate::runtime::runtime;
 
 fn started(settings: &str) -> Nodes {
     let mut nodes = Nodes::new(1, &format!("{PLAIN}{settings}"));
@@ -98,4 +100,24 @@ fn quota_raises_the_alarm_until_the_store_is_compacted_and_the_alarm_is_disarmed
         &json!({ "action": "DEACTIVATE", "memberID": 1, "alarm": "NOSPACE" }),
     );
     assert!(call("kv/put", &large)["header"].is_object());
+}
+
+/// With etcd's flags no other command compacts the log.
+#[test]
+fn defragment_removes_a_snapshot_that_is_no_longer_needed() {
+    let (runtime, mut nodes) = (runtime(), Nodes::new(3, &format!("{PLAIN}{SMALL_LOG}")));
+    nodes.cluster.ids().for_each(|node| nodes.cluster.start(node));
+    let client = nodes.cluster.client();
+    let away = runtime.block_on(follower(&nodes.cluster, &client));
+    let at = runtime.block_on(nodes.cluster.until(&client, away, |it| it.leader.is_some()));
+    nodes.cluster.kill(away);
+    runtime.block_on(compact_past(&nodes.cluster, &client, at.last_log.index));
+    nodes.cluster.start(away);
+    runtime.block_on(converges(&nodes.cluster, &client, away));
+    nodes.wait_until_ready(away);
+    nodes.ok(away, "kv/put", &json!({ "key": bytes("a") }));
+    let snapshots = || metric(&nodes.cluster, away, "raft_snapshots");
+    assert_eq!(snapshots(), 1);
+    nodes.ok(away, "maintenance/defragment", &json!({}));
+    until_blocking(|| (snapshots() == 0).then_some(()), || nodes.cluster.log(away));
 }

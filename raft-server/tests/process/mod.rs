@@ -36,7 +36,7 @@ pub(crate) mod running;
 mod settings;
 mod setup;
 mod shutdown;
-mod small_logs;
+pub(crate) mod small_logs;
 mod snapshots;
 mod start;
 mod status_watch;

@@ -49,13 +49,13 @@ pub(super) async fn write(client: &Client, name: &str, count: usize) {
 }
 
 /// A member that does not lead.
-pub(super) async fn follower(cluster: &Cluster, client: &Client) -> u64 {
+pub(crate) async fn follower(cluster: &Cluster, client: &Client) -> u64 {
     let leader = cluster.leader(client).await;
     cluster.ids().find(|node| *node != leader).unwrap()
 }
 
 /// Writes until the leader has compacted entries that a stopped node lacks.
-pub(super) async fn compact_past(cluster: &Cluster, client: &Client, away_at: LogIndex) {
+pub(crate) async fn compact_past(cluster: &Cluster, client: &Client, away_at: LogIndex) {
     for round in 0..20 {
         write(client, &format!("round-{round}"), 500).await;
         let leader = cluster.leader(client).await;
@@ -68,7 +68,7 @@ pub(super) async fn compact_past(cluster: &Cluster, client: &Client, away_at: Lo
 }
 
 /// Waits until a node has applied everything that the leader has committed.
-pub(super) async fn converges(cluster: &Cluster, client: &Client, node: u64) {
+pub(crate) async fn converges(cluster: &Cluster, client: &Client, node: u64) {
     let leader = cluster.leader(client).await;
     let commit = cluster.until(client, leader, |_| true).await.commit_index;
     cluster.until(client, node, |report| report.applied_index >= commit).await;
@@ -91,7 +91,7 @@ pub(super) fn assert_stores_are_equal(runtime: &Runtime, client: &Client, cluste
 }
 
 /// The value of a metric without labels.
-pub(super) fn metric(cluster: &Cluster, node: u64, name: &str) -> u64 {
+pub(crate) fn metric(cluster: &Cluster, node: u64, name: &str) -> u64 {
     let page = get_from(cluster, node, "/metrics");
     let prefix = format!("{name} ");
     let value = page.lines().find_map(|line| line.strip_prefix(&prefix));

@@ -62,12 +62,16 @@ impl Services {
         Ok(AlarmResponse { header: self.header_at(output.revision), ..response })
     }
 
-    /// Frees the space of all compacted versions at this member, which serves its clients meanwhile.
+    /// Frees the space of all compacted versions and of old snapshots at this member, which serves its clients meanwhile.
     pub async fn defragment(&self, caller: &Caller, _: Empty) -> Result<HeaderResponse, Error> {
         self.permit_administration(caller, "defragment the store").await?;
         // Another member may have served the compaction. Without a quorum this one frees what it can.
         let _ = timeout(self.election_timeout(), self.read_barrier()).await;
         timeout(SWEEP_TIME_MAX, self.0.reader.sweep_fully()).await.map_err(|_| Error::TIMED_OUT)?;
+        // A snapshot stays until the log is compacted past it, and may now be all that holds the replaced files.
+        if !self.0.node.status().await.snapshots.is_empty() {
+            self.0.node.compact().await.map_err(|error| Error::unavailable(&error))?;
+        }
         Ok(HeaderResponse::default())
     }
 

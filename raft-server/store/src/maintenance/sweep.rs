@@ -149,7 +149,9 @@ impl Sweep {
     fn begin(&mut self, database: &Database, compact_revision: Revision) -> Result<(), ReadError> {
         database.release_versions(compact_revision)?;
         samples::estimate(database, compact_revision)?;
-        (self.revision, self.horizon, self.kept_bytes) = (compact_revision, compact_revision, 0);
+        // A sweep that was interrupted may have raised it. Its versions may be gone, and their samples not.
+        let horizon = database.horizon()?.max(compact_revision);
+        (self.revision, self.horizon, self.kept_bytes) = (compact_revision, horizon, 0);
         let files = database.version_files()?;
         self.is_small = files.iter().map(|(.., bytes)| bytes).sum::<usize>() < SMALL_BYTES;
         self.parts = parts(files, self.step_bytes).into();

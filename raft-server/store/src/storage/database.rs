@@ -445,14 +445,20 @@ impl Database {
         self.raise_horizon(compact_revision)
     }
 
+    /// RocksDB may drop the versions that were superseded before this revision.
+    pub(crate) fn horizon(&self) -> Result<Revision, ReadError> {
+        let horizon = self.db.get_full_history_ts_low(self.family(Family::Versions));
+        let horizon = horizon.map_err(|source| ReadError::io("reading the horizon", source))?;
+        // It is empty until it is set.
+        Ok(layout::revision_of(&horizon).unwrap_or_default())
+    }
+
     /// Permits RocksDB to drop the versions that were superseded before `horizon`, which is at most the
     /// revision after [`Database::swept`]. RocksDB persists it.
     pub(crate) fn raise_horizon(&self, horizon: Revision) -> Result<(), ReadError> {
         let failure = |source| ReadError::io("releasing superseded versions", source);
         let versions = self.family(Family::Versions);
-        let current = self.db.get_full_history_ts_low(versions).map_err(failure)?;
-        // It is empty until it is set.
-        if horizon <= layout::revision_of(&current).unwrap_or_default() {
+        if horizon <= self.horizon()? {
             return Ok(());
         }
         self.db.increase_full_history_ts_low(versions, layout::timestamp(horizon)).map_err(failure)
