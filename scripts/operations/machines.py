@@ -179,7 +179,7 @@ class Cluster:
             config = self.operator.home / f"node-{node}" / "node.toml"
             config.write_text(TIMING + settings + config.read_text())
             if old_program:
-                self.operator.shell(f"sed -i /^tls_crl/d {config}")
+                self.operator.shell(f"sed -i -e /^tls_crl/d -e /^auto_compaction/d {config}")
             self.operator.shell(f"scp -rp node-{node} {machine.address}:")
             machine.shell(f"node-{node}/install.sh --bootstrap")
         self.await_ready()

@@ -109,6 +109,18 @@ fn sweep_that_begins_again_forgets_a_deletion_that_rocksdb_has_freed() {
     assert_eq!(database.sweep_state().released_bytes(), 0);
 }
 
+#[test]
+fn compacted_versions_that_a_reader_holds_are_not_in_use() {
+    let mut store = Filled::new();
+    let _hold = store.database().holds().hold(store.store.state.revision).unwrap();
+    store.put(0..KEYS);
+    store.store.compact(store.store.state.revision).unwrap();
+    store.store.write().unwrap();
+    Sweep::new(Rank::new(1)).step(store.database(), TIME).unwrap();
+    let released = store.database().sweep_state().released_bytes();
+    assert!(released > BYTES / 2, "{released} of {BYTES} bytes");
+}
+
 /// As after an earlier release or a restore from a stream. The process ends in the middle of the first sweep.
 #[test]
 fn store_without_samples_is_read_once() {

@@ -59,6 +59,8 @@ pub(crate) struct Sweep {
     revision: Revision,
     /// It frees what was superseded before this revision: the compact revision, or the next one.
     horizon: Revision,
+    /// The last compact revision for which it has waited for a reader.
+    held_at: Revision,
     /// What was superseded at the horizon itself, in the parts so far.
     kept_bytes: u64,
     is_small: bool,
@@ -80,6 +82,7 @@ impl Sweep {
             request: None,
             revision: Revision::ZERO,
             horizon: Revision::ZERO,
+            held_at: Revision::ZERO,
             kept_bytes: 0,
             is_small: false,
             is_large: false,
@@ -117,6 +120,11 @@ impl Sweep {
                 return Ok(Step::Done(None));
             }
             if !database.holds().release_before(compact_revision) {
+                // What a reader keeps on the disk is no longer in use.
+                if self.held_at != compact_revision {
+                    samples::estimate(database, compact_revision)?;
+                    self.held_at = compact_revision;
+                }
                 return Ok(Step::Done(Some(HELD_PAUSE)));
             }
             self.begin(database, compact_revision)?;
