@@ -28,7 +28,7 @@ def call(path: str, **request: object) -> dict[str, Any]:
 
 class Single:
     def __init__(self, trial: Trial, program: str) -> None:
-        self.ended, self.puts = threading.Event(), 0
+        self.ended, self.puts, self.compacted = threading.Event(), 0, 0
         cluster = "0123456789abcdef" * 2
         trial.output([program, "cert", "ca", "--out", "authority", "--cluster-id", cluster])
         trial.output([program, "cert", "node", "1", "--host", "127.0.0.1"])
@@ -67,7 +67,10 @@ class Single:
         threading.Thread(target=read, daemon=True).start()
 
     def compact(self) -> None:
-        call("kv/compaction", revision=call("maintenance/status")["header"]["revision"])
+        """To compact the same revision again is an error."""
+        if self.compacted != self.puts:
+            call("kv/compaction", revision=call("maintenance/status")["header"]["revision"])
+            self.compacted = self.puts
 
     def repair(self) -> None:
         self.ended.set()
