@@ -9,7 +9,7 @@ cargo="${CARGO:-cargo}"
 directory="$1/packages"
 prefix="$2"
 crates=(raft-core raft-storage raft-transport-mem raft-transport-quic raft-server raft-testkit
-    raft-server-{node,protocol,client,store,service,daemon,cli})
+    raft-inline-tasks raft-server-{node,protocol,client,store,service,daemon,cli})
 version="$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)"
 
 link_compiled_rocksdb "$1"
@@ -21,6 +21,7 @@ rename() {
     for crate in "${crates[@]}"; do
         name="$prefix-$crate"
         manifest="$workspace/${crate/raft-server-/raft-server/}/Cargo.toml"
+        manifest="${manifest/raft-inline-tasks/raft-transport-quic/inline-tasks}"
         sed -i "0,/^name = .*/s||name = \"$name\"\ndocumentation = \"https://docs.rs/$name\"|" \
             "$manifest"
         printf '\n[lib]\nname = "%s"\n' "${crate//-/_}" >>"$manifest"

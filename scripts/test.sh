@@ -30,14 +30,14 @@ select_packages() {
             return
             ;;
     esac
-    for directory in "raft-server/${crate#raft-server-}" "raft-$crate" "$crate" "scripts/$crate"; do
+    for directory in "raft-server/${crate#raft-server-}" "raft-$crate" "$crate" "scripts/$crate" "raft-transport-quic/$crate"; do
         if [ -e "$directory/Cargo.toml" ]; then
             selection=(-p "$(package_in "$directory")" -p same-features)
             return
         fi
     done
     echo "there is no crate $crate: choose from core, storage, transport-mem, transport-quic, testkit, server," \
-        "node, protocol, client, store, service, daemon, cli, bench and tidy" >&2
+        "inline-tasks, node, protocol, client, store, service, daemon, cli, bench and tidy" >&2
     exit 2
 }
 

@@ -221,7 +221,7 @@ impl Future for Connecting {
         }
         if let Some(task) = self.task.take() {
             // Its first poll there handles all events until then.
-            self.established.spawn(task);
+            self.established.spawn(raft_inline_tasks::inline(task));
         }
         Poll::Ready(())
     }

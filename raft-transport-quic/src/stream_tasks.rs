@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quinn::{RecvStream, SendStream};
+use raft_inline_tasks::inline;
 
 use crate::connection_context::ConnectionContext;
 use crate::frame::FrameReader;
@@ -28,15 +29,15 @@ pub(crate) fn start(
 ) {
     let ControlStreams { outgoing, incoming, frames } = control;
     let (task_connection, task_context) = (connection.clone(), context.clone());
-    tokio::spawn(async move {
+    tokio::spawn(inline(async move {
         write_stream(&task_connection, &task_context, StreamKind::Control, outgoing).await;
-    });
+    }));
     let (task_connection, task_context) = (connection.clone(), context.clone());
-    tokio::spawn(async move {
+    tokio::spawn(inline(async move {
         if let Ok(outgoing) = open_stream(&task_connection.quic, StreamKind::Append).await {
             write_stream(&task_connection, &task_context, StreamKind::Append, outgoing).await;
         }
-    });
+    }));
     let (task_connection, task_context) = (connection.clone(), context.clone());
     tokio::spawn(
         async move { read_stream(&task_connection, &task_context, incoming, frames).await },

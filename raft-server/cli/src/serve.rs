@@ -8,7 +8,7 @@ use raft_server_daemon::process::signals::Signals;
 use raft_server_daemon::process::supervisor;
 use raft_server_daemon::server::start_conditions;
 use raft_server_daemon::{Environment, server, telemetry};
-use raft_server_node::NodeHandle;
+use raft_server_node::{NodeHandle, allow_inline_polls};
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 #[cfg(target_os = "linux")]
 use rustix::thread::disable_transparent_huge_pages;
@@ -61,7 +61,7 @@ pub(crate) fn run_node<End: Future<Output = ()>>(
     let (grace, data_dir) = (config.shutdown_grace, config.data_dir.clone());
     // Dropped after the stores are closed.
     let _kept = KeptOwner::of(&data_dir);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
+    let runtime = allow_inline_polls(&mut tokio::runtime::Builder::new_multi_thread())
         .worker_threads(config.runtime_threads)
         .enable_all()
         .build()

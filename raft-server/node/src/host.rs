@@ -122,11 +122,11 @@ impl Host {
         self.0.as_ref().map(|host| host.work_time(thread))
     }
 
-    /// Runs a task on the runtime.
+    /// Runs a task on the runtime. It never blocks, so other threads may poll it.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         match &self.0 {
             Some(host) => host.spawn(Box::pin(task)),
-            None => drop(tokio::spawn(task)),
+            None => drop(tokio::spawn(raft_inline_tasks::inline(task))),
         }
     }
 }

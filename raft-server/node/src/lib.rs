@@ -62,7 +62,10 @@
 //!                                    └─> Transport, callers
 //! ```
 //!
-//! No other task or thread reads the core. The driver publishes what others need to see: the
+//! In a runtime that was built with [`allow_inline_polls`], a thread that has nothing else to do polls the driver itself
+//! after its completion. The driver never calls a port of the disk or the state machine.
+//!
+//! No other task reads the core. The driver publishes what others need to see: the
 //! leadership and the membership after each change, the status on request.
 
 mod bootstrap;
@@ -101,6 +104,7 @@ pub use error::{
 };
 pub use handle::{CommandStream, Leading, NodeHandle};
 pub use host::{NodeTask, NodeThread, SimulatedHost};
+pub use mailbox::apply_waiters::PromptApply;
 pub use mailbox::queue_limits::QueueLimits;
 pub use observation::counters::NodeCounters;
 pub use observation::divergence::{Divergence, StateDigests};
@@ -114,6 +118,7 @@ pub use observation::histogram::{
 pub use observation::peer_refusals::RefusedBy;
 pub use observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
 pub use observation::transfers::{TransferDirection, TransferProgress};
+pub use raft_inline_tasks::allow_inline_polls;
 pub use snapshot_error::{RestoreError, SnapshotRequestError, TooLittleSpace};
 pub use snapshots::SnapshotOptions;
 pub use source_io::{SourceReader, WrittenSource};

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use crate::error::StopReason;
 use crate::mailbox::Mailbox;
+use crate::mailbox::apply_waiters::ApplyWaiters;
 use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::service_messages::ServiceMessages;
 use crate::observation::counters::Counters;
@@ -54,6 +55,7 @@ pub(crate) struct Shared {
     pub(crate) leading: watch::Sender<Option<Term>>,
     /// The last entry that the state machine has applied and flushed.
     applied: watch::Sender<LogIndex>,
+    pub(crate) apply_waiters: ApplyWaiters,
     pub(crate) log_holds: Arc<LogHolds>,
     /// The peers whose states differ from that of this node.
     pub(crate) divergences: watch::Sender<Vec<Divergence>>,
@@ -115,6 +117,7 @@ impl Shared {
             leadership: watch::Sender::new(Leadership::of(core)),
             leading: watch::Sender::new(None),
             applied: watch::Sender::new(LogIndex::ZERO),
+            apply_waiters: ApplyWaiters::default(),
             log_holds: Arc::new(log_holds),
             divergences: watch::Sender::default(),
             digests: watch::Sender::default(),
@@ -152,6 +155,7 @@ impl Shared {
     /// Waits until this entry is applied, and returns the last one that is. `None` if the node stops before.
     pub(crate) async fn applied_to(&self, index: LogIndex) -> Option<LogIndex> {
         let (mut applied, mut stopped) = (self.applied.subscribe(), self.stopped.subscribe());
+        let _prompt = (*applied.borrow() < index).then(|| self.apply_waiters.add(&self.mailbox));
         let reached =
             async { applied.wait_for(|&last| last >= index).await.ok().map(|last| *last) };
         let has_stopped = async { drop(stopped.wait_for(Option::is_some).await) };

@@ -1,14 +1,14 @@
-//! Proposals that wait for others at a busy leader.
+//! Proposals that wait for others at a busy leader, and committed entries that do so at a follower.
 
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use raft_core::{LogIndex, NodeId};
-use raft_server_node::{ProposeError, QueueLimits};
+use raft_server_node::{NodeStatus, ProposeError, QueueLimits};
 use tokio::task::yield_now;
 
-use super::cluster::{Cluster, Member, Setup, within};
+use super::cluster::{Cluster, LOCAL, Member, Setup, WAIT_MAX, bytes, within};
 
 type Proposed<'a> = LocalBoxFuture<'a, Result<String, ProposeError>>;
 
@@ -16,10 +16,14 @@ type Proposed<'a> = LocalBoxFuture<'a, Result<String, ProposeError>>;
 const LAST: LogIndex = LogIndex(9);
 const NEVER: Duration = Duration::from_secs(3_600);
 
-/// No other timer than that of the batch wakes the driver.
 async fn led(batch_delay_max: Duration) -> Cluster {
     let mut queues = QueueLimits::default();
     queues.batch_delay_max = batch_delay_max;
+    led_with(queues).await
+}
+
+/// No other timer than that of the batch wakes the driver.
+async fn led_with(queues: QueueLimits) -> Cluster {
     let setup = Setup {
         queues,
         heartbeat_interval: NEVER,
@@ -127,4 +131,36 @@ async fn proposal_that_waits_is_refused_when_the_node_fails() {
     leader.machine.panic_at("slow");
     leader.machine.release();
     assert_eq!(waiting.await, Err(ProposeError::Stopped));
+}
+
+/// The follower has three commands, and knows that two are committed. It has applied nothing.
+async fn with_entries_that_wait_at_a_follower() -> Cluster {
+    let mut queues = QueueLimits::default();
+    queues.apply_delay_max = NEVER;
+    let cluster = led_with(queues).await;
+    for command in ["a", "b", "c"] {
+        cluster.leader().propose(command).await.expect("the leader commits it");
+    }
+    let has_all = |status: &NodeStatus| status.raft.persisted_index == LogIndex(4);
+    cluster.members[1].status_with(has_all).await;
+    assert_eq!(cluster.members[1].handle.status().await.raft.applied_index, LogIndex::ZERO);
+    cluster
+}
+
+#[tokio::test]
+async fn follower_applies_the_entries_that_wait_as_soon_as_somebody_needs_them() {
+    for need in ["index", "promptness", "read", "capture", "shutdown"] {
+        let cluster = with_entries_that_wait_at_a_follower().await;
+        let (follower, handle) = (&cluster.members[1], &cluster.members[1].handle);
+        let _prompt = (need == "promptness").then(|| handle.apply_promptly());
+        match need {
+            "index" => handle.wait_for_applied(LogIndex(3), WAIT_MAX).await.unwrap(),
+            "read" => drop(within(handle.read(bytes("a"), LOCAL)).await),
+            "capture" => drop(within(handle.capture()).await),
+            "shutdown" => within(handle.shutdown()).await,
+            _ => {}
+        }
+        within(follower.machine.has_flushed(LogIndex(3))).await;
+        assert_eq!(follower.machine.flush_len_max(), 2, "{need}");
+    }
 }

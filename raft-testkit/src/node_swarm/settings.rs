@@ -37,6 +37,9 @@ pub(super) fn queue_limits(election_timeout_min: Duration) -> QueueLimits {
         limits.batch_unapplied_min = 2;
         limits.batch_delay_max = election_timeout_min / 10;
     }
+    if election_timeout_min.as_millis().is_multiple_of(2) {
+        limits.apply_delay_max = election_timeout_min / 10;
+    }
     limits
 }
 

@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use super::digests::DigestComparison;
 use super::forwarding::Forwarding;
+use super::next_apply::{LogProgress, NextApply};
 use super::next_batch::NextBatch;
 use super::pauses::Pauses;
 use super::pending_requests::PendingRequests;
@@ -37,6 +38,9 @@ const TARGET: &str = "raft_server::node::driver";
 /// How long a shutdown waits for the transport, whose transfers may wait for a disk that does not respond.
 const TRANSPORT_END_TIME_MAX: Duration = Duration::from_secs(2);
 
+/// With more pending requests the load is not low.
+const INLINE_REQUESTS_MAX: usize = 8;
+
 /// Steps the core with everything that arrives and dispatches the effects, until the node stops.
 ///
 /// Fields are dropped in the order of declaration: the transport is closed and the threads have
@@ -55,6 +59,7 @@ pub(crate) struct Driver {
     /// Notified at the end of the cycle in which the core has taken their admin commands.
     pub(super) taken_commands: Vec<oneshot::Sender<()>>,
     pub(super) next_batch: NextBatch,
+    next_apply: NextApply,
     pub(super) requests: PendingRequests,
     forwarding: Forwarding,
     digests: DigestComparison,
@@ -104,6 +109,7 @@ impl Driver {
             effects: Vec::new(),
             taken_commands: Vec::new(),
             next_batch: NextBatch::new(shared.mailbox.limits()),
+            next_apply: NextApply::new(shared.mailbox.limits().apply_delay_max),
             requests,
             forwarding: Forwarding::new(shared.identity, Arc::clone(&shared.service_messages)),
             digests: DigestComparison::new(Arc::clone(&shared)),
@@ -170,6 +176,10 @@ impl Driver {
         self.pauses.on_cycle(self.now, &mut self.core);
         self.shared.log_holds.pass_on(&mut self.core);
         self.requests.end_old(self.now, self.leadership.leader);
+        if self.requests.len() > INLINE_REQUESTS_MAX || arrivals.has_large_outputs() {
+            // The thread that polls the driver must not go on to write these responses.
+            raft_inline_tasks::end_turn();
+        }
         self.step_completions(&mut arrivals);
         self.step_snapshots(&mut arrivals);
         self.step_messages(&mut arrivals);
@@ -179,13 +189,26 @@ impl Driver {
         self.step_requests(&mut arrivals);
         self.step_tick();
         self.snapshots.capture(&mut self.threads);
-        self.threads.submit();
+        self.submit();
         self.publish(&mut arrivals);
         self.forwarding.respond(&*self.transport);
         let outcome = self.check_stop(&mut arrivals);
         arrivals.reset_weights();
         self.arrivals = arrivals;
         outcome
+    }
+
+    /// Passes the collected work to the threads, except for entries that may wait for further ones.
+    fn submit(&mut self) {
+        self.threads.submit();
+        let may_wait = self.next_apply.may_wait(LogProgress::of(&self.core), self.now)
+            && self.requests.is_empty()
+            && self.shared.apply_waiters.is_empty()
+            && self.threads.has_only_entries_for_applier();
+        if !may_wait {
+            self.next_apply.clear();
+            self.threads.submit_to_applier();
+        }
     }
 
     /// Steps the core with one input and dispatches the effects in their order. Messages are sent
@@ -218,6 +241,7 @@ impl Driver {
                 Effect::FetchEntries(fetch) => self.threads.read(ReadTask::Fetch(fetch)),
                 Effect::Apply(committed) => {
                     self.shared.journal.on_apply(committed.entries());
+                    self.next_apply.add(committed.entries(), self.now);
                     self.threads.apply(committed);
                 }
                 Effect::Compact(up_to) => {
@@ -358,6 +382,9 @@ impl Driver {
         self.shared.leading.send_replace(None);
         self.shared.mailbox.stop();
         self.snapshots.on_role(RoleKind::Follower, &*self.transport);
+        if matches!(reason, StopReason::Shutdown) {
+            self.threads.submit_to_applier();
+        }
         let left_behind = self.threads.finish().await;
         let mut remaining = self.shared.mailbox.close();
         for report in remaining.applier_reports.drain(..) {

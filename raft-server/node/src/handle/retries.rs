@@ -28,6 +28,13 @@ const LATE_RESPONSE_MAX: Duration = Duration::from_secs(1);
 
 /// These need a Tokio runtime with timers, and panic without one.
 impl NodeHandle {
+    /// Has this node apply each entry as soon as it can, until the result is dropped: for a caller that observes the
+    /// state machine by other means than this handle. It matters only with
+    /// [`QueueLimits::apply_delay_max`](crate::QueueLimits::apply_delay_max).
+    pub fn apply_promptly(&self) -> crate::PromptApply {
+        self.shared().apply_waiters.add(&self.shared().mailbox)
+    }
+
     /// Waits until this node knows a leader, which may be the node itself, and returns it. A leader that has
     /// failed stays known until the next election begins.
     ///

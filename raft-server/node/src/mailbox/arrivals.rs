@@ -100,6 +100,20 @@ impl Arrivals {
         }
     }
 
+    /// Whether the applier has reported outputs whose callers will need long to pass them on.
+    pub(crate) fn has_large_outputs(&self) -> bool {
+        const BYTES_MIN: usize = 16 << 10;
+        self.applier_reports.iter().any(|report| match report {
+            ApplierReport::Applied { outputs, .. } => {
+                outputs.iter().any(|(_, applied)| applied.output.len() >= BYTES_MIN)
+            }
+            ApplierReport::Queried(results) => {
+                results.iter().flat_map(|(_, result)| result).any(|it| it.len() >= BYTES_MIN)
+            }
+            ApplierReport::Durable(_) | ApplierReport::Failed { .. } => false,
+        })
+    }
+
     /// Prepares the processed content for reuse: its vectors are empty and keep their capacity.
     pub(crate) const fn reset_weights(&mut self) {
         self.message_bytes = 0;

@@ -1,5 +1,6 @@
 //! Everything on its way to the driver: requests of callers, messages of peers, completions of threads.
 
+pub(crate) mod apply_waiters;
 pub(crate) mod arrivals;
 pub(crate) mod host_message;
 pub(crate) mod log_holds;

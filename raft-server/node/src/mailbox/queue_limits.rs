@@ -27,6 +27,10 @@ pub struct QueueLimits {
     pub batch_delay_max: Duration,
     /// The entries in its log that are not applied, from which on a leader counts as busy.
     pub batch_unapplied_min: u64,
+    /// How long a follower lets committed entries wait for further ones, to apply them together. They wait only while
+    /// no request is pending there, nobody waits for an index or holds a [`PromptApply`](crate::PromptApply), and a later
+    /// entry is not committed yet. The time is checked with each message. With zero, the default, no entry waits.
+    pub apply_delay_max: Duration,
     /// Reads in the queue in front of the driver.
     pub reads_max: usize,
     /// Bytes of queries in the queue in front of the driver.
@@ -57,6 +61,7 @@ impl Default for QueueLimits {
             proposals_bytes_max: 64 * MIB,
             batch_delay_max: Duration::from_millis(5),
             batch_unapplied_min: 8,
+            apply_delay_max: Duration::ZERO,
             reads_max: 65_536,
             reads_bytes_max: 64 * MIB,
             pending_max: 262_144,

@@ -10,6 +10,7 @@ use raft_core::{
     ApplyFailure, CommittedEntries, CommittedEntry, CompactionPolicy, LogId, LogIndex, Payload,
     RequestId,
 };
+use raft_inline_tasks::then_poll_woken;
 
 use super::digests::{DeferredDigests, DigestSchedule};
 use super::executor::{Executor, panic_message};
@@ -28,6 +29,9 @@ use crate::snapshots::undurable::Undurable;
 /// Staged effects and outputs that cause a flush when they exceed this, in bytes. A state machine
 /// bounds what it stages for one command itself.
 const UNFLUSHED_BYTES_MAX: u64 = 16 << 20;
+
+/// After a larger batch more work is likely to wait, and this thread leaves the consequences to the runtime.
+const INLINE_ENTRIES_MAX: u64 = 16;
 
 /// Work for the applier.
 #[derive(Debug)]
@@ -140,11 +144,16 @@ impl Applier {
                 ApplierTask::Query(id, query) => queries.push((id, query)),
             }
         }
-        self.flush()?;
-        self.current = None;
-        if applies {
-            self.counters.batch_time.record(started.elapsed());
-        }
+        let is_small = self.unflushed.entries <= INLINE_ENTRIES_MAX;
+        let mut finish = || {
+            self.flush()?;
+            self.current = None;
+            if applies {
+                self.counters.batch_time.record(started.elapsed());
+            }
+            Ok::<_, StorageFailure>(())
+        };
+        if is_small { then_poll_woken(finish) } else { finish() }?;
         self.report_durable()?;
         if self.snapshots.is_some() && self.undurable.take_due() {
             self.snapshot_report(SnapshotReport::Due);

@@ -5,11 +5,15 @@ use std::time::Instant;
 
 use raft_core::ports::{LogStore, StoreError};
 use raft_core::{Entry, LogId, Persist};
+use raft_inline_tasks::then_poll_woken;
 
 use super::executor::Executor;
 use crate::error::StopReason;
 use crate::mailbox::Mailbox;
 use crate::observation::counters::{Counters, LogWrite};
+
+/// After a larger write more work is likely to wait, and this thread leaves the consequences to the runtime.
+const INLINE_BYTES_MAX: u64 = 16 << 10;
 
 /// Work for the persister.
 #[allow(clippy::large_enum_variant, reason = "nearly every task is a persist")]
@@ -60,7 +64,12 @@ impl Persister {
             self.counters.set_log_write(None);
             self.counters.persist_time.record(started.elapsed());
             self.counters.persists.add(persists.len() as u64);
-            self.mailbox.post(|arrivals| arrivals.persisted = Some(durable));
+            let report = || self.mailbox.post(|arrivals| arrivals.persisted = Some(durable));
+            if bytes <= INLINE_BYTES_MAX {
+                then_poll_woken(report)
+            } else {
+                report()
+            }
             persists.clear();
         }
         compact_to.map_or(Ok(()), |up_to| self.store.compact(up_to))

@@ -11,8 +11,8 @@ use crate::capture::CapturePurpose;
 use crate::host::NodeThread;
 use crate::snapshots::writer::SnapshotTask;
 
-/// The threads of a node. Work is collected over a cycle and passed on by [`Threads::submit`], with
-/// at most one wake-up for each thread.
+/// The threads of a node. Work is collected over a cycle and passed on by [`Threads::submit`] and
+/// [`Threads::submit_to_applier`], with at most one wake-up for each thread.
 #[derive(Debug)]
 pub(crate) struct Threads {
     persister: Worker<LogTask>,
@@ -86,18 +86,26 @@ impl Threads {
         self.tasks.push(ApplierTask::Query(id, query));
     }
 
-    /// Passes the collected work to the threads. The driver never calls a port itself, however quick that
+    /// Passes the collected work to all threads but the applier. The driver never calls a port itself, however quick that
     /// was so far: a call that does not return would hold up heartbeats, and the step-down of a leader
     /// whose disk makes no progress.
     pub(crate) fn submit(&mut self) {
         self.persister.push_all(&mut self.log_tasks);
         self.log_reader.push_all(&mut self.reads);
-        self.applier.push_all(&mut self.tasks);
         match &self.snapshot_writer {
             Some(writer) => writer.push_all(&mut self.snapshot_tasks),
             // Captured states that no caller reads.
             None => self.snapshot_tasks.clear(),
         }
+    }
+
+    /// Whether the work that is collected for the applier is only to apply entries.
+    pub(crate) fn has_only_entries_for_applier(&self) -> bool {
+        self.tasks.iter().all(|task| matches!(task, ApplierTask::Apply(_)))
+    }
+
+    pub(crate) fn submit_to_applier(&mut self) {
+        self.applier.push_all(&mut self.tasks);
     }
 
     /// Waits until the threads have finished all work, and have ended. Returns one that is left behind in

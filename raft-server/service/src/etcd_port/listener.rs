@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use raft_inline_tasks::{allow_inline_polls, inline};
 use raft_transport_quic::LogLimit;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::{Semaphore, watch};
@@ -81,7 +82,7 @@ impl EtcdApi {
         let address = sockets.iter().find_map(Socket::tcp_address);
         let address = address.unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, 0).into());
         let runtime = (config.threads > 0).then(|| {
-            Builder::new_multi_thread()
+            allow_inline_polls(&mut Builder::new_multi_thread())
                 .worker_threads(config.threads)
                 .thread_name("etcd-api")
                 .enable_all()
@@ -170,11 +171,10 @@ async fn accept(socket: Socket, tls: Option<Acceptors>, places: Arc<Semaphore>, 
         let (tls, port, leave) = (tls.clone(), Arc::clone(&port), move |()| drop(place));
         match stream {
             Stream::Tcp(it) => {
-                connections.spawn(connection::serve_tcp(it, from, tls, port).map(leave))
+                connections.spawn(inline(connection::serve_tcp(it, from, tls, port).map(leave)))
             }
-            Stream::Unix(it) => {
-                connections.spawn(connection::serve(it, (from, false), tls, port).map(leave))
-            }
+            Stream::Unix(it) => connections
+                .spawn(inline(connection::serve(it, (from, false), tls, port).map(leave))),
         };
     }
     drop((socket, stopping));

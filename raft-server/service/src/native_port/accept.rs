@@ -82,7 +82,7 @@ fn begin(
         match authenticated {
             Ok(Ok((connection, identity, slot))) => {
                 let runtime = context.runtime.clone();
-                runtime.spawn(serve(connection, identity, slot, stop));
+                runtime.spawn(raft_inline_tasks::inline(serve(connection, identity, slot, stop)));
             }
             Ok(Err(Unserved::Refused(reason))) => context.log_refusal(from, &reason),
             // A client connects to several nodes, and ends once one of them has responded.

@@ -10,6 +10,9 @@ use tokio::sync::{Notify, watch};
 
 use super::turns::let_others_run;
 
+/// More reads are not served by the thread that has confirmed them, which may be the one that runs Raft.
+const INLINE_READS_MAX: usize = 4;
+
 /// The barriers of a node, numbered from 1.
 #[derive(Debug)]
 pub(super) struct Barriers {
@@ -56,6 +59,9 @@ impl Barriers {
             let_others_run().await;
             let number = self.begun.fetch_add(1, Ordering::SeqCst) + 1;
             let passed = pass().await;
+            if self.ended.receiver_count() > INLINE_READS_MAX {
+                raft_inline_tasks::end_turn();
+            }
             self.ended.send_modify(|ended| *ended = (number, passed));
         }
     }

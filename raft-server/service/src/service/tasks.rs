@@ -35,13 +35,13 @@ impl ServiceTasks {
 
     fn spawn(&mut self, node: &NodeHandle, task: impl Future<Output = ()> + Send + 'static) {
         let node = node.clone();
-        self.0.spawn(async move {
+        self.0.spawn(raft_inline_tasks::inline(async move {
             tokio::select! {
                 biased;
                 _ = node.stopped() => {}
                 () = task => {}
             }
-        });
+        }));
     }
 }
 

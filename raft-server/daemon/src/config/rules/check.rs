@@ -91,6 +91,7 @@ pub(in crate::config) fn check(
 fn queues(batch_delay: Option<Span>, findings: &mut Findings) -> QueueLimits {
     let mut queues = QueueLimits::default();
     queues.batch_delay_max = batch_delay.map_or(queues.batch_delay_max, |span| span.0);
+    queues.apply_delay_max = queues.batch_delay_max;
     if queues.batch_delay_max > BATCH_DELAY_MAX {
         findings.problems.push(Problem::BatchDelay(queues.batch_delay_max));
     }

@@ -98,6 +98,7 @@ impl Watches {
             watcher: None,
             _share: share,
             _counted: self.services.0.counters.watches.overdraw(1),
+            _prompt: self.services.0.node.apply_promptly(),
         };
         let (header, is_past) = (self.services.header_at(newest.field()), watch.next <= newest);
         let created =

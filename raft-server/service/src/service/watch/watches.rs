@@ -34,6 +34,7 @@ pub(super) struct Watch {
     pub(super) watcher: Option<Arc<Watcher>>,
     pub(super) _share: Share,
     pub(super) _counted: Share,
+    pub(super) _prompt: raft_server_node::PromptApply,
 }
 
 pub(super) struct Watches {

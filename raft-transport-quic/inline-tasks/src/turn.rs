@@ -1,0 +1,114 @@
+//! A turn: a thread collects the tasks that it wakes, and then polls them.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use crate::task::Task;
+
+/// The tasks that wait for a thread at a time.
+const WOKEN_MAX: usize = 16;
+/// The inline polls of a turn.
+pub(crate) const POLLS_MAX: usize = 32;
+/// No further inline poll begins when a turn has polled for so long.
+const TIME_MAX: Duration = Duration::from_millis(1);
+
+thread_local! {
+    static TURN: RefCell<Turn> = const { RefCell::new(Turn { phase: Phase::None, woken: VecDeque::new() }) };
+}
+
+struct Turn {
+    phase: Phase,
+    woken: VecDeque<Arc<Task>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Phase {
+    None,
+    Collecting,
+    /// Tasks are woken at their homes.
+    Ended,
+}
+
+/// Passes the remaining tasks to their homes, also after a panic.
+struct EndsWhenDropped;
+
+/// Runs `wake`, and then polls on this thread the [`inline`](crate::inline) tasks that it has woken, and those that they
+/// wake. They wait until `wake` returns, so it must not block after it has woken one that is urgent.
+pub fn then_poll_woken<T>(wake: impl FnOnce() -> T) -> T {
+    let begins = TURN.with_borrow_mut(|turn| {
+        let begins = turn.phase == Phase::None;
+        if begins {
+            turn.phase = Phase::Collecting;
+        }
+        begins
+    });
+    if !begins {
+        return wake();
+    }
+    let _ends = EndsWhenDropped;
+    let result = wake();
+    poll_woken();
+    result
+}
+
+/// Ends the turn of this thread, if it has one: the tasks that it wakes until the turn returns are polled at their
+/// homes. For a caller that knows that they have much to do.
+pub fn end_turn() {
+    TURN.with_borrow_mut(|turn| {
+        if turn.phase == Phase::Collecting {
+            turn.phase = Phase::Ended;
+        }
+    });
+}
+
+/// Takes a task that this thread wakes, if it polls that later.
+pub(crate) fn collect(task: &Arc<Task>) -> bool {
+    // A destructor of another thread-local value may wake a task.
+    let collected = TURN.try_with(|turn| {
+        let Turn { phase, woken } = &mut *turn.borrow_mut();
+        if *phase != Phase::Collecting {
+            return false;
+        }
+        if woken.iter().any(|other| Arc::ptr_eq(other, task)) {
+            return true;
+        }
+        let collects = woken.len() < WOKEN_MAX && task.home().needs_help();
+        if collects {
+            woken.push_back(Arc::clone(task));
+        }
+        collects
+    });
+    collected.unwrap_or(false)
+}
+
+fn poll_woken() {
+    let next = || {
+        TURN.with_borrow_mut(|turn| {
+            (turn.phase == Phase::Collecting).then(|| turn.woken.pop_front())
+        })
+        .flatten()
+    };
+    let mut times = None;
+    for _ in 0..POLLS_MAX {
+        let Some(task) = next() else { return };
+        let (first, began) = *times.get_or_insert_with(|| (Instant::now(), Instant::now()));
+        task.poll_inline();
+        let ended = Instant::now();
+        task.home().on_polled_inline(began, ended);
+        if ended - first >= TIME_MAX {
+            return;
+        }
+        times = Some((first, ended));
+    }
+}
+
+impl Drop for EndsWhenDropped {
+    fn drop(&mut self) {
+        TURN.with_borrow_mut(|turn| turn.phase = Phase::None);
+        while let Some(task) = TURN.with_borrow_mut(|turn| turn.woken.pop_front()) {
+            task.wake_at_home();
+        }
+    }
+}
