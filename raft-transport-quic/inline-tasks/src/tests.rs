@@ -1,10 +1,11 @@
 //! Tasks in real runtimes. A slow poll pauses inline polls, and a busy machine makes any poll slow. So each test has its
 //! own runtimes, and relies only on the first inline poll of each.
 
-use std::future::{pending, poll_fn};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
-use std::task::Poll;
+use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -181,31 +182,68 @@ fn slow_poll_keeps_the_tasks_of_its_runtime_at_home_for_a_multiple_of_its_time()
 
 /// The driver of a node waits for its threads when it is dropped, so none of them may drop it.
 #[test]
-fn aborted_task_is_dropped_at_home_after_the_poll_in_progress() {
-    struct Reports(mpsc::Sender<(ThreadId, bool)>, Arc<AtomicBool>);
+fn owner_drops_the_future_itself_after_the_poll_in_progress() {
+    struct Reports(mpsc::Sender<ThreadId>);
     impl Drop for Reports {
         fn drop(&mut self) {
-            self.0.send((here(), self.1.load(Ordering::SeqCst))).unwrap();
+            self.0.send(here()).unwrap();
         }
     }
-    let (runtime, is_polled) = (runtime(), Arc::new(AtomicBool::new(false)));
-    let ((report, dropped), (abort, aborts)) = (mpsc::channel(), mpsc::channel::<JoinHandle<()>>());
-    let (kept, home) = (Reports(report, Arc::clone(&is_polled)), home_of(&runtime));
-    let (wake, task) = waiting(&runtime, move || async move {
-        let _kept = kept;
-        is_polled.store(true, Ordering::SeqCst);
-        aborts.recv().unwrap().abort();
-        // Its home cannot sleep again before this poll has ended.
-        while home.needs_help() {
-            thread::yield_now();
+    struct Owner(AtomicUsize);
+    impl Wake for Owner {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::SeqCst);
         }
-        is_polled.store(false, Ordering::SeqCst);
-        pending().await
+    }
+    let (runtime, owner) = (runtime(), Arc::new(Owner(AtomicUsize::new(0))));
+    let ((report, dropped), (begins, begun)) = (mpsc::channel(), mpsc::channel());
+    let ((wake, woken), waker) = (oneshot::channel(), Waker::from(Arc::clone(&owner)));
+    let mut task = inline(async move {
+        let _kept = Reports(report);
+        woken.await.unwrap();
+        begins.send(()).unwrap();
+        end_turn();
+        poll_fn(|context| {
+            // The owner is woken no more once it has begun to drop the task.
+            context.waker().wake_by_ref();
+            while owner.0.swap(0, Ordering::SeqCst) > 0 {
+                context.waker().wake_by_ref();
+            }
+            Poll::Pending
+        })
+        .await
     });
-    abort.send(task).unwrap();
+    let polled = async move { (Pin::new(&mut task).poll(&mut Context::from_waker(&waker)), task) };
+    let (_, task) = runtime.block_on(runtime.spawn(polled)).unwrap();
+    until_asleep(&runtime);
+    let helper = thread::spawn(|| then_poll_woken(|| wake.send(())));
+    begun.recv_timeout(PATIENCE).unwrap();
+    drop(task);
+    assert_eq!(dropped.try_recv(), Ok(here()));
+    helper.join().unwrap().unwrap();
+}
+
+#[test]
+fn task_is_polled_again_if_its_home_has_found_it_in_a_poll() {
+    let (runtime, (report, reported)) = (runtime(), mpsc::channel());
+    let (wake, _task) = waiting(&runtime, move || {
+        let mut is_first = true;
+        poll_fn(move |context| {
+            if !std::mem::take(&mut is_first) {
+                report.send(()).unwrap();
+                return Poll::Ready(());
+            }
+            end_turn();
+            context.waker().wake_by_ref();
+            // The one worker runs this after the task.
+            let (tells, told) = mpsc::channel();
+            tokio::spawn(async move { tells.send(()) });
+            told.recv().unwrap();
+            Poll::Pending
+        })
+    });
     then_poll_woken(wake);
-    let (thread, was_polled) = dropped.recv_timeout(PATIENCE).unwrap();
-    assert_eq!((thread == here(), was_polled), (false, false));
+    reported.recv_timeout(PATIENCE).unwrap();
 }
 
 /// Threads wake a chain of tasks in two runtimes, in turns and outside of them, and each waits for its result.
