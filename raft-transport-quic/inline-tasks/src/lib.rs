@@ -30,5 +30,5 @@ mod turn;
 mod wrapper;
 
 pub use home::allow_inline_polls;
-pub use turn::{end_turn, then_poll_woken};
+pub use turn::{end_turn, is_in_turn, is_polled_inline, return_home, then_poll_woken};
 pub use wrapper::{Inline, inline};

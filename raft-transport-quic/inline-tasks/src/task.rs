@@ -8,6 +8,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::{mem, thread};
 
 use tokio::runtime::Handle;
+use tokio::task::coop::has_budget_remaining;
 
 use crate::home::Home;
 use crate::turn;
@@ -74,15 +75,20 @@ impl Task {
 
     /// A poll by a thread that is no worker of its home. Timers and tasks that it creates belong to its home.
     pub(crate) fn poll_inline(self: &Arc<Self>) {
-        let poll = || matches!(self.poll_future(self.state()).phase, Phase::Ended(_));
-        let has_ended = if Handle::try_current().is_ok() {
+        let poll = || {
+            let has_ended = matches!(self.poll_future(self.state()).phase, Phase::Ended(_));
+            // Tokio would wake a task without budget only after the other tasks of this thread.
+            has_ended || !has_budget_remaining()
+        };
+        let goes_home = if Handle::try_current().is_ok() {
             let _entered = self.runtime.enter();
             poll()
         } else {
             // This gives it the budget of a task, without which it might never return.
             self.runtime.block_on(async { poll() })
         };
-        if has_ended {
+        if goes_home {
+            turn::end_turn();
             self.wake_at_home();
         }
     }

@@ -14,7 +14,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 
 use crate::home::Home;
-use crate::{allow_inline_polls, end_turn, inline, then_poll_woken, turn};
+use crate::{allow_inline_polls, end_turn, inline, is_polled_inline, return_home, then_poll_woken};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -136,7 +136,18 @@ fn task_has_its_own_runtime_on_another_thread_and_ends_there() {
     let runtime = runtime();
     let (id, test) = (runtime.handle().id(), here());
     let (wake, task) = waiting(&runtime, move || async move {
-        assert_eq!((Handle::current().id(), here()), (id, test));
+        assert_eq!((Handle::current().id(), here(), is_polled_inline()), (id, test, true));
+    });
+    then_poll_woken(wake);
+    runtime.block_on(task).unwrap();
+}
+
+#[test]
+fn task_can_return_to_its_home() {
+    let (runtime, test) = (runtime(), here());
+    let (wake, task) = waiting(&runtime, move || async move {
+        return_home().await;
+        assert!(here() != test && !is_polled_inline());
     });
     then_poll_woken(wake);
     runtime.block_on(task).unwrap();
@@ -165,7 +176,7 @@ fn task_that_is_always_ready_returns_to_its_home() {
     then_poll_woken(wake);
     runtime.block_on(task).unwrap();
     let budget_of_a_poll = 129;
-    assert!((1..=turn::POLLS_MAX * budget_of_a_poll).contains(&polls.load(Ordering::Relaxed)));
+    assert!((1..=budget_of_a_poll).contains(&polls.load(Ordering::Relaxed)));
 }
 
 #[test]

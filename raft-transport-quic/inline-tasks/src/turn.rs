@@ -1,8 +1,10 @@
 //! A turn: a thread collects the tasks that it wakes, and then polls them.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use crate::task::Task;
@@ -10,12 +12,13 @@ use crate::task::Task;
 /// The tasks that wait for a thread at a time.
 const WOKEN_MAX: usize = 16;
 /// The inline polls of a turn.
-pub(crate) const POLLS_MAX: usize = 32;
+const POLLS_MAX: usize = 32;
 /// No further inline poll begins when a turn has polled for so long.
 const TIME_MAX: Duration = Duration::from_millis(1);
 
 thread_local! {
     static TURN: RefCell<Turn> = const { RefCell::new(Turn { phase: Phase::None, woken: VecDeque::new() }) };
+    static IS_POLLED_INLINE: Cell<bool> = const { Cell::new(false) };
 }
 
 struct Turn {
@@ -63,6 +66,33 @@ pub fn end_turn() {
     });
 }
 
+/// Whether a task that this thread wakes now may have to wait for it. An urgent task should stay reachable for other
+/// threads then: keep its waker.
+#[must_use]
+pub fn is_in_turn() -> bool {
+    TURN.try_with(|turn| turn.borrow().phase == Phase::Collecting).unwrap_or(false)
+}
+
+/// Whether the calling task is polled by another thread than those of its runtime. It should be brief then, and must not
+/// call Tokio's `yield_now` if it is urgent: it would wait for the other tasks of this thread.
+#[must_use]
+pub fn is_polled_inline() -> bool {
+    IS_POLLED_INLINE.get()
+}
+
+/// Continues the calling task on a thread of its own runtime, until it next waits.
+pub async fn return_home() {
+    poll_fn(|context| {
+        if !is_polled_inline() {
+            return Poll::Ready(());
+        }
+        end_turn();
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
 /// Takes a task that this thread wakes, if it polls that later.
 pub(crate) fn collect(task: &Arc<Task>) -> bool {
     // A destructor of another thread-local value may wake a task.
@@ -94,7 +124,9 @@ fn poll_woken() {
     for _ in 0..POLLS_MAX {
         let Some(task) = next() else { return };
         let (first, began) = *times.get_or_insert_with(|| (Instant::now(), Instant::now()));
+        IS_POLLED_INLINE.set(true);
         task.poll_inline();
+        IS_POLLED_INLINE.set(false);
         let ended = Instant::now();
         task.home().on_polled_inline(began, ended);
         if ended - first >= TIME_MAX {
@@ -106,6 +138,7 @@ fn poll_woken() {
 
 impl Drop for EndsWhenDropped {
     fn drop(&mut self) {
+        IS_POLLED_INLINE.set(false);
         TURN.with_borrow_mut(|turn| turn.phase = Phase::None);
         while let Some(task) = TURN.with_borrow_mut(|turn| turn.woken.pop_front()) {
             task.wake_at_home();

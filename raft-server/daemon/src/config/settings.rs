@@ -276,8 +276,9 @@ settings! {
             },
             "-";
         /// How long a leader with eight or more writes in progress lets a write wait for others, to
-        /// replicate them together. Under steady writes, a follower without watches and requests lets
-        /// them wait as long, to apply them together. That saves syncs and CPU time. 0 disables both.
+        /// replicate them together. Under steady writes, a follower without watches and requests applies
+        /// those of such a time together, with the next message of the leader. That saves syncs and CPU
+        /// time. 0 disables both.
         batch_delay: Span, "RAFT_SERVER_BATCH_DELAY", Duration,
             value(Span(QueueLimits::default().batch_delay_max)), "at most 100ms";
         /// Retry a command at which the state machine failed. Without it the node stops and marks

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use raft_core::ports::Transport;
 use raft_core::{Body, Effect, HaltReason, Input, RoleKind, Timestamp};
+use raft_inline_tasks::{end_turn, is_polled_inline, return_home};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
@@ -141,6 +142,8 @@ impl Driver {
                 }
             }
         };
+        // After a panic there, a thread of this node would wait for its own end.
+        return_home().await;
         self.shut_down(reason).await;
     }
 
@@ -161,7 +164,7 @@ impl Driver {
     /// Lets other tasks run. With several pending requests that happens after every cycle, so that the
     /// next one finds the requests of all callers; otherwise when the task's budget is used up.
     async fn yield_to_tasks(&mut self) {
-        if self.requests.len() > 1 {
+        if self.requests.len() > 1 && !is_polled_inline() {
             tokio::task::yield_now().await;
         } else {
             tokio::task::coop::consume_budget().await;
@@ -178,7 +181,7 @@ impl Driver {
         self.requests.end_old(self.now, self.leadership.leader);
         if self.requests.len() > INLINE_REQUESTS_MAX || arrivals.has_large_outputs() {
             // The thread that polls the driver must not go on to write these responses.
-            raft_inline_tasks::end_turn();
+            end_turn();
         }
         self.step_completions(&mut arrivals);
         self.step_snapshots(&mut arrivals);

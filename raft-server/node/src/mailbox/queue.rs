@@ -5,6 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use raft_core::{Budget, Message, Refusal};
+use raft_inline_tasks::is_in_turn;
 use tokio::sync::oneshot;
 
 use super::arrivals::Arrivals;
@@ -234,7 +235,7 @@ impl Mailbox {
     pub(crate) fn poll_take(&self, context: &Context<'_>, empty: &mut Arrivals) -> Poll<()> {
         let mut state = self.state();
         if state.pending {
-            state.pending = false;
+            (state.pending, state.driver) = (false, None);
             mem::swap(&mut state.arrivals, empty);
             return Poll::Ready(());
         }
@@ -291,7 +292,8 @@ impl Mailbox {
 /// Marks the content as new and wakes the driver after the lock is released.
 fn wake(mut state: MutexGuard<'_, State>) {
     state.pending = true;
-    let driver = state.driver.take();
+    // This thread may poll the driver only later. What others add meanwhile must not wait for that.
+    let driver = if is_in_turn() { state.driver.clone() } else { state.driver.take() };
     drop(state);
     if let Some(driver) = driver {
         driver.wake();
@@ -423,5 +425,25 @@ mod tests {
         let (published, mut status) = oneshot::channel();
         mailbox.request_status(published);
         assert_eq!(status.try_recv(), Err(oneshot::error::TryRecvError::Closed));
+    }
+
+    /// The thread that has the first wake-up may hang before it polls the driver.
+    #[test]
+    fn driver_can_be_woken_again_while_a_turn_has_its_wake_up() {
+        struct Counts(std::sync::atomic::AtomicUsize);
+        impl std::task::Wake for Counts {
+            fn wake(self: std::sync::Arc<Self>) {
+                self.0.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+            }
+        }
+        let (mailbox, wakes) =
+            (Mailbox::new(QueueLimits::default()), std::sync::Arc::new(Counts(0.into())));
+        let waker = Waker::from(std::sync::Arc::clone(&wakes));
+        assert!(
+            mailbox.poll_take(&Context::from_waker(&waker), &mut Arrivals::default()).is_pending()
+        );
+        raft_inline_tasks::then_poll_woken(|| mailbox.post(|_| {}));
+        (0..3).for_each(|_| mailbox.post(|_| {}));
+        assert_eq!(wakes.0.load(std::sync::atomic::Ordering::Relaxed), 2);
     }
 }

@@ -145,15 +145,17 @@ impl Applier {
             }
         }
         let is_small = self.unflushed.entries <= INLINE_ENTRIES_MAX;
-        let mut finish = || {
-            self.flush()?;
-            self.current = None;
-            if applies {
-                self.counters.batch_time.record(started.elapsed());
-            }
-            Ok::<_, StorageFailure>(())
-        };
-        if is_small { then_poll_woken(finish) } else { finish() }?;
+        let flushed = self.flush_unreported()?;
+        self.current = None;
+        if applies {
+            self.counters.batch_time.record(started.elapsed());
+        }
+        let report = || flushed.into_iter().for_each(|report| self.report(report));
+        if is_small {
+            then_poll_woken(report)
+        } else {
+            report()
+        }
         self.report_durable()?;
         if self.snapshots.is_some() && self.undurable.take_due() {
             self.snapshot_report(SnapshotReport::Due);
