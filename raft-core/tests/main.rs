@@ -35,6 +35,7 @@ mod slow_disks;
 mod snapshots;
 mod stalled_disks;
 mod state_machine;
+mod thrifty_rounds;
 mod transfer;
 mod urgent_heartbeats;
 mod values;

@@ -53,6 +53,11 @@ pub struct Settings {
     /// [`Transport::send_urgent`](crate::ports::Transport::send_urgent) overtakes other messages.
     /// Default: `false`.
     pub urgent_heartbeats: bool,
+    /// Makes the rounds that confirm reads thrifty: a leader sends them only to as many voters as a quorum needs, those
+    /// that have responded soonest. The other voters get a round if it is not confirmed within this time, or if a peer
+    /// is reported as unreachable. So this is the most that a slow follower adds to a read. The heartbeats of each
+    /// `heartbeat_interval` reach every follower. Default: `None`, every follower gets every round.
+    pub thrifty_round_timeout: Option<Duration>,
     /// Whether uncommitted proposals stay pending for up to two election timeouts when their leader is lost: at a
     /// leader that learns of a later term, and at a follower that has forwarded them. Those that the next leader
     /// commits get their output, and those that it lacks are refused, so that a retry is safe. A forwarded command
@@ -163,6 +168,7 @@ impl Default for Settings {
             pre_vote: true,
             check_quorum: true,
             urgent_heartbeats: false,
+            thrifty_round_timeout: None,
             awaits_outcomes: false,
             first_election: FirstElection::Majority,
             follower_reads: FollowerReads::Redirect,

@@ -36,6 +36,8 @@ pub(crate) struct Progress {
     pub(crate) is_silent: bool,
     /// The highest round that the follower has responded to.
     pub(crate) round_acknowledged: Round,
+    /// When it first responded to that round.
+    pub(crate) round_acknowledged_at: Timestamp,
     /// Heartbeats without a response so far.
     pub(crate) heartbeats: Heartbeats,
     /// The store did not return the next entries; they are requested again after the next
@@ -83,6 +85,7 @@ impl Progress {
             last_contact: now,
             is_silent: false,
             round_acknowledged: Round(0),
+            round_acknowledged_at: now,
             heartbeats: Heartbeats::new(),
             fetch_failed: false,
             behind_snapshot_until: None,
@@ -125,6 +128,13 @@ impl Progress {
                     snapshot.restart_if_covered(self.match_index);
                 }
             }
+        }
+    }
+
+    /// The follower has responded to an append of this round.
+    pub(crate) fn on_round_acknowledged(&mut self, round: Round, now: Timestamp) {
+        if round > self.round_acknowledged {
+            (self.round_acknowledged, self.round_acknowledged_at) = (round, now);
         }
     }
 

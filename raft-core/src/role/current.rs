@@ -393,7 +393,7 @@ impl Role {
 
     pub(crate) fn on_peer_unreachable(&mut self, state: &mut NodeState, peer: NodeId) {
         match self {
-            Self::Leader(leader) => leader.on_peer_unreachable(peer),
+            Self::Leader(leader) => leader.on_peer_unreachable(state, peer),
             Self::Follower(follower) => follower.on_peer_unreachable(state, peer),
             Self::PreCandidate(_) | Self::Candidate(_) => {}
         }

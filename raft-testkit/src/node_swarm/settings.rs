@@ -21,6 +21,8 @@ pub(super) fn random_settings(shared: &Shared) -> Settings {
     }
     settings.apply_failure = ApplyFailurePolicy::Retry;
     settings.awaits_outcomes = settings.election_timeout_min.as_millis() % 4 != 0;
+    let is_thrifty = settings.election_timeout_min.as_millis() % 5 != 0;
+    settings.thrifty_round_timeout = is_thrifty.then_some(settings.heartbeat_interval / 10);
     let mut compaction = CompactionPolicy::default();
     compaction.kept_entries_max = 5 + shared.below(100);
     compaction.kept_bytes_max = 1 << 10;

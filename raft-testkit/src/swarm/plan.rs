@@ -320,6 +320,11 @@ impl NodeSettings {
         // A part of the runs, without a draw of its own.
         settings.urgent_heartbeats = self.appends == 4;
         settings.awaits_outcomes = self.appends != 1;
+        settings.thrifty_round_timeout = match self.entries {
+            1 => Some(Duration::from_millis(1)),
+            4096 => Some(Duration::from_millis(20)),
+            _ => None,
+        };
         settings.commit_notification = self.spread;
         settings.apply_failure = self.policy;
         settings.limits.append_entries_max = self.entries;

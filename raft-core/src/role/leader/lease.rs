@@ -61,7 +61,7 @@ struct LeaseRound {
 }
 
 impl Lease {
-    /// A round begins with a message to every follower.
+    /// A round begins: no message has carried it before.
     pub(super) fn on_round_begun(&mut self, state: &NodeState, round: Round) {
         let Some(duration) = state.config().lease_duration() else { return };
         if self.rounds.len() == ROUNDS_MAX {

@@ -32,6 +32,15 @@ pub(super) struct Confirmation {
     /// When the round began.
     pub(super) began_at: Timestamp,
     pub(super) readers: Vec<Reader>,
+    spared: Option<Spared>,
+}
+
+/// The voters that a thrifty round was not sent to.
+#[derive(Clone, Debug)]
+pub(super) struct Spared {
+    pub(super) voters: Vec<NodeId>,
+    /// They get it at this time, unless a quorum has responded.
+    pub(super) until: Timestamp,
 }
 
 impl ReadQueue {
@@ -60,12 +69,31 @@ impl ReadQueue {
         confirming + self.waiting.len()
     }
 
+    /// The other nodes whose requests wait for the next round.
+    pub(super) fn requesters(&self) -> Vec<NodeId> {
+        let node = |reader: &Reader| match reader {
+            Reader::Local(_) => None,
+            Reader::Peer { node, .. } => Some(*node),
+        };
+        self.waiting.iter().filter_map(node).collect()
+    }
+
     /// Begins to confirm every waiting read with this round.
-    pub(super) fn begin_round(&mut self, round: Round, state: &NodeState) {
+    pub(super) fn begin_round(&mut self, round: Round, spared: Option<Spared>, state: &NodeState) {
         assert!(self.confirming.is_none(), "one round of reads is in progress at a time");
         let readers = core::mem::take(&mut self.waiting);
         let (read_index, began_at) = (state.commit_index(), state.now());
-        self.confirming = Some(Confirmation { round, read_index, began_at, readers });
+        self.confirming = Some(Confirmation { round, read_index, began_at, readers, spared });
+    }
+
+    /// When the round in progress has to be sent to the voters that it has spared.
+    pub(super) fn deadline(&self) -> Option<Timestamp> {
+        Some(self.confirming.as_ref()?.spared.as_ref()?.until)
+    }
+
+    /// The round in progress spares no voter any more. Returns those that it did.
+    pub(super) fn take_spared(&mut self) -> Option<Spared> {
+        self.confirming.as_mut()?.spared.take()
     }
 
     /// The round that is in progress.

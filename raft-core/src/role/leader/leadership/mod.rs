@@ -2,16 +2,18 @@
 
 mod insight;
 mod proposals;
+mod reads;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use self::reads::respond_to_read_index;
 use super::commit;
 use super::forwarded::ForwardedToLeader;
 use super::lease::Lease;
 use super::membership_change::MembershipChanges;
 use super::preference::Preference;
-use super::read_index::{Confirmation, ReadQueue, Reader};
+use super::read_index::ReadQueue;
 use super::replication::Replication;
 use super::transfer::LeadershipTransfer;
 use crate::config::CommitNotification;
@@ -20,14 +22,12 @@ use crate::entry::Entry;
 use crate::event::RoleCause;
 use crate::input::{EntriesFetched, ReadConsistency, SnapshotSent};
 use crate::membership::MembershipRequest;
-use crate::message::{
-    AppendEntriesResponse, Body, DeclineReason, MessageRefusal, PreVoteResponse, ReadIndexResponse,
-};
+use crate::message::{AppendEntriesResponse, DeclineReason, MessageRefusal, PreVoteResponse};
 use crate::progress::Progress;
 use crate::role::transition::Transition;
 use crate::role::votes::QuorumOfVotes;
 use crate::state::{CompactionCause, NodeState};
-use crate::types::{LogId, LogIndex, NodeId, ReadIndexId, RequestId, Timestamp};
+use crate::types::{LogId, NodeId, ReadIndexId, RequestId, Timestamp};
 
 /// Replicates its log (Raft §5.3).
 #[derive(Clone, Debug)]
@@ -76,7 +76,8 @@ impl Leader {
     /// When a tick is next useful.
     pub(crate) fn deadline(&self) -> Timestamp {
         let deadline = self.heartbeat_deadline.min(self.quorum_check_deadline);
-        self.transfer.deadline().map_or(deadline, |transfer| transfer.min(deadline))
+        let others = [self.transfer.deadline(), self.reads.deadline()];
+        others.into_iter().flatten().fold(deadline, Timestamp::min)
     }
 
     /// The progress of each other member.
@@ -110,7 +111,10 @@ impl Leader {
             self.replication.remove_expired(state.now());
             self.replication.report_silent(state);
             self.replication.retry_failures(state);
-            self.begin_round(state);
+            self.replication.begin_round(state);
+            self.on_round_begun(state);
+            // Every voter has got a later round than that of the reads.
+            self.reads.take_spared();
             self.transfer.repeat_request(state, &self.replication);
             self.forfeit_lease_of_transfer();
             self.continue_promotion(state);
@@ -119,6 +123,9 @@ impl Leader {
                 self.transfer_to_preferred(state);
             }
             self.compact(state, CompactionCause::Policy);
+        }
+        if self.reads.deadline().is_some_and(|deadline| state.now() >= deadline) {
+            self.ask_spared(state);
         }
         self.transfer.give_up_late(state);
         None
@@ -189,8 +196,7 @@ impl Leader {
         self.lease.end(state, &self.replication)
     }
 
-    fn begin_round(&mut self, state: &mut NodeState) {
-        self.replication.begin_round(state);
+    fn on_round_begun(&mut self, state: &NodeState) {
         self.lease.on_round_begun(state, self.replication.round());
         // In a cluster of one there are no responses.
         self.lease.on_response(state, &self.replication);
@@ -319,42 +325,6 @@ impl Leader {
         next
     }
 
-    /// Completes the reads that a quorum has confirmed, and begins the round that confirms the next
-    /// ones.
-    fn confirm_reads(&mut self, state: &mut NodeState) {
-        loop {
-            if self.reads.may_begin_round() {
-                self.begin_round(state);
-                self.reads.begin_round(self.replication.round(), state);
-            }
-            let Some(round) = self.reads.confirming_round() else { return };
-            if !self.replication.is_acknowledged_by_quorum(state, round) {
-                return;
-            }
-            if let Some(confirmation) = self.reads.finish_round() {
-                self.complete(state, confirmation);
-            }
-        }
-    }
-
-    /// Completes reads that are confirmed.
-    fn complete(&self, state: &mut NodeState, confirmation: Confirmation) {
-        let Confirmation { read_index, readers, began_at, .. } = confirmation;
-        state.freshness.on_confirmed(read_index, began_at, state.apply.applied());
-        let mut requests = Vec::with_capacity(readers.len());
-        for reader in readers {
-            match reader {
-                Reader::Local(request) => requests.push(request),
-                Reader::Peer { node, id } => {
-                    // A node that was removed meanwhile may never get the entry.
-                    let read_index = self.serves(state, node).then_some(read_index);
-                    respond_to_read_index(state, node, id, read_index);
-                }
-            }
-        }
-        state.complete_reads_at(read_index, requests);
-    }
-
     /// Leadership is lost: reads that are not confirmed are refused, so that a retry is safe, and a
     /// change of the membership ends. A transfer in progress now waits for the next leader.
     pub(crate) fn end(self, state: &mut NodeState) {
@@ -391,21 +361,13 @@ impl Leader {
     }
 
     /// Messages to this peer may be lost.
-    pub(crate) fn on_peer_unreachable(&mut self, peer: NodeId) {
+    pub(crate) fn on_peer_unreachable(&mut self, state: &mut NodeState, peer: NodeId) {
         self.replication.on_peer_unreachable(peer);
+        self.ask_spared(state);
     }
 
     /// The peer has lost its data: it runs with a new incarnation.
     pub(crate) fn on_new_incarnation(&mut self, state: &NodeState, peer: NodeId) {
         self.replication.on_new_incarnation(state, peer);
     }
-}
-
-fn respond_to_read_index(
-    state: &mut NodeState,
-    to: NodeId,
-    id: ReadIndexId,
-    read_index: Option<LogIndex>,
-) {
-    state.send(to, Body::ReadIndexResponse(ReadIndexResponse { id, read_index }));
 }

@@ -3,6 +3,7 @@
 mod contact;
 mod declined;
 mod members;
+mod thrifty;
 mod urgent;
 mod withheld;
 
@@ -123,10 +124,7 @@ impl Replication {
 
     /// Sends every follower an append without entries whose prev is the last entry that it may get.
     pub(super) fn send_heartbeats(&mut self, state: &mut NodeState) {
-        for (&peer, progress) in &mut self.progress {
-            send_heartbeat(state, peer, progress, self.round);
-            urgent::send_heartbeat(state, peer, progress, self.round);
-        }
+        self.send_heartbeats_where(state, |_, _| true);
     }
 
     /// Sends one follower a heartbeat of the current round.
@@ -219,7 +217,7 @@ impl Replication {
         if !is_repeated {
             on_contact(state, from, progress);
         }
-        progress.round_acknowledged = progress.round_acknowledged.max(response.round);
+        progress.on_round_acknowledged(response.round, state.now());
         progress.heartbeats.remove_to(progress.match_index);
         if knows_its_removal {
             self.progress.remove(&from);

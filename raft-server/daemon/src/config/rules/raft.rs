@@ -1,5 +1,7 @@
 //! Maps the settings of the algorithm onto those of `raft-core`, and checks its rules.
 
+use std::time::Duration;
+
 use raft_core::{
     ApplyFailurePolicy, CommitNotification, FirstElection, FollowerProposals, FollowerReads,
     LeaseSettings, Limits, Settings as RaftSettings,
@@ -11,6 +13,9 @@ use super::etcd_limits;
 use super::findings::{Findings, Problem, Warning};
 use crate::config::defaults::FORWARD_WRITES;
 use crate::config::settings::Settings;
+
+/// Several round trips of a local network. On a slower one every voter gets each round, the nearest ones first.
+const THRIFTY_ROUND_TIMEOUT: Duration = Duration::from_millis(3);
 
 /// The settings of the algorithm; those that are not set have the defaults of `raft-core`.
 pub(super) fn raft(settings: &Settings, findings: &mut Findings) -> RaftSettings {
@@ -34,6 +39,7 @@ fn mapped(settings: &Settings) -> RaftSettings {
     set(&mut raft.check_quorum, settings.check_quorum);
     raft.follower_reads = FollowerReads::ReadIndex;
     raft.urgent_heartbeats = true;
+    raft.thrifty_round_timeout = Some(THRIFTY_ROUND_TIMEOUT);
     raft.awaits_outcomes = true;
     if settings.forward_writes.unwrap_or(FORWARD_WRITES) {
         raft.follower_proposals = FollowerProposals::Forward;

@@ -1,0 +1,74 @@
+//! The rounds that confirm reads.
+
+use alloc::vec::Vec;
+
+use super::Leader;
+use crate::message::{Body, ReadIndexResponse};
+use crate::role::leader::read_index::{Confirmation, Reader, Spared};
+use crate::state::NodeState;
+use crate::types::{LogIndex, NodeId, ReadIndexId};
+
+impl Leader {
+    /// Completes the reads that a quorum has confirmed, and begins the round that confirms the next
+    /// ones.
+    pub(super) fn confirm_reads(&mut self, state: &mut NodeState) {
+        loop {
+            if self.reads.may_begin_round() {
+                self.begin_read_round(state);
+            }
+            let Some(round) = self.reads.confirming_round() else { return };
+            if !self.replication.is_acknowledged_by_quorum(state, round) {
+                return;
+            }
+            if let Some(confirmation) = self.reads.finish_round() {
+                self.complete(state, confirmation);
+            }
+        }
+    }
+
+    /// Sends a heartbeat to the voters that the round in progress has spared, if there are any.
+    pub(super) fn ask_spared(&mut self, state: &mut NodeState) {
+        if let Some(Spared { voters, .. }) = self.reads.take_spared() {
+            self.replication.send_heartbeats_where(state, |_, peer| voters.contains(&peer));
+        }
+    }
+
+    fn begin_read_round(&mut self, state: &mut NodeState) {
+        let spared = if let Some(timeout) = state.config().thrifty_round_timeout {
+            let voters = self.replication.begin_thrifty_round(state, &self.reads.requesters());
+            (!voters.is_empty()).then(|| Spared { voters, until: state.now().after(timeout) })
+        } else {
+            self.replication.begin_round(state);
+            None
+        };
+        self.on_round_begun(state);
+        self.reads.begin_round(self.replication.round(), spared, state);
+    }
+
+    /// Completes reads that are confirmed.
+    fn complete(&self, state: &mut NodeState, confirmation: Confirmation) {
+        let Confirmation { read_index, readers, began_at, .. } = confirmation;
+        state.freshness.on_confirmed(read_index, began_at, state.apply.applied());
+        let mut requests = Vec::with_capacity(readers.len());
+        for reader in readers {
+            match reader {
+                Reader::Local(request) => requests.push(request),
+                Reader::Peer { node, id } => {
+                    // A node that was removed meanwhile may never get the entry.
+                    let read_index = self.serves(state, node).then_some(read_index);
+                    respond_to_read_index(state, node, id, read_index);
+                }
+            }
+        }
+        state.complete_reads_at(read_index, requests);
+    }
+}
+
+pub(super) fn respond_to_read_index(
+    state: &mut NodeState,
+    to: NodeId,
+    id: ReadIndexId,
+    read_index: Option<LogIndex>,
+) {
+    state.send(to, Body::ReadIndexResponse(ReadIndexResponse { id, read_index }));
+}
