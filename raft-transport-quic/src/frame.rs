@@ -165,10 +165,19 @@ pub fn write_frame<E: From<FrameTooLarge>>(
     bytes_max: usize,
     write: impl FnOnce(&mut Vec<u8>) -> Result<(), E>,
 ) -> Result<(), E> {
+    write_frame_around(buffer, bytes_max, |to| write(to).map(|()| 0))
+}
+
+/// As [`write_frame`], for a content with parts that the caller sends from elsewhere. `write` returns their bytes.
+pub(crate) fn write_frame_around<E: From<FrameTooLarge>>(
+    buffer: &mut Vec<u8>,
+    bytes_max: usize,
+    write: impl FnOnce(&mut Vec<u8>) -> Result<usize, E>,
+) -> Result<(), E> {
     let start = buffer.len();
     buffer.extend_from_slice(&[0; FRAME_HEADER_BYTES]);
-    let written = write(buffer).and_then(|()| {
-        let bytes = buffer.len() - start - FRAME_HEADER_BYTES;
+    let written = write(buffer).and_then(|left_out_bytes| {
+        let bytes = buffer.len() - start - FRAME_HEADER_BYTES + left_out_bytes;
         u32::try_from(bytes)
             .ok()
             .filter(|_| bytes <= bytes_max)

@@ -117,6 +117,7 @@ mod tuning;
 mod udp_network;
 mod version;
 mod violation;
+mod write_buffer;
 
 pub use close::{CloseCode, is_withdrawn};
 pub use cluster_members::{ClusterMember, ClusterMembers};

@@ -3,7 +3,8 @@
 use std::ptr;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 
-use raft_core::{Body, Entries, Message, wire};
+use bytes::Bytes;
+use raft_core::{Body, Entries, Entry, Message, Payload, wire};
 
 /// A message to encode. Appends to several followers share their entries in the encoded form.
 #[derive(Debug)]
@@ -28,6 +29,7 @@ impl LastEntries {
     pub(crate) fn outgoing(&self, message: Message) -> Outgoing {
         let entries = if let Body::AppendEntries(append) = message.body()
             && append.entries().len() >= SHARED_ENTRIES_MIN
+            && !append.entries().iter().any(is_large)
         {
             Some(self.share(append.entries()))
         } else {
@@ -52,30 +54,46 @@ impl LastEntries {
 }
 
 impl Outgoing {
-    /// Appends the encoded message to a buffer.
-    pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
+    /// Appends the encoded message to a buffer, except for its large commands. `left_out` gets each of those, with its
+    /// position.
+    pub(crate) fn encode(&self, buffer: &mut Vec<u8>, left_out: impl FnMut(usize, &Bytes)) {
         if let (Body::AppendEntries(append), Some(shared)) = (self.message.body(), &self.entries) {
             let encoded = shared.encoded.get_or_init(|| {
-                let mut encoded = Vec::new();
+                let mut encoded = Vec::with_capacity(weight(&self.message));
                 wire::encode_entries(&shared.entries, &mut encoded);
                 encoded
             });
+            buffer.reserve(weight(&self.message));
             wire::encode_around(&self.message, append, encoded, buffer);
         } else {
-            wire::encode(&self.message, buffer);
+            buffer.reserve(weight(&self.message).min(LARGE_BYTES_MIN));
+            wire::encode_without_large(&self.message, LARGE_BYTES_MIN, buffer, left_out);
         }
     }
 }
 
+fn is_large(entry: &Entry) -> bool {
+    matches!(&entry.payload, Payload::Command(command) if command.len() >= LARGE_BYTES_MIN)
+}
+
+/// About how many bytes a message occupies, in memory and on the wire.
+pub(crate) fn weight(message: &Message) -> usize {
+    let entries_bytes = message.body().weight_bytes();
+    ENVELOPE_BYTES.saturating_add(usize::try_from(entries_bytes).unwrap_or(usize::MAX))
+}
+
+/// What counts for a message in addition to its entries.
+pub(crate) const ENVELOPE_BYTES: usize = 128;
+/// Shorter commands are copied: for each packet, quinn searches all pieces that are not acknowledged.
+const LARGE_BYTES_MIN: usize = 8 * 1024;
 /// Fewer entries are encoded for each follower: that costs less than memory of their own.
 const SHARED_ENTRIES_MIN: usize = 4;
 
 #[cfg(test)]
-mod tests {
-    use bytes::Bytes;
+pub(crate) mod tests {
     use raft_core::{
-        AppendEntries, ClusterId, Entry, GroupId, Incarnation, LogId, LogIndex, LogSlice, NodeId,
-        Round, Rpc, Term,
+        AppendEntries, ClusterId, GroupId, Incarnation, LogId, LogIndex, LogSlice, NodeId, Round,
+        Rpc, Term,
     };
 
     use super::*;
@@ -85,7 +103,7 @@ mod tests {
         (1..=10).map(|index| Entry::command(id(index), Bytes::from_static(b"command"))).collect()
     }
 
-    fn append(to: u64, entries: Entries) -> Message {
+    pub(crate) fn append(to: u64, entries: Entries) -> Message {
         let slice = LogSlice::new(LogId::ORIGIN, entries).unwrap();
         let request = AppendEntries { slice, commit: LogIndex(0), round: Round(to) };
         Message {
@@ -106,7 +124,7 @@ mod tests {
             .map(|message| last.outgoing(message));
         for outgoing in &outgoing {
             let (mut bytes, mut expected) = (Vec::new(), Vec::new());
-            outgoing.encode(&mut bytes);
+            outgoing.encode(&mut bytes, |_, _| panic!("no command is large"));
             wire::encode(&outgoing.message, &mut expected);
             assert_eq!(bytes, expected);
         }

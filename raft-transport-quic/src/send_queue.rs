@@ -2,10 +2,9 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use raft_core::Message;
 use tokio::sync::Notify;
 
-use crate::outgoing::Outgoing;
+use crate::outgoing::{Outgoing, weight};
 
 /// The messages that wait for the writer of one stream. A full queue refuses new messages and keeps
 /// the waiting ones: a follower can use the first appends of a sequence without the later ones, but
@@ -109,15 +108,6 @@ impl SendQueue {
     }
 }
 
-/// About how many bytes a message occupies, in memory and on the wire.
-pub(crate) fn weight(message: &Message) -> usize {
-    let entries_bytes = message.body().weight_bytes();
-    ENVELOPE_BYTES.saturating_add(usize::try_from(entries_bytes).unwrap_or(usize::MAX))
-}
-
-/// What counts for a message in addition to its entries.
-const ENVELOPE_BYTES: usize = 128;
-
 #[cfg(test)]
 mod tests {
     use std::future::Future;
@@ -125,11 +115,11 @@ mod tests {
     use std::task::{Context, Poll, Waker};
 
     use raft_core::{
-        Body, ClusterId, GroupId, Incarnation, NodeId, RequestVoteResponse, Rpc, Term,
+        Body, ClusterId, GroupId, Incarnation, Message, NodeId, RequestVoteResponse, Rpc, Term,
     };
 
     use super::*;
-    use crate::outgoing::LastEntries;
+    use crate::outgoing::{ENVELOPE_BYTES, LastEntries};
 
     const LIMITS: QueueLimits = QueueLimits { bytes_max: 10 * ENVELOPE_BYTES, messages_max: 3 };
 

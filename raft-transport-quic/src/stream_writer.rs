@@ -1,15 +1,15 @@
 //! Writes the messages of a send queue into a stream.
 
-use bytes::Bytes;
 use quinn::{Connection, SendStream};
 use raft_core::Message;
 
 use crate::connection_context::ConnectionContext;
-use crate::frame::{FrameTooLarge, write_frame};
+use crate::frame::FrameTooLarge;
 use crate::metrics::{add, increment};
+use crate::outgoing::weight;
 use crate::peer_connection::PeerConnection;
-use crate::send_queue::weight;
 use crate::stream_kind::StreamKind;
+use crate::write_buffer::WriteBuffer;
 
 /// Opens a stream of this kind. The peer detects the stream when its first bytes arrive.
 pub(crate) async fn open_stream(
@@ -32,50 +32,26 @@ pub(crate) async fn write_stream(
 ) {
     let queue = connection.queue(kind);
     let frame_bytes_max = context.frame_bytes_max.min(connection.hello.frame_bytes_max) as usize;
-    let (mut batch, mut buffer) = (Vec::new(), Vec::new());
+    let (mut batch, mut buffer) = (Vec::new(), WriteBuffer::default());
     while queue.take(&mut batch).await.is_some() {
         let mut messages = batch.drain(..).peekable();
         while messages.peek().is_some() {
             let (mut count, mut weight_bytes) = (0, 0);
             while let Some(outgoing) = messages.next_if(|_| buffer.len() < WRITE_BYTES) {
-                let bytes = weight(&outgoing.message);
-                weight_bytes += bytes;
-                reserve(&mut buffer, bytes);
-                let written = write_frame(&mut buffer, frame_bytes_max, |to| {
-                    outgoing.encode(to);
-                    Ok(())
-                });
-                match written {
+                weight_bytes += weight(&outgoing.message);
+                match buffer.push(&outgoing, frame_bytes_max) {
                     Ok(()) => count += 1,
                     Err(error) => drop_oversize(context, &outgoing.message, error),
                 }
             }
             let bytes = buffer.len() as u64;
-            if write(&mut outgoing, &mut buffer).await.is_err() {
+            if buffer.write_to(&mut outgoing).await.is_err() {
                 return;
             }
             queue.release(weight_bytes);
             add(&context.metrics.messages_sent, count);
             add(&context.metrics.bytes_sent, bytes);
         }
-    }
-}
-
-/// Writes and empties the buffer. QUIC copies a short content and takes the memory of a long one.
-async fn write(outgoing: &mut SendStream, buffer: &mut Vec<u8>) -> Result<(), quinn::WriteError> {
-    if buffer.len() <= COPIED_BYTES_MAX {
-        outgoing.write_all(buffer).await?;
-        buffer.clear();
-        return Ok(());
-    }
-    outgoing.write_chunk(Bytes::from(std::mem::take(buffer))).await
-}
-
-/// Reserves memory for a message: the capacity doubles for small messages and grows to the exact
-/// size for a large one.
-fn reserve(buffer: &mut Vec<u8>, weight_bytes: usize) {
-    if buffer.capacity() - buffer.len() < weight_bytes {
-        buffer.reserve(weight_bytes.max(buffer.capacity()));
     }
 }
 
@@ -87,9 +63,6 @@ fn drop_oversize(context: &ConnectionContext, message: &Message, error: FrameToo
         "dropped a message that does not fit into a frame; raise frame_bytes_max on all nodes"
     );
 }
-
-/// Up to this many bytes, a copy costs less than memory of its own.
-const COPIED_BYTES_MAX: usize = 4 * 1024;
 
 /// Messages are combined until a write has at least this many bytes.
 const WRITE_BYTES: usize = 64 * 1024;

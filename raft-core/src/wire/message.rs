@@ -20,7 +20,7 @@ use crate::message::{
 use crate::types::{ClusterId, GroupId, Incarnation, LogId, LogIndex, NodeId, Round, Term};
 
 #[derive(Serialize, Deserialize)]
-struct WireMessage<'a> {
+pub(super) struct WireMessage<'a> {
     cluster: ClusterId,
     group: GroupId,
     from: NodeId,

@@ -10,6 +10,7 @@ mod error;
 mod format;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz_targets;
+mod large_commands;
 mod list;
 mod message;
 #[cfg(any(test, fuzzing))]
@@ -20,4 +21,5 @@ mod tests;
 pub use entry::{decode_entry, decode_payload, encode_payload};
 pub use error::DecodeError;
 pub use format::{ENVELOPE_BYTES_MAX, FORMAT_VERSION};
+pub use large_commands::encode_without_large;
 pub use message::{decode, encode, encode_around, encode_entries};
