@@ -130,7 +130,7 @@ async fn watch_close(shared: Arc<Shared>, peer: Arc<Peer>, peer_connection: Arc<
     let is_verified = shared.config.peer_rules != PeerRules::Unauthenticated;
     let (reason, refusal) = tokio::select! {
         close = quic.closed() => (describe_close(&close), refusal_in(&close)),
-        () = peer_end::ended(&shared.config.network, &shared.routes, quic) => {
+        () = peer_end::ended(&shared.config.network, &shared.routes, quic, &peer_connection.reads) => {
             // There is no process that receives this close.
             quic.close(CloseCode::Shutdown.into(), PORT_CLOSED.as_bytes());
             (PORT_CLOSED.to_owned(), None)

@@ -15,13 +15,17 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
 use tokio::runtime::{Builder, Handle, Id};
 use tokio::time::{Sleep, sleep_until};
 
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// A timer that is put off by more than this is replaced. Tokio would still wake a thread at the earlier time: after each
+/// acknowledgement of the last packet in flight.
+const MOVE_MAX: Duration = Duration::from_millis(100);
 
 tokio::task_local! {
     /// Set while quinn starts a connection: identifies the task of that connection.
@@ -194,7 +198,12 @@ impl Timer {
 
 impl AsyncTimer for Timer {
     fn reset(mut self: Pin<&mut Self>, at: Instant) {
-        self.sleep().reset(at.into());
+        let (mut sleep, at) = (self.sleep(), at.into());
+        if at > sleep.deadline() + MOVE_MAX {
+            sleep.set(sleep_until(at));
+        } else {
+            sleep.reset(at);
+        }
     }
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {

@@ -98,6 +98,7 @@ mod peer_connection;
 mod peer_end;
 mod port_watch;
 mod processes;
+mod reads;
 mod refusal_log;
 mod send_queue;
 mod shared;

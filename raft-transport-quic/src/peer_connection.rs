@@ -13,6 +13,7 @@ use tokio::sync::Semaphore;
 use crate::close::CloseCode;
 use crate::hello::Hello;
 use crate::outgoing::Outgoing;
+use crate::reads::Reads;
 use crate::send_queue::{PushError, QueueLimits, SendQueue};
 use crate::stream_kind::StreamKind;
 
@@ -31,6 +32,7 @@ pub(crate) struct PeerConnection {
     pub(crate) version: u16,
     /// Limits the host messages that wait for a stream. It has no permits until the control stream is open.
     pub(crate) host_messages: Arc<Semaphore>,
+    pub(crate) reads: Reads,
     queues: [SendQueue; StreamKind::ALL.len()],
     /// The kinds of streams that the peer has opened, one bit each.
     opened: AtomicU8,
@@ -47,7 +49,8 @@ impl PeerConnection {
         // The hello has arrived on the control stream.
         let opened = AtomicU8::new(bit(StreamKind::Control));
         let host_messages = Arc::new(Semaphore::new(0));
-        Self { quic, dialled_by, hello, version, host_messages, queues, opened }
+        let reads = Reads::default();
+        Self { quic, dialled_by, hello, version, host_messages, reads, queues, opened }
     }
 
     /// Accepts host messages from now on. The control stream must be open: the peer expects the hello on the

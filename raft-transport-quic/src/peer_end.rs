@@ -1,25 +1,27 @@
 //! Notices that the process of a peer has ended.
 
-use std::future::pending;
+use std::future::{pending, poll_fn};
+use std::task::Poll;
 use std::time::Duration;
 
 use quinn::{Connection, VarInt};
 use tokio::time::sleep;
 
 use crate::port_watch::PortWatch;
+use crate::reads::Reads;
 use crate::tcp_fallback::Routes;
 use crate::tuning::RECEIVE_WINDOW_BYTES;
 use crate::udp_network::UdpNetwork;
 
 /// How many pings in a row have no response if a peer has ended whose port is always reported as closed: about a
 /// second within a cluster.
-const PINGS_MAX: u32 = 20;
+const PINGS_MAX: u32 = 25;
 /// The pause between two looks at the path of a connection: quinn does not report a change.
 const PATH_PAUSE: Duration = Duration::from_millis(250);
 
 /// Returns once the process at the other side of a connection has ended, if the system there reports it: by
 /// closing the TCP stream, or in response to a probe of the UDP port.
-pub(crate) async fn ended(network: &UdpNetwork, routes: &Routes, quic: &Connection) {
+pub(crate) async fn ended(network: &UdpNetwork, routes: &Routes, quic: &Connection, reads: &Reads) {
     let packets = || quic.stats().udp_rx.datagrams;
     let mut window_bytes = RECEIVE_WINDOW_BYTES;
     // quinn sends no pings on request. But it informs the peer that the window is larger, and the peer has to
@@ -29,7 +31,11 @@ pub(crate) async fn ended(network: &UdpNetwork, routes: &Routes, quic: &Connecti
         quic.set_receive_window(VarInt::from_u32(window_bytes));
     };
     if !routes.has_fallback() {
-        return ended_at_port(network, quic, ping).await;
+        if !ended_at_port(network, quic, reads, ping).await {
+            // The idle timeout remains.
+            pending::<()>().await;
+        }
+        return;
     }
     let path = || (quic.remote_address(), routes.is_over_tcp(quic));
     loop {
@@ -44,9 +50,20 @@ pub(crate) async fn ended(network: &UdpNetwork, routes: &Routes, quic: &Connecti
             // A peer that runs has returned to UDP, or soon has another stream.
             !responds_to_one(quic.rtt(), &mut ping, packets).await
         } else {
+            // The watch of the port wakes this task with each message or pause, so that the path needs no timer.
+            let is_changed =
+                poll_fn(|_| if path() == watched { Poll::Pending } else { Poll::Ready(()) });
+            let at_port = async {
+                let has_ended = ended_at_port(network, quic, reads, &mut ping).await;
+                if !has_ended {
+                    changed.await;
+                }
+                has_ended
+            };
             tokio::select! {
-                () = ended_at_port(network, quic, &mut ping) => path() == watched,
-                () = changed => false,
+                biased;
+                () = is_changed => false,
+                has_ended = at_port => has_ended && path() == watched,
             }
         };
         if has_ended {
@@ -55,24 +72,25 @@ pub(crate) async fn ended(network: &UdpNetwork, routes: &Routes, quic: &Connecti
     }
 }
 
-/// Returns once the UDP port of the other side is reported as closed.
+/// Returns true once the UDP port of the other side is reported as closed, and false if such reports show nothing.
 ///
 /// A report alone does not show that the process has ended: when a firewall or a translation of addresses is restarted,
 /// a port may be reported as closed while the connection works. The peer has to be silent, too.
-async fn ended_at_port(network: &UdpNetwork, quic: &Connection, mut ping: impl FnMut()) {
+async fn ended_at_port(
+    network: &UdpNetwork,
+    quic: &Connection,
+    reads: &Reads,
+    mut ping: impl FnMut(),
+) -> bool {
     let mut port = PortWatch::new(network, quic.remote_address());
     let packets = || quic.stats().udp_rx.datagrams;
     loop {
         if !port.is_reliable().await {
-            if responds_to_one(quic.rtt(), &mut ping, packets).await {
-                // The idle timeout remains.
-                return pending().await;
-            }
-            return;
+            return !responds_to_one(quic.rtt(), &mut ping, packets).await;
         }
-        port.closed(packets).await;
+        port.closed_with(|| reads.count(), reads).await;
         if !PortWatch::responds(quic.rtt(), &mut ping, packets).await {
-            return;
+            return true;
         }
     }
 }

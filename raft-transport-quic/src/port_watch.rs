@@ -2,12 +2,14 @@
 
 use std::future::pending;
 use std::io::{ErrorKind, Result};
+use std::mem::replace;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::reads::Reads;
 use crate::tcp_fallback::Routes;
 use crate::udp_network::UdpNetwork;
 
@@ -15,10 +17,14 @@ use crate::udp_network::UdpNetwork;
 /// before it, up to the longest pause.
 const FIRST_PAUSE: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_millis(800);
+/// Messages at a longer interval than the first pause are expected at the same one again, and are overdue after this
+/// margin. The pause is not longer than the second limit for that.
+const OVERDUE_MARGIN: Duration = Duration::from_millis(5);
+const EXPECTED_PAUSE_MAX: Duration = Duration::from_millis(70);
 /// Longer than a round trip within a cluster.
 const REPORT_TIME_MAX: Duration = Duration::from_millis(250);
 /// For the response to a ping, in addition to two round trips. QUIC delays an acknowledgement by 25 ms at most.
-const PING_TIME: Duration = Duration::from_millis(50);
+const PING_TIME: Duration = Duration::from_millis(40);
 /// Too short for a packet of QUIC: an endpoint drops it.
 const PROBE: [u8; 1] = [0];
 
@@ -73,16 +79,33 @@ impl PortWatch {
     /// `packets` returns a number that rises with what arrives from there: the port is probed only while
     /// it does not.
     pub async fn closed(&mut self, packets: impl Fn() -> u64) {
+        self.closed_with(packets, &Reads::default()).await;
+    }
+
+    /// As [`PortWatch::closed`]. While few `reads` occur, each of them begins the pause again, so that the heartbeats of an
+    /// idle cluster cause neither probes nor wake-ups. Frequent ones are only counted after each pause.
+    pub(crate) async fn closed_with(&mut self, packets: impl Fn() -> u64, reads: &Reads) {
         let (mut received, mut pause) = (packets(), FIRST_PAUSE);
+        let (mut last_arrival, mut is_busy) = (Instant::now(), false);
+        // The pause after the next probe, if nothing arrives.
+        let mut next_pause = FIRST_PAUSE * 2;
         loop {
-            let reported = timeout(pause, self.report()).await;
-            let now = packets();
-            if now != received {
-                (received, pause) = (now, FIRST_PAUSE);
-            } else if reported.is_ok() || self.probe().await.is_err_and(|error| is_report(&error)) {
+            let (is_reported, is_read) = tokio::select! {
+                biased;
+                () = self.report() => (true, false),
+                () = reads.next(), if !is_busy => (false, true),
+                () = sleep(pause) => (false, false),
+            };
+            if is_read | (replace(&mut received, packets()) != received) {
+                let interval = replace(&mut last_arrival, Instant::now()).elapsed();
+                is_busy = !is_read || interval < FIRST_PAUSE;
+                let expected = (interval + OVERDUE_MARGIN).min(EXPECTED_PAUSE_MAX);
+                pause = if is_busy { FIRST_PAUSE } else { expected };
+                next_pause = FIRST_PAUSE * 2;
+            } else if is_reported || self.probe().await.is_err_and(|error| is_report(&error)) {
                 return;
             } else {
-                pause = (pause * 2).min(PAUSE_MAX);
+                (pause, next_pause, is_busy) = (next_pause, (next_pause * 2).min(PAUSE_MAX), false);
             }
         }
     }
@@ -147,9 +170,11 @@ async fn connected(mut remote: SocketAddr) -> Result<UdpSocket> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use super::*;
+    use crate::udp_network::SimulatedUdp;
 
     #[tokio::test]
     async fn closed_port_is_reported_and_an_open_one_is_not() {
@@ -187,6 +212,63 @@ mod tests {
         assert!(timeout(FIRST_PAUSE * 8, closed).await.is_err());
         assert_eq!(open.try_recv(&mut [0]).unwrap_err().kind(), ErrorKind::WouldBlock);
         assert!(packets.into_inner() > 2);
+    }
+
+    /// Counts the probes.
+    #[derive(Debug)]
+    struct OpenPort(Arc<AtomicU64>);
+
+    impl SimulatedUdp for OpenPort {
+        fn bind(&self, _: SocketAddr) -> Result<Arc<dyn quinn::AsyncUdpSocket>> {
+            Err(ErrorKind::Unsupported.into())
+        }
+
+        fn reports_closed(&self, _: SocketAddr) -> bool {
+            self.0.fetch_add(1, Ordering::Relaxed);
+            false
+        }
+
+        fn endpoint_seed(&self) -> [u8; 32] {
+            [0; 32]
+        }
+    }
+
+    /// The first keeps an idle cluster asleep, and the second decides how long a failover takes.
+    #[tokio::test(start_paused = true)]
+    async fn regular_messages_cause_no_probe_until_one_is_overdue() {
+        for (interval_ms, overdue_ms, looks_max) in [(60, 66, 20), (1, 51, 2)] {
+            let (probes, looks) = (Arc::new(AtomicU64::new(0)), AtomicU64::new(0));
+            let network = UdpNetwork::simulated(OpenPort(Arc::clone(&probes)));
+            let mut watch = PortWatch::new(&network, (Ipv4Addr::LOCALHOST, 1).into());
+            let reads = Reads::default();
+            let packets = || {
+                looks.fetch_add(1, Ordering::Relaxed);
+                reads.count()
+            };
+            let counts = || [&*probes, &looks].map(|count| count.swap(0, Ordering::Relaxed));
+            let messages = async |count| {
+                for _ in 0..count {
+                    sleep(Duration::from_millis(interval_ms)).await;
+                    reads.record();
+                }
+                tokio::task::yield_now().await;
+            };
+            let peer = async {
+                messages(2).await;
+                counts();
+                messages(20).await;
+                let [probed, looked] = counts();
+                assert_eq!(probed, 0, "every {interval_ms} ms");
+                assert!(looked <= looks_max, "{looked} wake-ups, every {interval_ms} ms");
+                sleep(Duration::from_millis(overdue_ms)).await;
+                assert_eq!(counts()[0], 1, "every {interval_ms} ms");
+            };
+            tokio::select! {
+                biased;
+                () = watch.closed_with(packets, &reads) => panic!("the port is open"),
+                () = peer => {}
+            }
+        }
     }
 
     #[tokio::test]

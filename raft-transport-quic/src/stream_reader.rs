@@ -70,6 +70,7 @@ pub(crate) async fn read_stream(
         }
         match incoming.read_chunks(&mut chunks).await {
             Ok(Some(filled)) => {
+                connection.reads.record();
                 for chunk in &mut chunks[..filled] {
                     frames.push(std::mem::take(chunk));
                 }

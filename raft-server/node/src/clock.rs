@@ -44,6 +44,9 @@ impl Clock {
     }
 }
 
+/// A timer is put off only if it is further than this from now and from the deadline.
+const NEAR: Duration = Duration::from_millis(10);
+
 /// Wakes the driver at a deadline.
 #[derive(Debug)]
 pub(crate) struct Timer(Pin<Box<Sleep>>);
@@ -54,10 +57,13 @@ impl Timer {
     }
 
     /// Sets the timer to `deadline` or leaves it at an earlier instant: one early wake-up costs
-    /// less than a reset in every cycle.
+    /// less than a reset in every cycle. But an idle follower would wake early again and again.
     pub(crate) fn set(&mut self, deadline: Instant) {
         if self.0.is_elapsed() || deadline < self.0.deadline() {
             self.0.as_mut().reset(deadline);
+        } else if deadline > self.0.deadline() + NEAR && self.0.deadline() > Instant::now() + NEAR {
+            // After a reset to a later instant, tokio still wakes a thread at the earlier one.
+            self.0.set(tokio::time::sleep_until(deadline));
         }
     }
 

@@ -88,6 +88,7 @@ mod over_quic;
 mod peers;
 mod running_clock;
 mod shared;
+mod sleepers;
 mod snapshot_error;
 mod snapshots;
 mod source_io;

@@ -29,6 +29,7 @@ use crate::observation::explanation::HostInsight;
 use crate::observation::peer_refusals::PeerRefusals;
 use crate::observation::status::{Leadership, MembershipInForce};
 use crate::running_clock::RunningClock;
+use crate::sleepers::Sleepers;
 use crate::snapshots::Snapshots;
 
 /// What a node's handles and its driver share.
@@ -46,6 +47,7 @@ pub(crate) struct Shared {
     /// When recent entries were written and applied.
     pub(crate) journal: EntryJournal,
     pub(crate) running_clock: Arc<RunningClock>,
+    pub(crate) sleepers: Sleepers,
     pub(crate) service_messages: Arc<ServiceMessages>,
     /// What explains more than the core knows.
     pub(crate) insights: Mutex<Vec<Arc<dyn HostInsight>>>,
@@ -112,6 +114,7 @@ impl Shared {
             events: EventSource::default(),
             journal: EntryJournal::default(),
             running_clock: Arc::default(),
+            sleepers: Sleepers::default(),
             service_messages: Arc::default(),
             insights: Mutex::default(),
             leadership: watch::Sender::new(Leadership::of(core)),

@@ -17,6 +17,10 @@ use rustix::process::{Resource, getrlimit};
 
 /// The time between two looks at the directory.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+/// The same while the directory is idle.
+const IDLE_LOOK_INTERVAL: Duration = Duration::from_secs(2);
+/// It is idle once no file was created or deleted in it for this long.
+const IDLE_AFTER: Duration = Duration::from_secs(10);
 /// So much is freed at a time, with this pause: 200 MiB a second, more than compactions write.
 const PART_BYTES: u64 = 4 << 20;
 const PAUSE: Duration = Duration::from_millis(20);
@@ -73,7 +77,7 @@ impl OpenFiles {
     fn run(mut self, stopped: &Receiver<()>) {
         let mut looked = Instant::now();
         loop {
-            let pause = if self.deleted.is_empty() { LOOK_INTERVAL } else { PAUSE };
+            let pause = if self.deleted.is_empty() { self.look_interval() } else { PAUSE };
             if stopped.recv_timeout(pause) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
@@ -83,6 +87,12 @@ impl OpenFiles {
             }
             self.free_part();
         }
+    }
+
+    fn look_interval(&self) -> Duration {
+        let changed = fs::metadata(&self.directory).and_then(|metadata| metadata.modified());
+        let is_idle = changed.is_ok_and(|at| at.elapsed().is_ok_and(|time| time > IDLE_AFTER));
+        if is_idle { IDLE_LOOK_INTERVAL } else { LOOK_INTERVAL }
     }
 
     /// Opens new files, and finds the deleted ones. After a failure all are closed, which does no other harm.

@@ -177,6 +177,7 @@ impl Driver {
         let mut arrivals = mem::take(&mut self.arrivals);
         self.now = self.clock.now();
         self.pauses.on_cycle(self.now, &mut self.core);
+        self.shared.sleepers.on_cycle(Instant::now());
         self.shared.log_holds.pass_on(&mut self.core);
         self.requests.end_old(self.now, self.leadership.leader);
         if self.requests.len() > INLINE_REQUESTS_MAX || arrivals.has_large_outputs() {

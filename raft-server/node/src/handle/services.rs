@@ -29,6 +29,12 @@ impl NodeHandle {
         self.shared().running_clock.now()
     }
 
+    /// Sleeps for this time, or for up to a quarter less if the node wakes then. For tasks that repeat for ever.
+    #[doc(hidden)]
+    pub async fn sleep_at_most(&self, time: Duration) {
+        self.shared().sleepers.sleep(time).await;
+    }
+
     /// Counts a proposal that was refused as busy before it reached this node.
     #[doc(hidden)]
     pub fn count_busy_proposal(&self) {

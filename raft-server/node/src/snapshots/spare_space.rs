@@ -3,12 +3,13 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::options::DiskBudget;
 use crate::host::Host;
 
-/// How often the free space is read. What is written in this time fits into the reserve.
+/// How often the free space is read while it is asked for. What is written in this time fits into the reserve.
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// The free space of the disk beyond its reserve, when it was last read.
@@ -20,15 +21,17 @@ const INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct SpareSpace {
     disk: DiskBudget,
     bytes: Mutex<Option<u64>>,
+    asked: watch::Sender<()>,
 }
 
 impl SpareSpace {
-    pub(super) const fn new(disk: DiskBudget) -> Self {
-        Self { disk, bytes: Mutex::new(None) }
+    pub(super) fn new(disk: DiskBudget) -> Self {
+        Self { disk, bytes: Mutex::new(None), asked: watch::Sender::new(()) }
     }
 
-    /// The spare bytes; `None` if they are not known.
+    /// The spare bytes; `None` if they are not known. A leader asks with each tick, and an idle follower never.
     pub(super) fn bytes(&self) -> Option<u64> {
+        self.asked.send_replace(());
         *self.known()
     }
 
@@ -38,14 +41,18 @@ impl SpareSpace {
         *self.known() = bytes;
     }
 
-    /// Samples at intervals, for as long as the node exists.
+    /// Samples when the bytes are asked for and the last sample is old, for as long as the node exists.
     pub(super) fn watch(self: &Arc<Self>, host: &Host) {
         // Neither the node nor its stores may stay open for this task.
         let watched = Arc::downgrade(self);
         let is_simulated = host.is_simulated();
+        let (mut asked, mut sampled) = (self.asked.subscribe(), Instant::now());
         host.spawn(async move {
-            loop {
-                sleep(INTERVAL).await;
+            while asked.changed().await.is_ok() {
+                if sampled.elapsed() < INTERVAL {
+                    continue;
+                }
+                sampled = Instant::now();
                 let Some(space) = watched.upgrade() else { return };
                 if is_simulated {
                     space.sample();

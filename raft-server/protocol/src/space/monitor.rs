@@ -1,13 +1,14 @@
 //! Samples of the free space, and the admission of commands.
 
+use std::future::pending;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
-use std::{fmt, io};
+use std::{fmt, io, thread};
 
 use tokio::sync::watch;
-use tokio::time::MissedTickBehavior;
 
 use super::delete_allowance;
 use super::delete_allowance::DeleteAllowance;
@@ -22,6 +23,9 @@ pub const RESERVE_BYTES_DEFAULT: u64 = 512 << 20;
 
 /// How often [`SpaceMonitor::watch`] samples.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
+/// The pause after the system has refused the thread for that.
+const THREAD_PAUSE: Duration = Duration::from_secs(1);
+const CANNOT_BE_READ: &str = "the free space of the disk cannot be read";
 
 /// Returns the number of free bytes.
 type FreeBytes = Box<dyn Fn() -> io::Result<u64> + Send + Sync>;
@@ -101,28 +105,36 @@ impl SpaceMonitor {
         Ok(())
     }
 
-    /// Samples at intervals on a blocking thread, until the returned future is dropped.
+    /// Samples at intervals on a thread of its own, until the returned future is dropped. A blocking task for each sample
+    /// would wake three threads.
     ///
     /// # Panics
     /// Outside of a Tokio runtime with timers.
     pub async fn watch(self: Arc<Self>) {
-        let mut interval = tokio::time::interval(SAMPLE_INTERVAL);
-        interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let (monitor, (_running, stopped)) = (Arc::clone(&self), mpsc::channel());
+            let thread = thread::Builder::new().name("free-space".to_owned());
+            match thread.spawn(move || monitor.sample_until(&stopped)) {
+                Ok(_) => pending().await,
+                Err(error) => tracing::warn!(target: TARGET, %error, "{CANNOT_BE_READ}"),
+            }
+            tokio::time::sleep(THREAD_PAUSE).await;
+        }
+    }
+
+    fn sample_until(&self, stopped: &Receiver<()>) {
         let mut failing = false;
         loop {
-            interval.tick().await;
-            let monitor = Arc::clone(&self);
-            // A runtime that shuts down runs no further blocking tasks.
-            let Ok(sampled) = tokio::task::spawn_blocking(move || monitor.sample()).await else {
-                return;
-            };
-            match sampled {
+            match self.sample() {
                 Ok(()) => failing = false,
                 Err(error) => {
                     if !std::mem::replace(&mut failing, true) {
-                        tracing::warn!(target: TARGET, %error, "the free space of the disk cannot be read");
+                        tracing::warn!(target: TARGET, %error, "{CANNOT_BE_READ}");
                     }
                 }
+            }
+            if stopped.recv_timeout(SAMPLE_INTERVAL) != Err(RecvTimeoutError::Timeout) {
+                return;
             }
         }
     }

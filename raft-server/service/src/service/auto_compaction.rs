@@ -44,7 +44,12 @@ impl Services {
                     }
                 }
             }
-            sleep(schedule.step().clamp(PAUSE_MIN, PAUSE_MAX)).await;
+            if schedule.step() > 2 * PAUSE_MAX {
+                self.0.node.sleep_at_most(PAUSE_MAX).await;
+            } else {
+                // A look before the end of a step notes no revision.
+                sleep(schedule.step().clamp(PAUSE_MIN, PAUSE_MAX)).await;
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use raft_core::{LogIndex, Term};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::state::Services;
 
@@ -54,7 +54,7 @@ impl Services {
             }
             goal = earlier.filter(|_| reached.is_none()).or(goals[0]);
             let is_steady = is_in_contact && !is_excluded && reached.is_some();
-            sleep(self.election_timeout() / if is_steady { 1 } else { 10 }).await;
+            node.sleep_at_most(self.election_timeout() / if is_steady { 1 } else { 10 }).await;
         }
     }
 

@@ -11,7 +11,7 @@ use raft_server_protocol::commands::Revision;
 use raft_server_protocol::space::SpaceUse;
 use raft_server_store::KvReader;
 use raft_server_store::etcd_types::etcd::AlarmType;
-use tokio::time::{sleep, timeout_at};
+use tokio::time::timeout_at;
 
 use super::gate::Candidate;
 use super::state::{Services, State};
@@ -69,7 +69,7 @@ impl Services {
         let (reader, quota) = (&self.0.reader, self.0.config.options.quota_bytes);
         let (mut revision, mut swept) = (reader.revision(), Revision::ZERO);
         loop {
-            sleep(INTERVAL).await;
+            self.0.node.sleep_at_most(INTERVAL).await;
             // After the alarm is disarmed, only a write raises it again.
             let has_changed = std::mem::replace(&mut revision, reader.revision()) != revision;
             let size = quota.map(|quota| (self.measure(), quota));

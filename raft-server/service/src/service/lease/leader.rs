@@ -3,17 +3,19 @@
 use std::time::Duration;
 
 use raft_core::{RoleKind, Term};
+use raft_server_node::Leadership;
 use raft_server_store::LeaseTable;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::{Expire, Lease, Time, Times};
+use tokio::sync::watch;
 use tokio::task::yield_now;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::service::lease_time::clock::Deadlines;
 use crate::service::state::Services;
 
-/// The time between two looks for expired leases.
+/// The least time between two looks for expired leases.
 const INTERVAL: Duration = Duration::from_millis(50);
 /// The leases that one command ends.
 const EXPIRED_MAX: usize = 256;
@@ -56,8 +58,27 @@ impl Services {
                     return;
                 }
             } else if !self.expire_some(known.term).await.unwrap_or(false) {
-                sleep(INTERVAL).await;
+                self.until_next_look(known.term, &mut leadership).await;
             }
+        }
+    }
+
+    /// Waits until a lease may have expired, the store has changed, or the leadership has.
+    async fn until_next_look(&self, term: Term, leadership: &mut watch::Receiver<Leadership>) {
+        let mut flushes = self.0.reader.subscribe();
+        let time_left = |deadlines: &mut Deadlines, leases: &LeaseTable, now| {
+            deadlines.time_without_work(leases, now).filter(|time| *time > INTERVAL)
+        };
+        let is_counted = self.0.clock.counts_in(term);
+        let quiet = is_counted.then(|| self.with_deadlines(term, time_left).ok()).flatten();
+        let Some(time) = quiet.flatten() else { return sleep(INTERVAL).await };
+        let began = Instant::now();
+        tokio::select! {
+            biased;
+            _ = leadership.changed() => {}
+            // It may have granted a lease, whose time counts from the next look on.
+            _ = flushes.changed() => sleep_until(began + INTERVAL).await,
+            () = sleep(time) => {}
         }
     }
 

@@ -15,6 +15,8 @@ pub(crate) const TTL_MAX: i64 = 9_000_000_000;
 const REVOKED_MAX: usize = 1024;
 /// The leases that one look adds or finds expired. It runs on the runtime of the node.
 const STEP_LEASES: usize = 4096;
+/// The longest wait for a deadline. A timer does not accept that of the longest lease.
+const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// The deadlines of the term in which this node leads or last led.
 #[derive(Default, Debug)]
@@ -122,6 +124,14 @@ impl Deadlines {
         leases.granted_from(self.unseen_from).next().is_none()
     }
 
+    /// How long no lease expires unless the store changes, a minute at most. `None` if some have to be ended or counted.
+    pub(crate) fn time_without_work(&self, leases: &LeaseTable, now: Instant) -> Option<Duration> {
+        let first =
+            self.by_time.first().map(|(deadline, _)| deadline.saturating_duration_since(now));
+        (self.expired.is_empty() && leases.ending().is_empty() && self.has_seen_all(leases))
+            .then(|| first.map_or(WAIT_MAX, |first| first.min(WAIT_MAX)))
+    }
+
     /// Its time is over, or is not counted yet.
     const fn without_deadline(&self, lease: &Lease) -> Time {
         let is_unseen = lease.granted_at >= self.unseen_from && lease.ending_from.is_none();
@@ -179,6 +189,21 @@ mod tests {
         assert!(counts(1));
         clock.stop_before(Term(2));
         assert_eq!([1, 3, 2].map(counts), [false, true, false]);
+    }
+
+    /// The leader sleeps for that time.
+    #[test]
+    fn time_without_work_ends_with_the_first_lease() {
+        let (clock, mut leases, begin) =
+            (LeaseClock::default(), LeaseTable::default(), Instant::now());
+        let left = |leases: &LeaseTable, seconds| {
+            let now = begin + Duration::from_secs(seconds);
+            let deadlines = clock.at((Term(1), now), leases, GRACE).unwrap();
+            deadlines.time_without_work(leases, now).map(|time| time.as_secs())
+        };
+        assert_eq!(left(&leases, 0), Some(60));
+        leases.insert(lease(1));
+        assert_eq!([1, 2, 3].map(|seconds| left(&leases, seconds)), [Some(2), Some(1), None]);
     }
 
     /// The leader would propose their end for ever, and never that of others.
