@@ -21,6 +21,8 @@ use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
 use tokio::runtime::{Builder, Handle, Id};
 use tokio::time::{Sleep, sleep_until};
 
+use crate::machine_socket::MachineSocket;
+
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// A timer that is put off by more than this is replaced. Tokio would still wake a thread at the earlier time: after each
@@ -151,8 +153,7 @@ impl Runtime for HandshakeRuntime {
     }
 
     fn wrap_udp_socket(&self, socket: UdpSocket) -> io::Result<Arc<dyn AsyncUdpSocket>> {
-        let _inside = self.established.enter();
-        TokioRuntime.wrap_udp_socket(socket)
+        Ok(MachineSocket::new(socket, &self.established)?)
     }
 
     fn now(&self) -> Instant {

@@ -89,6 +89,7 @@ mod hello_exchange;
 mod host_messages;
 mod introduction;
 mod log_limit;
+mod machine_socket;
 mod members_question;
 mod metrics;
 mod names;

@@ -13,6 +13,7 @@ use tokio::task::{self, JoinHandle};
 
 use crate::datagram_size::endpoint_config;
 use crate::handshake::HandshakeRuntime;
+use crate::machine_socket::MachineSocket;
 use crate::tcp_fallback::{self, FallbackSocket, Role, Routes};
 
 /// The requested size of each buffer of a socket that accepts connections. It holds a burst of packets
@@ -219,7 +220,8 @@ impl UdpNetwork {
     ) -> io::Result<(Endpoint, Routes)> {
         let (socket, routes) = match &self.simulation {
             None => {
-                let udp = TokioRuntime.wrap_udp_socket(bind(socket_for(address)?, address)?)?;
+                let udp =
+                    MachineSocket::new(bind(socket_for(address)?, address)?, &Handle::current())?;
                 self.with_routes(udp, Role::Client, &Handle::current())?
             }
             Some(network) => (network.bind(address)?, Routes::ONLY_UDP),
