@@ -1,6 +1,7 @@
 # Every way to build, try and test this repository. `make help` lists them.
 #
-# The demo, the tests and the checks use cargo's profile dev; what is installed, packaged or measured uses release.
+# The demo, the tests and the checks use cargo's profile dev; benchmarks and long trials use release; what is
+# installed or packaged uses tuned.
 # One directory holds what was built: CARGO_TARGET_DIR, or target.
 
 CARGO ?= cargo
@@ -12,19 +13,24 @@ SINCE ?= HEAD~1
 SEEDS ?= 2000
 PREFIX ?= $(or $(CARGO_HOME),$(HOME)/.cargo)
 PACKAGE_PREFIX ?= example
+TUNING ?= lto unit pgo
 BENCH_ARGS ?=
 CRATE ?=
 TEST ?=
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 export CARGO_TARGET_DIR := $(TARGET_DIR)
 SCENARIO_DOCS := $(TARGET_DIR)/scenario-docs
+TUNED_SERVER := $(TARGET_DIR)/tuned/raft-server
+# The program of the trials, of bench-peers and of etcd-sizes. One that the command line names is used as it is.
 SERVER := $(TARGET_DIR)/release/raft-server
+SERVER_BUILD := $(if $(filter command line,$(origin SERVER)),,release-server)
+override SERVER := $(abspath $(SERVER))
 
 .DEFAULT_GOAL := help
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-peers bench-tcp etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-deployments etcd-go etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks
-.PHONY: server benchmarks debug-build lint outside acceptance package package-test ten-minutes dashboard-pictures
+.PHONY: server release-server tuned benchmarks debug-build lint outside acceptance package package-test ten-minutes dashboard-pictures
 
 help: ## What can be made
 	@echo "usage: make TARGET"
@@ -38,10 +44,13 @@ release-prerequisites:
 	@scripts/prerequisites.sh release
 
 # Its package alone: with the whole workspace it would get the features that tests turn on.
-server: release-prerequisites
+release-server: release-prerequisites
 	$(CARGO) build --release --locked -p raft-server
 
-benchmarks: server
+server: $(SERVER_BUILD)
+	@[ -x "$(SERVER)" ] || { echo "SERVER is $(SERVER), which is no program" >&2; exit 1; }
+
+benchmarks: release-server
 	$(CARGO) build --release -p bench
 
 debug-build: prerequisites
@@ -50,17 +59,16 @@ debug-build: prerequisites
 build: benchmarks ## Build the programs raft-server and raft-testkit and the benchmarks, optimised
 	$(CARGO) build --release -p raft-testkit
 
-install: server ## Build the program raft-server and copy it to PREFIX/bin
-	mkdir -p "$(PREFIX)/bin"
-	install "$(SERVER)" "$(PREFIX)/bin"
+tuned: release-prerequisites ## Build raft-server as it is installed and packaged, in tuned/ of the target directory; takes TUNING
+	@scripts/tuned_build.sh "$(TARGET_DIR)" $(TUNING)
 
-package: release-prerequisites ## Build a Debian package, a static tarball and the files of a container image, in package/ of the target directory
+install: tuned ## Build the program raft-server and copy it to PREFIX/bin
+	mkdir -p "$(PREFIX)/bin"
+	install "$(TUNED_SERVER)" "$(PREFIX)/bin"
+
+package: tuned ## Build a Debian package, a static tarball and the files of a container image, in package/ of the target directory
 	@command -v cargo-deb >/dev/null || $(CARGO) install --locked cargo-deb@3.8.0
-	@# The static program is a second result of the last link step, which therefore has to run.
-	@[ "$(SERVER)-static" -nt "$(SERVER)" ] || touch raft-server/src/main.rs
-	PATH="$(CURDIR)/scripts/package/static:$$PATH" STATIC_PROGRAM="$(SERVER)-static" \
-		$(CARGO) build --release --locked -p raft-server
-	@scripts/package/build.sh "$(SERVER)" "$(TARGET_DIR)/package"
+	@scripts/package/build.sh "$(TUNED_SERVER)" "$(TARGET_DIR)/package"
 
 package-test: package ## Install, start, upgrade and remove the packages in a clean Debian with systemd; needs root
 	@scripts/package/test.sh "$(TARGET_DIR)/package"
@@ -76,7 +84,7 @@ test: prerequisites ## Run every test; CRATE=store those of one crate, TEST=word
 
 check: fmt tidy lint clippy docs no-std features outside ## Format, lints, documentation, other features, all that tests do not build
 
-acceptance: server debug-build ## Run the long trials with other programs and with faults, and show one table; takes TRIALS
+acceptance: server debug-build ## Run the long trials with other programs and with faults, and show one table; takes TRIALS and SERVER
 	@scripts/acceptance.sh "$(TARGET_DIR)"
 
 fmt:
@@ -116,8 +124,9 @@ bench: benchmarks ## Run every benchmark; figures also as JSON in bench/ of the 
 	$(CARGO) build --release -p bench --features nodes --bin testkit-bench
 	@scripts/bench.sh
 
-bench-peers: benchmarks ## Measure raft-server and etcd side by side, in alternating turns; takes BENCH_ARGS
-	@scripts/bench_peers.sh "$(TARGET_DIR)" $(BENCH_ARGS)
+bench-peers: server release-prerequisites ## Measure raft-server and etcd side by side, in alternating turns; takes BENCH_ARGS and SERVER
+	$(CARGO) build --release -p bench --bin load
+	@scripts/bench_peers.sh "$(TARGET_DIR)" --server "$(SERVER)" $(BENCH_ARGS)
 
 bench-tcp: benchmarks ## Measure writes over UDP and over TCP, in alternating turns; needs nft; takes BENCH_ARGS
 	@scripts/bench_tcp.py "$(TARGET_DIR)/release/load" $(BENCH_ARGS)
@@ -143,8 +152,8 @@ oversubscribed: benchmarks ## Write for MINUTES while four times as many threads
 flame-graphs: benchmarks ## Draw where the nodes spend CPU time while clients write; needs Linux perf
 	"$(TARGET_DIR)/release/flame-graph" --out "$(TARGET_DIR)/bench"
 
-limits: benchmarks ## Show what a request needs at least on this machine, and what it takes
-	"$(TARGET_DIR)/release/limits"
+limits: benchmarks ## Show what a request needs at least on this machine, and what it takes, also in the last bench-peers; takes BENCH_ARGS
+	"$(TARGET_DIR)/release/limits" --peers "$(TARGET_DIR)/bench/peers.json" $(BENCH_ARGS)
 
 cores: benchmarks ## Show how the writes a second depend on the number of cores
 	"$(TARGET_DIR)/release/cores"

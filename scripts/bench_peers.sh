@@ -1,14 +1,18 @@
 #!/usr/bin/env bash
-# Measures raft-server and etcd side by side. Builds etcd 3.7 with Go; without Go it installs Debian's etcd-server
-# if no password is needed for that, and names it otherwise. Arguments after the target directory are those of
-# peers-bench; try --help.
+# Measures raft-server and etcd side by side. Builds etcd 3.7 and a load generator with Go; without Go it installs
+# Debian's etcd-server if no password is needed for that, and names it otherwise. Arguments after the target directory
+# are those of peers-bench; try --help.
 set -euo pipefail
 
 target_dir="$1"
 shift
 source scripts/go.sh
 
-if ! find_new_etcd "$target_dir" && ! command -v etcd >/dev/null 2>&1; then
+go_load=()
+if find_new_etcd "$target_dir"; then
+    go -C scripts/etcd/go build -o "$target_dir/tools/go-load" ./load
+    go_load=(--go-load "$target_dir/tools/go-load")
+elif ! command -v etcd >/dev/null 2>&1; then
     install="apt-get install -y etcd-server"
     if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null 2>&1; then
         echo "etcd is missing. On Debian and Ubuntu: sudo $install" >&2
@@ -20,6 +24,6 @@ if ! find_new_etcd "$target_dir" && ! command -v etcd >/dev/null 2>&1; then
     systemctl disable --now etcd >/dev/null 2>&1 || true
 fi
 
-cd bench/peers
-CARGO_TARGET_DIR="$target_dir/peers" cargo run --release -- \
-    --load "$target_dir/release/load" --json "$target_dir/bench/peers.json" "$@"
+(cd bench/peers && CARGO_TARGET_DIR="$target_dir/peers" cargo build --release --bin peers-bench)
+exec "$target_dir/peers/release/peers-bench" --load "$target_dir/release/load" "${go_load[@]}" \
+    --json "$target_dir/bench/peers.json" "$@"

@@ -21,6 +21,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::task::JoinSet;
 
 use crate::machine_faults::MachineFaults;
+use crate::meter::Meter;
 use crate::usage::{Usage, memory_bytes};
 
 const CLUSTER: ClusterId = ClusterId(0x0b_e9c4);
@@ -238,6 +239,11 @@ impl Cluster {
     /// What all running nodes have used since they were started.
     pub fn usage(&self) -> anyhow::Result<Usage> {
         self.process_ids().map(Usage::of).sum()
+    }
+
+    /// Begins to count what the running nodes use.
+    pub fn meter(&self) -> anyhow::Result<Meter> {
+        Meter::start(self.process_ids().collect(), self.data_directory(0))
     }
 
     /// The processes of the running nodes.

@@ -4,6 +4,7 @@ pub mod background;
 pub mod cluster;
 pub mod disk_use;
 pub mod machine_faults;
+pub mod meter;
 pub mod usage;
 pub mod writers;
 

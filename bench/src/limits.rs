@@ -6,16 +6,18 @@
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::net::UdpSocket;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Barrier;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
 use bench::cluster::{Cluster, Setup};
-use bench::usage::{MachineTime, Usage};
+use bench::usage::MachineTime;
 use bench::writers::Writers;
 use clap::Parser;
 use raft_server::kv::client::Retry;
+use serde_json::Value;
 
 const NODES: usize = 3;
 const KEYS: usize = 100_000;
@@ -27,6 +29,7 @@ const RECORD_BYTES: usize = 400;
 const SYNCS: u32 = 2_000;
 const EXCHANGES: u32 = 10_000;
 const COPY_BYTES: usize = 64 << 10;
+const SWITCHES: u32 = 100_000;
 const COPIES: u32 = 10_000;
 
 /// Shows what a request needs at least on this machine, and what it takes.
@@ -38,6 +41,9 @@ struct Args {
     /// Measured time of each case, in seconds
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
+    /// The JSON of `make bench-peers`, whose rows of etcd's API are shown too
+    #[arg(long)]
+    peers: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -63,6 +69,8 @@ struct Costs {
     exchange: Cost,
     /// A write of [`COPY_BYTES`] to a file, without a sync.
     copy: Cost,
+    /// A thread wakes another and waits. No part of the floor: syncs and datagrams include the switches that they need.
+    switch: Cost,
 }
 
 /// As in `load`.
@@ -74,22 +82,30 @@ async fn main() -> Result<()> {
     let args = Args::parse();
     let directory = tempfile::tempdir()?;
     let costs = Costs::measure(directory.path())?;
-    let Costs { sync, exchange, copy } = costs;
+    let Costs { sync, exchange, copy, switch } = costs;
     println!("| | us | CPU us |\n| --- | --- | --- |");
     for (name, Cost { elapsed, cpu }) in [
         ("a sync, three at a time", sync),
         ("two datagrams between two threads", exchange),
         ("64 KiB written to a file", copy),
+        ("a switch between two threads", switch),
     ] {
-        println!("| {name} | {:.0} | {:.0} |", us(elapsed), us(cpu));
+        println!("| {name} | {:.1} | {:.1} |", us(elapsed), us(cpu));
+    }
+    match &args.peers {
+        Some(file) if file.exists() => {
+            show_peers(file, costs).with_context(|| format!("cannot read {}", file.display()))?;
+        }
+        Some(_) => println!("\nThe rows of etcd's API need a run of `make bench-peers`."),
+        None => {}
     }
 
     let cluster = Cluster::start(&Setup::of_this_build(directory.path().join("nodes"))?).await?;
     println!();
     println!(
-        "| work | clients | a second | p50 us | limit | CPU us | syncs | datagrams | bytes | limit | programs | nodes | generator |"
+        "| work | clients | a second | p50 us | limit | CPU us | syncs | datagrams | bytes | limit | programs | nodes | generator | switches |"
     );
-    println!("|{}", " --- |".repeat(13));
+    println!("|{}", " --- |".repeat(14));
     for work in [Work::Writes, Work::Reads] {
         for &clients in &args.clients {
             show_case(&cluster, costs, work, clients, args.seconds).await?;
@@ -101,11 +117,12 @@ async fn main() -> Result<()> {
 /// Measures a case, and prints its row. Amounts are those of one request.
 async fn show_case(
     cluster: &Cluster,
-    Costs { sync, exchange, copy }: Costs,
+    costs: Costs,
     work: Work,
     clients: usize,
     seconds: f64,
 ) -> Result<()> {
+    let Costs { sync, exchange, .. } = costs;
     let count = if clients <= SHARING_CLIENTS_MAX { CONNECTIONS.min(clients) } else { clients };
     let connections = cluster.clients_of_leader(count, Retry::WhenSafe).await?;
     let (name, running, waits_for_disk) = match work {
@@ -114,72 +131,57 @@ async fn show_case(
     };
     let time = Duration::from_secs_f64(seconds);
     running.measure(time / 5).await;
-    let before = Reading::now(cluster)?;
+    let (meter, machine, generator) = (cluster.meter()?, MachineTime::now()?, bench::process_cpu());
     let figures = running.measure(time).await;
-    let used = Reading::now(cluster)?;
+    let (busy, nodes) = (MachineTime::now()?.busy_since(machine), meter.used()?);
+    let generator = bench::process_cpu() - generator;
     running.stop().await?;
 
     let requests = figures.per_second * seconds;
     let each = |count: u64| count as f64 / requests;
-    let cpu = us(used.machine.busy_since(before.machine)) / requests;
-    let nodes = used.nodes.since(before.nodes);
-    let syncs = each(used.syncs - before.syncs);
-    let datagrams = each(used.datagrams - before.datagrams);
-    let bytes = each(nodes.written_bytes);
-    let least = syncs * us(sync.cpu)
-        + datagrams / 2.0 * us(exchange.cpu)
-        + bytes / COPY_BYTES as f64 * us(copy.cpu);
+    let (cpu, switches) = (us(busy) / requests, each(nodes.switches));
+    let amounts @ [syncs, datagrams, bytes] =
+        [nodes.syncs, nodes.packets, nodes.written_bytes].map(each);
+    let least: f64 = costs.floor_us(amounts).iter().sum();
     println!(
-        "| {name} | {clients} | {:.0} | {:.0} | {:.0} | {cpu:.0} | {syncs:.2} | {datagrams:.2} | {bytes:.0} | {least:.0} | {:.0} | {:.0} | {:.0} |",
+        "| {name} | {clients} | {:.0} | {:.0} | {:.0} | {cpu:.0} | {syncs:.2} | {datagrams:.2} | {bytes:.0} | {least:.0} | {:.0} | {:.0} | {:.0} | {switches:.2} |",
         figures.per_second,
         figures.p50_ms * 1e3,
         us(waits_for_disk + 2 * exchange.elapsed),
         cpu - least,
         us(nodes.cpu) / requests,
-        us(used.generator - before.generator) / requests,
+        us(generator) / requests,
     );
     Ok(())
 }
 
-/// What was used so far.
-struct Reading {
-    machine: MachineTime,
-    nodes: Usage,
-    generator: Duration,
-    datagrams: u64,
-    syncs: u64,
-}
-
-impl Reading {
-    fn now(cluster: &Cluster) -> Result<Self> {
-        Ok(Self {
-            machine: MachineTime::now()?,
-            nodes: cluster.usage()?,
-            generator: bench::process_cpu(),
-            datagrams: datagrams_sent()?,
-            syncs: syncs()?,
-        })
+/// Prints the floor of the rows that `make bench-peers` has measured with etcd's Go client.
+fn show_peers(file: &Path, costs: Costs) -> Result<()> {
+    let rows: Vec<Value> = serde_json::from_slice(&fs::read(file)?)?;
+    println!("\nThrough etcd's API, from {}. Times are us of CPU for a request:\n", file.display());
+    println!(
+        "| work | clients | nodes | syncs | us | packets | us | bytes | us | floor | times the floor | switches | us |"
+    );
+    println!("|{}", " --- |".repeat(13));
+    for row in rows.iter().filter(|row| row["client"] == "go" && row["is_baseline"] == false) {
+        let figure = |name| {
+            let found = row[format!("raft_server_{name}")].as_f64();
+            found.with_context(|| format!("a row has no {name}"))
+        };
+        let (cpu, switches) = (figure("cpu_us")?, figure("switches")?);
+        let amounts @ [syncs, packets, bytes] =
+            [figure("syncs")?, figure("packets")?, figure("written_bytes")?];
+        let parts @ [of_syncs, of_packets, of_bytes] = costs.floor_us(amounts);
+        let floor: f64 = parts.iter().sum();
+        println!(
+            "| {} | {} | {cpu:.0} | {syncs:.2} | {of_syncs:.1} | {packets:.2} | {of_packets:.1} | {bytes:.0} | {of_bytes:.1} | {floor:.1} | {:.1} | {switches:.2} | {:.1} |",
+            row["kind"].as_str().unwrap_or_default(),
+            row["clients"],
+            cpu / floor,
+            switches * us(costs.switch.cpu),
+        );
     }
-}
-
-/// The datagrams that all programs have sent.
-fn datagrams_sent() -> Result<u64> {
-    let text = fs::read_to_string("/proc/net/snmp")?;
-    let mut lines = text.lines().filter_map(|line| line.strip_prefix("Udp: "));
-    let (names, numbers) = lines.next().zip(lines.next()).context("no figures of UDP")?;
-    let mut columns = names.split(' ').zip(numbers.split(' '));
-    let (_, sent) = columns.find(|(name, _)| *name == "OutDatagrams").context("no OutDatagrams")?;
-    Ok(sent.parse()?)
-}
-
-/// The requests to all disks to make everything durable.
-fn syncs() -> Result<u64> {
-    /// The place of these requests in a line, after the numbers and the name of the device.
-    const FLUSHES: usize = 18;
-    let text = fs::read_to_string("/proc/diskstats")?;
-    let column = |line: &str| line.split_whitespace().nth(FLUSHES).map(str::parse::<u64>);
-    let counts: Result<Vec<u64>, _> = text.lines().filter_map(column).collect();
-    Ok(counts?.into_iter().sum())
+    Ok(())
 }
 
 impl Costs {
@@ -190,7 +192,17 @@ impl Costs {
             sync: sync_cost(directory)?,
             exchange: exchange_cost()?,
             copy: Cost::of(COPIES, || Ok(file.write_all(&block)?))?,
+            switch: switch_cost()?,
         })
+    }
+
+    /// The CPU time of each of these amounts. A segment of TCP has the price of a datagram.
+    fn floor_us(self, [syncs, packets, bytes]: [f64; 3]) -> [f64; 3] {
+        [
+            syncs * us(self.sync.cpu),
+            packets / 2.0 * us(self.exchange.cpu),
+            bytes / COPY_BYTES as f64 * us(self.copy.cpu),
+        ]
     }
 }
 
@@ -243,6 +255,21 @@ fn exchange_cost() -> Result<Cost> {
         })?;
         responses.join().map_err(|_| anyhow!("a thread panicked"))??;
         Ok(cost)
+    })
+}
+
+/// In each round one of the threads waits for the other.
+fn switch_cost() -> Result<Cost> {
+    let barrier = Barrier::new(2);
+    let rounds = || {
+        Cost::of(SWITCHES, || {
+            barrier.wait();
+            Ok(())
+        })
+    };
+    thread::scope(|scope| {
+        scope.spawn(rounds);
+        rounds()
     })
 }
 

@@ -2,13 +2,12 @@
 #![expect(clippy::missing_errors_doc, reason = "every failure ends the benchmark with its cause")]
 
 use std::fs;
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
 
 /// Clock ticks a second in `/proc`, the same on every Linux.
-const TICKS_A_SECOND: u32 = 100;
+pub(crate) const TICKS_A_SECOND: u32 = 100;
 
 /// What processes have used.
 #[derive(Clone, Copy, Debug, Default)]
@@ -19,26 +18,16 @@ pub struct Usage {
     pub written_bytes: u64,
     /// Bytes that were read from files, also from the cache of the kernel.
     pub read_bytes: u64,
-    /// How often a thread of them began to wait or lost its core.
-    pub context_switches: u64,
 }
 
 impl Usage {
     /// The usage of a running process.
     pub fn of(process: u32) -> anyhow::Result<Self> {
         let io = fs::read_to_string(format!("/proc/{process}/io"))?;
-        let mut context_switches = 0;
-        for thread in fs::read_dir(format!("/proc/{process}/task"))? {
-            // A thread may end meanwhile.
-            let Ok(status) = fs::read_to_string(thread?.path().join("status")) else { continue };
-            context_switches += number(&status, "voluntary_ctxt_switches:")?;
-            context_switches += number(&status, "nonvoluntary_ctxt_switches:")?;
-        }
         Ok(Self {
             cpu: cpu_time(process)?,
             written_bytes: number(&io, "write_bytes:")?,
             read_bytes: number(&io, "rchar:")?,
-            context_switches,
         })
     }
 
@@ -49,7 +38,6 @@ impl Usage {
             cpu: self.cpu.saturating_sub(earlier.cpu),
             written_bytes: self.written_bytes.saturating_sub(earlier.written_bytes),
             read_bytes: self.read_bytes.saturating_sub(earlier.read_bytes),
-            context_switches: self.context_switches.saturating_sub(earlier.context_switches),
         }
     }
 }
@@ -101,23 +89,8 @@ impl std::iter::Sum for Usage {
             cpu: sum.cpu + usage.cpu,
             written_bytes: sum.written_bytes + usage.written_bytes,
             read_bytes: sum.read_bytes + usage.read_bytes,
-            context_switches: sum.context_switches + usage.context_switches,
         })
     }
-}
-
-/// The bytes that the device of a directory has written, for all processes; `None` if it has no such count.
-///
-/// [`Usage::written_bytes`] is too high if small writes follow large ones in a file: the kernel keeps it in large
-/// units then, and counts a whole one for each change.
-#[must_use]
-pub fn device_written_bytes(directory: &Path) -> Option<u64> {
-    const SECTORS_WRITTEN: usize = 6;
-    const SECTOR_BYTES: u64 = 512;
-    let device = rustix::fs::stat(directory).ok()?.st_dev;
-    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
-    let counts = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")).ok()?;
-    Some(counts.split_whitespace().nth(SECTORS_WRITTEN)?.parse::<u64>().ok()? * SECTOR_BYTES)
 }
 
 /// An amount of memory in the status of a process, such as `VmRSS:`.
@@ -127,7 +100,7 @@ pub(crate) fn memory_bytes(process: u32, name: &str) -> anyhow::Result<u64> {
 }
 
 /// The number in the line of a file in `/proc` that begins with `name`.
-fn number(text: &str, name: &str) -> anyhow::Result<u64> {
+pub(crate) fn number(text: &str, name: &str) -> anyhow::Result<u64> {
     let value = text.lines().find_map(|line| line.strip_prefix(name));
     Ok(value.with_context(|| format!("no {name}"))?.trim().parse()?)
 }

@@ -8,8 +8,8 @@ use tokio::time::timeout;
 
 use crate::grpc::{Channel, Responses};
 use crate::messages::{
-    Empty, Lease, LeaseGrant, LeaseTime, Operation, Put, Range, RangeResponse, Response, Status,
-    Txn, Watch, WatchRequest, WatchResponse,
+    Compaction, Empty, Lease, LeaseGrant, LeaseTime, Operation, Put, Range, RangeResponse,
+    Response, Status, Txn, Watch, WatchRequest, WatchResponse,
 };
 
 /// The most operations that a transaction may have.
@@ -44,9 +44,20 @@ impl Connection {
             Ok([only]) => return self.put(only).await,
             Err(puts) => puts,
         };
-        let success = puts.into_iter().map(|put| Operation { request_put: Some(put) }).collect();
-        let response: Response = self.call("/etcdserverpb.KV/Txn", Txn { success }).await?;
+        let operation = |put| Operation { request_put: Some(put), ..Operation::default() };
+        self.txn(Txn { success: puts.into_iter().map(operation).collect(), ..Txn::default() }).await
+    }
+
+    /// Runs a transaction. Returns the revision.
+    pub async fn txn(&self, txn: Txn) -> anyhow::Result<i64> {
+        let response: Response = self.call("/etcdserverpb.KV/Txn", txn).await?;
         Ok(response.header.unwrap_or_default().revision)
+    }
+
+    /// Discards the history before a revision, and waits until it is removed.
+    pub async fn compact(&self, revision: i64) -> anyhow::Result<()> {
+        let compaction = Compaction { revision, physical: true };
+        self.call::<_, Empty>("/etcdserverpb.KV/Compact", compaction).await.map(drop)
     }
 
     /// Reads keys.

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -13,6 +13,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::client::Connection;
 use crate::messages::Put;
+use crate::meter::Meter;
+use crate::usage::memory_bytes;
 
 const NODES: usize = 3;
 /// Large values exceed the default of etcd within a turn.
@@ -36,17 +38,6 @@ pub struct Cluster {
 pub struct Node {
     url: String,
     process_id: u32,
-}
-
-/// What the nodes have used since their start.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Usage {
-    /// User and system time.
-    pub cpu: Duration,
-    /// Bytes that their disk has written, for all processes; 0 if it has no such count.
-    pub written_bytes: u64,
-    /// The most resident memory of a node, in MiB.
-    pub peak_memory_mib: u64,
 }
 
 impl Cluster {
@@ -85,18 +76,18 @@ impl Cluster {
     }
 
     /// Starts `raft-server dev`, whose nodes have the default settings, and waits until a write succeeds.
-    pub async fn of_raft_server(program: &Path) -> anyhow::Result<Self> {
+    pub async fn of_raft_server(mut program: Command) -> anyhow::Result<Self> {
         let mut cluster = Self::empty(Signal::TERM)?;
         let path = cluster.directory.path().join("output");
         let output = File::create(&path)?;
-        let child = Command::new(program)
+        let child = program
             .args(["dev", "--no-restart", "--nodes", &NODES.to_string(), "--dir"])
             .arg(cluster.directory.path().join("nodes"))
             .stdin(Stdio::null())
             .stdout(output.try_clone()?)
             .stderr(output)
             .spawn()
-            .with_context(|| format!("cannot start {}: run `make build`", program.display()))?;
+            .with_context(|| format!("cannot start {}", program.get_program().display()))?;
         cluster.children.push(child);
         let deadline = Instant::now() + START_TIME_MAX;
         while cluster.nodes.is_empty() {
@@ -128,21 +119,19 @@ impl Cluster {
         Ok(connections)
     }
 
-    /// What the nodes have used so far.
-    pub fn usage(&self) -> anyhow::Result<Usage> {
-        /// The unit of times in `/proc`, the same on every Linux.
-        const TICK: Duration = Duration::from_millis(10);
-        let written_bytes = device_written_bytes(self.directory.path()).unwrap_or(0);
-        let mut usage = Usage { written_bytes, ..Usage::default() };
-        for node in &self.nodes {
-            let stat = fs::read_to_string(format!("/proc/{}/stat", node.process_id))?;
-            let (_, fields) = stat.rsplit_once(')').context("a stat without a name")?;
-            for ticks in fields.split_whitespace().skip(11).take(2) {
-                usage.cpu += TICK * ticks.parse()?;
-            }
-            usage.peak_memory_mib = usage.peak_memory_mib.max(node.peak_memory_mib()?);
-        }
-        Ok(usage)
+    /// Begins to count what the nodes use.
+    pub fn meter(&self) -> anyhow::Result<Meter> {
+        Meter::start(self.nodes.iter().map(Node::process_id).collect(), self.directory.path())
+    }
+
+    /// The most resident memory that a node has had, in MiB.
+    pub fn peak_memory_mib(&self) -> anyhow::Result<u64> {
+        self.nodes.iter().try_fold(0, |most, node| Ok(node.peak_memory_mib()?.max(most)))
+    }
+
+    /// The client file of a cluster of `raft-server`, for its command line.
+    pub fn client_file(&self) -> PathBuf {
+        self.directory.path().join("nodes/client.toml")
     }
 
     fn empty(signal: Signal) -> anyhow::Result<Self> {
@@ -178,6 +167,16 @@ impl Drop for Cluster {
 }
 
 impl Node {
+    /// Where it serves etcd's API.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Its process.
+    pub const fn process_id(&self) -> u32 {
+        self.process_id
+    }
+
     /// A new connection.
     pub async fn connect(&self) -> anyhow::Result<Connection> {
         Connection::open(&self.url).await
@@ -185,20 +184,12 @@ impl Node {
 
     /// Its resident memory now, in MiB.
     pub fn memory_mib(&self) -> anyhow::Result<u64> {
-        self.status_mib("VmRSS:")
+        Ok(memory_bytes(self.process_id, "VmRSS:")? >> 20)
     }
 
     /// Its largest resident memory since its start, in MiB.
     pub fn peak_memory_mib(&self) -> anyhow::Result<u64> {
-        self.status_mib("VmHWM:")
-    }
-
-    fn status_mib(&self, name: &str) -> anyhow::Result<u64> {
-        let path = format!("/proc/{}/status", self.process_id);
-        let status = fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-        let line = status.lines().find_map(|line| line.strip_prefix(name));
-        let kib = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-        Ok(kib.with_context(|| format!("{path} lacks {name}"))? >> 10)
+        Ok(memory_bytes(self.process_id, "VmHWM:")? >> 20)
     }
 
     async fn leads_and_writes(&self) -> anyhow::Result<bool> {
@@ -206,15 +197,6 @@ impl Node {
         let put = Put::numbered("ready".to_owned(), 0);
         Ok(connection.leads().await? && connection.put(put).await.is_ok())
     }
-}
-
-fn device_written_bytes(directory: &Path) -> Option<u64> {
-    const SECTORS_WRITTEN: usize = 6;
-    const SECTOR_BYTES: u64 = 512;
-    let device = rustix::fs::stat(directory).ok()?.st_dev;
-    let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
-    let counts = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat")).ok()?;
-    Some(counts.split_whitespace().nth(SECTORS_WRITTEN)?.parse::<u64>().ok()? * SECTOR_BYTES)
 }
 
 /// The nodes that `raft-server dev` has printed; `None` until it has printed all.

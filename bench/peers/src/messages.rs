@@ -77,14 +77,55 @@ impl Put {
 
 #[derive(Clone, PartialEq, Message)]
 pub struct Txn {
+    #[prost(message, repeated, tag = "1")]
+    pub compare: Vec<Compare>,
     #[prost(message, repeated, tag = "2")]
     pub success: Vec<Operation>,
+    #[prost(message, repeated, tag = "3")]
+    pub failure: Vec<Operation>,
+}
+
+/// A comparison for equality.
+#[derive(Clone, PartialEq, Message)]
+pub struct Compare {
+    #[prost(int32, tag = "2")]
+    target: i32,
+    #[prost(string, tag = "3")]
+    key: String,
+    #[prost(int64, optional, tag = "6")]
+    mod_revision: Option<i64>,
+}
+
+impl Compare {
+    /// Whether a key was last changed at this revision. Zero stands for a key that does not exist.
+    pub const fn changed_at(key: String, revision: i64) -> Self {
+        const MOD: i32 = 2;
+        Self { target: MOD, key, mod_revision: Some(revision) }
+    }
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub struct Operation {
+    #[prost(message, optional, tag = "1")]
+    pub request_range: Option<Range>,
     #[prost(message, optional, tag = "2")]
     pub request_put: Option<Put>,
+    #[prost(message, optional, tag = "3")]
+    pub request_delete_range: Option<Delete>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Delete {
+    #[prost(string, tag = "1")]
+    pub key: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Compaction {
+    #[prost(int64, tag = "1")]
+    pub revision: i64,
+    #[prost(bool, tag = "2")]
+    pub physical: bool,
 }
 
 /// A linearizable read.
@@ -120,6 +161,8 @@ pub struct Watch {
     pub key: String,
     #[prost(string, tag = "2")]
     pub range_end: String,
+    #[prost(bool, tag = "6")]
+    pub prev_kv: bool,
     /// Zero has the server choose one.
     #[prost(uint64, tag = "7")]
     pub watch_id: u64,

@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::Context;
 use bench::background::Background;
 use bench::cluster::Cluster;
-use bench::usage::{MachineTime, Usage, device_written_bytes};
+use bench::meter::Used;
+use bench::usage::MachineTime;
 use bytes::Bytes;
 use hdrhistogram::Histogram;
 use raft_server::kv::client::Client;
@@ -49,7 +50,7 @@ pub(crate) struct Figures {
     /// That of the small writes beside the case.
     pub(crate) beside_p99: Option<Duration>,
     /// What all nodes used together.
-    pub(crate) usage: Usage,
+    pub(crate) usage: Used,
     /// The most resident memory that a node has had so far.
     pub(crate) memory_bytes: u64,
     /// Processor time that the host of a virtual machine did not give to it.
@@ -92,14 +93,9 @@ pub(crate) async fn run(
     let beside = case.has_writes_beside.then(|| Background::start(cluster)).transpose()?;
     tokio::time::sleep_until(from).await;
     beside.iter().for_each(Background::begin);
-    let (before, machine_before) = (cluster.usage()?, MachineTime::now()?);
-    let device = || device_written_bytes(cluster.data_directory(0));
-    let device_before = device();
+    let (meter, machine_before) = (cluster.meter()?, MachineTime::now()?);
     tokio::time::sleep_until(shared.until).await;
-    let mut usage = cluster.usage()?.since(before);
-    if let Some((before, after)) = device_before.zip(device()) {
-        usage.written_bytes = usage.written_bytes.min(after - before);
-    }
+    let usage = meter.used()?;
     let stolen_percent = MachineTime::now()?.stolen_percent_since(machine_before);
     let beside_p99 = beside.map(|beside| beside.latencies().p99);
     let memory_bytes = cluster.peak_memory_bytes()?;

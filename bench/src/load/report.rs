@@ -23,7 +23,7 @@ pub(crate) struct Report {
 impl Report {
     pub(crate) fn head(&self) {
         show(
-            "CPU time, context switches and bytes written to disk are those of all nodes for each operation",
+            "CPU time, voluntary switches and bytes written to disk are those of all nodes for each operation",
         );
         show(&format!(
             "{:<8}{:>8}{:>12}{:>11}{:>11}{:>10}{:>10}{:>10}{:>10}",
@@ -49,7 +49,7 @@ impl Report {
         let rate = count / elapsed.as_secs_f64();
         let each = |sum: f64| sum / count.max(1.0);
         let cpu_micros = each(usage.cpu.as_secs_f64() * 1e6);
-        let switches = each(usage.context_switches as f64);
+        let switches = each(usage.switches as f64);
         let written_bytes = each(usage.written_bytes as f64);
         let (p50, p99) = (millis(p50), millis(p99));
         show(&format!(
@@ -72,7 +72,9 @@ impl Report {
             "p99_ms": p99,
             "beside_p99_ms": beside_p99,
             "nodes_cpu_us_per_operation": cpu_micros,
-            "nodes_context_switches_per_operation": switches,
+            "nodes_voluntary_switches_per_operation": switches,
+            "syncs_per_operation": each(usage.syncs as f64),
+            "packets_per_operation": each(usage.packets as f64),
             "nodes_written_bytes_per_operation": written_bytes,
             "largest_node_memory_bytes": figures.memory_bytes,
             "stolen_percent": stolen_percent,

@@ -14,8 +14,8 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::WARM_UP;
-use crate::figures::{Case, Figures, Work};
+use crate::figures::Figures;
+use crate::plan::{Case, Work};
 
 const EVENT_TIME_MAX: Duration = Duration::from_secs(30);
 
@@ -29,15 +29,11 @@ struct Round {
 }
 
 /// Runs a case. The next write is sent when all watchers have the event of the last one.
-pub(crate) async fn run(
-    case: Case,
-    cluster: &Cluster,
-    measured: Duration,
-) -> anyhow::Result<Figures> {
+pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures> {
     let key = format!("watched by {:?}", case.work);
-    let streams = if case.work == Work::OwnStreams { case.clients } else { case.connections };
+    let streams = if case.work == Work::OwnStreams { case.clients } else { case.connections() };
     let (connections, round) =
-        (cluster.connect(case.connections).await?, Rc::new(Round::default()));
+        (cluster.connect(case.connections()).await?, Rc::new(Round::default()));
     let mut receivers = JoinSet::new();
     for (first, connection) in (0..streams.min(case.clients)).zip(connections.iter().cycle()) {
         let watch = |_| Watch { key: key.clone(), ..Watch::default() };
@@ -45,9 +41,12 @@ pub(crate) async fn run(
         receivers.spawn_local(receive(watches.await?, Rc::clone(&round)));
     }
     let (writer, mut latencies) = (cluster.leader().connect().await?, Latencies::default());
-    let from = Instant::now() + WARM_UP;
-    let mut busy = Duration::ZERO;
-    while busy < measured {
+    let from = Instant::now() + case.work.warm_up();
+    let (mut busy, mut meter) = (Duration::ZERO, None);
+    while busy < case.measured {
+        if meter.is_none() && Instant::now() >= from {
+            meter = Some(cluster.meter()?);
+        }
         round.number.set(round.number.get() + 1);
         round.missing.set(case.clients);
         let begun = Instant::now();
@@ -61,12 +60,13 @@ pub(crate) async fn run(
             Some(ended) = receivers.join_next() => match ended?? {},
             both = async { tokio::try_join!(received, put) } => both?,
         };
-        if begun >= from {
+        if meter.is_some() {
             latencies.record(time)?;
             busy += begun.elapsed();
         }
     }
-    Figures::of(&latencies, busy)
+    let used = meter.context("nothing was measured")?.used()?;
+    Ok(Figures::of(&latencies, busy)?.using(used, latencies.count() as f64))
 }
 
 /// Counts the events of a stream, until one is wrong or the stream fails.

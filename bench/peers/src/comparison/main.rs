@@ -1,231 +1,150 @@
 //! Measures `raft-server` and etcd side by side on this machine, in alternating turns, and prints the
-//! medians and their ratios. Three nodes each, 256-byte values, 100,000 keys, clients in a closed loop that
-//! are connected to the leader; both sync each batch.
+//! medians and their ratios. Three nodes each, and clients in a closed loop that are connected to the leader;
+//! both sync each batch.
 //!
-//! The etcd port of `raft-server` is measured with the same gRPC client as etcd, without TLS. The native
-//! protocol is measured with `load`, over QUIC with mutual TLS, for both stores that the log can have.
+//! The etcd port of `raft-server` is measured with the same two clients as etcd, without TLS. The native
+//! protocol is measured with `load`, over QUIC with mutual TLS.
 
 mod fan_out;
 mod figures;
+mod go;
 mod large_values;
+mod plan;
+mod plot;
 mod quic;
+mod report;
 mod requests;
 
 use std::collections::BTreeMap;
-use std::num::NonZero;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::process::Command;
 
-use anyhow::ensure;
-use clap::{Parser, ValueEnum};
+use anyhow::{Context, ensure};
+use clap::Parser;
 use peers_bench::cluster::Cluster;
 use serde_json::Value;
 use tokio::task::LocalSet;
+use tokio::time::{Instant, sleep};
 
-use figures::{Case, Measured, Work};
-
-/// Measures raft-server and etcd side by side.
-#[derive(Parser, Debug)]
-struct Args {
-    /// The load generator of raft-server
-    #[arg(long)]
-    load: PathBuf,
-    /// Program of the nodes [default: raft-server beside the load generator]
-    #[arg(long)]
-    server: Option<PathBuf>,
-    /// Another raft-server, such as that of a release, which is measured in the same ways and turns
-    #[arg(long)]
-    baseline: Option<PathBuf>,
-    /// What is compared with etcd
-    #[arg(long, value_delimiter = ',', default_value = "quic-rocksdb,quic-files,grpc")]
-    systems: Vec<System>,
-    /// Numbers of clients; up to 256 share 16 connections, and more have one each
-    #[arg(long, value_delimiter = ',', default_value = "1,64,256,1000")]
-    clients: Vec<NonZero<usize>>,
-    /// Watchers of one key, over gRPC only; 0 for none
-    #[arg(long, default_value_t = 1000)]
-    watchers: usize,
-    /// Turns; each measures all
-    #[arg(long, default_value = "5")]
-    turns: NonZero<usize>,
-    /// Measured time of each case, in seconds
-    #[arg(long, default_value = "2", value_parser = seconds)]
-    seconds: Duration,
-    /// Measured time of the writes of 1 MiB values, in seconds; 0 for none
-    #[arg(long, default_value = "10", value_parser = seconds)]
-    large_seconds: Duration,
-    /// File for the figures, as JSON
-    #[arg(long)]
-    json: PathBuf,
-}
-
-/// A server and its client.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, ValueEnum)]
-enum System {
-    /// The native protocol, with the log in RocksDB
-    QuicRocksdb,
-    /// The native protocol, with the log in files
-    QuicFiles,
-    /// The etcd port, with the same client as etcd
-    Grpc,
-    #[value(skip)]
-    Etcd,
-}
-
-/// A system with one of its programs.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-struct Subject {
-    system: System,
-    is_baseline: bool,
-}
-
-const ETCD: Subject = Subject { system: System::Etcd, is_baseline: false };
-/// Up to so many clients share so many connections.
-const SHARING_CLIENTS_MAX: usize = 256;
-const SHARED_CONNECTIONS: usize = 16;
-/// The time of each case before its measurement.
-const WARM_UP: Duration = Duration::from_millis(500);
+use figures::{Figures, Measured, Rows};
+use plan::{Args, Case, Program, Subject, System, Work};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
-    let args = Args::parse();
-    let mut measured: BTreeMap<_, _> = args.subjects().map(|it| (it, Measured::new())).collect();
+    let (args, etcd) = (Args::parse(), etcd_version()?);
+    if args.go_load.is_none() {
+        println!("without --go-load the system `go` is left out");
+    }
+    let mut measured = BTreeMap::<Subject, Measured>::new();
     let mut failures = Vec::new();
     for turn in 0..args.turns.get() {
         println!("turn {} of {}", turn + 1, args.turns);
-        // None always goes first or follows the same one, whose writes may still occupy the disk.
-        let first = turn % measured.len();
-        let mut order: Vec<_> = measured.iter_mut().collect();
-        order.rotate_left(first);
-        if turn % 2 == 1 {
-            order.reverse();
-        }
-        for (subject, measured) in order {
-            let measuring = measure(&args, *subject, measured);
-            if let Err(error) = LocalSet::new().run_until(measuring).await {
-                failures.push(format!("turn {}, {}: {error:#}", turn + 1, subject.title()));
-                println!("{}; the rest of its turn is left out", failures[failures.len() - 1]);
+        for group in args.groups() {
+            for subject in order(args.subjects(), turn) {
+                let mut cases = group.clone();
+                cases.retain(|case| args.measures(subject, case.work));
+                let Some(first) = cases.first() else { continue };
+                match LocalSet::new().run_until(measure(&args, subject, &cases)).await {
+                    Ok(figures) => {
+                        for (case, figures) in cases.iter().zip(figures) {
+                            let turns = measured.entry(subject).or_default().entry(*case);
+                            turns.or_default().insert(turn, figures);
+                        }
+                    }
+                    Err(error) => {
+                        let (title, work) = (subject.title(), first.work.name());
+                        failures.push(format!("turn {}, {title}, {work}: {error:#}", turn + 1));
+                        println!("{}", failures[failures.len() - 1]);
+                    }
+                }
             }
         }
     }
-    let theirs = measured.remove(&ETCD).unwrap_or_default();
-    let mut cases = Vec::new();
-    for (subject, ours) in &measured {
-        cases.extend(figures::report(*subject, ours, &theirs)?);
-        if subject.is_baseline {
-            let current = Subject { is_baseline: false, ..*subject };
-            figures::report_change(current, &measured[&current], ours);
-        }
+    show(&args, &measured, &etcd)?;
+    ensure!(failures.is_empty(), "the medians lack cases that failed:\n{}", failures.join("\n"));
+    ensure!(!measured.is_empty(), "none of these systems has one of these works");
+    Ok(())
+}
+
+/// None always goes first or follows the same one, whose writes may still occupy the disk.
+fn order(mut subjects: Vec<Subject>, turn: usize) -> Vec<Subject> {
+    let first = turn / 2 % subjects.len().max(1);
+    subjects.rotate_left(first);
+    if turn % 2 == 1 {
+        subjects.reverse();
     }
+    subjects
+}
+
+/// Returns the figures of each case. All run on one new cluster.
+async fn measure(args: &Args, subject: Subject, cases: &[Case]) -> anyhow::Result<Vec<Figures>> {
+    let cluster = match (args.server(subject.program), subject.system.log_store()) {
+        (Some(server), Some(store)) => return quic::measure(&args.load, &server, store, cases),
+        (Some(server), None) => Cluster::of_raft_server(Command::new(server)).await?,
+        (None, _) => Cluster::of_etcd().await?,
+    };
+    let go_load = args.go_load.as_deref().filter(|_| subject.system == System::Go);
+    let mut all = Vec::new();
+    for &case in cases {
+        let figures = match (case.work, go_load) {
+            (Work::Idle, _) => idle(case, &cluster).await,
+            (_, Some(program)) => go::run(program, case, &cluster),
+            (Work::OwnStreams | Work::SharedStreams, None) => fan_out::run(case, &cluster).await,
+            (Work::LargeValues, None) => large_values::run(case, &cluster).await,
+            (_, None) => requests::run(case, &cluster).await,
+        };
+        let mut figures =
+            figures.with_context(|| format!("{}, {} clients", case.work.name(), case.clients))?;
+        figures.memory_mib = cluster.peak_memory_mib()? as f64;
+        all.push(figures);
+    }
+    Ok(all)
+}
+
+/// A second counts as a request.
+async fn idle(case: Case, cluster: &Cluster) -> anyhow::Result<Figures> {
+    sleep(case.work.warm_up()).await;
+    let (meter, begun) = (cluster.meter()?, Instant::now());
+    sleep(case.measured).await;
+    let figures = Figures { per_second: 1.0, ..Figures::default() };
+    Ok(figures.using(meter.used()?, begun.elapsed().as_secs_f64()))
+}
+
+/// Prints the tables, and writes the JSON and the plot.
+fn show(args: &Args, measured: &BTreeMap<Subject, Measured>, etcd: &str) -> anyhow::Result<()> {
     if let Some(directory) = args.json.parent() {
         std::fs::create_dir_all(directory)?;
     }
-    std::fs::write(&args.json, format!("{:#}\n", Value::Array(cases)))?;
-    println!("written to {}", args.json.display());
-    ensure!(failures.is_empty(), "the medians lack cases that failed:\n{}", failures.join("\n"));
-    Ok(())
-}
-
-/// One turn of a system. Each number of connections has a new cluster, and so have the large values and the
-/// watchers.
-async fn measure(args: &Args, subject: Subject, measured: &mut Measured) -> anyhow::Result<()> {
-    let system = subject.system;
-    for (connections, clients) in args.clients_by_connections() {
-        if system.log_store().is_some() {
-            quic::measure(args, subject, (&clients, connections), measured)?;
-            continue;
-        }
-        let cluster = args.start(subject).await?;
-        let mut load = requests::Load::new(cluster.connect(connections).await?, args.seconds);
-        for work in [Work::Writes, Work::Reads] {
-            for &clients in &clients {
-                let case = Case { work, connections, clients };
-                measured.entry(case).or_default().push(load.run(case, &cluster).await?);
-            }
+    let (mut json, mut plotted) = (Vec::new(), None);
+    for (&subject, ours) in measured.iter().filter(|(it, _)| it.program != Program::Etcd) {
+        let Some(theirs) = measured.get(&subject.of_etcd()) else { continue };
+        let rows = Rows::of(ours, theirs);
+        json.extend(report::as_json(subject, &rows));
+        if subject.program == Program::Current {
+            println!("\n{} beside {etcd}, medians of {} turns:", subject.title(), args.turns);
+            report::beside_etcd(&rows);
+            plotted.get_or_insert((subject, rows));
+        } else if let Some(current) =
+            measured.get(&Subject { program: Program::Current, ..subject })
+        {
+            println!("\nRatios to {} in each turn: median (least to most)", subject.title());
+            report::beside_baseline(current, ours);
         }
     }
-    if !args.large_seconds.is_zero() {
-        let clients = large_values::CLIENTS;
-        let case = Case { work: Work::LargeValues, connections: clients, clients };
-        let figures = match system.log_store() {
-            Some(_) => quic::large_values(args, subject, case)?,
-            None => {
-                large_values::run(case, &args.start(subject).await?, args.large_seconds).await?
-            }
-        };
-        measured.entry(case).or_default().push(figures);
-    }
-    if args.watchers > 0 && args.systems.contains(&System::Grpc) && system.log_store().is_none() {
-        let cluster = args.start(subject).await?;
-        for work in [Work::OwnStreams, Work::SharedStreams] {
-            let case = Case { work, connections: SHARED_CONNECTIONS, clients: args.watchers };
-            let figures = fan_out::run(case, &cluster, args.seconds).await?;
-            measured.entry(case).or_default().push(figures);
-        }
+    std::fs::write(&args.json, format!("{:#}\n", Value::Array(json)))?;
+    println!("\nwritten to {}", args.json.display());
+    if let Some((subject, rows)) = plotted {
+        let file = args.json.with_extension("svg");
+        plot::draw(&file, &format!("{}, beside {etcd}", subject.title()), &rows)?;
+        println!("drawn in {}", file.display());
     }
     Ok(())
 }
 
-impl Args {
-    fn subjects(&self) -> impl Iterator<Item = Subject> {
-        let both = |&system| [false, true].map(|is_baseline| Subject { system, is_baseline });
-        let ours = self.systems.iter().flat_map(both);
-        ours.filter(|it| !it.is_baseline || self.baseline.is_some()).chain([ETCD])
-    }
-
-    fn server(&self, subject: Subject) -> PathBuf {
-        let named = if subject.is_baseline { &self.baseline } else { &self.server };
-        named.clone().unwrap_or_else(|| self.load.with_file_name("raft-server"))
-    }
-
-    async fn start(&self, subject: Subject) -> anyhow::Result<Cluster> {
-        if subject == ETCD {
-            return Cluster::of_etcd().await;
-        }
-        Cluster::of_raft_server(&self.server(subject)).await
-    }
-
-    fn clients_by_connections(&self) -> BTreeMap<usize, Vec<usize>> {
-        let mut groups = BTreeMap::<_, Vec<_>>::new();
-        for clients in self.clients.iter().map(|clients| clients.get()) {
-            let is_sharing = clients <= SHARING_CLIENTS_MAX;
-            let connections = if is_sharing { SHARED_CONNECTIONS } else { clients };
-            groups.entry(connections).or_default().push(clients);
-        }
-        groups
-    }
-}
-
-impl Subject {
-    fn title(self) -> String {
-        let prefix = if self.is_baseline { "the baseline of " } else { "" };
-        format!("{prefix}{}", self.system.title())
-    }
-}
-
-impl System {
-    const fn title(self) -> &'static str {
-        match self {
-            Self::QuicRocksdb => "raft-server over QUIC with log_store = \"rocksdb\"",
-            Self::QuicFiles => "raft-server over QUIC with log_store = \"files\"",
-            Self::Grpc => "raft-server over gRPC",
-            Self::Etcd => "etcd",
-        }
-    }
-
-    /// The value of `log_store` of a system with the native protocol.
-    const fn log_store(self) -> Option<&'static str> {
-        match self {
-            Self::QuicRocksdb => Some("rocksdb"),
-            Self::QuicFiles => Some("files"),
-            Self::Grpc | Self::Etcd => None,
-        }
-    }
-}
-
-fn seconds(text: &str) -> anyhow::Result<Duration> {
-    Ok(Duration::try_from_secs_f64(text.parse()?)?)
+fn etcd_version() -> anyhow::Result<String> {
+    let output = Command::new("etcd").arg("--version").output().context("cannot run etcd")?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    Ok(text.lines().next().unwrap_or("etcd").replace(" Version:", ""))
 }

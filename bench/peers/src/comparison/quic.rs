@@ -1,50 +1,48 @@
 //! Measures the native protocol of `raft-server`, with `load` of the crate `bench`.
 
+use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
 
-use crate::figures::{Case, Figures, Measured, Work};
-use crate::{Args, Subject, WARM_UP, large_values};
+use crate::figures::Figures;
+use crate::plan::{Case, KEYS, Work};
 
-/// Adds the figures of writes and reads for each number of clients.
+/// Returns the figures of each case. They differ only in their clients, and in whether they write or read.
 pub(crate) fn measure(
-    args: &Args,
-    subject: Subject,
-    (clients, connections): (&[usize], usize),
-    measured: &mut Measured,
-) -> anyhow::Result<()> {
+    load: &Path,
+    server: &Path,
+    log_store: &str,
+    cases: &[Case],
+) -> anyhow::Result<Vec<Figures>> {
+    let most = cases.iter().max_by_key(|case| case.clients).context("no case")?;
+    let clients: BTreeSet<usize> = cases.iter().map(|case| case.clients).collect();
     let clients: Vec<String> = clients.iter().map(ToString::to_string).collect();
-    let mut load = load(args, subject, WARM_UP, args.seconds);
-    load.args(["--clients", &clients.join(","), "--connections", &connections.to_string()]);
-    for case in run(load)? {
-        let work = if case["kind"] == "writes" { Work::Writes } else { Work::Reads };
-        let clients = usize::try_from(case["clients"].as_u64().context("no clients")?)?;
-        measured.entry(Case { work, connections, clients }).or_default().push(figures(&case)?);
-    }
-    Ok(())
-}
-
-/// The figures of writes of large values.
-pub(crate) fn large_values(args: &Args, subject: Subject, case: Case) -> anyhow::Result<Figures> {
-    let mut load = load(args, subject, large_values::WARM_UP, args.large_seconds);
-    load.args(["--clients", &case.clients.to_string()])
-        .args(["--connections", &case.connections.to_string()])
-        .args(["--value-bytes", &crate::figures::LARGE_VALUE_BYTES.to_string()])
-        .args(["--writes-only", "--beside"]);
-    figures(run(load)?.first().context("no case")?)
-}
-
-fn load(args: &Args, subject: Subject, warm_up: Duration, measured: Duration) -> Command {
-    let mut load = Command::new(&args.load);
-    load.args(["--failovers", "0", "--warm-up", &warm_up.as_secs_f64().to_string()])
-        .args(["--seconds", &measured.as_secs_f64().to_string(), "--server"])
-        .arg(args.server(subject))
-        .envs(subject.system.log_store().map(|store| ("RAFT_SERVER_LOG_STORE", store)))
+    let mut load = Command::new(load);
+    load.args(["--failovers", "0", "--clients", &clients.join(",")])
+        .args(["--connections", &most.connections().to_string()])
+        .args(["--value-bytes", &most.work.value_bytes().to_string()])
+        .args(["--warm-up", &most.work.warm_up().as_secs_f64().to_string()])
+        .args(["--seconds", &most.measured.as_secs_f64().to_string(), "--server"])
+        .arg(server)
+        .args(cases.iter().all(|case| case.work != Work::Reads).then_some("--writes-only"))
+        .args((most.work == Work::LargeValues).then_some("--beside"))
+        .env("RAFT_SERVER_LOG_STORE", log_store)
         .stdout(Stdio::null());
-    load
+    if most.work.creates_keys() {
+        load.args(["--keys", &u64::MAX.to_string()]);
+    } else {
+        load.args(["--keys", &KEYS.to_string(), "--fill"]);
+    }
+    let results = run(load)?;
+    let of_case = |case: &Case| {
+        let kind = if case.work == Work::Reads { "reads" } else { "writes" };
+        let found = results.iter().find(|it| it["kind"] == kind && it["clients"] == case.clients);
+        figures(found.context("the load generator has left out a case")?)
+    };
+    cases.iter().map(of_case).collect()
 }
 
 /// Returns the cases.
@@ -65,6 +63,9 @@ fn figures(case: &Value) -> anyhow::Result<Figures> {
         p50_ms: number("p50_ms")?,
         p99_ms: number("p99_ms")?,
         cpu_us: number("nodes_cpu_us_per_operation")?,
+        switches: number("nodes_voluntary_switches_per_operation")?,
+        syncs: number("syncs_per_operation")?,
+        packets: number("packets_per_operation")?,
         written_bytes: number("nodes_written_bytes_per_operation")?,
         memory_mib: number("largest_node_memory_bytes")? / f64::from(1 << 20),
         beside_p99_ms: number("beside_p99_ms").unwrap_or_default(),

@@ -2,68 +2,49 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::time::Duration;
 
 use anyhow::ensure;
-use peers_bench::client::Connection;
+use peers_bench::client::{Connection, OPERATIONS_MAX};
 use peers_bench::cluster::Cluster;
 use peers_bench::latencies::Latencies;
 use peers_bench::messages::{Put, Range};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::WARM_UP;
-use crate::figures::{Case, Figures, Work};
+use crate::figures::Figures;
+use crate::plan::{Case, KEYS, Work};
 
-const KEYS: usize = 100_000;
-
-/// Writes and reads of one cluster.
-pub(crate) struct Load {
-    connections: Vec<Connection>,
-    measured: Duration,
-    /// The keys that earlier cases have written. Only these are read, so that every response has a value.
-    written: usize,
+/// Runs a case of writes or reads.
+pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures> {
+    if !case.work.creates_keys() {
+        let connection = cluster.leader().connect().await?;
+        for first in (0..KEYS).step_by(OPERATIONS_MAX) {
+            let numbers = (first..KEYS).take(OPERATIONS_MAX);
+            connection.put_all(numbers.map(|it| Put::numbered(key(it), it)).collect()).await?;
+        }
+    }
+    let connections = cluster.connect(case.connections()).await?;
+    closed_loop(case, cluster, &connections, Instant::now()).await
 }
 
-impl Load {
-    pub(crate) const fn new(connections: Vec<Connection>, measured: Duration) -> Self {
-        Self { connections, measured, written: 0 }
-    }
-
-    /// Runs a case. Reads must follow writes.
-    pub(crate) async fn run(&mut self, case: Case, cluster: &Cluster) -> anyhow::Result<Figures> {
-        let from = Instant::now() + WARM_UP;
-        let keys = if case.work == Work::Writes { KEYS } else { self.written };
-        let next = Rc::new(Cell::new(0));
-        let counter = Rc::clone(&next);
-        let send = move |connection: Rc<Connection>| {
-            let number = counter.replace(counter.get() + 1) % keys;
-            async move { request(&connection, case.work, number).await }
-        };
-        let times = from..from + self.measured;
-        let figures = closed_loop(cluster, &self.connections, case.clients, times, send).await?;
-        self.written = self.written.max(next.get().min(keys));
-        Ok(figures)
-    }
-}
-
-/// Each client has one request at a time. Those that complete within `times` count.
-pub(crate) async fn closed_loop<F: Future<Output = anyhow::Result<()>>>(
+/// Each client has one request at a time. Those count that complete in the measured time, which follows the warm-up.
+pub(crate) async fn closed_loop(
+    case: Case,
     cluster: &Cluster,
     connections: &[Connection],
-    clients: usize,
-    times: std::ops::Range<Instant>,
-    send: impl Fn(Rc<Connection>) -> F + 'static,
+    start: Instant,
 ) -> anyhow::Result<Figures> {
-    let (from, until, send) = (times.start, times.end, Rc::new(send));
+    let from = start + case.work.warm_up();
+    let (until, next) = (from + case.measured, Rc::new(Cell::new(0)));
     let latencies = Rc::new(RefCell::new(Latencies::default()));
     let mut running = JoinSet::new();
-    for connection in connections.iter().cycle().take(clients).cloned().map(Rc::new) {
-        let (send, latencies) = (Rc::clone(&send), Rc::clone(&latencies));
+    for connection in connections.iter().cycle().take(case.clients) {
+        let connection = connection.clone();
+        let (next, latencies) = (Rc::clone(&next), Rc::clone(&latencies));
         running.spawn_local(async move {
             loop {
                 let begun = Instant::now();
-                send(Rc::clone(&connection)).await?;
+                request(&connection, case.work, next.replace(next.get() + 1)).await?;
                 let completed = Instant::now();
                 if completed >= until {
                     return anyhow::Ok(());
@@ -75,24 +56,22 @@ pub(crate) async fn closed_loop<F: Future<Output = anyhow::Result<()>>>(
         });
     }
     sleep_until(from).await;
-    let before = cluster.usage()?;
+    let meter = cluster.meter()?;
     sleep_until(until).await;
-    let after = cluster.usage()?;
+    let used = meter.used()?;
     while let Some(ended) = running.join_next().await {
         ended??;
     }
     let latencies = latencies.borrow();
-    let count = latencies.count() as f64;
-    Ok(Figures {
-        cpu_us: (after.cpu - before.cpu).as_secs_f64() * 1e6 / count,
-        written_bytes: (after.written_bytes - before.written_bytes) as f64 / count,
-        memory_mib: after.peak_memory_mib as f64,
-        ..Figures::of(&latencies, until - from)?
-    })
+    Ok(Figures::of(&latencies, case.measured)?.using(used, latencies.count() as f64))
 }
 
 async fn request(connection: &Connection, work: Work, number: usize) -> anyhow::Result<()> {
-    let key = format!("key-{number:08}");
+    if work.creates_keys() {
+        let put = Put { key: key(number), value: vec![b'v'; work.value_bytes()], lease: 0 };
+        return connection.put(put).await.map(drop);
+    }
+    let (key, number) = (key(number % KEYS), number % KEYS);
     if work == Work::Writes {
         return connection.put(Put::numbered(key, number)).await.map(drop);
     }
@@ -100,4 +79,8 @@ async fn request(connection: &Connection, work: Work, number: usize) -> anyhow::
     let read = response.kvs.first().and_then(|kv| kv.number());
     ensure!(read == Some(number), "key {number} has the value {read:?}");
     Ok(())
+}
+
+fn key(number: usize) -> String {
+    format!("key-{number:08}")
 }

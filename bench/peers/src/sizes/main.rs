@@ -6,6 +6,7 @@ mod ledger;
 mod watchers;
 
 use std::path::PathBuf;
+use std::process::Command;
 
 use anyhow::ensure;
 use clap::{Parser, ValueEnum};
@@ -42,7 +43,7 @@ async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     let mut failed = Vec::new();
     for step in &args.steps {
-        let cluster = Cluster::of_raft_server(&args.server).await?;
+        let cluster = Cluster::of_raft_server(Command::new(&args.server)).await?;
         match LocalSet::new().run_until(run(*step, &args, &cluster)).await {
             Ok(()) => println!("  passed"),
             Err(error) => {

@@ -66,7 +66,7 @@ pub(crate) async fn run(args: WatcherArgs, cluster: &Cluster) -> anyhow::Result<
     );
     let (plan, memory_before) = (args.plan()?, cluster.leader().memory_mib()?);
     let streams = create(plan.keys, streams.get(), cluster).await?;
-    let all = Watch { key: KEYS.0.to_owned(), range_end: KEYS.1.to_owned(), watch_id: 0 };
+    let all = Watch { key: KEYS.0.to_owned(), range_end: KEYS.1.to_owned(), ..Watch::default() };
     let stalled = cluster.leader().connect().await?.watch(vec![all]).await?;
     let memory_idle = cluster.leader().memory_mib()?;
     let writers = cluster.connect(WRITER_CONNECTIONS).await?;

@@ -1,0 +1,209 @@
+//! The load from which the compiler learns for profile-guided optimisation: three instrumented nodes on loopback, both
+//! ports, few and many clients, small and large values.
+//!
+//! The compiler optimises code that does not run here for size. A new kind of request that must be quick needs a step.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::rc::Rc;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use clap::Parser;
+use peers_bench::client::Connection;
+use peers_bench::cluster::Cluster;
+use peers_bench::messages::{Compare, Delete, Operation, Put, Range, Txn, Watch};
+use tokio::task::{JoinSet, LocalSet};
+use tokio::time::timeout;
+
+/// Runs a load on three nodes of an instrumented raft-server, which write their profiles when they exit.
+#[derive(Parser, Debug)]
+struct Args {
+    /// The program, built with -Cprofile-generate
+    #[arg(long)]
+    server: PathBuf,
+    /// Directory for the profiles
+    #[arg(long)]
+    profiles: PathBuf,
+}
+
+const CONNECTIONS: usize = 16;
+const KEYS: usize = 10_000;
+const OBJECTS: usize = 2_000;
+const LEASES: usize = 64;
+const ETCD_PORT_TIME_MAX: Duration = Duration::from_secs(600);
+/// The arguments of `raft-server bench` for each step.
+const NATIVE_LOADS: [&str; 5] = [
+    "--duration 3s --clients 1 --value-size 256 --keys 1000 --reads 50",
+    "--duration 3s --clients 256 --value-size 256 --keys 1000000",
+    "--duration 2s --clients 256 --value-size 256 --keys 5000",
+    "--duration 2s --clients 256 --value-size 256 --keys 5000 --reads 95",
+    "--duration 1s --clients 16 --value-size 16KiB --keys 200 --reads 20",
+];
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> anyhow::Result<()> {
+    let args = Args::parse();
+    fs::create_dir_all(&args.profiles)?;
+    let profiles = std::path::absolute(&args.profiles)?;
+    let cluster = Cluster::of_raft_server(instrumented(&args.server, &profiles)).await?;
+    println!("training: etcd's API");
+    let steps = timeout(ETCD_PORT_TIME_MAX, etcd_port(&cluster));
+    LocalSet::new().run_until(steps).await.context("the requests take too long")??;
+    for load in NATIVE_LOADS {
+        println!("training: the native protocol, {load}");
+        native(instrumented(&args.server, &profiles), &cluster, load)?;
+    }
+    let nodes: Vec<u32> = cluster.nodes().iter().map(|node| node.process_id()).collect();
+    drop(cluster);
+    for node in nodes {
+        let profile = fs::metadata(profiles.join(format!("{node}.profraw")));
+        ensure!(
+            profile.is_ok_and(|profile| profile.len() > 0),
+            "a node has written no profile: it is not instrumented, or has not exited in order"
+        );
+    }
+    Ok(())
+}
+
+/// Variables of the caller could change the settings, or direct the load to another cluster.
+fn instrumented(server: &Path, profiles: &Path) -> Command {
+    let mut command = Command::new(server);
+    for (name, _) in std::env::vars_os() {
+        if name.as_encoded_bytes().starts_with(b"RAFT_") {
+            command.env_remove(name);
+        }
+    }
+    command.env("LLVM_PROFILE_FILE", profiles.join("%p.profraw"));
+    command
+}
+
+fn native(mut program: Command, cluster: &Cluster, load: &str) -> anyhow::Result<()> {
+    program.args(["bench", "--rate", "unlimited", "--connections", "16", "--timeout", "60"]);
+    program.args(load.split(' ')).arg("--client").arg(cluster.client_file());
+    let output = program.stdin(Stdio::null()).output()?;
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    ensure!(output.status.success(), "bench {load}: {}\n{stdout}{stderr}", output.status);
+    Ok(())
+}
+
+/// Each step has a fixed number of requests, so that their shares do not depend on the machine.
+async fn etcd_port(cluster: &Cluster) -> anyhow::Result<()> {
+    let mut connections = cluster.connect(CONNECTIONS).await?;
+    // Clients of etcd need not know the leader.
+    for node in cluster.nodes() {
+        connections.push(node.connect().await?);
+    }
+    let key = |number: usize| format!("key-{:08}", number % KEYS);
+    for (clients, requests) in [(256, 40_000), (16, 10_000), (1, 3_000)] {
+        repeat(&connections, clients, requests, async move |connection, number| {
+            connection.put(Put::numbered(key(number), number)).await.map(drop)
+        })
+        .await?;
+        repeat(&connections, clients, 2 * requests, async move |connection, number| {
+            connection.range(Range { key: key(number), ..Range::default() }).await.map(drop)
+        })
+        .await?;
+    }
+    fan_out(&connections).await?;
+    objects(&connections).await?;
+    for (clients, requests, bytes) in [(64, 2_000, 16 << 10), (4, 60, 1 << 20)] {
+        repeat(&connections, clients, requests, async move |connection, number| {
+            let key = format!("large/{bytes}/{number}");
+            connection.put(Put { key: key.clone(), value: vec![b'v'; bytes], lease: 0 }).await?;
+            connection.range(Range { key, ..Range::default() }).await.map(drop)
+        })
+        .await?;
+    }
+    let revision = connections[0].put(Put::numbered(key(0), 0)).await?;
+    connections[0].compact(revision).await
+}
+
+/// Many watchers of one key, on streams of their own and on shared ones.
+async fn fan_out(connections: &[Connection]) -> anyhow::Result<()> {
+    let watch = Watch { key: "watched".to_owned(), ..Watch::default() };
+    let streams = (0..200).map(|stream| vec![watch.clone(); if stream < 8 { 25 } else { 1 }]);
+    let _watchers = drain(connections, streams).await?;
+    repeat(connections, 1, 300, async |connection, number| {
+        connection.put(Put::numbered("watched".to_owned(), number)).await.map(drop)
+    })
+    .await
+}
+
+/// As Kubernetes: comparisons of revisions, leases, lists, and watches of prefixes.
+async fn objects(connections: &[Connection]) -> anyhow::Result<()> {
+    let range = |kind: usize| (format!("/registry/{kind:02}/"), format!("/registry/{kind:02}0"));
+    let watch = |(key, range_end)| Watch { key, range_end, prev_kv: true, ..Watch::default() };
+    let streams = (0..3).map(|_| (0..20).map(range).map(watch).collect());
+    let _watchers = drain(connections, streams).await?;
+    for lease in 1..=LEASES {
+        connections[0].grant(lease.try_into()?, 3600).await?;
+    }
+    repeat(connections, 64, 3 * OBJECTS, async move |connection, number| {
+        let (prefix, range_end) = range(number % 20);
+        let key = format!("{prefix}object-{:04}", number % OBJECTS);
+        let get = Range { key: key.clone(), ..Range::default() };
+        let revision = connection.range(get.clone()).await?.kvs.first().map(|kv| kv.mod_revision);
+        let lease = if number % 7 == 0 { (1 + number % LEASES).try_into()? } else { 0 };
+        let mut change = Operation::default();
+        if number % 13 == 0 {
+            change.request_delete_range = Some(Delete { key: key.clone() });
+        } else {
+            let value = vec![b'v'; (2 + number % 9) << 10];
+            change.request_put = Some(Put { key: key.clone(), value, lease });
+        }
+        let compare = vec![Compare::changed_at(key, revision.unwrap_or(0))];
+        let failure = vec![Operation { request_range: Some(get), ..Operation::default() }];
+        connection.txn(Txn { compare, success: vec![change], failure }).await?;
+        if lease != 0 {
+            connection.keep_alive(lease).await?;
+        }
+        if number % 11 == 0 {
+            let (limit, count_only) = (40, number % 3 == 0);
+            connection.range(Range { key: prefix, range_end, limit, count_only }).await?;
+        }
+        Ok(())
+    })
+    .await?;
+    for lease in 1..=LEASES {
+        connections[0].revoke(lease.try_into()?).await?;
+    }
+    Ok(())
+}
+
+/// Opens streams of watches, and reads them until the result is dropped.
+async fn drain(
+    connections: &[Connection],
+    streams: impl Iterator<Item = Vec<Watch>>,
+) -> anyhow::Result<JoinSet<()>> {
+    let mut readers = JoinSet::new();
+    for (watches, connection) in streams.zip(connections.iter().cycle()) {
+        let mut stream = connection.watch(watches).await?;
+        readers.spawn_local(async move { while stream.next().await.is_ok() {} });
+    }
+    Ok(readers)
+}
+
+/// Calls `request` once for each number below `requests`. Each client has one call at a time.
+async fn repeat(
+    connections: &[Connection],
+    clients: usize,
+    requests: usize,
+    request: impl AsyncFn(&Connection, usize) -> anyhow::Result<()> + 'static,
+) -> anyhow::Result<()> {
+    let (request, mut running) = (Rc::new(request), JoinSet::new());
+    for (first, connection) in (0..clients).zip(connections.iter().cycle()) {
+        let (request, connection) = (Rc::clone(&request), connection.clone());
+        running.spawn_local(async move {
+            for number in (first..requests).step_by(clients) {
+                request(&connection, number).await?;
+            }
+            anyhow::Ok(())
+        });
+    }
+    while let Some(ended) = running.join_next().await {
+        ended??;
+    }
+    Ok(())
+}
