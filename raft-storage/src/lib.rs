@@ -72,6 +72,8 @@ mod samples;
 mod snapshots;
 mod store_directory;
 mod summary;
+#[cfg(unix)]
+mod zeros;
 
 pub use error::OpenError;
 #[cfg(unix)]

@@ -7,9 +7,7 @@ use std::path::{Path, PathBuf};
 
 use raft_core::ports::StoreError;
 
-/// Zeros that are written at a time: a page. After larger writes the kernel keeps the file in larger units,
-/// and counts a whole one as written for each small change.
-static ZEROS: [u8; 4 << 10] = [0; 4 << 10];
+use crate::zeros;
 
 /// A file that holds a part of the log, or a part of an earlier one.
 #[derive(Debug)]
@@ -84,14 +82,8 @@ impl Segment {
     }
 
     /// Writes zeros from `from` to `to`.
-    pub(super) fn write_zeros(&self, mut from: u64, to: u64) -> Result<(), StoreError> {
-        while from < to {
-            let end = (from + 1).next_multiple_of(ZEROS.len() as u64).min(to);
-            let count = usize::try_from(end - from).expect("at most a page");
-            self.write(&ZEROS[..count], from)?;
-            from = end;
-        }
-        Ok(())
+    pub(super) fn write_zeros(&self, from: u64, to: u64) -> Result<(), StoreError> {
+        zeros::write(&self.file, from, to).map_err(|error| self.failed("writing", error))
     }
 
     /// Makes everything durable that was written.

@@ -5,13 +5,11 @@ use std::sync::atomic::Ordering;
 
 use raft_core::ports::StoreError;
 use raft_core::{LogId, LogIndex};
-use rocksdb::{DEFAULT_COLUMN_FAMILY_NAME, FlushOptions, LiveFile, WriteBatch};
+use rocksdb::{LiveFile, WriteBatch};
 
+use super::write::{BUFFER_BYTES, Content};
 use super::{Log, RocksOptions, Shared, keys};
 use crate::change::BaseRecord;
-
-/// A property of a column family: the size of the buffer that accepts writes.
-const MEMTABLE_BYTES: &str = "rocksdb.cur-size-active-mem-table";
 
 /// Makes an entry of the log its base.
 ///
@@ -38,11 +36,16 @@ pub(super) fn compact(
         }
     }
     // Synced, because dropping the files below cannot be undone.
-    shared.write(batch, "writing the new base of the log")?;
+    let batch = (batch, Content::NoEntries);
+    log.writer.write(shared, batch, options, "writing the new base of the log")?;
     log.memberships.drain(..newest.saturating_sub(1));
     log.outline.terms.compact(up_to.index);
     shared.drop_files_before(up_to.index)?;
-    shared.write_table_file_early(options.write_buffer_bytes as u64 / 2)
+    // Most of what is in memory now are removed entries, which are not written.
+    if shared.property(BUFFER_BYTES) >= options.write_buffer_bytes as u64 / 2 {
+        shared.begin_table_file()?;
+    }
+    Ok(())
 }
 
 impl Shared {
@@ -77,22 +80,6 @@ impl Shared {
         let mut files = files.map_err(|error| self.failed("listing the table files", error))?;
         files.retain(|file| file.column_family_name == keys::LOG_FAMILY);
         Ok(files)
-    }
-
-    /// Begins to write a table file if this many bytes are in memory. After a compaction most of them are
-    /// removed entries, which are not written.
-    fn write_table_file_early(&self, bytes_min: u64) -> Result<(), StoreError> {
-        let bytes = self.db.property_int_value_cf(self.log_family(), MEMTABLE_BYTES);
-        if bytes.ok().flatten().is_none_or(|bytes| bytes < bytes_min) {
-            return Ok(());
-        }
-        let mut flush = FlushOptions::default();
-        flush.set_wait(false);
-        let small_records = self.db.cf_handle(DEFAULT_COLUMN_FAMILY_NAME);
-        let families = [Some(self.log_family()), small_records];
-        let families: Vec<_> = families.iter().flatten().collect();
-        let begun = self.db.flush_cfs_opt(&families, &flush);
-        begun.map_err(|error| self.failed("writing a table file", error))
     }
 
     /// The first index of the record that contains the base; `None` if the log has no record.

@@ -66,7 +66,7 @@ fn remove_last(path: &Path) -> Result<Option<u64>, OpenError> {
 }
 
 /// The newest write-ahead log with content.
-fn newest_log(database: &Path) -> io::Result<Option<PathBuf>> {
+pub(super) fn newest_log(database: &Path) -> io::Result<Option<PathBuf>> {
     let mut newest = None;
     for entry in fs::read_dir(database)? {
         let entry = entry?;

@@ -20,6 +20,8 @@ pub(super) const BASE: &[u8] = b"base";
 pub(super) const SUMMARY: &[u8] = b"summary";
 /// The broken mark.
 pub(super) const BROKEN: &[u8] = b"broken";
+/// No record has this key.
+pub(super) const NONE: &[u8] = b"none";
 
 const CRC_BYTES: usize = 4;
 /// More than the bytes of a hard state, the record that is written most often.

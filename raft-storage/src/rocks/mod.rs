@@ -54,8 +54,8 @@
 //!
 //! # Durability
 //! [`persist`](LogStore::persist) merges all its changes into one write batch, written with one
-//! sync of the write-ahead log. On return the batch is durable; after a crash it is either complete
-//! or absent. After an error the store refuses all calls: a second sync after a failed one can
+//! sync of the write-ahead log, or to a table file if it is large. On return the batch is durable; after a crash it is
+//! either complete or absent. After an error the store refuses all calls: a second sync after a failed one can
 //! report success for pages that the kernel has discarded.
 //!
 //! [`compact`](LogStore::compact) syncs the new base before it drops files. It drops whole files
@@ -79,6 +79,7 @@ mod read;
 mod record;
 mod recover;
 mod summary;
+mod write;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -86,7 +87,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use raft_core::ports::{LogReader, LogStore, StoreError};
 use raft_core::{LogId, LogIndex, Membership, Persist, Recovered};
-use rocksdb::{ColumnFamily, DB, ErrorKind, WriteBatch};
+use rocksdb::{ColumnFamily, DB, ErrorKind};
 
 #[cfg(unix)]
 pub use deleted_files::DeletedFiles;
@@ -106,7 +107,8 @@ pub struct RocksOptions {
     /// Bytes of entries that are kept in memory and in the write-ahead log before they are written
     /// to a table file. Entries that are compacted before are never written to one, so a larger value
     /// means fewer written bytes, more memory and a longer recovery after a crash. The log is summarized
-    /// each time that a quarter of this value was written.
+    /// each time that a quarter of this value was written. A persist of a 256th of it or more may go to a table file
+    /// at once, and not to the write-ahead log.
     pub write_buffer_bytes: usize,
     /// A persist starts a new record once the current one has reached this number of bytes. A read
     /// or truncation in the middle of a record costs as much as the whole record.
@@ -157,7 +159,8 @@ struct Log {
     /// Bytes of the entries after the last summary.
     unsummarized_bytes: u64,
     /// Packs entries; reused to keep its buffer.
-    writer: record::RecordWriter,
+    records: record::RecordWriter,
+    writer: write::Writer,
 }
 
 impl LogStore for RocksLogStore {
@@ -172,7 +175,8 @@ impl LogStore for RocksLogStore {
             },
             memberships: recovered.memberships.clone(),
             unsummarized_bytes,
-            writer: record::RecordWriter::default(),
+            records: record::RecordWriter::default(),
+            writer: write::Writer::default(),
         });
         Ok(recovered)
     }
@@ -206,13 +210,6 @@ impl Shared {
 
     fn base_index(&self) -> LogIndex {
         LogIndex(self.base.load(Ordering::Acquire))
-    }
-
-    /// Writes a batch with one sync. `operation` describes it in an error.
-    fn write(&self, batch: WriteBatch, operation: &str) -> Result<(), StoreError> {
-        let written = self.db.write_opt(batch, &persist::synced());
-        written.map_err(|error| self.failed(operation, error))?;
-        self.last_sync.record(self.db.latest_sequence_number())
     }
 
     /// An error of the database, with the operation.

@@ -11,7 +11,7 @@ use rocksdb::{
 };
 
 use super::incomplete_writes::remove_incomplete_writes;
-use super::{RocksLogStore, RocksOptions, Shared, keys, persist};
+use super::{RocksLogStore, RocksOptions, Shared, keys, write};
 use crate::data_directory::Stage;
 use crate::error::OpenError;
 use crate::last_sync::LastSync;
@@ -24,6 +24,11 @@ pub const FORMAT: u32 = 2;
 const DATABASE_DIRECTORY: &str = "db";
 /// A second buffer accepts writes while the first is flushed, a third if the disk is slow.
 const WRITE_BUFFERS: i32 = 3;
+/// All databases of a process share the threads that write table files, and have as many as one of them may use. A large
+/// persist must not wait while that of the state machine uses its own.
+const BACKGROUND_THREADS: &str = "max_background_flushes=3;max_background_compactions=3";
+/// Each large persist may add a table file of small records. So many of them are compacted together.
+const SMALL_RECORD_FILES: i32 = 12;
 /// The first word of the identity file.
 const KIND: &str = "raft-log";
 
@@ -107,7 +112,7 @@ impl RocksLogStore {
             let broken = store.shared.small_record(keys::BROKEN)?;
             let mut batch = WriteBatch::default();
             batch.delete(keys::BROKEN);
-            store.shared.write(batch, "removing the broken mark")?;
+            store.shared.write_ahead(batch, "removing the broken mark")?;
             Ok(broken)
         })
     }
@@ -126,7 +131,7 @@ fn create_database(
     let database = directory.join(DATABASE_DIRECTORY);
     let db = open_database(&database, options, true)?;
     let record = keys::encode(keys::IDENTITY, &(FORMAT, identity));
-    db.put_opt(keys::IDENTITY, record, &persist::synced())
+    db.put_opt(keys::IDENTITY, record, &write::synced())
         .map_err(|error| failed(&database, error))?;
     store_directory(directory).identity_file.write(identity, Stage::Ready)?;
     Ok(db)
@@ -200,8 +205,8 @@ fn failed(path: &Path, error: rocksdb::Error) -> OpenError {
 fn database_options() -> Options {
     // Each part of a table file waits for the one before: on a slow disk they would queue in front of the syncs.
     let mut options = Options::default()
-        .get_options_from_string("strict_bytes_per_sync=true")
-        .expect("RocksDB has this option");
+        .get_options_from_string(format!("strict_bytes_per_sync=true;{BACKGROUND_THREADS}"))
+        .expect("RocksDB has these options");
     // The default mode ends the recovery silently at the first unreadable record, wherever it is,
     // which can lose synced votes. This mode ignores an incomplete final record only.
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
@@ -217,10 +222,11 @@ fn database_options() -> Options {
     options.set_max_open_files(128);
     // With that limit an opening reads at most 16 files. By default it starts as many threads for each family.
     options.set_max_file_opening_threads(1);
-    options.set_max_background_jobs(2);
     // Table files are written to the disk in small parts. Otherwise a sync of the write-ahead log would wait
     // for tens of megabytes of them.
     options.set_bytes_per_sync(1 << 20);
+    // A longer record is written to its table file without a copy.
+    options.set_writable_file_max_buffer_size(256 << 10);
     // The database's own log: warnings and errors, bounded in size.
     options.set_log_level(LogLevel::Warn);
     options.set_max_log_file_size(1 << 20);
@@ -233,6 +239,7 @@ fn small_records_options() -> Options {
     let mut options = Options::default();
     options.set_compression_type(DBCompressionType::None);
     options.set_write_buffer_size(4 << 20);
+    options.set_level_zero_file_num_compaction_trigger(SMALL_RECORD_FILES);
     // Both families are flushed together, so the lower number would hold for both.
     options.set_max_write_buffer_number(WRITE_BUFFERS);
     options

@@ -1,22 +1,16 @@
-//! Persisting changes: merged, packed into records, written in one batch with one sync.
+//! Persisting changes: merged, packed into records, written in one batch.
 
 use std::sync::atomic::Ordering;
 
 use raft_core::ports::StoreError;
 use raft_core::{Entry, LogIndex, Persist};
-use rocksdb::{WriteBatch, WriteOptions};
+use rocksdb::WriteBatch;
 
 use super::record::RecordWriter;
+use super::write::Content;
 use super::{Log, RocksOptions, Shared, keys};
 use crate::change::Change;
 use crate::summary::LogSummary;
-
-/// Options of writes that wait for the sync.
-pub(super) fn synced() -> WriteOptions {
-    let mut options = WriteOptions::default();
-    options.set_sync(true);
-    options
-}
 
 /// Makes all of the changes durable, or none.
 pub(super) fn persist(
@@ -37,7 +31,7 @@ pub(super) fn persist(
     }
     let at_base = change.entry_at_base();
     let entries = at_base.iter().chain(change.entries.iter().copied());
-    append(shared, &mut batch, entries, options.record_bytes_max, &mut log.writer)?;
+    append(shared, &mut batch, entries, options.record_bytes_max, &mut log.records)?;
     change.update_memberships(&mut log.memberships);
     summarize(&mut batch, log, &change, options);
     if let Some(base) = &change.base {
@@ -51,7 +45,8 @@ pub(super) fn persist(
     if let Some(broken) = change.broken {
         batch.put(keys::BROKEN, keys::encode(keys::BROKEN, broken));
     }
-    shared.write(batch, "writing to the log")?;
+    let content = if change.entries.is_empty() { Content::NoEntries } else { Content::Entries };
+    log.writer.write(shared, (batch, content), options, "writing to the log")?;
     match &change.base {
         Some(base) => shared.drop_files_before(base.base.index),
         None => Ok(()),

@@ -160,7 +160,14 @@ fn steps() -> Vec<Step> {
             steps.push(Step::Compact(log[0]));
         }
     }
-    let index = log.last().expect("it is never empty").index;
+    let LogId { term, index } = *log.last().expect("it is never empty");
+    // After so many the write-ahead log of RocksDB ends with zeros.
+    for next in (index.get() + 1..).take(30) {
+        steps.push(Step::Persist(vec![Persist {
+            hard_state: None,
+            ..append(term.get(), next, next)
+        }]));
+    }
     let broken = BrokenMark { index, reason: "division by zero".to_owned() };
     let change = Persist { hard_state: None, broken: Some(broken), ..append(1, 1, 0) };
     steps.push(Step::Persist(vec![change]));

@@ -1,6 +1,7 @@
 //! The log in RocksDB.
 
 mod summary;
+mod writes;
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};

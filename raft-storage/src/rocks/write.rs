@@ -1,0 +1,162 @@
+//! Makes a batch durable: in the write-ahead log, or in a table file if it is large.
+//!
+//! What is in the write-ahead log is written again, to a table file, unless it is compacted first. A table file of its
+//! own takes several syncs, and is worth them for a large batch.
+
+use raft_core::ports::StoreError;
+use rocksdb::{DEFAULT_COLUMN_FAMILY_NAME, FlushOptions, WriteBatch, WriteOptions};
+
+use super::{RocksOptions, Shared, keys};
+
+/// A batch is large from this part of the write buffer on, and from this size.
+const LARGE_DIVISOR: u64 = 256;
+const LARGE_BYTES_MIN: u64 = 4 << 10;
+/// Table files of single batches are written until the log has as many bytes as so many large batches. Each change
+/// of the list of files takes time for all of them.
+const TABLE_FILES_MAX: u64 = 2048;
+/// Memory is emptied for the next large batches once their bytes exceed those of the others by so many of them.
+const SURPLUS_BATCHES: u64 = 8;
+
+/// After so many batches of at most this size in a row, the write-ahead log grows in steps of zeros.
+const SMALL_BATCHES: u32 = 16;
+const SMALL_BYTES_MAX: u64 = 8 << 10;
+const ZEROS_BYTES: u64 = 128 << 10;
+/// What the write-ahead log adds to a batch, at least.
+const HEADER_BYTES: u64 = 7;
+
+/// Properties of the log's column family: the size of the buffer that accepts writes, that of all buffers, and that of
+/// the table files.
+pub(super) const BUFFER_BYTES: &str = "rocksdb.cur-size-active-mem-table";
+const ALL_BUFFERS_BYTES: &str = "rocksdb.cur-size-all-mem-tables";
+const TABLE_BYTES: &str = "rocksdb.live-sst-files-size";
+
+/// What a batch contains besides small records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Content {
+    Entries,
+    NoEntries,
+}
+
+/// Chooses where each batch goes.
+#[derive(Debug, Default)]
+pub(super) struct Writer {
+    /// Whether the last batch went to a table file.
+    is_after_table: bool,
+    /// By how much the recent large batches in the write-ahead log exceed the others.
+    surplus_bytes: u64,
+    small_batches: u32,
+    /// The zeros at the end of the write-ahead log, at most.
+    zeros_bytes: u64,
+}
+
+impl Writer {
+    /// On return the batch is durable. `operation` describes it in an error.
+    pub(super) fn write(
+        &mut self,
+        shared: &Shared,
+        (mut batch, content): (WriteBatch, Content),
+        options: &RocksOptions,
+        operation: &str,
+    ) -> Result<(), StoreError> {
+        let bytes = batch.size_in_bytes() as u64;
+        let large_bytes = (options.write_buffer_bytes as u64 / LARGE_DIVISOR).max(LARGE_BYTES_MIN);
+        let is_large =
+            bytes >= large_bytes && shared.property(TABLE_BYTES) < TABLE_FILES_MAX * large_bytes;
+        // A manifest that loses its last record loses a table file. Later entries show that by their gap, and
+        // `SYNCED` shows it if nothing follows. Another batch in the write-ahead log would hide it.
+        let would_hide = self.is_after_table && content == Content::NoEntries;
+        // The table file has everything that is in memory, and the batch waits for it.
+        if would_hide || (is_large && shared.property(ALL_BUFFERS_BYTES) <= 2 * bytes) {
+            if !self.is_after_table {
+                // The next write-ahead log reserves as much space as the first family that is flushed has memory.
+                batch.delete(keys::NONE);
+            }
+            *self = Self { is_after_table: true, ..Self::default() };
+            return shared.write_to_table(batch, operation);
+        }
+        self.is_after_table = false;
+        shared.write_ahead(batch, operation)?;
+        self.keep_zeros(shared, bytes);
+        if !is_large {
+            self.surplus_bytes = self.surplus_bytes.saturating_sub(bytes);
+            return Ok(());
+        }
+        self.surplus_bytes += bytes;
+        if self.surplus_bytes >= SURPLUS_BATCHES * large_bytes && !shared.is_writing_table() {
+            self.surplus_bytes = 0;
+            shared.begin_table_file()?;
+        }
+        Ok(())
+    }
+
+    /// Follows a batch of so many bytes in the write-ahead log.
+    fn keep_zeros(&mut self, shared: &Shared, bytes: u64) {
+        self.zeros_bytes = self.zeros_bytes.saturating_sub(bytes + HEADER_BYTES);
+        self.small_batches =
+            if bytes <= SMALL_BYTES_MAX { (self.small_batches + 1).min(SMALL_BATCHES) } else { 0 };
+        if self.small_batches == SMALL_BATCHES && self.zeros_bytes == 0 {
+            self.zeros_bytes = ZEROS_BYTES;
+            #[cfg(unix)]
+            if let Err(error) = append_zeros(shared.db.path()) {
+                tracing::debug!(%error, "the write-ahead log grows with each batch");
+            }
+        }
+    }
+}
+
+/// RocksDB continues to write at its own position, and reads zeros as space that is not used. No other thread writes
+/// to the file, and nothing before its end is changed.
+#[cfg(unix)]
+fn append_zeros(database: &std::path::Path) -> std::io::Result<()> {
+    let Some(path) = super::incomplete_writes::newest_log(database)? else { return Ok(()) };
+    let file = std::fs::OpenOptions::new().write(true).open(path)?;
+    let end = file.metadata()?.len();
+    crate::zeros::write(&file, end, end + ZEROS_BYTES)
+}
+
+/// Options of writes that wait for the sync.
+pub(super) fn synced() -> WriteOptions {
+    let mut options = WriteOptions::default();
+    options.set_sync(true);
+    options
+}
+
+impl Shared {
+    /// Writes a batch to the write-ahead log, with one sync.
+    pub(super) fn write_ahead(&self, batch: WriteBatch, operation: &str) -> Result<(), StoreError> {
+        self.db.write_opt(batch, &synced()).map_err(|error| self.failed(operation, error))?;
+        self.last_sync.record(self.db.latest_sequence_number())
+    }
+
+    /// The manifest names the files of both families at once, so a crash leaves all of the batch or nothing.
+    fn write_to_table(&self, batch: WriteBatch, operation: &str) -> Result<(), StoreError> {
+        let mut unlogged = WriteOptions::default();
+        unlogged.disable_wal(true);
+        let written = self.db.write_opt(batch, &unlogged);
+        let written = written.and_then(|()| self.flush(&FlushOptions::default()));
+        written.map_err(|error| self.failed(operation, error))?;
+        self.last_sync.record(self.db.latest_sequence_number())
+    }
+
+    /// Has what is in memory written to a table file in the background.
+    pub(super) fn begin_table_file(&self) -> Result<(), StoreError> {
+        let mut options = FlushOptions::default();
+        options.set_wait(false);
+        self.flush(&options).map_err(|error| self.failed("writing a table file", error))
+    }
+
+    fn is_writing_table(&self) -> bool {
+        self.property(ALL_BUFFERS_BYTES) > self.property(BUFFER_BYTES)
+    }
+
+    fn flush(&self, options: &FlushOptions) -> Result<(), rocksdb::Error> {
+        let small_records = self.db.cf_handle(DEFAULT_COLUMN_FAMILY_NAME);
+        let small_records = small_records.expect("opened with the default column family");
+        self.db.flush_cfs_opt(&[small_records, self.log_family()], options)
+    }
+
+    /// A number of the log's column family; 0 if RocksDB does not return it.
+    pub(super) fn property(&self, name: &str) -> u64 {
+        self.db.property_int_value_cf(self.log_family(), name).ok().flatten().unwrap_or(0)
+    }
+}

@@ -1,0 +1,111 @@
+//! Where a persist is written: to the write-ahead log, or to a table file.
+
+use std::fs::{self, OpenOptions};
+use std::path::{Path, PathBuf};
+
+use raft_core::ports::LogStore;
+use raft_core::{Entry, HardState, LogId, LogIndex, NodeId, Persist, Term};
+use raft_storage::{RocksLogStore, RocksOptions};
+use tempfile::TempDir;
+
+use super::{append, open, recovered, write_ahead_log};
+use crate::directory::{IDENTITY, copy_directory};
+
+const MIB: u64 = 1 << 20;
+
+fn one_entry(index: u64, bytes: u64) -> Persist {
+    let command = vec![7; usize::try_from(bytes).unwrap()];
+    let entry = Entry::command(LogId::new(Term(1), LogIndex(index)), command.into());
+    Persist { entries: vec![entry].into(), ..append(1, 1) }
+}
+
+/// The files of the database with this in their names, and their lengths. The database removes some meanwhile.
+fn files(directory: &Path, name: &str) -> Vec<(PathBuf, u64)> {
+    let files = fs::read_dir(directory.join("db")).unwrap().filter_map(Result::ok);
+    let files = files.filter(|file| file.file_name().to_string_lossy().contains(name));
+    files.filter_map(|file| Some((file.path(), file.metadata().ok()?.len()))).collect()
+}
+
+fn bytes(directory: &Path, name: &str) -> u64 {
+    files(directory, name).iter().map(|(_, bytes)| bytes).sum()
+}
+
+#[test]
+fn large_entries_are_written_to_table_files_only_also_between_small_ones() {
+    let directory = TempDir::new().unwrap();
+    let mut store = recovered(directory.path());
+    for round in 1..=4 {
+        store.persist(&[one_entry(2 * round - 1, 100)]).unwrap();
+        assert!(bytes(directory.path(), ".log") > 100, "a small one takes one sync");
+        store.persist(&[one_entry(2 * round, MIB)]).unwrap();
+        assert_eq!(bytes(directory.path(), ".sst") / MIB, round);
+        assert_eq!(bytes(directory.path(), ".log") / MIB, 0);
+    }
+    drop(store);
+    let entries = recovered(directory.path()).reader().read(LogIndex(1), LogIndex(9), u64::MAX);
+    assert_eq!(entries.unwrap().len(), 8);
+}
+
+/// It would wait until all of them are written again.
+#[test]
+fn large_entry_after_many_small_ones_goes_to_the_write_ahead_log() {
+    let directory = TempDir::new().unwrap();
+    let mut store = recovered(directory.path());
+    (1..=12).for_each(|index| store.persist(&[one_entry(index, MIB / 4)]).unwrap());
+    store.persist(&[one_entry(13, MIB)]).unwrap();
+    assert_eq!((bytes(directory.path(), ".log") / MIB, bytes(directory.path(), ".sst")), (4, 0));
+}
+
+/// The table file of the small ones is written in the background, which takes longer on a busy machine.
+#[test]
+fn large_entries_leave_the_write_ahead_log_once_they_prevail() {
+    let directory = TempDir::new().unwrap();
+    let options = RocksOptions { write_buffer_bytes: 4 << 20, ..RocksOptions::default() };
+    let mut store = RocksLogStore::open(directory.path(), IDENTITY, options).unwrap();
+    store.recover().unwrap();
+    (1..=8).for_each(|index| store.persist(&[one_entry(index, 8 << 10)]).unwrap());
+    // Together they do not fill the buffer.
+    let has_left = (9..240).any(|index| {
+        store.persist(&[one_entry(index, 16 << 10)]).unwrap();
+        let newest = files(directory.path(), ".log").into_iter().max().unwrap();
+        newest.1 == 0
+    });
+    assert!(has_left);
+}
+
+/// A vote in the write-ahead log would have the last sequence number, and nothing would show the loss.
+#[test]
+fn table_file_that_the_manifest_has_lost_is_detected_also_after_a_vote() {
+    let directory = TempDir::new().unwrap();
+    let mut store = recovered(directory.path());
+    store.persist(&[one_entry(1, MIB)]).unwrap();
+    let (manifest, length) = files(directory.path(), "MANIFEST").into_iter().max().unwrap();
+    store.persist(&[one_entry(2, MIB)]).unwrap();
+    let vote = HardState { term: Term(2), voted_for: Some(NodeId(2)), commit: LogIndex(0) };
+    store.persist(&[Persist { hard_state: Some(vote), ..append(1, 0) }]).unwrap();
+    drop(store);
+    OpenOptions::new().write(true).open(manifest).unwrap().set_len(length).unwrap();
+    let error = open(directory.path()).unwrap_err().to_string();
+    assert!(error.contains("was synced"), "{error}");
+}
+
+/// A sync that changes the size of a file writes its metadata too.
+#[test]
+fn small_persists_rarely_change_the_size_of_the_write_ahead_log() {
+    const PERSISTS: u64 = 500;
+    let directory = TempDir::new().unwrap();
+    let mut store = recovered(directory.path());
+    let log = write_ahead_log(directory.path());
+    let mut lengths = Vec::new();
+    for index in 1..=PERSISTS {
+        store.persist(&[one_entry(index, 300)]).unwrap();
+        lengths.push(fs::metadata(&log).unwrap().len());
+    }
+    lengths.dedup();
+    assert!(lengths.len() < 20, "{lengths:?}");
+    // What the end of the process leaves.
+    let copy = TempDir::new().unwrap();
+    copy_directory(directory.path(), copy.path());
+    let entries = recovered(copy.path()).reader().read(LogIndex(1), LogIndex(999), u64::MAX);
+    assert_eq!(entries.unwrap().len() as u64, PERSISTS);
+}
