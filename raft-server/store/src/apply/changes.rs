@@ -11,7 +11,6 @@ use rocksdb::{ErrorKind, ReadOptions, WriteBatch};
 
 use crate::error::ReadError;
 use crate::etcd_types::Interval;
-use crate::etcd_types::store::change::Kind;
 use crate::etcd_types::store::{Change, Changes};
 use crate::format::record_keys;
 use crate::storage::database::Database;
@@ -35,8 +34,9 @@ pub(crate) enum Attached {
 
 /// Adds the records of these operations to a batch.
 pub(crate) fn write(operations: &[Operation], batch: &mut WriteBatch) {
+    let (mut part, mut record) = (Changes::default(), Vec::new());
     for of_revision in operations.chunk_by(|a, b| a.change.at == b.change.at) {
-        write_revision(of_revision, batch);
+        write_revision(of_revision, batch, (&mut part, &mut record));
     }
     for operation in operations {
         let before = operation.before.and_then(|before| before.lease);
@@ -52,24 +52,28 @@ pub(crate) fn write(operations: &[Operation], batch: &mut WriteBatch) {
     }
 }
 
-fn write_revision(operations: &[Operation], batch: &mut WriteBatch) {
+/// `part` and `record` only lend their memory.
+fn write_revision(
+    operations: &[Operation],
+    batch: &mut WriteBatch,
+    (part, record): (&mut Changes, &mut Vec<u8>),
+) {
     let replaced = replaced(operations);
-    let (mut part, mut number, mut bytes) = (Changes::default(), 0, 0);
-    for (place, Operation { key, change, before, .. }) in operations.iter().enumerate() {
-        let kind = match (&change.set, before) {
-            (None, _) => Kind::Deleted,
-            (Some(_), None) => Kind::Created,
-            (Some(_), Some(_)) => Kind::Updated,
-        };
+    let (mut number, mut bytes) = (0, 0);
+    for (place, operation @ Operation { key, change, .. }) in operations.iter().enumerate() {
         // Only the last version of a revision is in the family of versions.
-        let mut record = Vec::new();
-        if let Some(version) = change.version().filter(|_| replaced.contains(&place)) {
+        let version = change.version().filter(|_| replaced.contains(&place));
+        let version = version.map_or_else(Bytes::new, |version| {
+            let mut record = Vec::new();
             version.encode(&mut record);
-        }
-        bytes += key.len() + record.len();
-        part.changes.push(Change { key: key.clone(), kind: kind.into(), version: record.into() });
+            record.into()
+        });
+        bytes += key.len() + version.len();
+        part.changes.push(Change { key: key.clone(), kind: operation.kind().into(), version });
         if bytes >= PART_BYTES || place + 1 == operations.len() {
-            batch.put(record_keys::change(change.at, number), part.encode_to_vec());
+            record.clear();
+            part.encode(record).expect("a vector grows as needed");
+            batch.put(record_keys::change(change.at, number), &record);
             part.changes.clear();
             (number, bytes) = (number + 1, 0);
         }

@@ -14,7 +14,6 @@ use crate::etcd_types::LeaseId;
 use crate::format::layout::Version;
 use crate::read::budget::Budget;
 use crate::read::view::View;
-use crate::storage::lookup::Record;
 use crate::storage::staged::{Before, NewVersion};
 
 /// The operations of one command. Their changes have one revision.
@@ -90,16 +89,19 @@ impl<'a> Executor<'a> {
     ) -> Result<Option<T>, OperationError> {
         self.budget.charge_staged(key, &value)?;
         let at = self.store.state.revision.next();
-        let record = self.store.view().get(key)?;
-        let old = record.as_ref().map(Record::version).transpose()?;
-        let mut previous = None;
-        if let Some((old, returned)) = old.zip(returns) {
-            self.budget.charge_output(key, old.value)?;
-            previous = Some(returned(&old, key.clone()));
+        let (mut old, mut previous) = (None, None);
+        match returns {
+            None => old = self.store.view().head(key)?,
+            Some(returned) => {
+                if let Some(record) = self.store.view().get(key)? {
+                    let version = record.version()?;
+                    self.budget.charge_output(key, version.value)?;
+                    (old, previous) = (Some(version.head()), Some(returned(&version, key.clone())));
+                }
+            }
         }
-        let (set, before) =
-            (NewVersion::after(old, at, value, lease), old.as_ref().map(Before::of));
-        drop(record);
+        let set = NewVersion::after(old.map(|old| old.version), at, value, lease);
+        let before = old.map(Before::of);
         self.store.set(key, set, before, at);
         self.has_changed = true;
         Ok(previous)
@@ -119,7 +121,7 @@ impl<'a> Executor<'a> {
                 budget.charge_output(&key, version.value)?;
                 previous.push(returned(version, key.clone()));
             }
-            keys.push((key, Before::of(version)));
+            keys.push((key, Before::of(version.head())));
             Ok(ControlFlow::Continue(()))
         })?;
         let at = self.store.state.revision.next();
@@ -138,12 +140,16 @@ impl Condition<'_> {
         range: &KeyRange,
         budget: &mut Budget,
     ) -> Result<bool, OperationError> {
+        let is_of_value = matches!(self.operand, Operand::Value(_));
+        if let (KeyRange::Key(key), false) = (range, is_of_value) {
+            budget.charge_key()?;
+            return Ok(self.holds_for(&view.head(key)?.map(|it| it.version).unwrap_or_default()));
+        }
         let mut verdict = None;
         view.for_each(range, None, budget, |_, version, _| {
             let holds = *verdict.insert(self.holds_for(version));
             Ok(if holds { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
         })?;
-        let is_of_value = matches!(self.operand, Operand::Value(_));
         Ok(verdict.unwrap_or_else(|| !is_of_value && self.holds_for(&Version::default())))
     }
 

@@ -4,7 +4,7 @@
 //! evictions included. Serials and the order of use are in memory; outputs are on disk and are read
 //! for a retry only.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use raft_server_protocol::commands::{
     Outcome, Output, Revision, Rules, SessionId, SessionSerial, StoreRefusal,
 };
 use rocksdb::WriteBatch;
+use rustc_hash::FxHashMap;
 
 use crate::error::ReadError;
 use crate::format::layout;
@@ -34,12 +35,14 @@ pub(crate) enum Lookup {
 /// The session table, including the staged changes.
 #[derive(Debug)]
 pub(crate) struct Sessions {
-    by_id: HashMap<u64, LastCommand>,
+    /// Clients do not choose the ids.
+    by_id: FxHashMap<u64, LastCommand>,
     /// From the least to the most recently used. A command of one session that opens another uses
     /// both at one index: the older session comes first then.
     by_last_use: BTreeSet<(LogIndex, u64)>,
-    /// Where `records` has the record of a session to write with the batch; `None` removes it.
-    staged: HashMap<u64, Option<Range<usize>>>,
+    /// Where `records` has the record of a session to write with the batch; `None` removes it. Sorted records are
+    /// quicker to insert.
+    staged: BTreeMap<u64, Option<Range<usize>>>,
     /// Records one after another, those that a later command of the same session replaces included.
     records: Vec<u8>,
 }
@@ -55,9 +58,9 @@ impl Sessions {
     /// Reads the table from disk.
     pub(crate) fn load(database: &Database) -> Result<Self, ReadError> {
         let mut sessions = Self {
-            by_id: HashMap::new(),
+            by_id: FxHashMap::default(),
             by_last_use: BTreeSet::new(),
-            staged: HashMap::new(),
+            staged: BTreeMap::new(),
             records: Vec::new(),
         };
         session_index::read(database, &mut |id, serial, used_at| {
@@ -161,7 +164,6 @@ impl Sessions {
         self.staged.clear();
         self.records.clear();
         self.records.shrink_to(KEPT_BYTES);
-        self.staged.shrink_to(KEPT_BYTES / size_of::<(u64, Option<Range<usize>>)>());
     }
 
     fn record(&mut self, command: SessionSerial, at: LogIndex, output: &[u8]) {

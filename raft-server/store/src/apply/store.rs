@@ -12,6 +12,7 @@ use rocksdb::WriteBatch;
 use super::changes;
 use super::session::Sessions;
 use crate::error::ReadError;
+use crate::etcd_types::store::change::Kind;
 use crate::format::layout::{STATE_KEY, State};
 use crate::format::{layout, sample};
 use crate::read::view::View;
@@ -21,6 +22,8 @@ use crate::storage::staged::{Before, Change, KEPT_BYTES, NewVersion, Staged};
 
 /// The highest revision that is skipped: etcd's API has signed ones.
 const SKIPPED_TO_MAX: u64 = u64::MAX / 4;
+/// More than the records that every batch has. A batch that exceeds its memory is copied.
+const STATE_RECORDS_BYTES: usize = 256;
 
 /// The database, and above it what is applied but not yet written.
 pub(crate) struct Store {
@@ -138,6 +141,10 @@ impl Store {
         let batch = self.batch();
         self.unreported.bytes += batch.size_in_bytes();
         self.unreported.changes += self.staged.operations().len();
+        let operations = self.staged.operations();
+        if let Some(last) = operations.iter().rfind(|it| it.kind() != Kind::Updated) {
+            self.database.tallies().set_keys_changed_at(last.change.at);
+        }
         self.database.write(batch, &self.staged.newest, &self.state)?;
         if self.staged.indexes_changes() {
             self.database.set_upgraded();
@@ -155,7 +162,7 @@ impl Store {
 
     fn batch(&mut self) -> WriteBatch {
         let staged_bytes = usize::try_from(self.staged_bytes()).unwrap_or(0);
-        let mut batch = WriteBatch::with_capacity_bytes(staged_bytes);
+        let mut batch = WriteBatch::with_capacity_bytes(staged_bytes + STATE_RECORDS_BYTES);
         let versions = self.database.family(Family::Versions);
         for (key, change) in self.staged.changes() {
             let timestamp = layout::timestamp(change.at);

@@ -142,10 +142,29 @@ pub(crate) struct Version<'a> {
     pub(crate) value: &'a [u8],
 }
 
+/// What a put and most comparisons need of a version.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct Head {
+    /// Its value is empty.
+    pub(crate) version: Version<'static>,
+    pub(crate) value_bytes: usize,
+}
+
 impl<'a> Version<'a> {
+    pub(crate) const fn head(&self) -> Head {
+        let Self { created, modified, version, lease, value } = *self;
+        let version = Version { created, modified, version, lease, value: &[] };
+        Head { version, value_bytes: value.len() }
+    }
+
+    /// The length of its record.
+    pub(crate) const fn record_bytes(&self) -> usize {
+        HEAD_BYTES + if self.lease.is_some() { NUMBER_BYTES } else { 0 } + self.value.len()
+    }
+
     /// Appends the value of its record.
     pub(crate) fn encode(&self, record: &mut Vec<u8>) {
-        record.reserve(HEAD_BYTES + NUMBER_BYTES + self.value.len());
+        record.reserve(self.record_bytes());
         let version = self.version | self.lease.map_or(0, |_| HAS_LEASE);
         for number in [self.created.get(), self.modified.get(), version] {
             record.extend_from_slice(&number.to_be_bytes());

@@ -37,8 +37,12 @@ pub(crate) const ROLE: u8 = b'r';
 pub(crate) const STATUS: u8 = b's';
 pub(crate) const USER: u8 = b'u';
 
-pub(crate) fn change(revision: Revision, part: u32) -> Vec<u8> {
-    [CHANGES[0], &revision.get().to_be_bytes(), &part.to_be_bytes()].concat()
+pub(crate) fn change(revision: Revision, part: u32) -> [u8; 19] {
+    let mut key = [0; 19];
+    key[..7].copy_from_slice(CHANGES[0]);
+    key[7..15].copy_from_slice(&revision.get().to_be_bytes());
+    key[15..].copy_from_slice(&part.to_be_bytes());
+    key
 }
 
 pub(crate) fn revision_of_change(key: &[u8]) -> Result<Revision, DamagedRecord> {

@@ -70,7 +70,12 @@ impl Counter {
                 Ok((Self::build_at(database, oldest), true))
             }
             Self::Building { revision, mut spans, hold } => {
-                if !read_spans(database, revision, &mut spans, None, STEP_SPANS)? {
+                let mut added = 0;
+                let is_enough = |_| {
+                    added += 1;
+                    added > STEP_SPANS
+                };
+                if !read_spans(database, revision, &mut spans, None, is_enough)? {
                     return Ok((Self::Building { revision, spans, hold }, true));
                 }
                 let tally = Tally::new(revision, &spans);
@@ -109,6 +114,10 @@ impl Counter {
 fn follow(database: &Database, tally: &mut Tally) -> Result<bool, ReadError> {
     let (mut changes, mut heavy) = (0, BTreeSet::new());
     let newest = database.revision();
+    if database.tallies().keys_changed_at() <= tally.revision {
+        tally.revision = newest;
+        return Ok(true);
+    }
     tally.revision = database.visit_changes(tally.revision, newest, |_, change| {
         match change.kind() {
             Kind::Created => {
@@ -133,32 +142,45 @@ fn follow(database: &Database, tally: &mut Tally) -> Result<bool, ReadError> {
         })
     })?;
     for start in heavy {
-        let place = tally.place_of(&start);
-        let mut parts = vec![(start, Span::default())];
-        let end = tally.next(place).map(|next| tally.start(next).clone());
-        read_spans(database, tally.revision, &mut parts, end.as_deref(), usize::MAX)?;
-        tally.divide(place, parts);
+        divide(database, tally, start)?;
     }
     Ok(tally.revision == newest)
 }
 
-/// Reads the keys from the last span on, which is empty so far, and adds spans. Returns whether it reached
-/// `end` before it had added `spans_max`.
+/// Divides the span that begins with a key. Its last part is not read: that has the keys which the others lack.
+fn divide(database: &Database, tally: &mut Tally, start: Bytes) -> Result<(), ReadError> {
+    let place = tally.place_of(&start);
+    let (mut rest, mut parts) = (tally.span(place), vec![(start, Span::default())]);
+    let end = tally.next(place).map(|next| tally.start(next).clone());
+    let is_enough = |part: Span| {
+        rest.keys = rest.keys.saturating_sub(part.keys);
+        rest.weight = rest.weight.saturating_sub(part.weight).max(rest.keys);
+        rest.weight < 2 * SPAN_WEIGHT
+    };
+    if !read_spans(database, tally.revision, &mut parts, end.as_deref(), is_enough)? {
+        parts.last_mut().expect("there is a span").1 = rest;
+    }
+    tally.divide(place, parts);
+    Ok(())
+}
+
+/// Reads the keys from the last span on, which is empty so far, and adds spans. Returns whether it reached `end`.
+/// `is_enough` gets each span that another one follows. If it ends the read, that one is empty.
 fn read_spans(
     database: &Database,
     revision: Revision,
     spans: &mut Vec<(Bytes, Span)>,
     end: Option<&[u8]>,
-    spans_max: usize,
+    mut is_enough: impl FnMut(Span) -> bool,
 ) -> Result<bool, ReadError> {
     let view = reader::view(database, None, revision);
     let mut versions = view.versions_once(end);
-    let first = spans.len() - 1;
-    versions.seek(&spans[first].0);
+    versions.seek(&spans[spans.len() - 1].0);
     while let Some(newest) = versions.get()? {
-        if spans[spans.len() - 1].1.weight >= SPAN_WEIGHT {
+        let (_, last) = spans[spans.len() - 1];
+        if last.weight >= SPAN_WEIGHT {
             spans.push((Bytes::copy_from_slice(newest.key), Span::default()));
-            if spans.len() - first > spans_max {
+            if is_enough(last) {
                 return Ok(false);
             }
         }

@@ -11,7 +11,7 @@ use rocksdb::{ReadOptions, Snapshot};
 use super::budget::Budget;
 use super::selector::Selector;
 use crate::error::{OperationError, ReadError};
-use crate::format::layout::{NEWEST, Version};
+use crate::format::layout::{Head, NEWEST, Version};
 use crate::storage::cursor::Cursor;
 use crate::storage::database::{Database, Family};
 use crate::storage::lookup::{Record, version_at};
@@ -53,20 +53,40 @@ impl<'a> View<'a> {
         }
     }
 
+    /// The same without its value, which may be long and on the disk.
+    pub(crate) fn head(&self, key: &[u8]) -> Result<Option<Head>, ReadError> {
+        if let Some(change) = self.staged.get(key) {
+            return Ok(change.version().map(|version| version.head()));
+        }
+        if self.snapshot.is_none()
+            && let Some(head) = self.database.recent().head(key)
+        {
+            return Ok(Some(head));
+        }
+        self.newest_in_database(key)?.map(|record| Ok(record.version()?.head())).transpose()
+    }
+
     /// The version of one key on disk as of `revision`, or the newest.
     pub(crate) fn get_on_disk(
         &self,
         key: &[u8],
         revision: Option<Revision>,
     ) -> Result<Option<Record<'a>>, ReadError> {
-        let (db, family) = (self.database.db(), self.database.family(Family::Versions));
         if let Some(revision) = revision {
+            let (db, family) = (self.database.db(), self.database.family(Family::Versions));
             return version_at(db, family, read_options(self.snapshot), key, revision);
         }
+        if self.snapshot.is_none()
+            && let Some(record) = self.database.recent().get(key)
+        {
+            return Ok(Some(Record::Copied(record)));
+        }
+        self.newest_in_database(key)
+    }
+
+    fn newest_in_database(&self, key: &[u8]) -> Result<Option<Record<'a>>, ReadError> {
+        let (db, family) = (self.database.db(), self.database.family(Family::Versions));
         let record = if self.snapshot.is_none() {
-            if let Some(record) = self.database.recent().get(key) {
-                return Ok(Some(Record::Copied(record)));
-            }
             db.get_pinned_cf_opt(family, key, self.database.newest())
         } else {
             let mut options = read_options(self.snapshot);

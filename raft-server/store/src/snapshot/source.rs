@@ -158,7 +158,7 @@ impl CapturedState {
         let mut options = history::uncached();
         let (mut disk, next) = match section {
             Section::Versions | Section::Sessions => {
-                let first = record_keys::change(self.header.state.compact_revision, 0);
+                let first = record_keys::change(self.header.state.compact_revision, 0).to_vec();
                 let next =
                     self.header.is_upgraded.then_some(Position::Records(Section::Changes, first));
                 (checkpoint.raw_iterator_cf_opt(sessions, options), next)

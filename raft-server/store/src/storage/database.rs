@@ -151,6 +151,7 @@ impl Database {
         self.sweep_ended.store(self.recorded_revision(SWEPT_KEY)?, Ordering::Release);
         self.sweep_state.set_sampled(self.recorded_revision(SAMPLED_KEY)? == state.revision.get());
         self.publish_counts(&state);
+        self.tallies.set_keys_changed_at(state.revision);
         self.writing.store(state.revision.get(), Ordering::Release);
         self.written.store(state.revision.get(), Ordering::Release);
         Ok(state)
@@ -375,7 +376,7 @@ impl Database {
         self.flush()?;
         if self.is_upgraded() {
             let end = record_keys::change(compact_revision, 0);
-            self.db.compact_range(Some(CHANGES[0]), Some(&end));
+            self.db.compact_range(Some(CHANGES[0]), Some(&end[..]));
         }
         self.raise_swept(compact_revision)
     }

@@ -14,8 +14,9 @@ use foldhash::quality::RandomState;
 use rustc_hash::FxHashMap;
 
 use super::staged::Newest;
+use crate::format::layout::{Head, Version};
 
-/// A key and a value that are longer together would displace many others.
+/// A key and a value that are longer together would displace many others. The record is kept without the value.
 const BYTES_MAX: usize = 8 << 10;
 /// The index of a generation takes up to this part of its memory.
 const INDEX_SHARE: usize = 8;
@@ -45,7 +46,7 @@ struct Generations {
 
 #[derive(Debug, Default)]
 struct Generation {
-    /// Keys, each followed by its record.
+    /// Keys, each followed by its record. Here a record begins with the bytes of its value that are left out: a `u32`.
     bytes: Vec<u8>,
     /// The place of the last key that was written with a hash.
     places: FxHashMap<u64, Place>,
@@ -79,10 +80,24 @@ impl<S: BuildHasher> RecentVersions<S> {
 
     /// The newest record of a key. Never waits: it finds nothing while a batch is written.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Box<[u8]>> {
+        self.find(key, |omitted_bytes, record| (omitted_bytes == 0).then(|| record.into()))
+    }
+
+    /// The same for its head, also if the value is long.
+    pub(crate) fn head(&self, key: &[u8]) -> Option<Head> {
+        self.find(key, |omitted_bytes, record| {
+            let head = Version::decode(record).ok()?.head();
+            Some(Head { value_bytes: head.value_bytes + omitted_bytes, ..head })
+        })
+    }
+
+    fn find<T>(&self, key: &[u8], read: impl FnOnce(usize, &[u8]) -> Option<T>) -> Option<T> {
         let hash = self.hasher.hash_one(key);
         let generations = self.generations.try_read().ok()?;
         let entry = generations.young.get(hash).or_else(|| generations.old.get(hash));
-        entry.filter(|(found, _)| *found == key).map(|(_, record)| record.into())
+        let (_, record) = entry.filter(|(found, _)| *found == key)?;
+        let (omitted_bytes, record) = record.split_first_chunk()?;
+        read(u32::from_ne_bytes(*omitted_bytes) as usize, record)
     }
 
     /// Calls `write`, which writes these changes to the database. No lookup comes between its write and ours.
@@ -97,9 +112,13 @@ impl<S: BuildHasher> RecentVersions<S> {
         let mut record = Vec::new();
         for (key, change) in changes {
             let hash = self.hasher.hash_one(&key[..]);
-            match change.version().filter(|it| key.len() + it.value.len() <= BYTES_MAX) {
-                Some(version) => {
+            match change.version().filter(|_| key.len() <= BYTES_MAX) {
+                Some(mut version) => {
+                    let is_long = key.len() + version.value.len() > BYTES_MAX;
+                    let omitted = if is_long { std::mem::take(&mut version.value) } else { &[] };
+                    let omitted_bytes = u32::try_from(omitted.len()).expect("an entry is shorter");
                     record.clear();
+                    record.extend_from_slice(&omitted_bytes.to_ne_bytes());
                     version.encode(&mut record);
                     generations.insert(hash, key, &record);
                 }
@@ -183,7 +202,6 @@ mod tests {
 
     use super::super::staged::{Change, NewVersion};
     use super::*;
-    use crate::format::layout::Version;
 
     /// Two keys of one byte have each hash.
     #[derive(Default)]
@@ -225,6 +243,8 @@ mod tests {
                 write(&recent, &key, change(at, value_bytes));
                 newest.insert(key, value_bytes.map(|bytes| (Revision(at), bytes)));
                 for (key, expected) in &newest {
+                    let Some(Head { version, value_bytes }) = recent.head(key) else { continue };
+                    assert_eq!(Some((version.modified, value_bytes)), *expected, "seed {seed}");
                     let Some(record) = recent.get(key) else { continue };
                     let Version { modified, value, .. } = Version::decode(&record).unwrap();
                     assert_eq!(Some((modified, value.len())), *expected, "seed {seed}");
@@ -246,6 +266,15 @@ mod tests {
         (5_001..10_000).for_each(|at| write(&recent, &key(0), change(at, Some(100))));
         assert!((4_701..=5_000).all(|number| recent.get(&key(number)).is_some()));
         assert_eq!(recent.get(&key(1)), None);
+    }
+
+    /// Otherwise each put of such a key reads the value before it.
+    #[test]
+    fn head_of_a_long_value_is_kept() {
+        let (recent, key) = (RecentVersions::new(1 << 20), Bytes::from("a"));
+        write(&recent, &key, change(1, Some(1 << 20)));
+        assert_eq!(recent.head(&key).map(|head| head.value_bytes), Some(1 << 20));
+        assert_eq!(recent.get(&key), None);
     }
 
     #[test]

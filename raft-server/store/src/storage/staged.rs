@@ -7,7 +7,8 @@ use bytes::Bytes;
 use raft_server_protocol::commands::Revision;
 
 use crate::etcd_types::LeaseId;
-use crate::format::layout::Version;
+use crate::etcd_types::store::change::Kind;
+use crate::format::layout::{Head, Version};
 use crate::format::sample::Sample;
 
 /// Memory for records that is kept from one batch to the next.
@@ -56,8 +57,8 @@ pub(crate) struct Before {
 }
 
 impl Before {
-    pub(crate) const fn of(version: &Version<'_>) -> Self {
-        Self { lease: version.lease, value_bytes: version.value.len() }
+    pub(crate) const fn of(head: Head) -> Self {
+        Self { lease: head.version.lease, value_bytes: head.value_bytes }
     }
 }
 
@@ -70,6 +71,16 @@ pub(crate) struct Operation {
     pub(crate) before: Option<Before>,
     /// Whether the same revision has changed the key before.
     pub(crate) is_repeated: bool,
+}
+
+impl Operation {
+    pub(crate) const fn kind(&self) -> Kind {
+        match (&self.change.set, &self.before) {
+            (None, _) => Kind::Deleted,
+            (Some(_), None) => Kind::Created,
+            (Some(_), Some(_)) => Kind::Updated,
+        }
+    }
 }
 
 impl Change {
@@ -163,8 +174,9 @@ impl Staged {
         self.bytes += (size_of::<(Bytes, Change)>() + key.len() + value_bytes) as u64;
         let sample = |it: Before| Sample::of(key, it.value_bytes, change.at, change.set.is_none());
         self.samples.extend(before.and_then(sample));
+        let entry = self.newest.entry(key.clone());
         if let Some(operations) = &mut self.operations {
-            let is_repeated = self.newest.get(key).is_some_and(|staged| staged.at == change.at);
+            let is_repeated = matches!(&entry, Entry::Occupied(it) if it.get().at == change.at);
             operations.push(Operation {
                 key: key.clone(),
                 change: change.clone(),
@@ -173,7 +185,7 @@ impl Staged {
             });
             self.bytes += (size_of::<Operation>() + key.len()) as u64;
         }
-        let undo = match self.newest.entry(key.clone()) {
+        let undo = match entry {
             Entry::Vacant(place) => {
                 place.insert(change);
                 self.undo.is_some().then(|| Undo::Remove(key.clone()))

@@ -9,6 +9,7 @@
 //! read their keys until then. Tallies share what has not changed. When they exceed their memory, old ones are
 //! thinned out, and counts at old revisions read more changes.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 use bytes::Bytes;
@@ -73,6 +74,10 @@ impl Tally {
         &self.groups[group].starts[span]
     }
 
+    pub(crate) fn span(&self, Place(group, span): Place) -> Span {
+        self.groups[group].spans[span]
+    }
+
     pub(crate) fn span_mut(&mut self, Place(group, span): Place) -> &mut Span {
         &mut Arc::make_mut(&mut self.groups[group].spans)[span]
     }
@@ -119,12 +124,25 @@ fn groups_of(spans: &[(Bytes, Span)]) -> Vec<Group> {
 
 /// The sealed tallies of a database, ascending by revision.
 #[derive(Default, Debug)]
-pub(crate) struct Tallies(RwLock<Vec<Arc<Tally>>>);
+pub(crate) struct Tallies {
+    sealed: RwLock<Vec<Arc<Tally>>>,
+    keys_changed_at: AtomicU64,
+}
 
 impl Tallies {
+    /// No written revision after this one has created or deleted a key.
+    pub(crate) fn keys_changed_at(&self) -> Revision {
+        Revision(self.keys_changed_at.load(Ordering::Acquire))
+    }
+
+    /// Precedes the write of that revision.
+    pub(crate) fn set_keys_changed_at(&self, revision: Revision) {
+        self.keys_changed_at.store(revision.get(), Ordering::Release);
+    }
+
     /// The first tally at or after a revision, or else the last one.
     pub(crate) fn nearest(&self, revision: Revision) -> Option<Arc<Tally>> {
-        let tallies = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let tallies = self.sealed.read().unwrap_or_else(PoisonError::into_inner);
         let place = tallies.partition_point(|tally| tally.revision < revision);
         tallies.get(place).or_else(|| tallies.last()).cloned()
     }
@@ -133,7 +151,7 @@ impl Tallies {
     pub(crate) fn push(&self, tally: Tally, oldest: Revision) {
         let bytes = tally.spans() * (size_of::<Span>() + size_of::<Bytes>());
         let tallies_max = (BYTES_MAX / bytes).clamp(TALLIES_MIN, TALLIES_MAX);
-        let mut tallies = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut tallies = self.sealed.write().unwrap_or_else(PoisonError::into_inner);
         tallies.retain(|kept| (oldest..tally.revision).contains(&kept.revision));
         while tallies.len() >= tallies_max {
             // The distance between tallies grows with their age.

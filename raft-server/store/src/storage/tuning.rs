@@ -17,13 +17,20 @@ const REFILL_MICROS: i64 = 10_000;
 /// Compactions go before flushes once in so many times; RocksDB's default.
 const FAIRNESS: i32 = 10;
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
-/// Part of a memtable's size that its bloom filter takes.
-const MEMTABLE_BLOOM_RATIO: f64 = 0.05;
+/// Part of a memtable's size that its bloom filter takes: 28 bits for each command between two flushes. Each put uses
+/// it twice, and a larger one is not in the caches of the processor.
+const MEMTABLE_BLOOM_RATIO: f64 = 1.0 / 128.0;
+/// A longer block is written to its file without a copy.
+const FILE_BUFFER_BYTES: u64 = 256 << 10;
 
 /// A batch has its keys in their order, so the search for the place of one in the write buffer begins at the one
 /// before it. RocksDB does that among keys with the same prefix: the empty one here.
 const INSERTION_NEAR_THE_LAST_KEY: &str =
     "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.0";
+
+/// The same for each kind of record of the default family, which the first bytes of a key tell, and for each session.
+const INSERTION_NEAR_THE_LAST_OF_ITS_KIND: &str =
+    "memtable_insert_with_hint_prefix_extractor=rocksdb.CappedPrefix.8";
 
 /// Table files that a flush has written and that are compacted together, unless fewer of them have 256 MiB. More of
 /// them are read for a key that is in none, but each version is written less often.
@@ -43,6 +50,7 @@ pub(super) fn database_options() -> Options {
     // Without a write-ahead log this keeps the column families consistent after a crash.
     options.set_atomic_flush(true);
     options.set_bytes_per_sync(MIB as u64);
+    options.set_writable_file_max_buffer_size(FILE_BUFFER_BYTES);
     options.set_max_background_jobs(2);
     options.set_ratelimiter(BACKGROUND_BYTES_A_SECOND, REFILL_MICROS, FAIRNESS);
     options.set_max_open_files(1024);
@@ -109,7 +117,9 @@ fn table_options(cache: &Cache) -> BlockBasedOptions {
 }
 
 fn family_options(table: &BlockBasedOptions, write_buffer_bytes: usize) -> Options {
-    let mut options = Options::default();
+    let mut options = Options::default()
+        .get_options_from_string(INSERTION_NEAR_THE_LAST_OF_ITS_KIND)
+        .expect("RocksDB has this option");
     options.set_block_based_table_factory(table);
     options.set_write_buffer_size(write_buffer_bytes);
     options.set_compression_type(DBCompressionType::None);

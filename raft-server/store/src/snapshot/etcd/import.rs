@@ -340,7 +340,7 @@ fn add_indexes(
             let replaced = if superseded == Some(at) { record } else { Vec::new() };
             let change = Change { key: key.into(), kind: kind.into(), version: replaced.into() };
             let part = Changes { changes: vec![change] };
-            records.push(record_keys::change(at, number), part.encode_to_vec())?;
+            records.push(record_keys::change(at, number).to_vec(), part.encode_to_vec())?;
         }
     }
     Ok(keys)
