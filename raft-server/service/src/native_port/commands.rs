@@ -83,9 +83,9 @@ impl Commands {
                 Retry::Opening(CLIENT_SESSION_TIME_MAX)
             }
             Command { session: None, op } => {
-                let is_large = encoded.len() + SESSION_BYTES_MAX >= LARGE_BYTES;
+                let bytes = encoded.len() + SESSION_BYTES_MAX;
                 drop(encoded);
-                return Box::pin(self.in_own_session(op, is_large, account)).await;
+                return Box::pin(self.in_own_session(op, bytes, account)).await;
             }
         };
         self.output(&proposal(command, encoded, account), retry).await
@@ -106,10 +106,16 @@ impl Commands {
     async fn in_own_session(
         &self,
         op: &Op,
-        is_large: bool,
+        bytes: usize,
         account: Option<&Account>,
     ) -> Result<Output, CommandError> {
-        let _large_place = if is_large { Some(self.large_sessions.acquire().await) } else { None };
+        let _large_place = if bytes >= LARGE_BYTES {
+            let place =
+                self.services.large_commands().wait_for(bytes, self.large_sessions.acquire());
+            Some(place.await.map_err(|busy| CommandError::NoOutput(NoOutput::Crowded(busy)))?)
+        } else {
+            None
+        };
         let _place = self.own_sessions.acquire().await;
         let idle = self.idle_sessions.lock().unwrap_or_else(PoisonError::into_inner).pop();
         if let Some(last) = idle

@@ -2,14 +2,17 @@
 //!
 //! The log is replicated and applied in order, so a command waits for all bytes before it. More large commands in
 //! progress than keep the network and the disks busy only delay the others. They wait here, where small ones pass.
+//! Those that would wait too long are refused at once, and are told to retry one after another: a node that receives
+//! hundreds of them again and again has no time for others.
 
+use std::sync::PoisonError;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use raft_core::{Budget, Refusal};
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// A command of so many bytes is large.
 pub(crate) const LARGE_BYTES: usize = 64 << 10;
@@ -20,16 +23,25 @@ const COMMANDS_AFTER_SMALL: u32 = 64;
 const WEIGHT_AFTER_SMALL: usize = 16;
 /// A command is refused if it waits for so long.
 const WAIT_MAX: Duration = Duration::from_secs(2);
-const RETRY_AFTER: Duration = Duration::from_millis(250);
+/// The bytes of the commands that wait. With the window they leave a part of the default budget for the requests of an
+/// identity, so that the native port still receives further ones, and refuses them.
+const WAITING_BYTES: u32 = 64 << 20;
+/// The retries of refused commands are spread so that this many bytes arrive in a second, within these pauses.
+const RETRIED_BYTES_A_SECOND: f64 = (32 << 20) as f64;
+const RETRY_AFTER_MIN: Duration = Duration::from_millis(250);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(5);
 
 /// The large commands of a node, from both of its ports.
 #[derive(Debug)]
-pub(super) struct LargeCommands {
+pub(crate) struct LargeCommands {
     window: Semaphore,
     /// Held by the next large command. Its weight is decided then: small ones may pass while it waits behind others.
     turn: Mutex<()>,
     /// The large commands that still count several times.
     after_small: AtomicU32,
+    waiting: Semaphore,
+    /// When the command that was refused last is retried.
+    last_retry: std::sync::Mutex<Option<Instant>>,
 }
 
 /// A command that may be proposed. Keep this until it has its outcome.
@@ -44,6 +56,8 @@ impl LargeCommands {
             window: Semaphore::const_new(WINDOW_BYTES as usize),
             turn: Mutex::const_new(()),
             after_small: AtomicU32::new(0),
+            waiting: Semaphore::const_new(WAITING_BYTES as usize),
+            last_retry: std::sync::Mutex::new(None),
         }
     }
 
@@ -56,9 +70,29 @@ impl LargeCommands {
             }
             return Ok(Admitted { _place: None });
         }
-        let busy = Refusal::Busy { budget: Budget::QueuedProposals, retry_after: RETRY_AFTER };
         // The future is large, and most commands are small.
-        Box::pin(timeout(WAIT_MAX, self.admit_large(bytes))).await.map_err(|_| busy)
+        Box::pin(self.wait_for(bytes, self.admit_large(bytes))).await
+    }
+
+    /// Lets a large command wait for something, unless too many wait or it takes too long.
+    pub(crate) async fn wait_for<T>(
+        &self,
+        bytes: usize,
+        event: impl Future<Output = T>,
+    ) -> Result<T, Refusal> {
+        let bytes = u32::try_from(bytes).map_or(WAITING_BYTES, |it| it.min(WAITING_BYTES));
+        let _place = self.waiting.try_acquire_many(bytes).map_err(|_| self.refusal(bytes))?;
+        timeout(WAIT_MAX, event).await.map_err(|_| self.refusal(bytes))
+    }
+
+    fn refusal(&self, bytes: u32) -> Refusal {
+        let now = Instant::now();
+        let mut last_retry = self.last_retry.lock().unwrap_or_else(PoisonError::into_inner);
+        let others = last_retry.map_or(Duration::ZERO, |last| last.saturating_duration_since(now));
+        let own = Duration::from_secs_f64(f64::from(bytes) / RETRIED_BYTES_A_SECOND);
+        let retry_after = (others + own).clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX);
+        *last_retry = Some(now + retry_after);
+        Refusal::Busy { budget: Budget::QueuedProposals, retry_after }
     }
 
     async fn admit_large(&self, bytes: usize) -> Admitted<'_> {
@@ -111,5 +145,27 @@ mod tests {
         assert_eq!(admit_all(&commands, MIB).len(), 4);
         let (next, ()) = tokio::join!(commands.admit(5 * MIB), async { drop(first) });
         next.unwrap();
+    }
+
+    /// Otherwise their clients time out, and do not know whether their writes are applied.
+    #[tokio::test(start_paused = true)]
+    async fn commands_beyond_those_that_wait_are_refused_at_once_and_retry_in_turn() {
+        let commands = LargeCommands::new();
+        let _window = admit_all(&commands, MIB);
+        let admit = || Box::pin(tokio::task::unconstrained(commands.admit(MIB)));
+        let mut waiting: Vec<_> = (0..64).map(|_| admit()).collect();
+        assert!(waiting.iter_mut().all(|command| command.now_or_never().is_none()));
+        let pause = || match admit().now_or_never() {
+            Some(Err(Refusal::Busy { retry_after, .. })) => retry_after,
+            other => panic!("{other:?}"),
+        };
+        let pauses: Vec<_> = (0..300).map(|_| pause()).collect();
+        assert_eq!(pauses[0], RETRY_AFTER_MIN);
+        assert_eq!(pauses[32], RETRY_AFTER_MIN + Duration::from_secs(1));
+        assert_eq!(pauses[299], RETRY_AFTER_MAX);
+        tokio::time::advance(RETRY_AFTER_MAX).await;
+        assert_eq!(pause(), RETRY_AFTER_MIN);
+        waiting.pop();
+        assert!(admit().now_or_never().is_none(), "a client that leaves frees its place");
     }
 }

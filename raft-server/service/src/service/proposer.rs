@@ -12,6 +12,7 @@ use raft_server_store::etcd_types::store::call::Call;
 use raft_server_store::etcd_types::store::reply::Reply;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::large_commands::LargeCommands;
 use super::leader_calls::{PAUSE, error_of, is_passing};
 use super::state::Services;
 use crate::timing::{self, Stage};
@@ -82,6 +83,10 @@ impl Services {
                 self.until_known(proposal, time_max, matches!(retry, Retry::Opening(_))).await
             }
         }
+    }
+
+    pub(crate) fn large_commands(&self) -> &LargeCommands {
+        &self.0.large_commands
     }
 
     /// The end of a command whose outcome this node cannot learn.
