@@ -48,6 +48,19 @@ fn read_is_confirmed_by_the_followers_that_responded_soonest() {
 }
 
 #[test]
+fn first_round_after_a_commit_tells_every_follower() {
+    let mut c = thrifty(Cluster::new(3));
+    respond_in_order(&mut c, &[2, 3]);
+    c.propose(1, "add 1");
+    c.deliver_all();
+    for followers in [2, 1] {
+        c.read(1);
+        assert_eq!(asked(&c).len(), followers);
+        c.deliver_all();
+    }
+}
+
+#[test]
 fn follower_that_does_not_respond_delays_one_read_by_the_timeout() {
     let mut c = thrifty(Cluster::new(3).timers(Timers::On));
     respond_in_order(&mut c, &[2, 3]);
@@ -82,17 +95,15 @@ fn follower_that_is_reported_as_unreachable_delays_no_read() {
     }
 }
 
-/// Its read waits for the commit index, which it would otherwise learn only with the next heartbeat.
+/// It has just been heard from.
 #[test]
 fn follower_that_requests_the_read_index_gets_the_round() {
     let mut c = thrifty(Cluster::new(3).follower_reads(FollowerReads::ReadIndex));
     respond_in_order(&mut c, &[2, 3]);
-    c.propose(1, "add 1");
-    c.deliver_all();
+    c.cut_off(2);
     let read = c.read(3);
     c.deliver_all();
     c.expect(read).is_read_ready();
-    assert!(c.status(2).commit_index < c.status(3).commit_index, "node 2 was spared");
 }
 
 #[test]

@@ -56,7 +56,8 @@ pub struct Settings {
     /// Makes the rounds that confirm reads thrifty: a leader sends them only to as many voters as a quorum needs, those
     /// that have responded soonest. The other voters get a round if it is not confirmed within this time, or if a peer
     /// is reported as unreachable. So this is the most that a slow follower adds to a read. The heartbeats of each
-    /// `heartbeat_interval` reach every follower. Default: `None`, every follower gets every round.
+    /// `heartbeat_interval` reach every follower, and so does the first round after a commit.
+    /// Default: `None`, every follower gets every round.
     pub thrifty_round_timeout: Option<Duration>,
     /// Whether uncommitted proposals stay pending for up to two election timeouts when their leader is lost: at a
     /// leader that learns of a later term, and at a follower that has forwarded them. Those that the next leader

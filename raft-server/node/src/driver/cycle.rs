@@ -345,6 +345,8 @@ impl Driver {
             }
             self.leadership = leadership;
             self.snapshots.on_role(leadership.role, &*self.transport);
+            // An idle follower has an old sample of its free space. This has it renewed before the first tick.
+            self.snapshots.limit_log(&mut self.core);
         }
         self.shared.publish_progress(&self.core);
         if let Some(found) = self.shared.publish_contradiction(self.core.contradiction()) {

@@ -27,7 +27,7 @@ use crate::progress::Progress;
 use crate::role::transition::Transition;
 use crate::role::votes::QuorumOfVotes;
 use crate::state::{CompactionCause, NodeState};
-use crate::types::{LogId, NodeId, ReadIndexId, RequestId, Timestamp};
+use crate::types::{LogId, LogIndex, NodeId, ReadIndexId, RequestId, Timestamp};
 
 /// Replicates its log (Raft §5.3).
 #[derive(Clone, Debug)]
@@ -40,6 +40,8 @@ pub(crate) struct Leader {
     /// The transfer in progress. It ends with this leadership at the latest.
     transfer: LeadershipTransfer,
     preference: Preference,
+    /// The commit index in the last round that every follower got.
+    announced_commit: LogIndex,
     heartbeat_deadline: Timestamp,
     quorum_check_deadline: Timestamp,
     /// When a pause of the host has postponed the next check of the quorum.
@@ -67,6 +69,7 @@ impl Leader {
             membership_changes: MembershipChanges::default(),
             transfer: LeadershipTransfer::default(),
             preference: Preference::default(),
+            announced_commit: LogIndex::ZERO,
             heartbeat_deadline: state.now().after(state.config().heartbeat_interval),
             quorum_check_deadline: state.now().after(state.config().election_timeout_min),
             check_postponed_at: None,
@@ -111,7 +114,7 @@ impl Leader {
             self.replication.remove_expired(state.now());
             self.replication.report_silent(state);
             self.replication.retry_failures(state);
-            self.replication.begin_round(state);
+            self.begin_full_round(state);
             self.on_round_begun(state);
             // Every voter has got a later round than that of the reads.
             self.reads.take_spared();

@@ -33,12 +33,20 @@ impl Leader {
         }
     }
 
+    pub(super) fn begin_full_round(&mut self, state: &mut NodeState) {
+        self.announced_commit = state.commit_index();
+        self.replication.begin_round(state);
+    }
+
     fn begin_read_round(&mut self, state: &mut NodeState) {
-        let spared = if let Some(timeout) = state.config().thrifty_round_timeout {
+        // Watches at a spared follower would wait for the next heartbeat.
+        let is_announced = self.announced_commit == state.commit_index();
+        let timeout = state.config().thrifty_round_timeout.filter(|_| is_announced);
+        let spared = if let Some(timeout) = timeout {
             let voters = self.replication.begin_thrifty_round(state, &self.reads.requesters());
             (!voters.is_empty()).then(|| Spared { voters, until: state.now().after(timeout) })
         } else {
-            self.replication.begin_round(state);
+            self.begin_full_round(state);
             None
         };
         self.on_round_begun(state);

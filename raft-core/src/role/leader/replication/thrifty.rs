@@ -20,7 +20,6 @@ impl Replication {
     ) -> Vec<NodeId> {
         let spared = self.spared_voters(state, requesters);
         self.round = self.round.next();
-        // The heartbeat also tells a requester the commit index, for which its reads wait.
         let is_asked = |state: &NodeState, peer| {
             requesters.contains(&peer)
                 || state.membership().is_voter(peer) && !spared.contains(&peer)
@@ -64,6 +63,7 @@ impl Replication {
 /// Greater for a follower that is likely to respond sooner: it has responded to a later round, or earlier to the same
 /// one. One that was reported as unreachable is probed until it responds.
 fn promise(progress: &Progress) -> impl Ord + use<> {
-    let is_replicated = matches!(progress.mode, ReplicationMode::Replicate { .. });
+    let is_replicated =
+        !progress.is_silent && matches!(progress.mode, ReplicationMode::Replicate { .. });
     (is_replicated, progress.round_acknowledged, Reverse(progress.round_acknowledged_at))
 }

@@ -128,8 +128,13 @@ impl Deadlines {
     pub(crate) fn time_without_work(&self, leases: &LeaseTable, now: Instant) -> Option<Duration> {
         let first =
             self.by_time.first().map(|(deadline, _)| deadline.saturating_duration_since(now));
-        (self.expired.is_empty() && leases.ending().is_empty() && self.has_seen_all(leases))
-            .then(|| first.map_or(WAIT_MAX, |first| first.min(WAIT_MAX)))
+        // A keep-alive in the grace makes a deadline earlier, and causes no flush.
+        let may_move = first.is_some() && self.grace_end.is_some_and(|end| now < end);
+        (!may_move
+            && self.expired.is_empty()
+            && leases.ending().is_empty()
+            && self.has_seen_all(leases))
+        .then(|| first.map_or(WAIT_MAX, |first| first.min(WAIT_MAX)))
     }
 
     /// Its time is over, or is not counted yet.
@@ -203,7 +208,10 @@ mod tests {
         };
         assert_eq!(left(&leases, 0), Some(60));
         leases.insert(lease(1));
-        assert_eq!([1, 2, 3].map(|seconds| left(&leases, seconds)), [Some(2), Some(1), None]);
+        assert_eq!(
+            [0, 1, 2, 3].map(|seconds| left(&leases, seconds)),
+            [None, Some(2), Some(1), None]
+        );
     }
 
     /// The leader would propose their end for ever, and never that of others.
