@@ -5,9 +5,9 @@
 //! Those that would wait too long are refused at once, and are told to retry one after another: a node that receives
 //! hundreds of them again and again has no time for others.
 
-use std::sync::PoisonError;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
 use raft_core::{Budget, Refusal};
@@ -26,6 +26,9 @@ const WAIT_MAX: Duration = Duration::from_secs(2);
 /// The bytes of the commands that wait. With the window they leave a part of the default budget for the requests of an
 /// identity, so that the native port still receives further ones, and refuses them.
 const WAITING_BYTES: u32 = 64 << 20;
+/// Until the refused commands are retried, one that waits counts so many times. A long queue that is always full
+/// only takes the time that its clients have.
+const WEIGHT_AFTER_REFUSAL: u32 = 8;
 /// The retries of refused commands are spread so that this many bytes arrive in a second, within these pauses.
 const RETRIED_BYTES_A_SECOND: f64 = (32 << 20) as f64;
 const RETRY_AFTER_MIN: Duration = Duration::from_millis(250);
@@ -81,18 +84,25 @@ impl LargeCommands {
         event: impl Future<Output = T>,
     ) -> Result<T, Refusal> {
         let bytes = u32::try_from(bytes).map_or(WAITING_BYTES, |it| it.min(WAITING_BYTES));
-        let _place = self.waiting.try_acquire_many(bytes).map_err(|_| self.refusal(bytes))?;
+        let is_crowded = self.last_retry().is_some_and(|last| last > Instant::now());
+        let weight =
+            if is_crowded { (bytes * WEIGHT_AFTER_REFUSAL).min(WAITING_BYTES) } else { bytes };
+        let _place = self.waiting.try_acquire_many(weight).map_err(|_| self.refusal(bytes))?;
         timeout(WAIT_MAX, event).await.map_err(|_| self.refusal(bytes))
     }
 
     fn refusal(&self, bytes: u32) -> Refusal {
         let now = Instant::now();
-        let mut last_retry = self.last_retry.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_retry = self.last_retry();
         let others = last_retry.map_or(Duration::ZERO, |last| last.saturating_duration_since(now));
         let own = Duration::from_secs_f64(f64::from(bytes) / RETRIED_BYTES_A_SECOND);
         let retry_after = (others + own).clamp(RETRY_AFTER_MIN, RETRY_AFTER_MAX);
         *last_retry = Some(now + retry_after);
         Refusal::Busy { budget: Budget::QueuedProposals, retry_after }
+    }
+
+    fn last_retry(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.last_retry.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn admit_large(&self, bytes: usize) -> Admitted<'_> {
@@ -165,7 +175,9 @@ mod tests {
         assert_eq!(pauses[299], RETRY_AFTER_MAX);
         tokio::time::advance(RETRY_AFTER_MAX).await;
         assert_eq!(pause(), RETRY_AFTER_MIN);
-        waiting.pop();
-        assert!(admit().now_or_never().is_none(), "a client that leaves frees its place");
+        waiting.truncate(57);
+        assert!(pause() > RETRY_AFTER_MIN, "the queue is shorter after a refusal");
+        tokio::time::advance(RETRY_AFTER_MAX).await;
+        assert!(admit().now_or_never().is_none(), "clients that leave free their places");
     }
 }
