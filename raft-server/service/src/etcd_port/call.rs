@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::Bytes;
-use futures_util::stream::{self, BoxStream, FuturesUnordered};
+use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt};
 use raft_server_store::etcd_types::Error;
 
@@ -13,7 +13,7 @@ use super::input::Input;
 use super::output::{self, Response};
 use super::peer::Peer;
 use super::read_ahead::ReadAhead;
-use crate::service::{Caller, MethodCounters, Services, Share};
+use crate::service::{Caller, MethodCounters, Services, Share, WhenWoken};
 
 /// Responses of a stream that are ready together are written together, up to this length.
 const CHUNK_BYTES_MAX: usize = 64 << 10;
@@ -23,7 +23,8 @@ const TIMEOUTS_WITHOUT_LEADER: u32 = 3;
 /// A call whose method is known.
 pub(super) struct Call {
     pub(super) peer: Arc<Peer>,
-    pub(super) caller: Caller,
+    /// If it differs from that of the peer.
+    pub(super) caller: Option<Box<Caller>>,
     pub(super) encoding: Encoding,
     pub(super) requires_leader: bool,
     pub(super) counters: Arc<MethodCounters>,
@@ -34,6 +35,10 @@ pub(super) struct Call {
 impl Call {
     pub(super) fn services(&self) -> &Services {
         &self.peer.port.services
+    }
+
+    pub(super) fn caller(&self) -> &Caller {
+        self.caller.as_deref().unwrap_or(&self.peer.caller)
     }
 
     /// Reads the only request.
@@ -71,9 +76,8 @@ impl Call {
         responses: impl Stream<Item = Result<M, Error>> + Send + 'static,
     ) -> Response {
         let (encoding, mut responses) = (self.encoding, Box::pin(responses.fuse()));
-        // The set polls it only after it has woken, and not for every response.
-        let (mut interruption, mut failure) =
-            (FuturesUnordered::from_iter([self.interruption()]), None);
+        let (mut interruption, mut failure) = (Box::pin(self.interruption()), None);
+        let mut when_woken = WhenWoken::new();
         let chunk_bytes_max = match encoding {
             Encoding::Grpc => CHUNK_BYTES_MAX,
             // Clients decode each chunk of HTTP as one message.
@@ -83,9 +87,9 @@ impl Call {
             let (mut chunk, mut has_ended) = (Vec::new(), false);
             let mut shares = Vec::new();
             if failure.is_none()
-                && let Poll::Ready(error) = interruption.poll_next_unpin(cx)
+                && let Poll::Ready(error) = when_woken.poll(cx, |cx| interruption.poll_unpin(cx))
             {
-                failure = error;
+                failure = Some(error);
             }
             while failure.is_none() && !has_ended && chunk.len() < chunk_bytes_max {
                 let Poll::Ready(next) = responses.poll_next_unpin(cx) else { break };

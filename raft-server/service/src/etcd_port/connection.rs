@@ -7,11 +7,15 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::FutureExt;
-use hyper::Version;
+use h2::RecvStream;
+use h2::server::SendResponse;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
 use hyper::service::service_fn;
+use hyper::{Request, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::server::conn::auto::Builder;
 use raft_server_store::access::Grants;
 use raft_transport_quic::tls::{PeerIdentity, common_name};
 use rustix::net::sockopt;
@@ -23,11 +27,14 @@ use tokio_rustls::rustls::{CertificateError, Error as TlsError, ServerConfig};
 
 use super::config::{ClientNames, EtcdApiConfig};
 use super::cork::Corked;
+use super::estimate_ping::HeldPing;
+use super::http2::{self, HEAD_BYTES_MAX, PING_INTERVAL, PING_TIME_MAX};
 use super::peer::{Peer, Port};
 use super::preface::Begun;
 use super::request;
+use super::request_body::RequestBody;
 use super::socket::Source;
-use crate::service::Caller;
+use crate::service::{Caller, when_woken};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::etcd_api::connection";
@@ -37,18 +44,7 @@ const EXCLUDED: &str = "this node takes no part in its cluster: `raft-server sta
 const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
 /// The time limit of the head of an HTTP/1.1 request, and of an idle connection between two of them.
 const HEAD_TIME_MAX: Duration = Duration::from_secs(120);
-const HEAD_BYTES_MAX: u32 = 16 << 10;
 const HEADERS_MAX: usize = 64;
-/// Streams of one connection. Kubernetes has a watch for each kind of object.
-const STREAMS_MAX: u32 = 16_384;
-/// Streams that a client has reset before they were accepted. With more, the connection is closed.
-const RESETS_MAX: usize = 4096;
-/// Received bytes that no call has read yet.
-const STREAM_WINDOW_BYTES: u32 = 512 << 10;
-const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
-/// An idle connection is probed, so that the watches and locks of a client that is gone end.
-const PING_INTERVAL: Duration = Duration::from_secs(30);
-const PING_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// A node that is excluded from its cluster speaks no HTTP/2. Clients of gRPC send no call to a member to which they
 /// cannot connect, and they repeat no write that was refused. Probes and metrics are served with HTTP/1.1.
@@ -193,53 +189,34 @@ pub(super) fn log_refusal(port: &Port, from: Source, reason: &dyn Display) {
 }
 
 async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, peer: Peer) {
-    let executor = peer.executor.clone();
-    let mut builder = Builder::new(executor.clone());
-    builder
-        .http1()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEAD_TIME_MAX)
-        .max_buf_size(4 * HEAD_BYTES_MAX as usize)
-        .max_headers(HEADERS_MAX);
-    builder
-        .http2()
-        .timer(TokioTimer::new())
-        .auto_date_header(false)
-        .max_header_list_size(HEAD_BYTES_MAX)
-        .max_concurrent_streams(STREAMS_MAX)
-        .max_pending_accept_reset_streams(RESETS_MAX)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .keep_alive_interval(PING_INTERVAL)
-        .keep_alive_timeout(PING_TIME_MAX);
-    let mut stopping = peer.port.stopping.subscribe();
-    let Ok(Some(stream)) = timeout(HANDSHAKE_TIME_MAX, Begun::read(stream)).await else { return };
-    let (services, is_http2) = (peer.port.services.clone(), stream.version == Version::HTTP_2);
+    let (mut stopping, ping) = (peer.port.stopping.subscribe(), HeldPing::default());
+    let begun = timeout(HANDSHAKE_TIME_MAX, Begun::read(stream, ping.clone())).await;
+    let Ok(Some(stream)) = begun else { return };
+    let (version, peer) = (stream.version, Arc::new(peer));
+    let (services, is_http2) = (&peer.port.services, version == Version::HTTP_2);
     if is_http2 && services.is_excluded() {
         return;
     }
-    let peer = Arc::new(peer);
-    let service =
-        service_fn(|request| request::respond(Arc::clone(&peer), request).map(Ok::<_, Infallible>));
-    let version = stream.version;
-    let stream = Corked::new(stream, version);
-    let connection = async {
-        let mut connection = pin!(builder.serve_connection(TokioIo::new(stream.clone()), service));
+    let stream = Corked::new(stream, version, ping);
+    let closing = async {
         tokio::select! {
             biased;
-            _ = connection.as_mut() => return,
             _ = stopping.wait_for(|stops| *stops).map(drop) => {}
             () = services.until_excluded(), if is_http2 => {}
         }
-        connection.as_mut().graceful_shutdown();
-        // The client has left, or has broken the protocol.
-        let _ = connection.await;
+    };
+    let connection = async {
+        if is_http2 {
+            http2::serve(&stream, closing, |request, reply| accept(&peer, request, reply)).await;
+        } else {
+            Box::pin(serve_http1(stream.clone(), &peer, closing)).await;
+        }
     };
     let connection = async {
         tokio::select! {
             biased;
             () = connection => {}
-            () = peer.unsent.until_in_the_way() => {
+            () = when_woken(peer.unsent.until_in_the_way()) => {
                 if let Some(suppressed) = peer.port.refusal_log.allow() {
                     let client = peer.caller.identity(None);
                     tracing::warn!(target: TARGET, client, suppressed, "closing a connection whose client does not read its responses");
@@ -247,5 +224,40 @@ async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static
             }
         }
     };
-    executor.run(connection, |cx| stream.poll_send(cx)).await;
+    peer.executor.run(connection, |cx| stream.poll_send(cx)).await;
+}
+
+fn accept(peer: &Arc<Peer>, request: Request<RecvStream>, reply: SendResponse<Bytes>) {
+    let ((head, body), own) = (request.into_parts(), Arc::clone(peer));
+    peer.executor.execute(Box::pin(async move {
+        http2::answer(reply, pin!(request::respond(&own, &head, RequestBody::Http2(body)))).await;
+    }));
+}
+
+async fn serve_http1(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    peer: &Arc<Peer>,
+    closing: impl Future<Output = ()>,
+) {
+    let mut builder = http1::Builder::new();
+    builder
+        .timer(TokioTimer::new())
+        .header_read_timeout(HEAD_TIME_MAX)
+        .max_buf_size(4 * HEAD_BYTES_MAX as usize)
+        .max_headers(HEADERS_MAX);
+    let service = service_fn(|request: Request<Incoming>| {
+        let ((head, body), peer) = (request.into_parts(), Arc::clone(peer));
+        async move {
+            Ok::<_, Infallible>(request::respond(&peer, &head, RequestBody::Http1(body)).await)
+        }
+    });
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+    tokio::select! {
+        biased;
+        _ = connection.as_mut() => return,
+        () = closing => {}
+    }
+    connection.as_mut().graceful_shutdown();
+    // The client has left, or has broken the protocol.
+    let _ = connection.await;
 }

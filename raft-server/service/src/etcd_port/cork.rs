@@ -11,9 +11,12 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf, BytesMut};
 use hyper::Version;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::Instant;
+
+use super::estimate_ping::{Answers, HeldPing};
 
 /// The most bytes that wait. A longer write is not copied.
-const GATHERED_BYTES_MAX: usize = 32 << 10;
+const GATHERED_BYTES_MAX: usize = 128 << 10;
 /// After so many bytes the calls read theirs. HTTP/2 closes a connection with too many short frames that wait.
 const READ_BYTES_MAX: usize = 32 << 10;
 /// The memory that the first write takes.
@@ -30,18 +33,22 @@ struct Socket<S> {
     gathered: BytesMut,
     /// Since the reader has last waited.
     read_bytes: usize,
+    last_read: Instant,
+    answers: Answers,
     /// The stream wakes only the last one that has tried to write, and that must be the writer.
     is_writer_waiting: bool,
 }
 
 impl<S: AsyncWrite + Unpin> Corked<S> {
-    pub(super) fn new(stream: S, version: Version) -> Self {
+    pub(super) fn new(stream: S, version: Version, ping: HeldPing) -> Self {
         let (gathered, read_bytes, is_writer_waiting) = Default::default();
         Self(Arc::new(Mutex::new(Socket {
             stream,
             version,
             gathered,
             read_bytes,
+            last_read: Instant::now(),
+            answers: Answers::new(ping),
             is_writer_waiting,
         })))
     }
@@ -61,6 +68,11 @@ impl<S: AsyncWrite + Unpin> Corked<S> {
 }
 
 impl<S> Corked<S> {
+    /// When the last bytes of the client have arrived.
+    pub(super) fn last_read(&self) -> Instant {
+        self.socket().last_read
+    }
+
     fn socket(&self) -> MutexGuard<'_, Socket<S>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -79,6 +91,7 @@ impl<S: AsyncWrite + Unpin> Socket<S> {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let length: usize = slices.iter().map(|slice| slice.len()).sum();
+        self.answers.on_write(length);
         if self.gathered.len() + length > GATHERED_BYTES_MAX {
             ready!(self.poll_write_gathered(cx))?;
         }
@@ -134,7 +147,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Corked<S> {
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         // HTTP/1.1 takes a connection for idle after a flush, and closes it in time.
-        if self.socket().version == Version::HTTP_2 {
+        if let Socket { version: Version::HTTP_2, answers, gathered, .. } = &mut *self.socket() {
+            gathered.extend_from_slice(answers.on_flush());
             return Poll::Ready(Ok(()));
         }
         self.poll_as_writer(|socket| socket.poll_send(cx))
@@ -163,6 +177,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Corked<S> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut socket.stream).poll_read(cx, buffer))?;
         socket.read_bytes = read_bytes + buffer.filled().len() - before;
+        socket.last_read = Instant::now();
         Poll::Ready(Ok(()))
     }
 }
@@ -179,7 +194,7 @@ mod tests {
 
     #[tokio::test]
     async fn short_writes_wait_until_they_are_sent() {
-        let mut connection = Corked::new(Vec::new(), Version::HTTP_2);
+        let mut connection = Corked::new(Vec::new(), Version::HTTP_2, HeldPing::default());
         for bytes in [b"a", b"b"] {
             connection.write_all(bytes).await.unwrap();
             connection.flush().await.unwrap();
@@ -197,7 +212,8 @@ mod tests {
         let lengths = [1, MAX + 1, 0, MAX - 1, 2, MAX, 3 * MAX, 5, 7];
         let writes: Vec<_> = (0..).zip(lengths).map(|(byte, length)| vec![byte; length]).collect();
         let (near, mut far) = duplex(1000);
-        let (connection, executor) = (Corked::new(near, Version::HTTP_2), Executor::default());
+        let (connection, executor) =
+            (Corked::new(near, Version::HTTP_2, HeldPing::default()), Executor::default());
         let (mut writer, mut received) = (connection.clone(), Vec::new());
         let write = async {
             for bytes in &writes {

@@ -7,6 +7,7 @@ use std::future::poll_fn;
 use std::io;
 use std::ops::ControlFlow;
 use std::panic::AssertUnwindSafe;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
@@ -19,15 +20,28 @@ use tokio::task::coop::unconstrained;
 /// After so many polls of calls, other connections have their turn. Flow control bounds the work of each poll.
 const ROUND_POLLS_MAX: usize = 512;
 
-/// Ends with `Break` if it is the connection.
-type Work<'a> = BoxFuture<'a, ControlFlow<()>>;
+type Accepted = Vec<(Kind, BoxFuture<'static, ()>)>;
 
 /// Takes the calls that a connection has accepted. Clones share them.
 #[derive(Clone, Default)]
 pub(super) struct Executor {
-    accepted: Arc<Mutex<Vec<Work<'static>>>>,
-    /// In the present round.
-    polls: Arc<AtomicUsize>,
+    accepted: Arc<Mutex<Accepted>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Connection,
+    Call,
+    /// It does not count for the round.
+    First,
+}
+
+/// Ends with its kind, also after a panic, which is reported by its hook.
+struct Work<'a> {
+    kind: Kind,
+    future: BoxFuture<'a, ()>,
+    /// Of the calls in the present round.
+    polls: &'a AtomicUsize,
 }
 
 impl Executor {
@@ -37,10 +51,10 @@ impl Executor {
         connection: impl Future<Output = ()> + Send,
         mut send: impl FnMut(&mut Context<'_>) -> Poll<io::Result<()>>,
     ) {
-        let mut running = FuturesUnordered::<Work<'_>>::new();
-        running.push(until_panic(connection).map(ControlFlow::Break).boxed());
+        let (polls, mut running) = (&AtomicUsize::new(0), FuturesUnordered::new());
+        running.push(Work { kind: Kind::Connection, future: connection.boxed(), polls });
         poll_fn(|cx| {
-            let round = self.round(&mut running, cx);
+            let round = self.round(&mut running, polls, cx);
             let has_failed = matches!(send(cx), Poll::Ready(Err(_)));
             if round.is_break() || has_failed { Poll::Ready(()) } else { Poll::Pending }
         })
@@ -49,62 +63,66 @@ impl Executor {
         self.accepted().clear();
     }
 
+    /// Runs a call. It comes in a box, so that its future is never moved.
+    pub(super) fn execute(&self, call: BoxFuture<'static, ()>) {
+        self.accepted().push((Kind::Call, call));
+    }
+
     /// Runs short work of a call in each round in which it is ready, also when the calls have had their polls.
     pub(super) fn execute_first(&self, work: impl Future<Output = ()> + Send + 'static) {
-        self.accepted().push(until_panic(unconstrained(work)).map(ControlFlow::Continue).boxed());
+        self.accepted().push((Kind::First, work.boxed()));
     }
 
     /// Runs what is ready. The socket is read only within the budget of the task.
-    fn round(
+    fn round<'a>(
         &self,
-        running: &mut FuturesUnordered<Work<'_>>,
+        running: &mut FuturesUnordered<Work<'a>>,
+        polls: &'a AtomicUsize,
         cx: &mut Context<'_>,
     ) -> ControlFlow<()> {
-        self.polls.store(0, Ordering::Relaxed);
+        polls.store(0, Ordering::Relaxed);
         loop {
             while let Poll::Ready(Some(ended)) = running.poll_next_unpin(cx) {
-                ended?;
+                if ended == Kind::Connection {
+                    return ControlFlow::Break(());
+                }
             }
             let mut accepted = self.accepted();
             if accepted.is_empty() {
                 return ControlFlow::Continue(());
             }
-            accepted.drain(..).for_each(|call| running.push(call));
+            running.extend(accepted.drain(..).map(|(kind, future)| Work { kind, future, polls }));
         }
     }
 
-    fn accepted(&self) -> MutexGuard<'_, Vec<Work<'static>>> {
+    fn accepted(&self) -> MutexGuard<'_, Accepted> {
         self.accepted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
-    fn execute(&self, call: F) {
-        let polls = Arc::clone(&self.polls);
-        // Once the budget of the task was used up, all further calls would be polled in vain. Two that wake
-        // themselves end the round.
-        let mut call = Box::pin(until_panic(unconstrained(call)));
-        let counted = poll_fn(move |cx| {
-            if polls.fetch_add(1, Ordering::Relaxed) < ROUND_POLLS_MAX {
-                return call.poll_unpin(cx).map(ControlFlow::Continue);
-            }
-            cx.waker().wake_by_ref();
-            Poll::Pending
-        });
-        self.accepted().push(counted.boxed());
-    }
-}
+impl Future for Work<'_> {
+    type Output = Kind;
 
-/// The panic is reported by its hook.
-fn until_panic(work: impl Future<Output = ()>) -> impl Future<Output = ()> {
-    AssertUnwindSafe(work).catch_unwind().map(drop)
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Kind> {
+        let Self { kind, future, polls } = self.get_mut();
+        if *kind == Kind::Call && polls.fetch_add(1, Ordering::Relaxed) >= ROUND_POLLS_MAX {
+            // Two that wake themselves end the round.
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        let mut future = AssertUnwindSafe(future).catch_unwind().map(|_| *kind);
+        if *kind == Kind::Connection {
+            return future.poll_unpin(cx);
+        }
+        // Once the budget of the task was used up, all further calls would be polled in vain.
+        unconstrained(future).poll_unpin(cx)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
 
-    use hyper::rt::Executor as _;
     use tokio::sync::{Notify, oneshot};
 
     use super::*;
@@ -117,14 +135,14 @@ mod tests {
         let connection = async {
             for (answered, responded) in vec![(Arc::clone(&answered), Arc::clone(&responded)); 600]
             {
-                executor.execute(async move {
+                executor.execute(Box::pin(async move {
                     answered.notified().await;
                     *responded.lock().unwrap() += 1;
-                });
+                }));
             }
             closed.notified().await;
             let executor_of_call = executor.clone();
-            executor.execute(async move { drop((kept, executor_of_call)) });
+            executor.execute(Box::pin(async move { drop((kept, executor_of_call)) }));
         };
         let sent = Mutex::new(Vec::new());
         let mut run = pin!(executor.run(connection, |_| {

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::encoding::{Encoding, Message};
+use super::estimate_ping::HeldPing;
 use super::h2_authority_fix::{CONTINUATION, FRAME_HEAD_BYTES, HEADERS};
 use super::input::Input;
 use super::preface::{Begun, PREFACE};
@@ -30,7 +31,7 @@ pub const ALL: &[Target] = &[
     ("etcd_json_body", json_body, json_bodies),
 ];
 
-/// hyper gets the same bytes wherever the reads end. They differ from those of the client only in frames with headers,
+/// h2 gets the same bytes wherever the reads end. They differ from those of the client only in frames with headers,
 /// and need no further repair.
 fn beginning(frames: &[u8]) {
     let sent = [PREFACE, frames].concat();
@@ -44,7 +45,10 @@ fn beginning(frames: &[u8]) {
 fn pass(stream: impl AsyncRead + Unpin) -> Vec<u8> {
     let read = async {
         let mut bytes = Vec::new();
-        Begun::read(stream).await?.read_to_end(&mut bytes).await.ok().map(|_| bytes)
+        // No further ping is taken out.
+        let ping = HeldPing::default();
+        ping.hold();
+        Begun::read(stream, ping).await?.read_to_end(&mut bytes).await.ok().map(|_| bytes)
     };
     read.now_or_never().flatten().expect("a slice is always ready")
 }

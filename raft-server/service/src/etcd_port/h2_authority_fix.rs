@@ -1,26 +1,28 @@
-//! Replaces each `:authority` that hyper would refuse.
+//! Replaces each `:authority` that h2 would refuse, and takes out the [pings](super::estimate_ping) that wait.
 //!
 //! gRPC's C core sends all addresses of its target, as in `a:1,b:2`, and etcd's Go client 3.4 sends a whole URL. No
 //! call uses that value, and etcd serves both.
 //!
-//! The replacement has one character, so the dynamic table of header compression (RFC 7541) has shorter entries in hyper
-//! than in the client. That is harmless: indexes count from the newest entry, and hyper evicts an entry no earlier than
-//! the client does. Only the replacement of an empty value is longer. If hyper then lacks the oldest entry of a full
+//! The replacement has one character, so the dynamic table of header compression (RFC 7541) has shorter entries in h2
+//! than in the client. That is harmless: indexes count from the newest entry, and h2 evicts an entry no earlier than
+//! the client does. Only the replacement of an empty value is longer. If h2 then lacks the oldest entry of a full
 //! table, it closes the connection; it never reads another field in its place.
 
 use std::borrow::Cow;
 
 use hyper::http::uri::Authority;
 
+use super::estimate_ping::{HeldPing, PING};
+
 /// A frame of HTTP/2 begins with its length (three bytes), its type, its flags and its stream.
 pub(super) const FRAME_HEAD_BYTES: usize = 9;
-/// The longest payload that hyper accepts.
+/// The longest payload that h2 accepts.
 const FRAME_BYTES_MAX: usize = 16 << 10;
 /// The type of the first frame of a header block.
 pub(super) const HEADERS: u8 = 1;
 /// The type of its further frames.
 pub(super) const CONTINUATION: u8 = 9;
-/// hyper closes a connection with more of them in a row.
+/// h2 closes a connection with more of them in a row.
 const CONTINUATIONS_MAX: usize = 6;
 const END_HEADERS: u8 = 0x04;
 const PADDED: u8 = 0x08;
@@ -57,20 +59,21 @@ const CODES: [(usize, &[u8]); 8] = [
 /// It reads the heads of frames and the lengths of header fields. It copies bytes only after a replacement, or if a
 /// read ends within the head of a frame or within a header block.
 pub(super) struct AuthorityFix {
-    /// So many of the next bytes pass unread. `None` after malformed input, which is left to hyper with all that follows.
+    /// So many of the next bytes pass unread. `None` after malformed input, which is left to h2 with all that follows.
     passing_bytes: Option<usize>,
     /// The beginning of a frame's head or of a header block.
     incomplete: Vec<u8>,
     /// Which entries of the dynamic table are named `:authority`; the lowest bit is the newest. The table has 4,096
     /// bytes, and an entry takes at least 32. A client refers to no evicted entry, so evictions need not be followed.
     authorities: u128,
+    ping: HeldPing,
 }
 
 /// What the bytes at the start of a frame begin with.
 enum Frames {
     /// So many bytes that need no repair. Not all of them need to have arrived.
     Unchanged(usize),
-    /// A header block of this length, and the frames that replace it.
+    /// A header block or a ping of this length, and the frames that replace it.
     Repaired(usize, Vec<u8>),
 }
 
@@ -82,11 +85,11 @@ enum Unreadable {
 
 impl AuthorityFix {
     /// For a connection whose frames follow a preface of this length.
-    pub(super) const fn new(preface_bytes: usize) -> Self {
-        Self { passing_bytes: Some(preface_bytes), incomplete: Vec::new(), authorities: 0 }
+    pub(super) const fn new(preface_bytes: usize, ping: HeldPing) -> Self {
+        Self { passing_bytes: Some(preface_bytes), incomplete: Vec::new(), authorities: 0, ping }
     }
 
-    /// Takes the next bytes of the client. hyper is to get the returned number of them, and then the returned bytes.
+    /// Takes the next bytes of the client. h2 is to get the returned number of them, and then the returned bytes.
     pub(super) fn filter(&mut self, read: &[u8]) -> (usize, Vec<u8>) {
         if self.incomplete.is_empty() {
             let (unchanged, following, rest) = self.scan(read);
@@ -106,26 +109,26 @@ impl AuthorityFix {
         self.incomplete
     }
 
-    /// The number of bytes before the first repair, what follows them for hyper, and the incomplete rest.
+    /// The number of bytes before the first repair, what follows them for h2, and the incomplete rest.
     fn scan<'a>(&mut self, mut rest: &'a [u8]) -> (usize, Vec<u8>, &'a [u8]) {
-        let (mut unchanged, mut following) = (0, Vec::new());
+        let (mut unchanged, mut following, mut is_changed) = (0, Vec::new(), false);
         while !rest.is_empty() {
             if self.passing_bytes == Some(0) {
                 match self.next_frames(rest) {
                     Ok(Frames::Unchanged(length)) => self.passing_bytes = Some(length),
                     Ok(Frames::Repaired(length, frames)) => {
                         following.extend(frames);
-                        rest = &rest[length..];
+                        (rest, is_changed) = (&rest[length..], true);
                     }
                     Err(Unreadable::Incomplete) => break,
                     Err(Unreadable::Malformed) => self.passing_bytes = None,
                 }
             }
             let length = self.passing_bytes.unwrap_or(usize::MAX).min(rest.len());
-            if following.is_empty() {
-                unchanged += length;
-            } else {
+            if is_changed {
                 following.extend_from_slice(&rest[..length]);
+            } else {
+                unchanged += length;
             }
             rest = &rest[length..];
             self.passing_bytes = self.passing_bytes.map(|passing| passing - length);
@@ -135,6 +138,12 @@ impl AuthorityFix {
 
     fn next_frames(&mut self, bytes: &[u8]) -> Result<Frames, Unreadable> {
         let head = Head::read(bytes)?;
+        if bytes.starts_with(&PING[..FRAME_HEAD_BYTES])
+            && bytes.get(..PING.len()).ok_or(Unreadable::Incomplete)? == PING
+            && self.ping.hold()
+        {
+            return Ok(Frames::Repaired(PING.len(), Vec::new()));
+        }
         if head.kind != HEADERS {
             return Ok(Frames::Unchanged(FRAME_HEAD_BYTES + head.length));
         }
@@ -299,7 +308,7 @@ fn take_string<'a>(rest: &mut &'a [u8]) -> Option<(bool, &'a [u8])> {
     Some((is_coded, rest.split_off(..length)?))
 }
 
-/// Whether hyper accepts an authority.
+/// Whether h2 accepts an authority.
 fn is_valid(is_coded: bool, text: &[u8]) -> bool {
     let parses = |text: &[u8]| Authority::try_from(text).is_ok();
     if is_coded { decode(text).is_some_and(|text| parses(&text)) } else { parses(text) }
@@ -332,20 +341,13 @@ fn decode(coded: &[u8]) -> Option<Vec<u8>> {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
     use std::time::Duration;
 
     use bytes::Bytes;
-    use http_body_util::Empty;
-    use hyper::body::Incoming;
-    use hyper::server::conn::http2;
-    use hyper::service::service_fn;
-    use hyper::{Request, Response};
-    use hyper_util::rt::{TokioExecutor, TokioIo};
     use tokio::io::AsyncWriteExt;
-    use tokio::sync::mpsc;
     use tokio::time::timeout;
 
+    use super::super::http2;
     use super::super::preface::{Begun, PREFACE};
     use super::*;
 
@@ -367,9 +369,9 @@ mod tests {
         frame(HEADERS, END_STREAM | END_HEADERS, stream, &[TARGET, fields].concat())
     }
 
-    /// What hyper gets if the bytes arrive in reads of this length.
+    /// What h2 gets if the bytes arrive in reads of this length.
     fn filtered(sent: &[u8], read_bytes: usize) -> Vec<u8> {
-        let (mut fix, mut passed) = (AuthorityFix::new(0), Vec::new());
+        let (mut fix, mut passed) = (AuthorityFix::new(0, HeldPing::default()), Vec::new());
         for read in sent.chunks(read_bytes) {
             let (unchanged, following) = fix.filter(read);
             passed.extend_from_slice(&read[..unchanged]);
@@ -378,7 +380,7 @@ mod tests {
         passed
     }
 
-    /// Each request has its fields after [`TARGET`], and the authority with which hyper is to serve it.
+    /// Each request has its fields after [`TARGET`], and the authority with which h2 is to serve it.
     async fn assert_served(requests: &[(&[u8], &str)]) {
         let (mut client, server) = tokio::io::duplex(1 << 16);
         client.write_all(PREFACE).await.unwrap();
@@ -386,16 +388,13 @@ mod tests {
         for (stream, (fields, _)) in (1..=u8::MAX).step_by(2).zip(requests) {
             client.write_all(&request(stream, fields)).await.unwrap();
         }
-        let (sender, mut served) = mpsc::unbounded_channel();
-        let service = service_fn(move |request: Request<Incoming>| {
-            sender.send(request.uri().authority().unwrap().to_string()).unwrap();
-            std::future::ready(Ok::<_, Infallible>(Response::new(Empty::<Bytes>::new())))
-        });
-        let stream = TokioIo::new(Begun::read(server).await.unwrap());
-        let builder = http2::Builder::new(TokioExecutor::new());
-        // The time is virtual: it passes once hyper has nothing left to do.
-        let _ = timeout(Duration::from_secs(1), builder.serve_connection(stream, service)).await;
-        let served: Vec<String> = std::iter::from_fn(|| served.try_recv().ok()).collect();
+        let stream = Begun::read(server, HeldPing::default()).await.unwrap();
+        let mut connection = http2::builder().handshake::<_, Bytes>(stream).await.unwrap();
+        let mut served = Vec::new();
+        // The time is virtual: it passes once h2 has nothing left to do.
+        while let Ok(Some(accepted)) = timeout(Duration::from_secs(1), connection.accept()).await {
+            served.push(accepted.unwrap().0.uri().authority().unwrap().to_string());
+        }
         let expected: Vec<&str> = requests.iter().map(|(_, authority)| *authority).collect();
         assert_eq!(served, expected);
     }
@@ -442,7 +441,10 @@ mod tests {
     fn other_fields_and_frames_pass_without_a_copy() {
         let fields = b"\x41\x03a:1\x40\x01k\x07a:1,b:2\x7e\x07c:1,d:2";
         let sent = [request(1, fields), frame(0, 0, 1, &request(3, LIST))].concat();
-        assert_eq!(AuthorityFix::new(0).filter(&sent), (sent.len(), Vec::new()));
+        assert_eq!(
+            AuthorityFix::new(0, HeldPing::default()).filter(&sent),
+            (sent.len(), Vec::new())
+        );
     }
 
     #[test]
@@ -463,6 +465,15 @@ mod tests {
     }
 
     #[test]
+    fn one_ping_of_an_estimate_is_held_wherever_the_reads_end() {
+        let (other, data) = (frame(6, 0, 0, &[0; 8]), frame(0, 0, 1, PING));
+        let sent = [&other, &data, PING, &data, PING].concat();
+        for read_bytes in 1..=sent.len() {
+            assert_eq!(filtered(&sent, read_bytes), [&other, &data, &data, PING].concat());
+        }
+    }
+
+    #[test]
     fn repaired_block_that_exceeds_a_frame_is_continued() {
         let mut fields = vec![0x83; FRAME_BYTES_MAX];
         fields[0] = EMPTY_AUTHORITY;
@@ -475,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn block_without_an_end_is_left_to_hyper() {
+    fn block_without_an_end_is_left_to_h2() {
         let mut sent = frame(HEADERS, 0, 1, LIST);
         sent.extend(frame(CONTINUATION, 0, 1, b"\x83").repeat(CONTINUATIONS_MAX + 1));
         assert_eq!(filtered(&sent, 5), sent);

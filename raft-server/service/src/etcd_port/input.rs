@@ -1,16 +1,20 @@
 //! Splits the body of a request into messages, and bounds each before it is decoded.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use futures_util::FutureExt;
 use http_body_util::BodyExt;
-use hyper::body::{Body, Incoming};
+use hyper::body::{Body, Frame};
 use raft_server_store::etcd_types::{Code, Error};
 use tokio::time::{Instant, timeout_at};
 
 use super::encoding::{Encoding, PREFIX_BYTES};
-use super::read_ahead::{BodyError, ReadAhead};
+use super::read_ahead::ReadAhead;
+use super::request_body::RequestBody;
 use crate::service::{Budget, SMALL_BYTES, Share};
 
 /// A message may be so much longer than the longest write, as with etcd.
@@ -20,9 +24,11 @@ const JSON_DEPTH_MAX: usize = 100;
 const JSON_VALUES_MAX: usize = 100_000;
 /// The time from the first byte of a message to its last.
 const MESSAGE_TIME_MAX: Duration = Duration::from_secs(60);
+/// The buffer of a message is at most so many times as long as what has arrived of it.
+const GROWTH_MAX: usize = 2;
 
 /// The messages of a request. The fuzz targets have another body.
-pub(super) struct Input<B = Incoming> {
+pub(super) struct Input<B = RequestBody> {
     body: B,
     encoding: Encoding,
     budget: Arc<Budget>,
@@ -45,7 +51,7 @@ impl Input {
     }
 }
 
-impl<B: Body<Data = Bytes, Error: BodyError> + Unpin> Input<B> {
+impl<B: Body<Data = Bytes, Error = Error> + Unpin> Input<B> {
     pub(super) fn new(
         body: B,
         encoding: Encoding,
@@ -68,8 +74,7 @@ impl<B: Body<Data = Bytes, Error: BodyError> + Unpin> Input<B> {
 
     /// The only message of a call. An empty body in JSON is an empty message.
     pub(super) async fn only(&mut self) -> Result<Bytes, Error> {
-        self.deadline = Some(Instant::now() + MESSAGE_TIME_MAX);
-        let message = self.next().await?;
+        let message = self.read(true).await?;
         match self.encoding {
             Encoding::Json => Ok(message.unwrap_or_else(|| Bytes::from_static(b"{}"))),
             Encoding::Grpc => message.ok_or_else(|| invalid("the request has no message")),
@@ -78,6 +83,11 @@ impl<B: Body<Data = Bytes, Error: BodyError> + Unpin> Input<B> {
 
     /// The next message; `None` at the end of the body. The future may be dropped at any time.
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Error> {
+        self.read(false).await
+    }
+
+    /// `is_expected`: the time limit begins before the first byte.
+    async fn read(&mut self, is_expected: bool) -> Result<Option<Bytes>, Error> {
         if self.message.is_empty() {
             self.shares.clear();
         }
@@ -86,22 +96,29 @@ impl<B: Body<Data = Bytes, Error: BodyError> + Unpin> Input<B> {
                 self.deadline = None;
                 return Ok(Some(message));
             }
-            if !self.message.is_empty() {
-                self.deadline.get_or_insert_with(|| Instant::now() + MESSAGE_TIME_MAX);
-            }
-            let frame = match self.deadline {
-                Some(deadline) => {
-                    timeout_at(deadline, self.body.frame()).await.map_err(|_| Error::TIMED_OUT)?
-                }
-                None => self.body.frame().await,
+            let frame = if is_expected || !self.message.is_empty() {
+                self.frame_in_time().await?
+            } else {
+                self.body.frame().await
             };
             match frame {
                 Some(Ok(frame)) => self.chunk = frame.into_data().unwrap_or_default(),
-                Some(Err(error)) => return Err(error.into_error()),
+                Some(Err(error)) => return Err(error),
                 None if self.message.is_empty() => return Ok(None),
                 None => return Err(invalid("the request ends within a message")),
             }
         }
+    }
+
+    /// Most frames have arrived with the headers, and need no timer.
+    async fn frame_in_time(&mut self) -> Result<Option<Result<Frame<Bytes>, Error>>, Error> {
+        if let Poll::Ready(frame) =
+            poll_fn(|cx| Poll::Ready(self.body.frame().poll_unpin(cx))).await
+        {
+            return Ok(frame);
+        }
+        let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + MESSAGE_TIME_MAX);
+        Box::pin(timeout_at(deadline, self.body.frame())).await.map_err(|_| Error::TIMED_OUT)
     }
 
     /// Moves the bytes of the next message out of the chunk. Returns it if it is complete.
@@ -119,8 +136,11 @@ impl<B: Body<Data = Bytes, Error: BodyError> + Unpin> Input<B> {
             }
             return Ok(end.map(|_| std::mem::take(&mut self.message).freeze()));
         }
-        self.append(PREFIX_BYTES.saturating_sub(self.message.len()))?;
-        let Some(&[is_compressed, a, b, c, d]) = self.message.first_chunk() else {
+        if !self.message.is_empty() || self.chunk.len() < PREFIX_BYTES {
+            self.append(PREFIX_BYTES.saturating_sub(self.message.len()))?;
+        }
+        let begun = if self.message.is_empty() { &self.chunk[..] } else { &self.message[..] };
+        let Some(&[is_compressed, a, b, c, d]) = begun.first_chunk() else {
             return Ok(None);
         };
         if is_compressed != 0 {
@@ -131,19 +151,32 @@ impl<B: Body<Data = Bytes, Error: BodyError> + Unpin> Input<B> {
             let text = format!("grpc: received message larger than max ({length} vs. {bytes_max})");
             return Err(Error::new(Code::ResourceExhausted, text));
         }
-        self.append(PREFIX_BYTES + length - self.message.len())?;
-        let is_complete = self.message.len() == PREFIX_BYTES + length;
-        Ok(is_complete.then(|| std::mem::take(&mut self.message).freeze().split_off(PREFIX_BYTES)))
+        let (whole, arrived) = (PREFIX_BYTES + length, self.message.len() + self.chunk.len());
+        if self.message.capacity() < whole.min(arrived) {
+            self.message.reserve(whole.min(GROWTH_MAX * arrived) - self.message.len());
+        }
+        self.append(whole - self.message.len())?;
+        if self.message.len() < whole {
+            return Ok(None);
+        }
+        let mut message = std::mem::take(&mut self.message).freeze();
+        message.advance(PREFIX_BYTES);
+        Ok(Some(message))
     }
 
     /// A request that waited for the budget would hold the window of its connection, which those with a share need.
     fn append(&mut self, bytes_max: usize) -> Result<(), Error> {
-        let bytes = self.chunk.split_to(bytes_max.min(self.chunk.len()));
-        let length = self.message.len() + bytes.len();
+        let bytes = bytes_max.min(self.chunk.len());
+        let length = self.message.len() + bytes;
         while length > SMALL_BYTES * (1 + self.shares.len()) {
             self.shares.push(self.budget.take(SMALL_BYTES).ok_or(Error::TOO_MANY_REQUESTS)?);
         }
-        self.message.extend_from_slice(&bytes);
+        self.message.extend_from_slice(&self.chunk[..bytes]);
+        self.chunk.advance(bytes);
+        if self.chunk.is_empty() {
+            // An empty slice would keep the buffer of the connection in memory.
+            self.chunk = Bytes::new();
+        }
         Ok(())
     }
 }

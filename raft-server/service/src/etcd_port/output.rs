@@ -34,6 +34,13 @@ pub(super) struct Body {
     call: Option<CountedCall>,
 }
 
+impl Body {
+    /// Whether it may have more than one chunk.
+    pub(super) const fn is_stream(&self) -> bool {
+        self.rest.is_some()
+    }
+}
+
 /// The response of a call that has not failed yet.
 pub(super) fn success(encoding: Encoding, first: Option<Bytes>, rest: Option<Chunks>) -> Response {
     let is_grpc = encoding == Encoding::Grpc;

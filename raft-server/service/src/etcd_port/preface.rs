@@ -1,4 +1,4 @@
-//! The bytes of a connection before hyper gets them: the first ones name the version, and HTTP/2 is repaired.
+//! The bytes of a connection before hyper or h2 gets them: the first ones name the version, and HTTP/2 is repaired.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -7,6 +7,7 @@ use std::task::{Context, Poll, ready};
 use hyper::Version;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 
+use super::estimate_ping::HeldPing;
 use super::h2_authority_fix::AuthorityFix;
 
 /// The first bytes of HTTP/2.
@@ -16,7 +17,7 @@ pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 pub(super) struct Begun<S> {
     stream: S,
     pub(super) version: Version,
-    /// What hyper gets before anything further is read.
+    /// What the reader gets before anything further is read.
     buffered: Vec<u8>,
     /// `None` in HTTP/1.1, and at the end of the stream.
     fix: Option<AuthorityFix>,
@@ -25,7 +26,7 @@ pub(super) struct Begun<S> {
 impl<S: AsyncRead + Unpin> Begun<S> {
     /// Waits for the bytes that tell the versions apart, so that the caller can limit that time. `None` if the
     /// connection ends before.
-    pub(super) async fn read(mut stream: S) -> Option<Self> {
+    pub(super) async fn read(mut stream: S, ping: HeldPing) -> Option<Self> {
         let mut buffered = Vec::with_capacity(PREFACE.len());
         while buffered.len() < PREFACE.len() && PREFACE.starts_with(&buffered) {
             stream.read_buf(&mut buffered).await.ok().filter(|length| *length > 0)?;
@@ -33,7 +34,7 @@ impl<S: AsyncRead + Unpin> Begun<S> {
         if !buffered.starts_with(PREFACE) {
             return Some(Self { stream, version: Version::HTTP_11, buffered, fix: None });
         }
-        let mut fix = AuthorityFix::new(PREFACE.len());
+        let mut fix = AuthorityFix::new(PREFACE.len(), ping);
         let (unchanged, following) = fix.filter(&buffered);
         buffered.truncate(unchanged);
         buffered.extend(following);

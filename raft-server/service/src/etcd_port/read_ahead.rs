@@ -10,10 +10,11 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
-use hyper::body::{Body, Frame, Incoming};
-use raft_server_store::etcd_types::{Code, Error};
+use hyper::body::{Body, Frame};
+use raft_server_store::etcd_types::Error;
 use tokio::sync::oneshot;
 
+use super::request_body::RequestBody;
 use crate::service::{Budget, SMALL_BYTES, Share};
 
 /// The bytes that may wait for one call. They also count for the budget of large requests.
@@ -36,26 +37,9 @@ struct Waiting {
     call: Option<Waker>,
 }
 
-/// Why a body has ended early.
-pub(super) trait BodyError {
-    fn into_error(self) -> Error;
-}
-
-impl BodyError for hyper::Error {
-    fn into_error(self) -> Error {
-        Error::new(Code::Cancelled, self.to_string())
-    }
-}
-
-impl BodyError for Error {
-    fn into_error(self) -> Error {
-        self
-    }
-}
-
 impl ReadAhead {
     pub(super) fn new(
-        body: Incoming,
+        body: RequestBody,
         budget: Arc<Budget>,
     ) -> (Self, impl Future<Output = ()> + Send) {
         let (waiting, (_is_open, closed)) = (Arc::default(), oneshot::channel());
@@ -98,12 +82,12 @@ impl Body for ReadAhead {
 }
 
 async fn read(
-    mut body: Incoming,
+    mut body: RequestBody,
     waiting: &Mutex<Waiting>,
     budget: &Arc<Budget>,
 ) -> Result<(), Error> {
     while let Some(frame) = body.frame().await {
-        let data = frame.map_err(BodyError::into_error)?.into_data().unwrap_or_default();
+        let data = frame?.into_data().unwrap_or_default();
         let mut waiting = lock(waiting);
         let length = waiting.bytes.len() + data.len();
         if length > SMALL_BYTES {

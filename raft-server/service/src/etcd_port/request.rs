@@ -1,12 +1,11 @@
 //! Tells gRPC, JSON and pages apart, and refuses web pages.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use hyper::body::Incoming;
+use hyper::StatusCode;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
-use hyper::{Request, StatusCode};
 use raft_server_protocol::host_names;
 use raft_server_store::etcd_types::{Code, Error};
 
@@ -16,6 +15,7 @@ use super::encoding::Encoding;
 use super::input::Input;
 use super::output::{self, Response, TEXT};
 use super::peer::Peer;
+use super::request_body::RequestBody;
 use super::{pages, routes, timing};
 use crate::service::MethodCounters;
 use crate::timing::{TimedRequest, timed};
@@ -25,47 +25,65 @@ static REQUIRES_LEADER: [HeaderName; 2] =
     [HeaderName::from_static("hasleader"), HeaderName::from_static("grpc-metadata-hasleader")];
 static TOKENS: [HeaderName; 2] = [HeaderName::from_static("token"), AUTHORIZATION];
 
-pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Response {
-    let (head, body) = request.into_parts();
+/// For each of [`routes::PATHS`].
+static TRAITS: LazyLock<Vec<Traits>> = LazyLock::new(|| {
+    let of = |path: &&str| Traits {
+        is_about_the_member: is_about_the_member(path),
+        timed_name: timing::method(path),
+    };
+    routes::PATHS.iter().map(of).collect()
+});
+
+/// What follows from the path of a method.
+#[derive(Clone, Copy)]
+struct Traits {
+    is_about_the_member: bool,
+    timed_name: Option<&'static str>,
+}
+
+pub(super) async fn respond(peer: &Arc<Peer>, head: &Parts, body: RequestBody) -> Response {
     let path = head.uri.path();
     // A web page cannot send this type without the consent of the server.
-    let is_grpc = header(&head, &CONTENT_TYPE).starts_with(b"application/grpc");
-    if !is_grpc && let Some(reason) = sign_of_a_web_page(&peer, &head) {
+    let is_grpc = header(head, &CONTENT_TYPE).starts_with(b"application/grpc");
+    if !is_grpc && let Some(reason) = sign_of_a_web_page(peer, head) {
         return output::page(
             StatusCode::FORBIDDEN,
             TEXT,
             format!("requests of web pages are refused: {reason}\n"),
         );
     }
-    let (encoding, method) =
-        match path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/")) {
-            _ if is_grpc => (Encoding::Grpc, routes::method(Encoding::Grpc, path)),
-            Some(path) => (Encoding::Json, routes::method(Encoding::Json, path)),
-            None if !pages::exists(path) => return pages::absent(),
-            None if !matches!(head.method, hyper::Method::GET | hyper::Method::HEAD) => {
-                return plain(StatusCode::METHOD_NOT_ALLOWED);
-            }
-            None => return pages::get(&peer.port, &head.uri).await.unwrap_or_else(pages::absent),
-        };
+    let (encoding, method) = match path
+        .strip_prefix("/v3/")
+        .or_else(|| path.strip_prefix("/v3beta/"))
+    {
+        _ if is_grpc => (Encoding::Grpc, routes::method(Encoding::Grpc, path)),
+        Some(path) => (Encoding::Json, routes::method(Encoding::Json, path)),
+        None if !pages::exists(path) => return pages::absent(),
+        None if !matches!(head.method, hyper::Method::GET | hyper::Method::HEAD) => {
+            return plain(StatusCode::METHOD_NOT_ALLOWED);
+        }
+        None => {
+            return Box::pin(pages::get(&peer.port, &head.uri)).await.unwrap_or_else(pages::absent);
+        }
+    };
     match method {
         Some((place, method)) if head.method == hyper::Method::POST => {
             let (services, client) = (&peer.port.services, || peer.caller.identity(None));
             let bytes_max = services.options().request_bytes_max;
-            let input = Input::new(body, encoding, peer.budget.requests().space, bytes_max);
+            let Traits { is_about_the_member, timed_name } = TRAITS[place];
             let counters = &services.method_counters(routes::PATHS)[place];
             let (counted, whole) = (services.count_request(), counters.begin());
             let serve = || async {
-                if !is_about_the_member(path) {
+                if !is_about_the_member {
                     services.check_state().await?;
                 }
-                method(call(Arc::clone(&peer), &head, encoding, counters)?, input).await
+                let call = call(Arc::clone(peer), head, encoding, counters)?;
+                method(call, Input::new(body, encoding, peer.budget.request_space(), bytes_max))
+                    .await
             };
             let reporter = services.reporter().and_then(|reporter| {
-                let parent = reporter.traces().then(|| timing::parent(&head)).flatten();
-                Some((
-                    reporter,
-                    TimedRequest { method: timing::method(path)?, client: &client, parent },
-                ))
+                let parent = reporter.traces().then(|| timing::parent(head)).flatten();
+                Some((reporter, TimedRequest { method: timed_name?, client: &client, parent }))
             });
             let failure =
                 |served: &Result<_, Error>| Some(served.as_ref().err()?.text().to_owned());
@@ -84,17 +102,12 @@ pub(super) async fn respond(peer: Arc<Peer>, request: Request<Incoming>) -> Resp
 
 /// Whether a member serves a method although its store differs. Operators need these to find and end the alarm.
 fn is_about_the_member(path: &str) -> bool {
-    const ENDS: [&str; 10] = [
+    const ENDS: [&str; 5] = [
         "Maintenance/Status",
-        "maintenance/status",
         "Maintenance/Alarm",
-        "maintenance/alarm",
         "Maintenance/HashKV",
-        "maintenance/hashkv",
         "Cluster/MemberList",
-        "cluster/member/list",
         "Auth/Authenticate",
-        "auth/authenticate",
     ];
     ENDS.iter().any(|end| path.ends_with(end))
 }
@@ -112,13 +125,15 @@ fn call(
     }
     let token = TOKENS.each_ref().map(|name| header(head, name));
     let caller = match token.into_iter().find(|token| !token.is_empty()) {
-        Some(token) => peer.caller.with_token(token.strip_prefix(b"Bearer ").unwrap_or(token)),
+        Some(token) => {
+            Some(peer.caller.with_token(token.strip_prefix(b"Bearer ").unwrap_or(token)).into())
+        }
         None if encoding == Encoding::Json
             && peer.port.config.client_names == ClientNames::CommonName =>
         {
-            peer.caller.clone().without_named_user()
+            Some(peer.caller.clone().without_named_user().into())
         }
-        None => peer.caller.clone(),
+        None => None,
     };
     Ok(Call {
         peer,

@@ -24,7 +24,7 @@ macro_rules! unary {
             Box::pin(async move {
                 let request = call.request(&mut input).await?;
                 $(let request = $convert(request);)?
-                let response = call.services().$method(&call.caller, request).await;
+                let response = call.services().$method(call.caller(), request).await;
                 $(let response = response.map_err($convert_error);)?
                 call.respond(&response?)
             })
@@ -38,7 +38,7 @@ macro_rules! waiting {
         |call, mut input| {
             Box::pin(async move {
                 let request = call.request(&mut input).await?;
-                let response = call.services().$method(&call.caller, request);
+                let response = call.services().$method(call.caller(), request);
                 let response = call.unless_interrupted(response).await;
                 $(let response = response.map_err($convert_error);)?
                 call.respond(&response?)
@@ -144,17 +144,17 @@ async fn txn(call: Call, mut input: Input) -> Result<Response, Error> {
         check_nesting(&bytes, call.services().options().txn_operations_max)?;
     }
     let request: TxnRequest = call.encoding.decode(bytes)?;
-    call.respond(&call.services().txn(&call.caller, request).await?)
+    call.respond(&call.services().txn(call.caller(), request).await?)
 }
 
 async fn watch(call: Call, input: Input) -> Result<Response, Error> {
-    let responses = call.services().watch_shared(call.caller.clone(), call.requests(input));
+    let responses = call.services().watch_shared(call.caller().clone(), call.requests(input));
     Ok(call.respond_all(responses))
 }
 
 async fn keep_alive(call: Call, input: Input) -> Result<Response, Error> {
     let mut responses =
-        call.services().lease_keep_alive(call.caller.clone(), call.requests(input)).boxed();
+        call.services().lease_keep_alive(call.caller().clone(), call.requests(input)).boxed();
     // With the status 200, Patroni takes an error for the end of its lease.
     let first = match call.encoding {
         Encoding::Json => call.unless_interrupted(responses.try_next()).await?,
@@ -164,7 +164,7 @@ async fn keep_alive(call: Call, input: Input) -> Result<Response, Error> {
 }
 
 async fn observe(call: Call, mut input: Input) -> Result<Response, Error> {
-    let responses = call.services().observe(call.caller.clone(), call.request(&mut input).await?);
+    let responses = call.services().observe(call.caller().clone(), call.request(&mut input).await?);
     Ok(call.respond_all(responses.map_err(without_code)))
 }
 
@@ -179,7 +179,7 @@ fn without_code(error: Error) -> Error {
 
 async fn snapshot(call: Call, mut input: Input) -> Result<Response, Error> {
     let request = call.request(&mut input).await?;
-    let parts = call.services().full_snapshot(&call.caller, request).await?;
+    let parts = call.services().full_snapshot(call.caller(), request).await?;
     Ok(call.respond_all(parts))
 }
 

@@ -109,6 +109,11 @@ impl ConnectionBudget {
         self.requests.clone()
     }
 
+    /// The same for a port whose requests never wait for it.
+    pub(crate) fn request_space(&self) -> Arc<Budget> {
+        Arc::clone(&self.requests.space)
+    }
+
     /// Waits until the whole of a response of the native port fits. `None` if it is small.
     pub(crate) async fn charge(&self, bytes: u64) -> Option<Charge> {
         let bytes = self.chargeable(bytes)?;

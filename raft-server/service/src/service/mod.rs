@@ -61,6 +61,7 @@ mod turns;
 mod upgrade;
 mod watch;
 mod watchers;
+mod when_woken;
 
 pub(crate) use budgets::{Budget, ByIdentity, Share};
 pub use call_counts::MethodStatus;
@@ -85,3 +86,4 @@ pub use state::Services;
 pub(crate) use tasks::ServiceTasks;
 pub use token_keys::{SignMethod, TokenKeyError, TokenKeys};
 pub(crate) use watchers::response::SharedResponse;
+pub(crate) use when_woken::{WhenWoken, when_woken};
