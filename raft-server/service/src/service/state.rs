@@ -178,7 +178,11 @@ impl Services {
 
     /// When a call that begins now gives up.
     pub(crate) fn deadline(&self) -> Instant {
-        Instant::now() + CALL_TIME_MAX + 2 * self.election_timeout()
+        Instant::now() + self.call_time_max()
+    }
+
+    pub(super) fn call_time_max(&self) -> Duration {
+        CALL_TIME_MAX + 2 * self.election_timeout()
     }
 
     pub(super) fn leads(&self) -> bool {
@@ -217,6 +221,20 @@ impl Services {
         let mut flushes = self.0.reader.subscribe();
         // The reader has the sender.
         while !holds(&self.0.reader) && flushes.changed().await.is_ok() {}
+    }
+
+    /// The same for a property of the tables and the membership. Writes of keys do not wake the task.
+    pub(super) async fn until_in_tables(&self, holds: impl Fn() -> bool) {
+        let (mut tables, mut membership) =
+            (self.0.reader.subscribe_to_tables(), self.0.node.membership());
+        while !holds() {
+            tokio::select! {
+                biased;
+                Ok(()) = membership.changed() => {}
+                // The reader has the sender.
+                _ = tables.changed() => {}
+            }
+        }
     }
 }
 

@@ -46,7 +46,8 @@ impl Services {
             }
             Ok(())
         };
-        timeout_at(self.deadline(), prepare).await.map_err(|_| Error::TIMED_OUT)?
+        // The future is large, and only the first calls need it.
+        Box::pin(timeout_at(self.deadline(), prepare)).await.map_err(|_| Error::TIMED_OUT)?
     }
 
     /// Keeps the name and the URLs of this member in the store. A command writes the whole record, so a member that
@@ -60,7 +61,7 @@ impl Services {
             }
             sleep(PAUSE_MIN).await;
             let is_erased = |it: Member| self.with_own_attributes(it.clone()) != it;
-            self.until(|_| self.record_of(node).is_some_and(is_erased)).await;
+            self.until_in_tables(|| self.record_of(node).is_some_and(is_erased)).await;
         }
     }
 

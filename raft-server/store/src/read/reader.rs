@@ -70,6 +70,12 @@ impl KvReader {
         self.shared.subscribe()
     }
 
+    /// The same without the flushes that change only keys.
+    #[doc(hidden)]
+    pub fn subscribe_to_tables(&self) -> watch::Receiver<()> {
+        self.shared.subscribe_to_tables()
+    }
+
     /// The newest revision that was flushed.
     #[must_use]
     pub fn revision(&self) -> Revision {

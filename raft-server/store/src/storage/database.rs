@@ -83,6 +83,7 @@ pub(crate) struct Database {
     is_upgraded: AtomicBool,
     recent: RecentVersions,
     tables: RwLock<Tables>,
+    has_changed_tables: AtomicBool,
     holds: Holds,
     change_blocks: ChangeBlocks,
     tallies: Tallies,
@@ -129,6 +130,7 @@ impl Database {
             is_upgraded: AtomicBool::new(false),
             recent: RecentVersions::new(options.block_cache_bytes / 2),
             tables: RwLock::default(),
+            has_changed_tables: AtomicBool::new(false),
             holds: Holds::default(),
             change_blocks: ChangeBlocks::default(),
             tallies: Tallies::default(),
@@ -219,7 +221,13 @@ impl Database {
 
     /// For the thread that applies commands.
     pub(crate) fn tables_mut(&self) -> RwLockWriteGuard<'_, Tables> {
+        self.has_changed_tables.store(true, Ordering::Relaxed);
         self.tables.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the tables may have changed since the last call.
+    pub(crate) fn take_change_of_tables(&self) -> bool {
+        self.has_changed_tables.swap(false, Ordering::Relaxed)
     }
 
     /// Whether a command of version 3 is written.

@@ -12,11 +12,13 @@ use super::database::Database;
 pub(crate) struct SharedDatabase {
     current: Arc<RwLock<Arc<Database>>>,
     changes: watch::Sender<()>,
+    changes_of_tables: watch::Sender<()>,
 }
 
 impl SharedDatabase {
     pub(crate) fn new(database: Arc<Database>) -> Self {
-        Self { current: Arc::new(RwLock::new(database)), changes: watch::Sender::new(()) }
+        let (changes, changes_of_tables) = Default::default();
+        Self { current: Arc::new(RwLock::new(database)), changes, changes_of_tables }
     }
 
     /// The current database. Does not wait for the disk or for reads.
@@ -32,6 +34,7 @@ impl SharedDatabase {
         // If this closes the database, it does so outside the lock.
         drop(replaced);
         self.notify();
+        self.changes_of_tables.send_replace(());
     }
 
     /// A receiver that is notified after each write of an upgraded store, and after a restore.
@@ -39,7 +42,15 @@ impl SharedDatabase {
         self.changes.subscribe()
     }
 
+    /// The same without the writes that leave the tables as they are.
+    pub(crate) fn subscribe_to_tables(&self) -> watch::Receiver<()> {
+        self.changes_of_tables.subscribe()
+    }
+
     pub(crate) fn notify(&self) {
         self.changes.send_replace(());
+        if self.get().take_change_of_tables() {
+            self.changes_of_tables.send_replace(());
+        }
     }
 }

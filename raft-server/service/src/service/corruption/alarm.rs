@@ -42,7 +42,7 @@ impl Services {
 
     pub(in crate::service) async fn follow_own_alarm(self) {
         loop {
-            self.until(|_| self.differs()).await;
+            self.until_in_tables(|| self.differs()).await;
             self.0.readiness.differs.send_replace(true);
             tracing::error!(target: TARGET, "{}", text(self.0.config.node));
             while self.differs() {

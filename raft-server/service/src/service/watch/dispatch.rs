@@ -57,7 +57,15 @@ impl Services {
             hub.set_delivered(reached);
             let is_current = held.revision() <= reached;
             drop(held);
-            if is_current {
+            if !is_current {
+                continue;
+            }
+            // Most nodes have no watch, and their writes need not wake this task.
+            if let Some(first_stream) = index.is_empty().then(|| hub.rest()).flatten() {
+                drop(before.take());
+                reached = first_stream.await;
+                before = reader.hold(reached).map(Arc::new);
+            } else {
                 flushes.changed().await.ok()?;
             }
         }

@@ -3,15 +3,17 @@
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use futures_util::stream::{self, SelectAll};
-use futures_util::{FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt};
+use futures_util::future::BoxFuture;
+use futures_util::stream;
+use futures_util::{FutureExt, Stream, StreamExt, TryStreamExt};
 use raft_server_protocol::commands::Revision;
 use raft_server_store::access::Grants;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::watch_request::Request;
-use raft_server_store::etcd_types::etcd::{WatchRequest, WatchResponse};
+use raft_server_store::etcd_types::etcd::{WatchCreateRequest, WatchRequest, WatchResponse};
 use tokio::sync::watch;
 use tokio::time::{Instant, Sleep, sleep};
 
@@ -21,8 +23,9 @@ use crate::service::budgets::Share;
 use crate::service::caller::{Authorized, Caller};
 use crate::service::room::SMALL_BYTES;
 use crate::service::state::Services;
-use crate::service::watchers::queue::{Item, Queue};
+use crate::service::watchers::queue::{Item, Queue, Serial};
 use crate::service::watchers::response::SharedResponse;
+use crate::service::when_woken::WhenWoken;
 
 /// Items of the queue that one turn takes, so that they count for the budgets until shortly before they are sent.
 const ITEMS_MAX: usize = 64;
@@ -31,21 +34,40 @@ const RIGHTS_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a stream looks for a place in the budget of large revisions.
 const PLACE_INTERVAL: Duration = Duration::from_millis(50);
 
-struct WatchStream<R> {
+struct WatchStream {
     watches: Watches,
-    /// The set polls them only after they have woken, and not for every event.
-    requests: SelectAll<Pin<Box<R>>>,
+    /// For the requests and the timer.
+    when_woken: WhenWoken,
+    /// Whether a request comes before the next part of the history.
+    is_turn_of_requests: bool,
     /// Taken from the queue. With those that were handled, they contain all events up to `complete`.
     items: VecDeque<Item>,
     complete: Revision,
     delivered: watch::Receiver<Revision>,
+    /// Ends when that has risen. Only a stream that owes progress has one.
+    next_delivery: Option<BoxFuture<'static, ()>>,
     /// The revision of the store when the client has requested progress, until the response.
     progress_request: Option<Revision>,
     next_notification: Instant,
     /// Ends a wait. It is not set again for each event.
     timer: Pin<Box<Sleep>>,
+    /// `None` once it has elapsed.
+    timer_due: Option<Instant>,
     _share: Share,
     _counted: Share,
+}
+
+/// Events pass without a future: its memory would be written for each of them.
+enum State {
+    Polled(Box<WatchStream>),
+    Working(BoxFuture<'static, Result<Box<WatchStream>, Error>>),
+    Failed,
+}
+
+/// What a stream has to wait for before it goes on.
+enum Work {
+    History(Serial, Option<Share>),
+    Create(Box<WatchCreateRequest>),
 }
 
 impl Services {
@@ -70,28 +92,52 @@ impl Services {
     where
         R: Stream<Item = Result<WatchRequest, Error>> + Send,
     {
-        // The stream and this future move for each response. So what is large is in a box.
-        let next = |mut stream: Box<WatchStream<R>>| async move {
-            stream.next().await.map(|response| Some((response, stream)))
-        };
-        let opened = Box::pin(WatchStream::open(self.clone(), caller, requests));
-        opened.map_ok(move |stream| stream::try_unfold(Box::new(stream), next)).try_flatten_stream()
+        let mut requests = Box::pin(requests.fuse());
+        let mut state = State::Working(WatchStream::open(self.clone(), caller).boxed());
+        stream::poll_fn(move |cx| {
+            loop {
+                let next = match &mut state {
+                    State::Polled(stream) => match stream.watches.responses.pop_front() {
+                        Some(response) => {
+                            stream.watches.services.0.counters.add_events(response.events());
+                            return Poll::Ready(Some(Ok(response)));
+                        }
+                        None => ready!(stream.poll_turn(&mut requests, cx)),
+                    },
+                    State::Working(work) => ready!(work.poll_unpin(cx)).map(|stream| {
+                        state = State::Polled(stream);
+                        None
+                    }),
+                    State::Failed => return Poll::Ready(None),
+                };
+                let Some(next) = next.transpose() else { continue };
+                match (next, std::mem::replace(&mut state, State::Failed)) {
+                    (Ok(work), State::Polled(stream)) => {
+                        state = State::Working(stream.work(work).boxed())
+                    }
+                    (next, _) => return Poll::Ready(next.err().map(Err)),
+                }
+            }
+        })
     }
 }
 
-impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
-    async fn open(services: Services, caller: Caller, requests: R) -> Result<Self, Error> {
+impl WatchStream {
+    async fn open(services: Services, caller: Caller) -> Result<Box<Self>, Error> {
         services.prepare_read(true).await?;
         // Each watch is refused by itself.
         let account = services.authorize(&caller).ok().and_then(|it| it.account);
         let identity = caller.identity(account.as_ref());
         let budget = services.0.budgets.watches.of(&identity);
         let large_revisions = services.0.budgets.large_revisions.of(&identity);
-        Ok(Self {
-            requests: stream::select_all([Box::pin(requests)]),
+        Ok(Box::new(Self {
+            when_woken: WhenWoken::new(),
+            is_turn_of_requests: false,
+            next_delivery: None,
+            timer_due: None,
             items: VecDeque::new(),
             complete: Revision::ZERO,
-            delivered: services.0.hub.delivered(),
+            delivered: services.0.hub.open_stream(|| services.0.reader.revision()),
             progress_request: None,
             next_notification: Instant::now() + services.0.config.options.progress_interval,
             timer: Box::pin(sleep(Duration::ZERO)),
@@ -114,63 +160,93 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
                 budget,
                 large_revisions,
             },
-        })
+        }))
     }
 
-    async fn next(&mut self) -> Result<SharedResponse, Error> {
-        loop {
-            if let Some(response) = self.watches.responses.pop_front() {
-                self.watches.services.0.counters.add_events(response.events());
-                return Ok(response);
+    async fn work(mut self: Box<Self>, work: Work) -> Result<Box<Self>, Error> {
+        match work {
+            Work::History(serial, place) => self.watches.read_history(serial, place).await?,
+            Work::Create(request) => self.watches.create(*request).await?,
+        }
+        Ok(self)
+    }
+
+    /// Takes a turn of a stream that has no responses. It is pending if there is nothing to do.
+    fn poll_turn(
+        &mut self,
+        requests: &mut (impl Stream<Item = Result<WatchRequest, Error>> + Unpin),
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<Option<Work>, Error>> {
+        let mut is_busy = std::mem::take(&mut self.is_turn_of_requests);
+        if !is_busy {
+            if let Some(serial) = self.watches.joining.first() {
+                return Poll::Ready(Ok(Some(Work::History(*serial, None))));
             }
-            if let Some(serial) = self.watches.joining.first().copied() {
-                Box::pin(self.watches.read_history(serial, None)).await?;
-                continue;
-            }
-            let has_items = self.take_items();
-            let behind = self.watches.next_behind();
-            let is_busy = has_items || behind.is_some() || !self.watches.responses.is_empty();
-            if let Some((serial, place)) = behind {
-                Box::pin(self.watches.read_history(serial, place)).await?;
-            }
-            let request = if is_busy {
-                self.requests.next().now_or_never().flatten()
-            } else {
-                self.wait().await
-            };
-            match request.transpose()?.and_then(|request| request.request) {
-                Some(Request::CreateRequest(create)) => {
-                    Box::pin(self.watches.create(create)).await?
-                }
-                Some(Request::CancelRequest(cancel)) => self.watches.cancel_by_id(cancel.watch_id),
-                Some(Request::ProgressRequest(_)) => {
-                    self.progress_request = Some(self.watches.services.0.reader.revision());
-                }
-                None => {}
+            is_busy = self.take_items() || !self.watches.responses.is_empty();
+            if let Some((serial, place)) = self.watches.next_behind() {
+                self.is_turn_of_requests = true;
+                return Poll::Ready(Ok(Some(Work::History(serial, place))));
             }
         }
+        let awaits_progress = !is_busy && self.set_timer();
+        let request = self.when_woken.poll(cx, |cx| {
+            if let Poll::Ready(Some(request)) = requests.poll_next_unpin(cx) {
+                return Poll::Ready(request.map(|it| it.request));
+            }
+            ready!(self.timer.poll_unpin(cx));
+            self.timer_due = None;
+            Poll::Ready(Ok(None))
+        })?;
+        match request {
+            Poll::Ready(Some(Request::CreateRequest(create))) => {
+                return Poll::Ready(Ok(Some(Work::Create(create.into()))));
+            }
+            Poll::Ready(Some(Request::CancelRequest(cancel))) => {
+                self.watches.cancel_by_id(cancel.watch_id)
+            }
+            Poll::Ready(Some(Request::ProgressRequest(_))) => {
+                self.progress_request = Some(self.watches.services.0.reader.revision());
+            }
+            Poll::Pending if !is_busy => ready!(self.poll_dispatcher(awaits_progress, cx)),
+            Poll::Pending | Poll::Ready(None) => {}
+        }
+        Poll::Ready(Ok(None))
     }
 
-    /// Waits until there may be something to do. Returns a request if that is one.
-    async fn wait(&mut self) -> Option<Result<WatchRequest, Error>> {
-        let now = Instant::now();
-        let awaits_progress = self.progress_request.is_some() || self.next_notification <= now;
-        let awaits_place = !self.watches.awaiting_place.is_empty();
-        let mut due = now + if awaits_place { PLACE_INTERVAL } else { RIGHTS_INTERVAL };
+    /// Has the timer end the next wait in time. Returns whether progress is due.
+    fn set_timer(&mut self) -> bool {
+        let (now, hub) = (Instant::now(), &self.watches.services.0.hub);
+        let mut due = self.timer_due.unwrap_or_else(|| hub.next_beat(now, RIGHTS_INTERVAL));
+        if !self.watches.awaiting_place.is_empty() {
+            due = due.min(now + PLACE_INTERVAL);
+        }
         if self.next_notification > now {
             due = due.min(self.next_notification);
         }
-        if self.timer.is_elapsed() || self.timer.deadline() > due {
+        if self.timer_due.replace(due) != Some(due) {
             self.timer.as_mut().reset(due);
         }
-        tokio::select! {
-            biased;
-            Some(request) = self.requests.next() => return Some(request),
-            () = self.watches.queue.woken() => {}
-            Ok(()) = self.delivered.changed(), if awaits_progress => {}
-            () = self.timer.as_mut() => {}
+        self.progress_request.is_some() || self.next_notification <= now
+    }
+
+    /// Ready if there are items, or if there may be the progress that the stream awaits.
+    fn poll_dispatcher(&mut self, awaits_progress: bool, cx: &mut Context<'_>) -> Poll<()> {
+        let earlier = self.next_delivery.take();
+        if self.watches.queue.poll_items(cx).is_ready() {
+            return Poll::Ready(());
         }
-        None
+        if awaits_progress {
+            let mut next = earlier.unwrap_or_else(|| {
+                let mut delivered = self.delivered.clone();
+                // The hub has the sender.
+                async move { delivered.changed().await.unwrap_or_default() }.boxed()
+            });
+            if next.poll_unpin(cx).is_ready() {
+                return Poll::Ready(());
+            }
+            self.next_delivery = Some(next);
+        }
+        Poll::Pending
     }
 
     /// Responds to the next items. Returns whether there were any.
@@ -178,7 +254,7 @@ impl<R: Stream<Item = Result<WatchRequest, Error>>> WatchStream<R> {
         if self.items.is_empty() {
             // In this order: the dispatcher fills the queues before it raises the revision.
             self.complete = *self.delivered.borrow_and_update();
-            self.items = self.watches.queue.take().into();
+            self.watches.queue.take(&mut self.items);
         }
         // After the items are taken: they may have been written after a revocation.
         self.watches.check_rights();

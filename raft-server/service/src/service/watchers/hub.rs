@@ -4,10 +4,12 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use raft_server_protocol::commands::Revision;
 use raft_server_store::EventFilter;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use super::queue::{Queue, Serial};
 
@@ -35,14 +37,19 @@ impl Watcher {
 pub(crate) struct Hub {
     arrivals: Mutex<Arrivals>,
     current: AtomicUsize,
-    /// Every current watch has all its events up to this revision in its queue, or before.
+    /// Every current watch has all its events up to this revision in its queue, or before. Each stream has a
+    /// receiver.
     delivered: watch::Sender<Revision>,
+    first_stream: Notify,
+    created: Instant,
 }
 
 #[derive(Default, Debug)]
 struct Arrivals {
     /// The dispatcher has chosen the watchers of the changes up to here.
     claimed: Revision,
+    /// Whether it waits for a stream, and not for the store.
+    is_resting: bool,
     last_number: u64,
     moves: Moves,
 }
@@ -57,8 +64,9 @@ pub(crate) struct Moves {
 
 impl Default for Hub {
     fn default() -> Self {
-        let (arrivals, current) = Default::default();
-        Self { arrivals, current, delivered: watch::Sender::new(Revision::ZERO) }
+        let (arrivals, current, first_stream) = Default::default();
+        let (delivered, created) = (watch::Sender::new(Revision::ZERO), Instant::now());
+        Self { arrivals, current, delivered, first_stream, created }
     }
 }
 
@@ -117,8 +125,34 @@ impl Hub {
         self.current.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn delivered(&self) -> watch::Receiver<Revision> {
+    /// Counts a stream while it has the receiver of the delivered revision. `newest` returns that of the store.
+    pub(crate) fn open_stream(
+        &self,
+        newest: impl FnOnce() -> Revision,
+    ) -> watch::Receiver<Revision> {
+        let mut arrivals = self.arrivals();
+        if std::mem::take(&mut arrivals.is_resting) {
+            arrivals.claimed = newest();
+            self.set_delivered(arrivals.claimed);
+            self.first_stream.notify_one();
+        }
         self.delivered.subscribe()
+    }
+
+    /// Has the dispatcher rest if there is no stream. The future returns the revision after which it continues.
+    pub(crate) fn rest(&self) -> Option<impl Future<Output = Revision>> {
+        let mut arrivals = self.arrivals();
+        arrivals.is_resting = self.delivered.receiver_count() == 0;
+        arrivals.is_resting.then_some(async {
+            self.first_stream.notified().await;
+            self.arrivals().claimed
+        })
+    }
+
+    /// The next of the instants, an interval apart, at which idle streams wake together.
+    pub(crate) fn next_beat(&self, now: Instant, interval: Duration) -> Instant {
+        let beats = now.saturating_duration_since(self.created).as_nanos() / interval.as_nanos();
+        u32::try_from(beats + 1).map_or(now + interval, |beats| self.created + interval * beats)
     }
 
     pub(crate) fn set_delivered(&self, revision: Revision) {
