@@ -143,7 +143,7 @@ impl Services {
                 Ok(authorized)
             }
             Ok(_) | Err(_) if self.0.node.leadership().leader.is_none() => attempt(),
-            Ok(_) | Err(_) => self.read_barrier().await.and_then(|()| attempt()),
+            Ok(_) | Err(_) => Box::pin(self.read_barrier()).await.and_then(|()| attempt()),
         }
     }
 

@@ -110,7 +110,7 @@ impl Services {
                     self.permit(caller, |grants| grants.permit_command(op)).await?;
                 if !grants.is_unrestricted() {
                     for lease in op.leases() {
-                        self.permit_lease(&grants, lease).await?;
+                        Box::pin(self.permit_lease(&grants, lease)).await?;
                     }
                 }
                 Ok(account.map(|account| (grants, account)))

@@ -19,7 +19,7 @@ use raft_server_store::etcd_types::store::command::Op;
 use raft_server_store::etcd_types::store::output::Outcome;
 use raft_server_store::etcd_types::{Code, Error, check_key, check_put, check_range, check_txn};
 use raft_server_store::{CallError, CommandReads, RangeRest, Work};
-use tokio::time::{sleep, timeout, timeout_at};
+use tokio::time::{sleep, timeout};
 
 use super::caller::{Authorized, Caller};
 use super::gate::Candidate;
@@ -135,6 +135,15 @@ impl Services {
             let Some(Outcome::Txn(txn)) = outcome else { return Err(other_outcome()) };
             return Ok(TxnResponse { header: self.header_at(revision), ..txn });
         }
+        // The future is large, and most transactions write.
+        Box::pin(self.read_only_txn(caller, request)).await
+    }
+
+    async fn read_only_txn(
+        &self,
+        caller: &Caller,
+        request: TxnRequest,
+    ) -> Result<TxnResponse, Error> {
         let is_serializable = request.ops().next().is_some()
             && request.ops().all(|op| matches!(op, Request::RequestRange(it) if it.serializable));
         self.prepare_read(is_serializable).await?;
@@ -184,10 +193,8 @@ impl Services {
         self.prepare_store().await?;
         if !is_serializable {
             timing::enter(Stage::ReadIndex);
-            let passed = timeout_at(self.deadline(), self.1.barriers.next()).await;
-            return passed
-                .unwrap_or(Err(Error::TIMED_OUT))
-                .inspect(|()| timing::enter(Stage::Read));
+            let passed = self.1.barriers.next(|| self.call_time_max()).await;
+            return passed.inspect(|()| timing::enter(Stage::Read));
         }
         timing::enter(Stage::Read);
         self.0.node.contradiction().map_or(Ok(()), |found| Err(Error::unavailable(&found)))

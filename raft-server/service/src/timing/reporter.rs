@@ -42,7 +42,7 @@ struct Timed<'a> {
     reporter: &'a RequestReporter,
     node: &'a NodeHandle,
     request: TimedRequest<'a>,
-    stages: Option<Stages>,
+    stages: Option<Box<Stages>>,
 }
 
 impl RequestReporter {
@@ -102,7 +102,8 @@ pub(crate) async fn timed<F: Future>(
 ) -> F::Output {
     let mut served = pin!(serve());
     let Some((reporter, request)) = reporter else { return served.await };
-    let mut timed = Timed { reporter, node, request, stages: Some(Stages::new(Instant::now())) };
+    let mut timed =
+        Timed { reporter, node, request, stages: Some(Stages::new(Instant::now()).into()) };
     let output = poll_fn(|cx| as_current(&mut timed.stages, || served.as_mut().poll(cx))).await;
     timed.end(|| failure(&output));
     output

@@ -11,8 +11,8 @@ use raft_server_node::EntryTimes;
 const STAGES_MAX: usize = 6;
 
 thread_local! {
-    /// Those of the request that this thread polls.
-    static CURRENT: RefCell<Option<Stages>> = const { RefCell::new(None) };
+    /// Those of the request that this thread polls. They are in a box, because they move twice for each poll.
+    static CURRENT: RefCell<Option<Box<Stages>>> = const { RefCell::new(None) };
 }
 
 /// What a request waits for.
@@ -89,11 +89,11 @@ pub(crate) fn note_key(key: &Bytes) {
 }
 
 fn with_current(change: impl FnOnce(&mut Stages)) {
-    CURRENT.with_borrow_mut(|current| current.as_mut().map(change));
+    CURRENT.with_borrow_mut(|current| current.as_deref_mut().map(change));
 }
 
 /// Calls `poll` with these stages as those of the thread.
-pub(super) fn as_current<T>(stages: &mut Option<Stages>, poll: impl FnOnce() -> T) -> T {
+pub(super) fn as_current<T>(stages: &mut Option<Box<Stages>>, poll: impl FnOnce() -> T) -> T {
     CURRENT.with_borrow_mut(|current| std::mem::swap(current, stages));
     let polled = poll();
     CURRENT.with_borrow_mut(|current| std::mem::swap(current, stages));

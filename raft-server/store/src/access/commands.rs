@@ -46,6 +46,9 @@ impl Grants {
 
     #[doc(hidden)]
     pub fn permit_read(&self, key: &Bytes, range_end: &Bytes) -> Result<(), Denied> {
+        if self.is_unrestricted() {
+            return Ok(());
+        }
         self.require(Right::Read(key_range(key, range_end)))
     }
 
