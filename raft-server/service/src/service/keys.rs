@@ -286,3 +286,18 @@ impl fmt::Debug for RangeParts {
 pub(super) fn other_outcome() -> Error {
     Error::new(Code::Internal, "the output is that of another kind of command")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each call allocates its future, and copies parts of it. So rare steps are in boxes.
+    #[test]
+    fn futures_of_frequent_calls_are_small() {
+        fn bytes<A, B, C, F>(_: impl FnOnce(A, B, C) -> F) -> usize {
+            size_of::<F>()
+        }
+        let sizes = [bytes(Services::range), bytes(Services::put), bytes(Services::txn)];
+        assert!(sizes.iter().all(|bytes| *bytes < 2 << 10), "{sizes:?}");
+    }
+}

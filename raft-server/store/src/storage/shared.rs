@@ -54,3 +54,23 @@ impl SharedDatabase {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::etcd_types::etcd::Empty;
+    use crate::etcd_types::store::Member;
+    use crate::etcd_types::store::command::Op;
+    use crate::test_store::TestStore;
+
+    #[test]
+    fn write_of_a_key_notifies_no_receiver_for_the_tables() {
+        let mut store = TestStore::new();
+        store.run_etcd(Op::Begin(Empty {}));
+        let receivers = [store.reader().subscribe(), store.reader().subscribe_to_tables()];
+        let have_changed = || receivers.each_ref().map(|it| it.has_changed().unwrap());
+        store.put("a", "1");
+        assert_eq!(have_changed(), [true, false]);
+        store.run_etcd(Op::Publish(Member { node: 1, ..Member::default() }));
+        assert_eq!(have_changed(), [true, true]);
+    }
+}

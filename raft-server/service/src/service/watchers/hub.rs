@@ -163,3 +163,25 @@ impl Hub {
         self.arrivals.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn dispatcher_rests_only_without_streams_and_continues_where_the_first_one_opens() {
+        let hub = Hub::default();
+        let mut resting = pin!(hub.rest().unwrap());
+        assert_eq!(resting.as_mut().now_or_never(), None);
+        let streams = [7, 9].map(|newest| hub.open_stream(|| Revision(newest)));
+        assert_eq!(*streams[1].borrow(), Revision(7));
+        assert_eq!(resting.now_or_never(), Some(Revision(7)));
+        assert!(hub.rest().is_none());
+        drop(streams);
+        assert!(hub.rest().is_some());
+    }
+}
