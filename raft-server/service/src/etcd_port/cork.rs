@@ -98,11 +98,12 @@ impl<S: AsyncWrite + Unpin> Socket<S> {
         if length > GATHERED_BYTES_MAX {
             return Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
         }
-        self.gathered.reserve(if self.gathered.is_empty() {
-            length.max(FIRST_BYTES)
-        } else {
-            length
-        });
+        let needed = self.gathered.len() + length;
+        if needed > self.gathered.capacity() {
+            // It grows in few steps, since each one copies it.
+            let capacity = (4 * needed).clamp(FIRST_BYTES, GATHERED_BYTES_MAX);
+            self.gathered.reserve(capacity - self.gathered.len());
+        }
         slices.iter().for_each(|slice| self.gathered.extend_from_slice(slice));
         Poll::Ready(Ok(length))
     }

@@ -38,7 +38,7 @@ impl StreamItem for SharedResponse {
     fn encode_in(mut self, encoding: Encoding, out: &mut Vec<u8>) -> Result<Vec<Share>, Error> {
         let shares = std::mem::take(&mut self.shares);
         match encoding {
-            Encoding::Grpc => append(&self.own, &self.encoded_events(), out)?,
+            Encoding::Grpc => append(self.encoded_len(), out, |out| self.append_to(out))?,
             Encoding::Json => encoding.encode_item(&self.into_message(), out)?,
         }
         Ok(shares)
@@ -70,7 +70,7 @@ impl Encoding {
     /// Appends the only response of a call.
     pub(super) fn encode<M: Message>(self, message: &M, out: &mut Vec<u8>) -> Result<(), Error> {
         match self {
-            Self::Grpc => append(message, &[], out),
+            Self::Grpc => append(message.encoded_len(), out, |out| message.encode_raw(out)),
             Self::Json => serde_json::to_writer(out, message)
                 .map_err(|error| Error::new(Code::Internal, error.to_string())),
         }
@@ -88,13 +88,15 @@ impl Encoding {
     }
 }
 
-/// Appends a message of gRPC, with further fields that are encoded already.
-fn append(message: &impl Message, fields: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
-    let length = message.encoded_len() + fields.len();
+/// Appends a message of gRPC, for which `encode` writes so many bytes.
+fn append(
+    length: usize,
+    out: &mut Vec<u8>,
+    encode: impl FnOnce(&mut Vec<u8>),
+) -> Result<(), Error> {
     out.reserve(PREFIX_BYTES + length);
     out.extend(prefix(length)?);
-    message.encode_raw(out);
-    out.extend_from_slice(fields);
+    encode(out);
     Ok(())
 }
 

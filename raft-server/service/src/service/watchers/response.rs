@@ -1,6 +1,5 @@
 //! Responses whose events are encoded once for all watches that receive them.
 
-use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
 use prost::Message;
@@ -41,19 +40,18 @@ impl SharedEvents {
         Arc::new(Self { list, bytes, memory, encoded: OnceLock::new() })
     }
 
-    fn encoded(&self) -> Cow<'_, [u8]> {
-        let encode = || {
-            let mut encoded = Vec::with_capacity(self.bytes);
-            self.list
-                .iter()
-                .for_each(|event| message::encode(EVENTS_FIELD, &**event, &mut encoded));
-            encoded
+    fn append_to(&self, out: &mut Vec<u8>) {
+        let encode = |out: &mut Vec<u8>| {
+            self.list.iter().for_each(|event| message::encode(EVENTS_FIELD, &**event, out));
         };
         if self.bytes > KEPT_BYTES_MAX {
-            encode().into()
-        } else {
-            self.encoded.get_or_init(encode).into()
+            return encode(out);
         }
+        out.extend_from_slice(self.encoded.get_or_init(|| {
+            let mut encoded = Vec::with_capacity(self.bytes);
+            encode(&mut encoded);
+            encoded
+        }));
     }
 }
 
@@ -66,9 +64,15 @@ impl SharedResponse {
         self.own.events.len() + self.shared.as_ref().map_or(0, |shared| shared.list.len())
     }
 
-    /// What follows the encoding of [`Self::own`] in that of the whole message.
-    pub(crate) fn encoded_events(&self) -> Cow<'_, [u8]> {
-        self.shared.as_ref().map(|shared| shared.encoded()).unwrap_or_default()
+    /// The length of the whole message.
+    pub(crate) fn encoded_len(&self) -> usize {
+        self.own.encoded_len() + self.shared.as_ref().map_or(0, |shared| shared.bytes)
+    }
+
+    /// Appends the encoding of the whole message.
+    pub(crate) fn append_to(&self, out: &mut Vec<u8>) {
+        self.own.encode_raw(out);
+        self.shared.iter().for_each(|shared| shared.append_to(out));
     }
 
     pub(crate) fn into_message(mut self) -> WatchResponse {
@@ -109,8 +113,9 @@ mod tests {
             for watch_id in [0, 300] {
                 let own = WatchResponse { watch_id, ..WatchResponse::default() };
                 let response = SharedResponse::new(own, Arc::clone(&events));
-                let parts = [&response.own.encode_to_vec(), &*response.encoded_events()].concat();
-                assert_eq!(response.encoded_events().len(), events.bytes);
+                let mut parts = Vec::new();
+                response.append_to(&mut parts);
+                assert_eq!(response.encoded_len(), parts.len());
                 assert_eq!(parts, response.into_message().encode_to_vec());
             }
             assert_eq!(events.encoded.get().is_some(), length < KEPT_BYTES_MAX);
