@@ -7,7 +7,7 @@ use raft_core::ports::StoreError;
 use raft_core::{LogId, LogIndex};
 use rocksdb::{LiveFile, WriteBatch};
 
-use super::write::{BUFFER_BYTES, Content};
+use super::write::BUFFER_BYTES;
 use super::{Log, RocksOptions, Shared, keys};
 use crate::change::BaseRecord;
 
@@ -36,7 +36,6 @@ pub(super) fn compact(
         }
     }
     // Synced, because dropping the files below cannot be undone.
-    let batch = (batch, Content::NoEntries);
     log.writer.write(shared, batch, options, "writing the new base of the log")?;
     log.memberships.drain(..newest.saturating_sub(1));
     log.outline.terms.compact(up_to.index);

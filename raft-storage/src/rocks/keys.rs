@@ -20,8 +20,10 @@ pub(super) const BASE: &[u8] = b"base";
 pub(super) const SUMMARY: &[u8] = b"summary";
 /// The broken mark.
 pub(super) const BROKEN: &[u8] = b"broken";
-/// No record has this key.
-pub(super) const NONE: &[u8] = b"none";
+/// The sequence number of the last batch that was written to a table file at once.
+pub(super) const TABLE: &[u8] = b"table";
+/// The same, written with the next batch in the write-ahead log.
+pub(super) const AFTER_TABLE: &[u8] = b"after-table";
 
 const CRC_BYTES: usize = 4;
 /// More than the bytes of a hard state, the record that is written most often.

@@ -166,6 +166,7 @@ struct Log {
 impl LogStore for RocksLogStore {
     fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.shared.poison.check()?;
+        let writer = write::Writer::recover(&self.shared)?;
         let (recovered, unsummarized_bytes) = self.shared.recover()?;
         self.shared.base.store(recovered.base.index.get(), Ordering::Release);
         self.log = Some(Log {
@@ -176,7 +177,7 @@ impl LogStore for RocksLogStore {
             memberships: recovered.memberships.clone(),
             unsummarized_bytes,
             records: record::RecordWriter::default(),
-            writer: write::Writer::default(),
+            writer,
         });
         Ok(recovered)
     }

@@ -7,7 +7,6 @@ use raft_core::{Entry, LogIndex, Persist};
 use rocksdb::WriteBatch;
 
 use super::record::RecordWriter;
-use super::write::Content;
 use super::{Log, RocksOptions, Shared, keys};
 use crate::change::Change;
 use crate::summary::LogSummary;
@@ -45,8 +44,7 @@ pub(super) fn persist(
     if let Some(broken) = change.broken {
         batch.put(keys::BROKEN, keys::encode(keys::BROKEN, broken));
     }
-    let content = if change.entries.is_empty() { Content::NoEntries } else { Content::Entries };
-    log.writer.write(shared, (batch, content), options, "writing to the log")?;
+    log.writer.write(shared, batch, options, "writing to the log")?;
     match &change.base {
         Some(base) => shared.drop_files_before(base.base.index),
         None => Ok(()),

@@ -3,10 +3,13 @@
 //! What is in the write-ahead log is written again, to a table file, unless it is compacted first. A table file of its
 //! own takes several syncs, and is worth them for a large batch.
 
+use std::time::{Duration, Instant};
+
 use raft_core::ports::StoreError;
 use rocksdb::{DEFAULT_COLUMN_FAMILY_NAME, FlushOptions, WriteBatch, WriteOptions};
 
 use super::{RocksOptions, Shared, keys};
+use crate::recovery::contradiction;
 
 /// A batch is large from this part of the write buffer on, and from this size.
 const LARGE_DIVISOR: u64 = 256;
@@ -16,6 +19,12 @@ const LARGE_BYTES_MIN: u64 = 4 << 10;
 const TABLE_FILES_MAX: u64 = 2048;
 /// Memory is emptied for the next large batches once their bytes exceed those of the others by so many of them.
 const SURPLUS_BATCHES: u64 = 8;
+
+/// A table file takes up to seven syncs in a row, and a leader whose disk makes no progress steps down. So a disk that
+/// has taken this long for a sync, or for a table file, gets none for a while.
+const SLOW_SYNC: Duration = Duration::from_millis(150);
+const SLOW_TABLE: Duration = Duration::from_millis(600);
+const SLOW_TIME: Duration = Duration::from_secs(5);
 
 /// After so many batches of at most this size in a row, the write-ahead log grows in steps of zeros.
 const SMALL_BATCHES: u32 = 16;
@@ -30,18 +39,13 @@ pub(super) const BUFFER_BYTES: &str = "rocksdb.cur-size-active-mem-table";
 const ALL_BUFFERS_BYTES: &str = "rocksdb.cur-size-all-mem-tables";
 const TABLE_BYTES: &str = "rocksdb.live-sst-files-size";
 
-/// What a batch contains besides small records.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Content {
-    Entries,
-    NoEntries,
-}
-
 /// Chooses where each batch goes.
 #[derive(Debug, Default)]
 pub(super) struct Writer {
-    /// Whether the last batch went to a table file.
-    is_after_table: bool,
+    /// The number of the last batch in a table file, until the write-ahead log has it.
+    unconfirmed_table: Option<u64>,
+    /// Until then every batch takes one sync.
+    slow_until: Option<Instant>,
     /// By how much the recent large batches in the write-ahead log exceed the others.
     surplus_bytes: u64,
     small_batches: u32,
@@ -50,32 +54,43 @@ pub(super) struct Writer {
 }
 
 impl Writer {
+    /// Continues a log. A manifest that loses its last record loses a table file, and a later batch in the write-ahead
+    /// log would hide that from `SYNCED`. So that batch names the table file.
+    pub(super) fn recover(shared: &Shared) -> Result<Self, StoreError> {
+        let table = shared.small_record::<u64>(keys::TABLE)?;
+        if shared.small_record::<u64>(keys::AFTER_TABLE)? > table {
+            return Err(contradiction("a table file that was synced is missing".to_owned()));
+        }
+        Ok(Self { unconfirmed_table: table, ..Self::default() })
+    }
+
     /// On return the batch is durable. `operation` describes it in an error.
     pub(super) fn write(
         &mut self,
         shared: &Shared,
-        (mut batch, content): (WriteBatch, Content),
+        mut batch: WriteBatch,
         options: &RocksOptions,
         operation: &str,
     ) -> Result<(), StoreError> {
-        let bytes = batch.size_in_bytes() as u64;
+        let (began, bytes) = (Instant::now(), batch.size_in_bytes() as u64);
         let large_bytes = (options.write_buffer_bytes as u64 / LARGE_DIVISOR).max(LARGE_BYTES_MIN);
-        let is_large =
-            bytes >= large_bytes && shared.property(TABLE_BYTES) < TABLE_FILES_MAX * large_bytes;
-        // A manifest that loses its last record loses a table file. Later entries show that by their gap, and
-        // `SYNCED` shows it if nothing follows. Another batch in the write-ahead log would hide it.
-        let would_hide = self.is_after_table && content == Content::NoEntries;
+        let is_large = bytes >= large_bytes
+            && !self.is_slow(began)
+            && shared.property(TABLE_BYTES) < TABLE_FILES_MAX * large_bytes;
         // The table file has everything that is in memory, and the batch waits for it.
-        if would_hide || (is_large && shared.property(ALL_BUFFERS_BYTES) <= 2 * bytes) {
-            if !self.is_after_table {
-                // The next write-ahead log reserves as much space as the first family that is flushed has memory.
-                batch.delete(keys::NONE);
-            }
-            *self = Self { is_after_table: true, ..Self::default() };
-            return shared.write_to_table(batch, operation);
+        if is_large && shared.property(ALL_BUFFERS_BYTES) <= 2 * bytes {
+            let number = shared.db.latest_sequence_number() + 1;
+            batch.put(keys::TABLE, keys::encode(keys::TABLE, &number));
+            *self = Self { unconfirmed_table: Some(number), ..Self::default() };
+            shared.write_to_table(batch, operation)?;
+            self.on_written(began, SLOW_TABLE);
+            return Ok(());
         }
-        self.is_after_table = false;
+        if let Some(number) = self.unconfirmed_table.take() {
+            batch.put(keys::AFTER_TABLE, keys::encode(keys::AFTER_TABLE, &number));
+        }
         shared.write_ahead(batch, operation)?;
+        self.on_written(began, SLOW_SYNC);
         self.keep_zeros(shared, bytes);
         if !is_large {
             self.surplus_bytes = self.surplus_bytes.saturating_sub(bytes);
@@ -87,6 +102,16 @@ impl Writer {
             shared.begin_table_file()?;
         }
         Ok(())
+    }
+
+    fn on_written(&mut self, began: Instant, time_max: Duration) {
+        if began.elapsed() > time_max {
+            self.slow_until = Some(Instant::now() + SLOW_TIME);
+        }
+    }
+
+    fn is_slow(&self, now: Instant) -> bool {
+        self.slow_until.is_some_and(|until| now < until)
     }
 
     /// Follows a batch of so many bytes in the write-ahead log.
@@ -158,5 +183,19 @@ impl Shared {
     /// A number of the log's column family; 0 if RocksDB does not return it.
     pub(super) fn property(&self, name: &str) -> u64 {
         self.db.property_int_value_cf(self.log_family(), name).ok().flatten().unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn slow_write_counts_for_a_while() {
+        let (mut writer, now) = (Writer::default(), Instant::now());
+        writer.on_written(now, Duration::MAX);
+        assert!(!writer.is_slow(now));
+        writer.on_written(now - 2 * SLOW_SYNC, SLOW_SYNC);
+        assert_eq!([now, Instant::now() + SLOW_TIME].map(|at| writer.is_slow(at)), [true, false]);
     }
 }

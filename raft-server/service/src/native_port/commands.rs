@@ -112,7 +112,8 @@ impl Commands {
         let _large_place = if bytes >= LARGE_BYTES {
             let place =
                 self.services.large_commands().wait_for(bytes, self.large_sessions.acquire());
-            Some(place.await.map_err(|busy| CommandError::NoOutput(NoOutput::Crowded(busy)))?)
+            let place = place.await.inspect_err(|_| self.services.count_busy_proposal());
+            Some(place.map_err(|busy| CommandError::NoOutput(NoOutput::Crowded(busy)))?)
         } else {
             None
         };

@@ -89,6 +89,10 @@ impl Services {
         &self.0.large_commands
     }
 
+    pub(crate) fn count_busy_proposal(&self) {
+        self.0.node.count_busy_proposal();
+    }
+
     /// The end of a command whose outcome this node cannot learn.
     pub(crate) fn unknown_outcome(&self) -> NoOutput {
         NoOutput::Node(ProposeError::Unknown { leader: self.0.node.leadership().leader })
