@@ -77,6 +77,15 @@ impl LargeCommands {
         Box::pin(self.wait_for(bytes, self.admit_large(bytes))).await
     }
 
+    /// The same for a command that may be in the log already. A refusal would leave its outcome unknown, so it needs no
+    /// place among those that wait.
+    pub(super) async fn admit_again(&self, bytes: usize) -> Result<Admitted<'_>, Refusal> {
+        if bytes < LARGE_BYTES {
+            return self.admit(bytes).await;
+        }
+        Box::pin(self.wait_for(0, self.admit_large(bytes))).await
+    }
+
     /// Lets a large command wait for something, unless too many wait or it takes too long.
     pub(crate) async fn wait_for<T>(
         &self,
@@ -170,6 +179,7 @@ mod tests {
             other => panic!("{other:?}"),
         };
         let pauses: Vec<_> = (0..300).map(|_| pause()).collect();
+        assert!(commands.admit_again(MIB).now_or_never().is_none(), "a repeated one waits");
         assert_eq!(pauses[0], RETRY_AFTER_MIN);
         assert_eq!(pauses[32], RETRY_AFTER_MIN + Duration::from_secs(1));
         assert_eq!(pauses[299], RETRY_AFTER_MAX);

@@ -103,7 +103,9 @@ impl Services {
         let Proposal { command, space_use } = proposal;
         // Forgets the entry of an earlier attempt.
         timing::enter(Stage::Replicate);
-        let admitted = self.0.large_commands.admit(command.len()).await;
+        let (large, bytes) = (&self.0.large_commands, command.len());
+        let admitted =
+            if is_repeated { large.admit_again(bytes).await } else { large.admit(bytes).await };
         let _admitted = admitted
             .inspect_err(|_| self.0.node.count_busy_proposal())
             .map_err(NoOutput::Crowded)?;
