@@ -230,7 +230,9 @@ async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static
 fn accept(peer: &Arc<Peer>, request: Request<RecvStream>, reply: SendResponse<Bytes>) {
     let ((head, body), own) = (request.into_parts(), Arc::clone(peer));
     peer.executor.execute(Box::pin(async move {
-        http2::answer(reply, pin!(request::respond(&own, &head, RequestBody::Http2(body)))).await;
+        // A stream does not keep its headers.
+        let response = async move { request::respond(&own, &head, RequestBody::Http2(body)).await };
+        http2::answer(reply, pin!(response)).await;
     }));
 }
 

@@ -15,10 +15,14 @@ use std::task::{Context, Poll};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use raft_inline_tasks::{end_turn, is_polled_inline};
 use tokio::task::coop::unconstrained;
 
 /// After so many polls of calls, other connections have their turn. Flow control bounds the work of each poll.
 const ROUND_POLLS_MAX: usize = 512;
+
+/// The same on another thread than those of the port, which may be the one that runs Raft.
+const INLINE_POLLS_MAX: usize = 8;
 
 type Accepted = Vec<(Kind, BoxFuture<'static, ()>)>;
 
@@ -105,7 +109,9 @@ impl Future for Work<'_> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Kind> {
         let Self { kind, future, polls } = self.get_mut();
-        if *kind == Kind::Call && polls.fetch_add(1, Ordering::Relaxed) >= ROUND_POLLS_MAX {
+        let polls_max = if is_polled_inline() { INLINE_POLLS_MAX } else { ROUND_POLLS_MAX };
+        if *kind == Kind::Call && polls.fetch_add(1, Ordering::Relaxed) >= polls_max {
+            end_turn();
             // Two that wake themselves end the round.
             cx.waker().wake_by_ref();
             return Poll::Pending;

@@ -93,6 +93,12 @@ impl Barriers {
         }
     }
 
+    /// Fails all reads from now on.
+    pub(super) fn stop(&self) {
+        *self.ended() = (u64::MAX, Err(Error::STOPPED));
+        self.waiting.iter().for_each(Notify::notify_waiters);
+    }
+
     /// The outcome of this barrier or of a later one; `None` once the caller gives up.
     async fn until_ended(
         &self,
@@ -121,8 +127,7 @@ impl Barriers {
 
 impl Drop for Serving<'_> {
     fn drop(&mut self) {
-        *self.0.ended() = (u64::MAX, Err(Error::STOPPED));
-        self.0.waiting.iter().for_each(Notify::notify_waiters);
+        self.0.stop();
     }
 }
 

@@ -45,6 +45,15 @@ impl ServiceTasks {
     }
 }
 
+/// Fails the reads also if the task of the barriers ends before its first poll: they have no timers of their own.
+struct BarriersOwner(Services);
+
+impl Drop for BarriersOwner {
+    fn drop(&mut self) {
+        self.0.1.barriers.stop();
+    }
+}
+
 impl Services {
     pub(crate) fn start(
         config: ServicesConfig,
@@ -89,8 +98,11 @@ impl Services {
     fn serve_barriers(&self) -> ServiceTasks {
         let (mut tasks, services, node) =
             (ServiceTasks(JoinSet::new()), self.clone(), self.0.node.clone());
-        let pass_barriers =
-            async move { services.1.barriers.serve(|| services.read_barrier()).await };
+        let owner = BarriersOwner(services);
+        let pass_barriers = async move {
+            let BarriersOwner(services) = &{ owner };
+            services.1.barriers.serve(|| services.read_barrier()).await;
+        };
         tasks.spawn(&node, pass_barriers);
         tasks
     }

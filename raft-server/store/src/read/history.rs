@@ -69,7 +69,6 @@ pub enum History {
 
 /// A store of which one revision and all later ones stay readable.
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the service uses it")]
 pub struct HeldStore {
     database: Arc<Database>,
     /// The oldest revision that can be read.
@@ -125,6 +124,12 @@ impl KvReader {
 
 /// Changes with their revisions, and the last revision that they cover.
 type Selected = (Vec<(Revision, Change)>, Revision);
+
+impl std::fmt::Debug for HeldStore {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("HeldStore").field("revision", &self.revision()).finish_non_exhaustive()
+    }
+}
 
 impl HeldStore {
     /// `None` if the revision is removed.

@@ -63,8 +63,8 @@ impl Services {
             // Most nodes have no watch, and their writes need not wake this task.
             if let Some(first_stream) = index.is_empty().then(|| hub.rest()).flatten() {
                 drop(before.take());
-                reached = first_stream.await;
-                before = reader.hold(reached).map(Arc::new);
+                let (claimed, held) = first_stream.await;
+                (reached, before) = (claimed, held.map(Arc::new));
             } else {
                 flushes.changed().await.ok()?;
             }

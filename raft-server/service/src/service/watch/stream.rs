@@ -137,7 +137,10 @@ impl WatchStream {
             timer_due: None,
             items: VecDeque::new(),
             complete: Revision::ZERO,
-            delivered: services.0.hub.open_stream(|| services.0.reader.revision()),
+            delivered: services.0.hub.open_stream(|| {
+                let newest = services.0.reader.revision();
+                (newest, services.0.reader.hold(newest))
+            }),
             progress_request: None,
             next_notification: Instant::now() + services.0.config.options.progress_interval,
             timer: Box::pin(sleep(Duration::ZERO)),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use raft_server_protocol::commands::Revision;
 use raft_server_store::EventFilter;
+use raft_server_store::HeldStore;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -50,6 +51,8 @@ struct Arrivals {
     claimed: Revision,
     /// Whether it waits for a stream, and not for the store.
     is_resting: bool,
+    /// Keeps the revision at which the first stream has ended that wait, until the dispatcher holds it.
+    held: Option<HeldStore>,
     last_number: u64,
     moves: Moves,
 }
@@ -125,14 +128,15 @@ impl Hub {
         self.current.load(Ordering::Relaxed)
     }
 
-    /// Counts a stream while it has the receiver of the delivered revision. `newest` returns that of the store.
+    /// Counts a stream while it has the receiver of the delivered revision. `newest` returns that of the store, and
+    /// holds it.
     pub(crate) fn open_stream(
         &self,
-        newest: impl FnOnce() -> Revision,
+        newest: impl FnOnce() -> (Revision, Option<HeldStore>),
     ) -> watch::Receiver<Revision> {
         let mut arrivals = self.arrivals();
         if std::mem::take(&mut arrivals.is_resting) {
-            arrivals.claimed = newest();
+            (arrivals.claimed, arrivals.held) = newest();
             self.set_delivered(arrivals.claimed);
             self.first_stream.notify_one();
         }
@@ -140,12 +144,13 @@ impl Hub {
     }
 
     /// Has the dispatcher rest if there is no stream. The future returns the revision after which it continues.
-    pub(crate) fn rest(&self) -> Option<impl Future<Output = Revision>> {
+    pub(crate) fn rest(&self) -> Option<impl Future<Output = (Revision, Option<HeldStore>)>> {
         let mut arrivals = self.arrivals();
         arrivals.is_resting = self.delivered.receiver_count() == 0;
         arrivals.is_resting.then_some(async {
             self.first_stream.notified().await;
-            self.arrivals().claimed
+            let mut arrivals = self.arrivals();
+            (arrivals.claimed, arrivals.held.take())
         })
     }
 
@@ -176,10 +181,10 @@ mod tests {
     fn dispatcher_rests_only_without_streams_and_continues_where_the_first_one_opens() {
         let hub = Hub::default();
         let mut resting = pin!(hub.rest().unwrap());
-        assert_eq!(resting.as_mut().now_or_never(), None);
-        let streams = [7, 9].map(|newest| hub.open_stream(|| Revision(newest)));
+        assert!(resting.as_mut().now_or_never().is_none());
+        let streams = [7, 9].map(|newest| hub.open_stream(|| (Revision(newest), None)));
         assert_eq!(*streams[1].borrow(), Revision(7));
-        assert_eq!(resting.now_or_never(), Some(Revision(7)));
+        assert_eq!(resting.now_or_never().map(|(claimed, _)| claimed), Some(Revision(7)));
         assert!(hub.rest().is_none());
         drop(streams);
         assert!(hub.rest().is_some());
