@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio::task::coop::has_budget_remaining;
 
 use crate::home::Home;
-use crate::turn;
+use crate::turn::{self, Woken};
 
 pub(crate) type BoxFuture = Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -48,10 +48,6 @@ impl Task {
         Arc::new(Self { home, runtime: Handle::current(), state, poll_ended: Condvar::new() })
     }
 
-    pub(crate) const fn home(&self) -> &Arc<Home> {
-        &self.home
-    }
-
     /// A poll by the owner. A panic of the future continues here, on whichever thread it began.
     pub(crate) fn poll_at_home(self: &Arc<Self>, owner: &Waker) -> Poll<()> {
         let mut state = self.state();
@@ -70,33 +66,6 @@ impl Task {
                 state.phase = phase;
                 Poll::Pending
             }
-        }
-    }
-
-    /// A poll by a thread that is no worker of its home. Timers and tasks that it creates belong to its home.
-    pub(crate) fn poll_inline(self: &Arc<Self>) {
-        let poll = || {
-            let has_ended = matches!(self.poll_future(self.state()).phase, Phase::Ended(_));
-            // Tokio would wake a task without budget only after the other tasks of this thread.
-            has_ended || !has_budget_remaining()
-        };
-        let goes_home = if Handle::try_current().is_ok() {
-            let _entered = self.runtime.enter();
-            poll()
-        } else {
-            // This gives it the budget of a task, without which it might never return.
-            self.runtime.block_on(async { poll() })
-        };
-        if goes_home {
-            turn::end_turn();
-            self.wake_at_home();
-        }
-    }
-
-    pub(crate) fn wake_at_home(&self) {
-        let owner = self.state().owner.clone();
-        if let Some(owner) = owner {
-            owner.wake();
         }
     }
 
@@ -156,6 +125,38 @@ impl Task {
     /// Nothing under the lock can panic.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Woken for Task {
+    fn home(&self) -> &Arc<Home> {
+        &self.home
+    }
+
+    fn poll_inline(self: Arc<Self>) {
+        let poll = || {
+            let has_ended = matches!(self.poll_future(self.state()).phase, Phase::Ended(_));
+            // Tokio would wake a task without budget only after the other tasks of this thread.
+            has_ended || !has_budget_remaining()
+        };
+        let goes_home = if Handle::try_current().is_ok() {
+            let _entered = self.runtime.enter();
+            poll()
+        } else {
+            // This gives it the budget of a task, without which it might never return.
+            self.runtime.block_on(async { poll() })
+        };
+        if goes_home {
+            turn::end_turn();
+            self.wake_at_home();
+        }
+    }
+
+    fn wake_at_home(&self) {
+        let owner = self.state().owner.clone();
+        if let Some(owner) = owner {
+            owner.wake();
+        }
     }
 }
 

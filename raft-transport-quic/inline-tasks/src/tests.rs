@@ -27,7 +27,7 @@ fn home_of(runtime: &Runtime) -> Arc<Home> {
 }
 
 /// Returns when the runtime has polled the tasks that were spawned before, and sleeps.
-fn until_asleep(runtime: &Runtime) {
+fn until_parked(runtime: &Runtime) {
     let (home, began) = (home_of(runtime), Instant::now());
     while !home.needs_help() {
         assert!(began.elapsed() < PATIENCE);
@@ -45,7 +45,7 @@ fn waiting<F: Future<Output = ()> + Send>(
         woken.await.unwrap();
         rest().await;
     }));
-    until_asleep(runtime);
+    until_parked(runtime);
     (move || wake.send(()).unwrap(), task)
 }
 
@@ -56,7 +56,7 @@ fn reporting(runtime: &Runtime) -> (impl FnOnce() + use<>, impl FnOnce() -> Thre
         woken.await.unwrap();
         report.send(thread::current().id()).unwrap();
     }));
-    until_asleep(runtime);
+    until_parked(runtime);
     (move || wake.send(()).unwrap(), move || reported.recv_timeout(PATIENCE).unwrap())
 }
 
@@ -116,7 +116,7 @@ fn worker_polls_the_task_of_another_runtime_unless_it_is_busy() {
     for (polls_before, helps) in [(0, true), (100, false)] {
         let (first, second) = (runtime(), runtime());
         let ((wake, thread), (report, reported)) = (reporting(&second), mpsc::channel());
-        until_asleep(&first);
+        until_parked(&first);
         first.spawn(inline(async move {
             let mut polls = 0..polls_before;
             poll_fn(|context| match polls.next() {
@@ -226,7 +226,7 @@ fn owner_drops_the_future_itself_after_the_poll_in_progress() {
     });
     let polled = async move { (Pin::new(&mut task).poll(&mut Context::from_waker(&waker)), task) };
     let (_, task) = runtime.block_on(runtime.spawn(polled)).unwrap();
-    until_asleep(&runtime);
+    until_parked(&runtime);
     let helper = thread::spawn(|| then_poll_woken(|| wake.send(())));
     begun.recv_timeout(PATIENCE).unwrap();
     drop(task);

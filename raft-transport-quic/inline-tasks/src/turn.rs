@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use crate::task::Task;
+use crate::home::Home;
 
 /// The tasks that wait for a thread at a time.
 const WOKEN_MAX: usize = 16;
@@ -21,9 +21,19 @@ thread_local! {
     static IS_POLLED_INLINE: Cell<bool> = const { Cell::new(false) };
 }
 
+/// What a turn needs of a task.
+pub(crate) trait Woken {
+    fn home(&self) -> &Arc<Home>;
+
+    /// A poll by a thread that is no worker of its home. Timers and tasks that it creates belong to its home.
+    fn poll_inline(self: Arc<Self>);
+
+    fn wake_at_home(&self);
+}
+
 struct Turn {
     phase: Phase,
-    woken: VecDeque<Arc<Task>>,
+    woken: VecDeque<Arc<dyn Woken>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -94,19 +104,19 @@ pub async fn return_home() {
 }
 
 /// Takes a task that this thread wakes, if it polls that later.
-pub(crate) fn collect(task: &Arc<Task>) -> bool {
+pub(crate) fn collect(task: &Arc<impl Woken + 'static>) -> bool {
     // A destructor of another thread-local value may wake a task.
     let collected = TURN.try_with(|turn| {
         let Turn { phase, woken } = &mut *turn.borrow_mut();
         if *phase != Phase::Collecting {
             return false;
         }
-        if woken.iter().any(|other| Arc::ptr_eq(other, task)) {
+        if woken.iter().any(|other| std::ptr::addr_eq(Arc::as_ptr(other), Arc::as_ptr(task))) {
             return true;
         }
         let collects = woken.len() < WOKEN_MAX && task.home().needs_help();
         if collects {
-            woken.push_back(Arc::clone(task));
+            woken.push_back(task.clone());
         }
         collects
     });
@@ -125,7 +135,7 @@ fn poll_woken() {
         let Some(task) = next() else { return };
         let (first, began) = *times.get_or_insert_with(|| (Instant::now(), Instant::now()));
         IS_POLLED_INLINE.set(true);
-        task.poll_inline();
+        Arc::clone(&task).poll_inline();
         IS_POLLED_INLINE.set(false);
         let ended = Instant::now();
         task.home().on_polled_inline(began, ended);

@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::message::{Body, ReadIndexResponse};
 use crate::state::NodeState;
 use crate::types::{LogIndex, NodeId, ReadIndexId, RequestId, Round, Timestamp};
 
@@ -114,4 +115,13 @@ impl ReadQueue {
             Reader::Peer { .. } => None,
         })
     }
+}
+
+pub(super) fn respond_to_read_index(
+    state: &mut NodeState,
+    to: NodeId,
+    id: ReadIndexId,
+    read_index: Option<LogIndex>,
+) {
+    state.send(to, Body::ReadIndexResponse(ReadIndexResponse { id, read_index }));
 }

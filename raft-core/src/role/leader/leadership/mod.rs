@@ -7,13 +7,12 @@ mod reads;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use self::reads::respond_to_read_index;
 use super::commit;
 use super::forwarded::ForwardedToLeader;
 use super::lease::Lease;
 use super::membership_change::MembershipChanges;
 use super::preference::Preference;
-use super::read_index::ReadQueue;
+use super::read_index::{ReadQueue, respond_to_read_index};
 use super::replication::Replication;
 use super::transfer::LeadershipTransfer;
 use crate::config::CommitNotification;

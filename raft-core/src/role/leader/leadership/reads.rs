@@ -3,10 +3,8 @@
 use alloc::vec::Vec;
 
 use super::Leader;
-use crate::message::{Body, ReadIndexResponse};
-use crate::role::leader::read_index::{Confirmation, Reader, Spared};
+use crate::role::leader::read_index::{Confirmation, Reader, Spared, respond_to_read_index};
 use crate::state::NodeState;
-use crate::types::{LogIndex, NodeId, ReadIndexId};
 
 impl Leader {
     /// Completes the reads that a quorum has confirmed, and begins the round that confirms the next
@@ -70,13 +68,4 @@ impl Leader {
         }
         state.complete_reads_at(read_index, requests);
     }
-}
-
-pub(super) fn respond_to_read_index(
-    state: &mut NodeState,
-    to: NodeId,
-    id: ReadIndexId,
-    read_index: Option<LogIndex>,
-) {
-    state.send(to, Body::ReadIndexResponse(ReadIndexResponse { id, read_index }));
 }
