@@ -72,6 +72,7 @@ fn known_bugs_are_found_and_reported_in_forty_lines() {
                 "leaders are elected by a quorum",
                 "one vote",
                 "election safety",
+                "leadership is transferred to a voter with the whole log",
             ],
             KnownBug::RespondsToUnconfirmedReads
             | KnownBug::AcceptsAcknowledgementsOfOlderRounds

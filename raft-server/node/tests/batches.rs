@@ -133,17 +133,21 @@ async fn proposal_that_waits_is_refused_when_the_node_fails() {
     assert_eq!(waiting.await, Err(ProposeError::Stopped));
 }
 
-/// The follower has three commands, and knows that two are committed. It has applied nothing.
+/// The follower has three commands, and knows that two are committed. It has applied none.
 async fn with_entries_that_wait_at_a_follower() -> Cluster {
     let mut queues = QueueLimits::default();
     queues.apply_delay_max = NEVER;
     let cluster = led_with(queues).await;
+    // From then on it gets each entry at once, with the commit index of the one before.
+    let is_matched =
+        |status: &NodeStatus| status.raft.progress[&NodeId(2)].match_index == LogIndex(1);
+    cluster.leader().status_with(is_matched).await;
     for command in ["a", "b", "c"] {
         cluster.leader().propose(command).await.expect("the leader commits it");
     }
     let has_all = |status: &NodeStatus| status.raft.persisted_index == LogIndex(4);
     cluster.members[1].status_with(has_all).await;
-    assert_eq!(cluster.members[1].handle.status().await.raft.applied_index, LogIndex::ZERO);
+    assert!(cluster.members[1].handle.status().await.raft.applied_index <= LogIndex(1));
     cluster
 }
 

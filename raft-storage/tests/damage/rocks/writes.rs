@@ -84,6 +84,21 @@ fn large_entries_leave_the_write_ahead_log_once_they_prevail() {
     });
 }
 
+/// Cuts the manifest in what the end of the process leaves. To close the store would write further table files.
+fn assert_loss_is_detected(directory: &Path, manifest: &Path, length: u64) {
+    let copy = TempDir::new().expect("a directory");
+    copy_directory(directory, copy.path());
+    let manifest = copy.path().join(manifest.strip_prefix(directory).expect("it is in there"));
+    let cut = OpenOptions::new().write(true).open(manifest).and_then(|it| it.set_len(length));
+    cut.expect("the manifest is cut");
+    let error = match open(copy.path()) {
+        Ok(mut store) => store.recover().expect_err("the loss is detected").to_string(),
+        Err(error) => error.to_string(),
+    };
+    println!("SEEN {error}");
+    assert!(error.contains("was synced"), "{error}");
+}
+
 /// A vote in the write-ahead log would have the last sequence number, and nothing would show the loss.
 #[test]
 fn table_file_that_the_manifest_has_lost_is_detected_also_after_a_vote() {
@@ -95,10 +110,7 @@ fn table_file_that_the_manifest_has_lost_is_detected_also_after_a_vote() {
         store.persist(&[one_entry(2, MIB)]).unwrap();
         let vote = HardState { term: Term(2), voted_for: Some(NodeId(2)), commit: LogIndex(0) };
         store.persist(&[Persist { hard_state: Some(vote), ..append(1, 0) }]).unwrap();
-        drop(store);
-        OpenOptions::new().write(true).open(manifest).unwrap().set_len(length).unwrap();
-        let error = open(directory.path()).unwrap().recover().unwrap_err().to_string();
-        assert!(error.contains("was synced"), "{error}");
+        assert_loss_is_detected(directory.path(), &manifest, length);
     });
 }
 
@@ -119,10 +131,7 @@ fn lost_table_file_is_detected_also_if_it_has_replaced_entries() {
             .persist(&[Persist { truncate_from: Some(LogIndex(1)), ..of_term_2(1, 1 << 20) }])
             .unwrap();
         store.persist(&[of_term_2(2, 10)]).unwrap();
-        drop(store);
-        OpenOptions::new().write(true).open(manifest).unwrap().set_len(length).unwrap();
-        let error = open(directory.path()).unwrap().recover().unwrap_err().to_string();
-        assert!(error.contains("was synced"), "{error}");
+        assert_loss_is_detected(directory.path(), &manifest, length);
     });
 }
 
