@@ -95,7 +95,6 @@ fn assert_loss_is_detected(directory: &Path, manifest: &Path, length: u64) {
         Ok(mut store) => store.recover().expect_err("the loss is detected").to_string(),
         Err(error) => error.to_string(),
     };
-    println!("SEEN {error}");
     assert!(error.contains("was synced"), "{error}");
 }
 
