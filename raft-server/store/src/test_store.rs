@@ -153,6 +153,10 @@ impl TestDatabase {
         Self::open(dir)
     }
 
+    pub(crate) fn into_parts(self) -> (Database, TempDir) {
+        (self.database, self.dir)
+    }
+
     pub(crate) const fn database(&self) -> &Database {
         &self.database
     }

@@ -7,7 +7,7 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use raft_core::LogIndex;
 use raft_server_protocol::commands::Revision;
-use raft_storage::{DeletedFiles, remove_incomplete_writes};
+use raft_storage::remove_incomplete_writes;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     BottommostLevelCompaction, ColumnFamily, CompactOptions, DB, DEFAULT_COLUMN_FAMILY_NAME,
@@ -17,6 +17,7 @@ use rocksdb::{
 use super::change_blocks::ChangeBlocks;
 use super::directory::OwnedDirectory;
 use super::holds::{Hold, Holds};
+use super::open_files::OpenFiles;
 use super::recent::RecentVersions;
 use super::staged::Newest;
 use super::sweep_state::SweepState;
@@ -53,8 +54,7 @@ impl Family {
 /// not in table files yet. All column families are flushed together, so that the table files are
 /// always the state after one batch.
 pub(crate) struct Database {
-    db: DB,
-    _deleted_files: DeletedFiles,
+    db: OpenFiles,
     /// Writes to memory only.
     unlogged: WriteOptions,
     /// Options of reads of the newest versions that must not wait for the disk, and of others. Creating
@@ -87,9 +87,6 @@ pub(crate) struct Database {
     holds: Holds,
     change_blocks: ChangeBlocks,
     tallies: Tallies,
-    /// Fields drop in the order of their declaration: the directory is removed, if it is replaced,
-    /// and its lock released after the database is closed.
-    directory: OwnedDirectory,
 }
 
 impl Database {
@@ -112,8 +109,7 @@ impl Database {
         let mut unlogged = WriteOptions::default();
         unlogged.disable_wal(true);
         let database = Self {
-            db,
-            _deleted_files: DeletedFiles::watch(path),
+            db: OpenFiles::new(db, directory),
             unlogged,
             in_memory,
             newest,
@@ -134,7 +130,6 @@ impl Database {
             holds: Holds::default(),
             change_blocks: ChangeBlocks::default(),
             tallies: Tallies::default(),
-            directory,
         };
         let state = database
             .state(None)
@@ -202,7 +197,7 @@ impl Database {
     /// table files first, so on return all writes are durable.
     pub(crate) fn checkpoint(&self, path: &Path) -> Result<(), ReadError> {
         let created = |source| ReadError::io("creating a checkpoint", source);
-        let checkpoint = Checkpoint::new(&self.db).map_err(created)?;
+        let checkpoint = Checkpoint::new(&*self.db).map_err(created)?;
         checkpoint.create_checkpoint(path).map_err(created)?;
         self.flush()
     }
@@ -270,15 +265,15 @@ impl Database {
 
     /// The directory of the database.
     pub(crate) const fn directory(&self) -> &OwnedDirectory {
-        &self.directory
+        self.db.directory()
     }
 
     fn path(&self) -> &Path {
-        self.directory.path()
+        self.directory().path()
     }
 
     /// The database itself.
-    pub(crate) const fn db(&self) -> &DB {
+    pub(crate) fn db(&self) -> &DB {
         &self.db
     }
 

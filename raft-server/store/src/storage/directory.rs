@@ -148,6 +148,10 @@ impl OwnedDirectory {
     pub(crate) fn remove_when_dropped(&self) {
         self.is_removed.store(true, Ordering::Release);
     }
+
+    pub(super) fn is_removed_when_dropped(&self) -> bool {
+        self.is_removed.load(Ordering::Acquire)
+    }
 }
 
 impl Drop for OwnedDirectory {

@@ -7,6 +7,7 @@ pub(crate) mod directory;
 pub(crate) mod holds;
 pub(crate) mod identity;
 pub(crate) mod lookup;
+mod open_files;
 pub(crate) mod recent;
 pub(crate) mod session_index;
 pub(crate) mod shared;

@@ -1,0 +1,78 @@
+//! An open RocksDB database with its directory, and the thread on which a replaced one is closed.
+
+use std::ops::Deref;
+
+use raft_storage::DeletedFiles;
+use rocksdb::DB;
+use tokio::runtime::Handle;
+
+use super::directory::OwnedDirectory;
+
+/// Closing a database waits for the disk. The last read of a replaced one may end in a task, on a thread that also drives
+/// Raft. It is closed on a blocking thread of that runtime then.
+pub(super) struct OpenFiles(Option<Files>);
+
+/// Fields drop in the order of their declaration: the directory is removed, if it is replaced, and its lock released
+/// after the database is closed.
+struct Files {
+    db: DB,
+    _deleted: DeletedFiles,
+    directory: OwnedDirectory,
+}
+
+impl OpenFiles {
+    pub(super) fn new(db: DB, directory: OwnedDirectory) -> Self {
+        Self(Some(Files { db, _deleted: DeletedFiles::watch(directory.path()), directory }))
+    }
+
+    pub(super) const fn directory(&self) -> &OwnedDirectory {
+        &self.files().directory
+    }
+
+    const fn files(&self) -> &Files {
+        self.0.as_ref().expect("only the drop takes the files")
+    }
+}
+
+impl Deref for OpenFiles {
+    type Target = DB;
+
+    fn deref(&self) -> &DB {
+        &self.files().db
+    }
+}
+
+impl Drop for OpenFiles {
+    fn drop(&mut self) {
+        if self.directory().is_removed_when_dropped()
+            && let Ok(runtime) = Handle::try_current()
+        {
+            let files = self.0.take();
+            runtime.spawn_blocking(move || drop(files));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use tokio::runtime::Builder;
+
+    use crate::test_store::TestDatabase;
+
+    #[test]
+    fn replaced_database_is_not_closed_in_the_task_that_read_it_last() {
+        let (database, _directory) = TestDatabase::new().into_parts();
+        let path = database.path().to_owned();
+        database.directory().remove_when_dropped();
+        let runtime = Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
+        let (release, held) = mpsc::channel::<()>();
+        runtime.spawn_blocking(move || held.recv());
+        runtime.block_on(async { drop(database) });
+        assert!(path.exists());
+        drop(release);
+        runtime.block_on(runtime.spawn_blocking(|| ())).unwrap();
+        assert!(!path.exists());
+    }
+}
