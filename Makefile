@@ -28,7 +28,7 @@ override SERVER := $(abspath $(SERVER))
 .DEFAULT_GOAL := help
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-peers bench-tcp etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
-.PHONY: etcd-compare etcd-deployments etcd-go etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks
+.PHONY: etcd-compare etcd-deployments etcd-go etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents
 .PHONY: server release-server tuned benchmarks debug-build lint outside acceptance package package-test ten-minutes dashboard-pictures
 
 help: ## What can be made
@@ -155,8 +155,9 @@ oversubscribed: benchmarks ## Write for MINUTES while four times as many threads
 flame-graphs: benchmarks ## Draw where the nodes spend CPU time while clients write; needs Linux perf
 	"$(TARGET_DIR)/release/flame-graph" --out "$(TARGET_DIR)/bench"
 
-limits: benchmarks ## Show what a request needs at least on this machine, and what it takes, also in the last bench-peers; takes BENCH_ARGS
-	"$(TARGET_DIR)/release/limits" --peers "$(TARGET_DIR)/bench/peers.json" $(BENCH_ARGS)
+limits: server release-prerequisites ## Show what a request needs at least on this machine, and what it takes, also in the last bench-peers; takes BENCH_ARGS and SERVER
+	$(CARGO) build --release -p bench --bin limits
+	"$(TARGET_DIR)/release/limits" --server "$(SERVER)" --peers "$(TARGET_DIR)/bench/peers.json" $(BENCH_ARGS)
 
 cores: benchmarks ## Show how the writes a second depend on the number of cores
 	"$(TARGET_DIR)/release/cores"
@@ -214,6 +215,10 @@ alerts: server ## Provoke a fault for each alert rule, with Prometheus and six n
 
 runbooks: server ## Carry out each runbook as it is written; needs root, and the program RELEASE_0_1_0
 	@scripts/operations/runbooks.py "$(SERVER)" "$(RELEASE_0_1_0)"
+
+incidents: server ## Provoke four incidents on real nodes; check that their recordings name the causes; needs root
+	$(CARGO) build --workspace --bin raft-testkit
+	@scripts/operations/incidents.py "$(SERVER)" "$(TARGET_DIR)/debug/raft-testkit" "$(TARGET_DIR)/incidents"
 
 dashboard-pictures: server ## Take pictures of the dashboard of real nodes; needs Chromium and Python 3.11
 	@scripts/dashboard_pictures.py "$(SERVER)" "$(TARGET_DIR)/dashboard"

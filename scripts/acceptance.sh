@@ -19,12 +19,12 @@ cd "$(dirname "$0")/.."
 
 all_trials=(
     kubernetes patroni etcd-compare etcd-migration etcd-deployments etcd-live-move etcd-clients etcd-go
-    chaos swarm runbooks mutants-listed alerts
+    chaos swarm incidents runbooks mutants-listed alerts
 )
 # Each limit leaves time for the installations and builds of a first run on two cores.
 declare -A minutes_max=(
     [kubernetes]=6 [patroni]=6 [etcd-compare]=10 [etcd-migration]=4 [etcd-deployments]=6 [etcd-live-move]=6
-    [etcd-clients]=12 [etcd-go]=15 [chaos]=7 [swarm]=5 [runbooks]=14 [mutants-listed]=22 [alerts]=15
+    [etcd-clients]=12 [etcd-go]=15 [chaos]=7 [swarm]=5 [incidents]=5 [runbooks]=14 [mutants-listed]=22 [alerts]=15
 )
 # After SIGTERM a trial has this long to end its processes and to remove its files.
 stop_seconds_max=15

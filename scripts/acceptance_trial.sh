@@ -76,6 +76,10 @@ main() {
             need_machines
             need_server prometheus prometheus promtool promtool
             ;;
+        incidents)
+            need_machines
+            need nft nftables
+            ;;
         swarm | mutants-listed) ;;
         *)
             echo "there is no trial \`$trial\`" >&2

@@ -44,6 +44,9 @@ struct Args {
     /// The JSON of `make bench-peers`, whose rows of etcd's API are shown too
     #[arg(long)]
     peers: Option<PathBuf>,
+    /// The program of the nodes [default: that of this build]
+    #[arg(long)]
+    server: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -100,7 +103,12 @@ async fn main() -> Result<()> {
         None => {}
     }
 
-    let cluster = Cluster::start(&Setup::of_this_build(directory.path().join("nodes"))?).await?;
+    let nodes = directory.path().join("nodes");
+    let setup = match args.server {
+        Some(server) => Setup::new(server, nodes),
+        None => Setup::of_this_build(nodes)?,
+    };
+    let cluster = Cluster::start(&setup).await?;
     println!();
     println!(
         "| work | clients | a second | p50 us | limit | CPU us | syncs | datagrams | bytes | limit | programs | nodes | generator | switches |"

@@ -199,6 +199,11 @@
 //! and refuse requests, but never drops a report. [`Config::check_transport`] compares the limits
 //! with the longest message that a transport delivers.
 //!
+//! # Recording
+//!
+//! After [`Node::start_recording`] a node keeps its last calls without their commands, so that an incident can be
+//! replayed: see [`recording`].
+//!
 //! # What it does not do
 //!
 //! It does not retry requests, detect duplicates (thesis §6.3), encode commands, authenticate
@@ -257,6 +262,9 @@ mod prng;
 mod progress;
 mod quorum;
 mod readable_bytes;
+mod recorded;
+mod recorder;
+pub mod recording;
 mod recovery;
 mod role;
 mod state;

@@ -1,11 +1,15 @@
 //! A deterministic generator of pseudo-random numbers.
 
+use crate::recorded::recorded;
+
 /// `SplitMix64` (Steele, Lea, Flood 2014). The sequence of a seed never changes, so that a recorded
 /// run can be replayed. Not for secrets: one output reveals all others.
 #[derive(Clone, Debug)]
 pub struct Prng {
     state: u64,
 }
+
+recorded!(Prng { state });
 
 impl Prng {
     /// Starts the sequence of a seed. All seeds are equally good.

@@ -63,10 +63,10 @@ pub mod protocol {
         FRAME_BYTES_MAX, FindingReport, FollowerReport, FrameError, FrameReader, HelloMismatch,
         LeaderHint, LeaseId, LogLevelChange, LogLevelReport, MemberChange, MemberReport,
         MemberRole, MembershipMember, MembershipReport, PROTOCOL_VERSION, REQUEST_BYTES_MAX,
-        Refusal, Reply, Request, RequestBody, Response, ResponseBody, Role, SUPPORTED_VERSIONS,
-        ServerHello, SettingReport, SettingsReport, SnapshotRequest, SnapshotResponse,
-        StatusReport, TransferReport, WatchRequest, negotiate, read_extensible, read_message,
-        write_frame,
+        RecordedMoment, Refusal, Reply, Request, RequestBody, Response, ResponseBody, Role,
+        SUPPORTED_VERSIONS, ServerHello, SettingReport, SettingsReport, SnapshotRequest,
+        SnapshotResponse, StatusReport, TransferReport, WatchRequest, negotiate, read_extensible,
+        read_message, write_frame,
     };
 }
 

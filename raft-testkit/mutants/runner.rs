@@ -1,6 +1,8 @@
 //! `mutant SECONDS KIND`: runs random schedules with the mistake in `RAFT_MUTANT`, until one fails or the
 //! CPU time has passed. KIND is 0 for cores, 1 for whole nodes, and 2 for those under a test's control. Prints
 //! the seed, the events before it, the CPU time and the violated rule.
+//!
+//! `mutant record DIRECTORY` saves the recordings of some runs. `mutant replay DIRECTORY` prints the first seed whose replay differs.
 
 // From the directory `examples` of the copy of raft-testkit.
 #[path = "../tests/whole_nodes/random.rs"]
@@ -8,18 +10,37 @@ mod controlled;
 
 use std::ops::Range;
 
-use raft_testkit::node_swarm::NodeSwarm;
+use raft_testkit::node_swarm::{NodePlan, NodeSwarm};
+use raft_testkit::replay::{IncidentKind, Replay};
 use raft_testkit::swarm::Swarm;
 
 /// Seeds between two looks at the clock.
 const SEEDS: u64 = 100;
 
 fn main() {
+    // A panic is a failure that the report contains.
+    std::panic::set_hook(Box::new(|_| {}));
+    let file = |seed: u64| format!("{}/{seed}.recording", std::env::args().nth(2).unwrap());
+    match std::env::args().nth(1).unwrap().as_str() {
+        "record" => (0..SEEDS).for_each(|seed| {
+            let recording = NodeSwarm::of_seeds(0..0).recording(&NodePlan::of_seed(seed));
+            std::fs::write(file(seed), recording).unwrap();
+        }),
+        "replay" => {
+            let differs = |&seed: &u64| {
+                let replay = Replay::open(&[file(seed)]).unwrap();
+                replay.incidents().iter().any(|it| it.kind == IncidentKind::Difference)
+            };
+            (0..SEEDS).find(differs).into_iter().for_each(|seed| print!("{seed}"));
+        }
+        _ => search(),
+    }
+}
+
+fn search() {
     let mut arguments = std::env::args().skip(1).map(|argument| argument.parse::<u64>().unwrap());
     let seconds = arguments.next().unwrap();
     let run = [run_core, run_nodes, run_controlled][arguments.next().unwrap() as usize];
-    // A panic is a failure that the report contains.
-    std::panic::set_hook(Box::new(|_| {}));
     let mut events = 0;
     for from in (0..).step_by(SEEDS as usize) {
         if cpu_seconds() > seconds as f64 {

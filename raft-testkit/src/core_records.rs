@@ -80,7 +80,6 @@ pub(crate) const fn cause_text(cause: RoleCause) -> &'static str {
 
 /// The record of an input other than a message. `None` for the requests of clients, and for what the state
 /// after it shows.
-#[cfg_attr(not(feature = "nodes"), expect(dead_code, reason = "for runs of whole nodes"))]
 pub(crate) fn input_kind(input: &Input) -> Option<RecordKind> {
     let action = |action: &str| RecordKind::TestAction { action: action.to_owned() };
     let kind = match input {

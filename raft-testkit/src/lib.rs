@@ -103,6 +103,10 @@
 //! assert!(table.contains("becomes leader"));
 //! ```
 //!
+//! # Recordings
+//!
+//! [`replay`] explains what real nodes have recorded, and [`Cluster::from_recording`] continues it.
+//!
 //! # Random schedules
 //!
 //! [`swarm::Swarm`] runs random schedules of actions and faults, one for each seed. A failing seed
@@ -169,6 +173,7 @@ mod port_call;
 pub mod preload;
 mod reception;
 mod recorder;
+pub mod replay;
 mod run_statistics;
 pub mod script;
 pub mod seeds;

@@ -18,6 +18,11 @@ impl Default for NodeClock {
 }
 
 impl NodeClock {
+    /// An exact clock that shows this at this virtual time.
+    pub(crate) const fn showing(now: Timestamp, shown: Timestamp) -> Self {
+        Self { rate: 1_000, since: now, shown }
+    }
+
     /// Changes the rate at this virtual time.
     pub(crate) fn set_rate(&mut self, now: Timestamp, rate: u64) {
         *self = Self { rate, since: now, shown: self.at(now) };

@@ -10,6 +10,7 @@ mod outputs;
 mod pauses;
 mod readme;
 mod records;
+mod replay;
 mod scenario_files;
 mod scenario_grammar;
 mod scenario_registry;

@@ -76,6 +76,8 @@ fn instrumented(server: &Path, profiles: &Path) -> Command {
         }
     }
     command.env("LLVM_PROFILE_FILE", profiles.join("%p.profraw"));
+    // Instrumented nodes are slow, and an election would fail a request.
+    command.env("RAFT_SERVER_ELECTION_TIMEOUT", "2s");
     command
 }
 

@@ -13,6 +13,7 @@ mod nodes;
 mod operators;
 mod output;
 mod record;
+mod recordings;
 mod recovery;
 mod report;
 mod run;
@@ -77,7 +78,11 @@ fn main() -> anyhow::Result<ExitCode> {
         }
     };
 
-    let violations = violations(&finished, time);
+    let mut violations = violations(&finished, time);
+    match recordings::replay(&finished.recordings) {
+        Ok(summary) => print(&summary),
+        Err(error) => violations.push(Violation::new(format!("the replay fails: {error:#}"))),
+    }
     print(&report::summary(&finished, &violations));
     if violations.is_empty() {
         return Ok(ExitCode::SUCCESS);

@@ -18,6 +18,8 @@ use raft_storage::RocksLogStore;
 use rustix::process::Signal;
 use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 
+use crate::recordings::Recordings;
+
 /// How long a node may take to report its status. A stopped process reports none.
 const STATUS_TIME_MAX: Duration = Duration::from_millis(300);
 /// The exit code of a node whose disk has failed.
@@ -34,6 +36,7 @@ pub(crate) struct Nodes {
     members: Mutex<BTreeSet<usize>>,
     /// The nodes whose disks have failed, so that their processes may end.
     failed_disks: Mutex<BTreeSet<usize>>,
+    recordings: Recordings,
 }
 
 /// Where a node is reached.
@@ -59,7 +62,12 @@ pub(crate) fn id_of(place: usize) -> NodeId {
 
 impl Nodes {
     /// Of a running cluster with so many members and nodes.
-    pub(crate) fn new(cluster: Cluster, members: usize, nodes: usize) -> anyhow::Result<Self> {
+    pub(crate) fn new(
+        cluster: Cluster,
+        members: usize,
+        nodes: usize,
+        recordings: Recordings,
+    ) -> anyhow::Result<Self> {
         let addresses = |place| {
             Ok(NodeAddresses {
                 peer: cluster.peer_address(place).to_owned(),
@@ -74,6 +82,7 @@ impl Nodes {
             faults: (0..nodes).map(|_| Arc::default()).collect(),
             members: Mutex::new((0..members).collect()),
             failed_disks: Mutex::default(),
+            recordings,
             cluster: AsyncMutex::new(cluster),
         })
     }
@@ -138,8 +147,14 @@ impl Nodes {
         latest
     }
 
+    /// The directories with recordings.
+    pub(crate) fn recordings(&self) -> Vec<PathBuf> {
+        self.recordings.places(self.nodes.iter().map(|node| node.data_directory.as_path()))
+    }
+
     /// Kills a node if it runs.
     pub(crate) async fn kill(&self, place: usize) -> anyhow::Result<()> {
+        self.recordings.fetch(&self.client, &self.nodes[place].client).await?;
         let mut cluster = self.cluster.lock().await;
         self.check_end(place, cluster.ended(place)?)?;
         if cluster.is_running(place) { cluster.kill(place).await } else { Ok(()) }

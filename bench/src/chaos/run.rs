@@ -20,6 +20,7 @@ use crate::nodes::Nodes;
 use crate::operators::Operators;
 use crate::output::print;
 use crate::record::{Call, Recorder};
+use crate::recordings::Recordings;
 use crate::recovery::{self, RecoveryTimes};
 use crate::schedule::{FaultKind, Schedule};
 use crate::timeline::{PastFault, Timeline};
@@ -31,6 +32,8 @@ const CALL_TIME_MAX: Duration = Duration::from_secs(3);
 /// The log keeps little, so that a node that was away for a second needs a snapshot.
 const SMALL_LOG: &str = "compaction_kept_entries = 100\ncompaction_kept_bytes = \"32KiB\"\n\
                          compaction_follower_bytes = \"32KiB\"\n";
+/// The recordings of a run of any length fit into one replay.
+const SMALL_RING: &str = "recording_bytes = \"4MiB\"\n";
 
 /// What runs differ in.
 #[derive(Clone, Copy, Debug)]
@@ -53,6 +56,8 @@ pub(crate) struct Finished {
     /// The data directories of the members, if these have agreed at the end and have stopped.
     pub(crate) data: Vec<PathBuf>,
     pub(crate) snapshots_received: usize,
+    /// The directories with the recordings of all processes.
+    pub(crate) recordings: Vec<PathBuf>,
 }
 
 /// Runs a cluster in a directory, with this program or that of this build.
@@ -72,7 +77,7 @@ pub(crate) async fn run(
         None => Setup::of_this_build(directory.to_owned())?,
     };
     let cluster = Cluster::start(&Setup {
-        keys: [SMALL_LOG, etcd::SETTINGS].concat(),
+        keys: [SMALL_LOG, SMALL_RING, etcd::SETTINGS].concat(),
         has_etcd_port: true,
         nodes: MEMBERS,
         spares: SPARES,
@@ -92,7 +97,8 @@ pub(crate) async fn run(
     let probe = recorded(Retry::ExactlyOnce)?;
     let operator = cluster.client_with_timeout(Retry::WhenSafe, CALL_TIME_MAX)?;
     let logs = cluster.logs_of_nodes();
-    let nodes = Arc::new(Nodes::new(cluster, MEMBERS, MEMBERS + SPARES)?);
+    let recordings = Recordings::new(directory.join("recordings"));
+    let nodes = Arc::new(Nodes::new(cluster, MEMBERS, MEMBERS + SPARES, recordings)?);
     let operators = Arc::new(Operators::new(Arc::clone(&nodes), operator));
     let timeline = Arc::new(Timeline::new(begun, &directory.join("faults.log"))?);
     let faults = Faults { nodes, links, machines, operators, timeline };
@@ -116,8 +122,18 @@ pub(crate) async fn run(
     // A node that was never started has no log.
     let log_of = |(_, log): &(String, PathBuf)| fs::read_to_string(log).unwrap_or_default();
     let received = logs.iter().map(|log| log_of(log).matches("snapshot received").count()).sum();
+    let recordings = faults.nodes.recordings();
     let (calls, faults) = (recorder.calls(), faults.timeline.past_faults());
-    Ok(Finished { calls, etcd, faults, recovery, failure, data, snapshots_received: received })
+    Ok(Finished {
+        calls,
+        etcd,
+        faults,
+        recovery,
+        failure,
+        data,
+        snapshots_received: received,
+        recordings,
+    })
 }
 
 /// Runs periods until the deadline. An error is something that no correct cluster does.

@@ -8,6 +8,7 @@ use super::cluster_settings::ClusterSettings;
 use super::error::ConfigError;
 use super::limits::Limits;
 use super::settings::Settings;
+use crate::recorded::recorded;
 use crate::types::Identity;
 
 /// The configuration of one node. Only [`Config::new`] makes one, so it always obeys every rule of
@@ -28,6 +29,12 @@ pub struct Config {
     lease_duration: Option<Duration>,
     /// See [`Config::vote_withholding`].
     vote_withholding: Option<Duration>,
+}
+
+recorded! {
+    Config {
+        identity, seed, own, settings, message_bytes_max, lease_duration, vote_withholding,
+    }
 }
 
 impl Config {

@@ -2,6 +2,7 @@
 
 use alloc::collections::VecDeque;
 
+use crate::recorded::recorded;
 use crate::types::LogIndex;
 
 /// Entries between two marks, and bytes between them: a policy that keeps megabytes needs no more.
@@ -21,6 +22,8 @@ pub(super) struct Sizes {
     /// the log, the last its last entry. Never empty.
     marks: VecDeque<(LogIndex, u64)>,
 }
+
+recorded!(Sizes { marks });
 
 impl Sizes {
     /// The sizes of an empty log.

@@ -9,6 +9,7 @@ use super::term_runs::TermRuns;
 use crate::entries::Entries;
 use crate::entry::Entry;
 use crate::ports::LogReset;
+use crate::recorded::recorded;
 use crate::types::{LogId, LogIndex, PersistId, Term};
 
 /// The log of one node.
@@ -31,6 +32,8 @@ pub(crate) struct Log {
     /// Persists in flight, ascending: (number, last index that is durable once it completes).
     in_flight: VecDeque<(PersistId, LogIndex)>,
 }
+
+recorded!(Log { terms, tail, sizes, persisted, emitted, truncate_from, reset, in_flight });
 
 /// The part of the next `Persist` that concerns the log.
 #[derive(Default)]

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use crate::entries::{Entries, count_within};
 use crate::entry::Entry;
+use crate::recorded::{Decoder, Encoder, Malformed, Recorded, recorded};
 use crate::types::LogIndex;
 
 /// The log's newest entries.
@@ -22,12 +23,25 @@ pub(super) struct Tail {
     bytes: u64,
 }
 
+recorded!(Tail { runs, unshared, first, next, bytes });
+
 /// Entries that were appended together.
 #[derive(Clone, Debug)]
 struct Run {
     first: LogIndex,
     entries: Entries,
     bytes: u64,
+}
+
+impl Recorded for Run {
+    fn put(&self, to: &mut Encoder) {
+        self.entries.put(to);
+    }
+
+    fn take(from: &mut Decoder<'_>) -> Result<Self, Malformed> {
+        let entries = Entries::take(from)?;
+        Ok(Self::new(entries.first().ok_or(Malformed)?.index(), entries))
+    }
 }
 
 impl Run {

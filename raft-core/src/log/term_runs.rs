@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 
+use crate::recorded::recorded;
 use crate::types::{LogId, LogIndex, Term};
 
 /// The term of every index in `(base, last]`, as runs of equal terms.
@@ -17,6 +18,8 @@ pub struct TermRuns {
     /// The last covered index; `base.index` if none is.
     last: LogIndex,
 }
+
+recorded!(TermRuns { base, runs, last });
 
 impl TermRuns {
     /// Covers nothing yet; the next index is `base.index + 1`.

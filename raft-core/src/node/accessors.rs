@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{Node, Status};
+use crate::config::Config;
 use crate::contradiction::Contradiction;
 use crate::event::RoleKind;
 use crate::explain::{Explanation, LeaderFinding};
@@ -39,6 +40,25 @@ impl Node {
     #[must_use]
     pub const fn contradiction(&self) -> Option<Contradiction> {
         self.state.agreement.contradiction()
+    }
+
+    /// Its configuration, with the settings in force; cheap.
+    #[must_use]
+    pub const fn config(&self) -> &Config {
+        self.state.config()
+    }
+
+    /// Whether its disk had made no progress for
+    /// [`storage_stall_timeout`](crate::Settings::storage_stall_timeout) at its last step; cheap.
+    #[must_use]
+    pub fn is_storage_stalled(&self) -> bool {
+        self.state.storage_is_stalled()
+    }
+
+    /// The last entry of the snapshot that it would send to a follower; cheap.
+    #[must_use]
+    pub fn usable_snapshot(&self) -> Option<LogId> {
+        self.state.snapshots.usable(self.state.log().terms())
     }
 
     /// Its role; cheap.

@@ -6,11 +6,13 @@
 
 mod accessors;
 mod receive;
+mod recording;
 mod status;
 #[cfg(test)]
 mod tests;
 mod vote_refusal;
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 pub use status::{ProgressKind, ProgressStatus, SnapshotProgress, SnapshotStage, Status};
@@ -21,6 +23,7 @@ use crate::event::RoleCause;
 use crate::input::{ApplyFailure, Input};
 use crate::invariants;
 use crate::ports::Recovered;
+use crate::recorder::Recorder;
 use crate::recovery::RecoveryError;
 use crate::role::{Role, Transition};
 use crate::state::{CompactionCause, NodeState, Retention};
@@ -80,6 +83,7 @@ pub struct Node {
     state: NodeState,
     role: Role,
     halted: bool,
+    recorder: Option<Box<Recorder>>,
 }
 
 impl Node {
@@ -104,7 +108,7 @@ impl Node {
         let role = Role::initial(&mut state);
         // The timers have just begun.
         state.settings.take_changed();
-        Ok(Self { state, role, halted: false })
+        Ok(Self { state, role, halted: false, recorder: None })
     }
 
     /// Limits the messages of this node to what its transport delivers: `message_bytes_max` is the
@@ -112,6 +116,9 @@ impl Node {
     /// [`Config::check_transport`]: replicated settings that permit longer messages are refused by
     /// this node as a leader, and reported by it as a follower.
     pub fn limit_messages(&mut self, message_bytes_max: u64) {
+        if let Some(recorder) = self.recorder() {
+            recorder.on_limit_messages(message_bytes_max);
+        }
         let state = &mut self.state;
         state.settings.limit_messages(message_bytes_max, &state.memberships, state.commit_index());
     }
@@ -144,6 +151,9 @@ impl Node {
     /// A host that notices a pause calls this before the next step. A second call has no effect until the node has
     /// had contact again or the timeout has expired: a node that pauses all the time still notices a failure.
     pub fn resume(&mut self, now: Timestamp) {
+        if let Some(recorder) = self.recorder() {
+            recorder.on_resume(now);
+        }
         self.state.advance_time(now);
         if !self.halted {
             self.role.resume(&mut self.state);
@@ -157,6 +167,17 @@ impl Node {
     /// When an assertion of the algorithm fails, or the host breaks its contract (reports a persist
     /// that was never emitted). The node must not be used afterwards.
     pub fn step(&mut self, now: Timestamp, input: Input, effects: &mut Vec<Effect>) {
+        let before = effects.len();
+        if let Some(recorder) = self.recorder() {
+            recorder.on_input(now, &input);
+        }
+        self.process(now, input, effects);
+        if let Some(recorder) = &mut self.recorder {
+            recorder.on_effects(&effects[before..]);
+        }
+    }
+
+    fn process(&mut self, now: Timestamp, input: Input, effects: &mut Vec<Effect>) {
         self.state.advance_time(now);
         if self.halted {
             refuse_after_halt(input, effects);

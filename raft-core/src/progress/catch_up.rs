@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use crate::recorded::recorded;
 use crate::types::{LogIndex, Timestamp};
 
 /// The rounds in which a follower's log is replicated. A round ends when the follower holds every
@@ -17,6 +18,8 @@ pub(crate) struct CatchUp {
     completed: u64,
     last_took: Option<Duration>,
 }
+
+recorded!(CatchUp { target, began, completed, last_took });
 
 impl CatchUp {
     /// The first round begins: the leader's log ends at `last`.

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use crate::recorded::recorded;
 use crate::types::{LogIndex, Round, Timestamp};
 
 /// A removed member. The leader replicates to it until it knows that its removal is committed, so
@@ -14,6 +15,8 @@ pub(crate) struct Departure {
     /// leader stops sending to it.
     committed: Option<(Round, Timestamp)>,
 }
+
+recorded!(Departure { removed_by, committed });
 
 impl Departure {
     /// The configuration at `removed_by` does not name the follower.

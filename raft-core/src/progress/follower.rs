@@ -8,6 +8,7 @@ use super::heartbeats::Heartbeats;
 use super::inflights::Inflights;
 use super::snapshot::SnapshotReplication;
 use crate::config::Limits;
+use crate::recorded::recorded;
 use crate::types::{LogIndex, Round, Timestamp};
 
 /// For how many heartbeats a follower cannot lead after it has stated so: it repeats that with each of them.
@@ -70,6 +71,15 @@ pub(crate) enum ReplicationMode {
     /// It needs entries that the leader has compacted: it gets a snapshot first.
     Snapshot(SnapshotReplication),
 }
+
+recorded! {
+    Progress {
+        first_round, match_index, matched_in, acknowledgement_fell, next_index, mode, last_contact,
+        is_silent, round_acknowledged, round_acknowledged_at, heartbeats, fetch_failed,
+        behind_snapshot_until, catch_up, withheld_from, declined_at, departure,
+    }
+}
+recorded!(enum ReplicationMode { Probe { outstanding }, Replicate { inflights }, Snapshot(it) });
 
 impl Progress {
     /// A follower of which nothing is known, to be probed from `next_index` on, which is at most the

@@ -2,6 +2,7 @@
 
 use alloc::collections::VecDeque;
 
+use crate::recorded::recorded;
 use crate::types::{LogIndex, Round};
 
 /// How many heartbeats are retained: those of half a minute with the default interval, so that entries
@@ -23,6 +24,9 @@ struct Heartbeat {
     /// The last entry that had been sent to the follower at the time.
     last_sent: LogIndex,
 }
+
+recorded!(Heartbeats { in_flight });
+recorded!(Heartbeat { round, prev, last_sent });
 
 impl Heartbeats {
     pub(crate) const fn new() -> Self {

@@ -2,6 +2,7 @@
 
 use alloc::collections::VecDeque;
 
+use crate::recorded::recorded;
 use crate::types::LogIndex;
 
 /// The window of appends without a response: (last index, bytes) of each, ascending.
@@ -10,6 +11,8 @@ pub(crate) struct Inflights {
     appends: VecDeque<(LogIndex, u64)>,
     bytes: u64,
 }
+
+recorded!(Inflights { appends, bytes });
 
 impl Inflights {
     /// An append is sent.

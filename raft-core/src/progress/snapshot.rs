@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use crate::recorded::recorded;
 use crate::types::{LogId, LogIndex, Round, Timestamp};
 
 /// The pause after the first failure; it doubles with each further one.
@@ -29,6 +30,13 @@ pub(crate) enum Stage {
     Installing { last: LogId, round: Round },
     /// The last attempt failed.
     Failed { retry_at: Timestamp },
+}
+
+recorded!(SnapshotReplication { stage, retry_delay });
+recorded! {
+    enum Stage {
+        Waiting, Sending { last }, Installing { last, round }, Failed { retry_at },
+    }
 }
 
 impl SnapshotReplication {

@@ -7,6 +7,7 @@ use super::transition::Transition;
 use super::votes::VoteCount;
 use crate::event::RoleCause;
 use crate::message::{Body, PreVote, PreVoteResponse, RequestVote, RequestVoteResponse};
+use crate::recorded::recorded;
 use crate::state::{DependsOn, NodeState};
 use crate::types::{NodeId, Timestamp};
 
@@ -140,6 +141,10 @@ enum OwnVote {
     /// It became durable within this time.
     Durable { persist_time: Duration },
 }
+
+recorded!(PreCandidate { election_deadline, early_campaign, pre_votes, votes });
+recorded!(Candidate { election_deadline, early_campaign, started_at, own_vote, votes });
+recorded!(enum OwnVote { Persisting, Durable { persist_time } });
 
 impl Candidate {
     /// Requests votes once the node's own vote is durable.

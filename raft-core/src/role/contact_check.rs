@@ -5,6 +5,7 @@ use super::transition::Transition;
 use super::votes::VoteCount;
 use crate::event::RoleCause;
 use crate::message::{Body, PreVote, PreVoteResponse, TimeoutNow};
+use crate::recorded::recorded;
 use crate::state::NodeState;
 use crate::types::{NodeId, Timestamp};
 
@@ -23,6 +24,8 @@ pub(super) struct ContactCheck {
     deadline: Timestamp,
     responses: VoteCount,
 }
+
+recorded!(ContactCheck { leader, request, deadline, responses });
 
 impl ContactCheck {
     /// Requests the pre-votes, unless this node and the leader are a quorum.

@@ -13,8 +13,9 @@ use crate::effect::Outcome;
 use crate::event::{Event, RoleCause, RoleKind};
 use crate::input::{EntriesFetched, Proposal, ReadConsistency, SnapshotSent, SnapshotTaken};
 use crate::membership::MembershipRequest;
+use crate::recorded::recorded;
 use crate::state::{CompactionCause, NodeState};
-use crate::types::{NodeId, PersistId, RequestId, Term, Timestamp};
+use crate::types::{LogIndex, NodeId, PersistId, RequestId, Term, Timestamp};
 
 /// The role of a node, with the data that only this role needs.
 #[derive(Clone, Debug)]
@@ -24,6 +25,15 @@ pub(crate) enum Role {
     Candidate(Candidate),
     Leader(Leader),
 }
+
+recorded!(
+    enum Role {
+        Follower(it),
+        PreCandidate(it),
+        Candidate(it),
+        Leader(it),
+    }
+);
 
 /// What a role is and when it needs a tick.
 impl Role {
@@ -229,6 +239,14 @@ impl Role {
             Self::Follower(follower) => follower.resume(state),
             Self::PreCandidate(_) | Self::Candidate(_) => {}
             Self::Leader(leader) => leader.resume(state),
+        }
+    }
+
+    /// At a follower, the commit index at which the proposals in flight were first sent.
+    pub(crate) fn commit_at_forwarding(&self) -> Option<LogIndex> {
+        match self {
+            Self::Follower(follower) => follower.commit_at_forwarding(),
+            Self::PreCandidate(_) | Self::Candidate(_) | Self::Leader(_) => None,
         }
     }
 

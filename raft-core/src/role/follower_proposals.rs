@@ -20,8 +20,9 @@ use crate::effect::{Budget, Refusal};
 use crate::entry::Entry;
 use crate::input::Proposal;
 use crate::message::{Body, Propose, ProposeId, ProposeRefusal, ProposeResponse};
+use crate::recorded::recorded;
 use crate::state::{NodeState, SentProposals};
-use crate::types::{ForwardingId, LogId, RequestId, Timestamp};
+use crate::types::{ForwardingId, LogId, LogIndex, RequestId, Timestamp};
 
 /// How often a message without a response is sent before the node gives up: for two
 /// election timeouts. A leader of an earlier release never responds.
@@ -52,7 +53,15 @@ struct Batch {
     deadline: Timestamp,
 }
 
+recorded!(ForwardedProposals { forwarding, last_number, in_flight, waiting, bytes });
+recorded!(Batch { id, sent, attempts, deadline });
+
 impl ForwardedProposals {
+    /// The commit index at which the proposals in flight were first sent.
+    pub(super) fn commit_at_forwarding(&self) -> Option<LogIndex> {
+        self.in_flight.as_ref().map(|batch| batch.sent.commit)
+    }
+
     /// When the message in flight counts as lost.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
         self.in_flight.as_ref().map(|batch| batch.deadline)

@@ -8,6 +8,7 @@ use crate::effect::Refusal;
 use crate::input::ReadConsistency;
 use crate::membership::Participation;
 use crate::message::{Body, ReadIndex, ReadIndexResponse};
+use crate::recorded::recorded;
 use crate::state::NodeState;
 use crate::types::{LogIndex, ReadIndexId, RequestId, Timestamp};
 
@@ -36,6 +37,10 @@ struct Waiting {
     /// Reads of the local state, which may be too old.
     local: Vec<RequestId>,
 }
+
+recorded!(ForwardedReads { in_flight, waiting });
+recorded!(Batch { id, reads, sent_at, deadline });
+recorded!(Waiting { linearizable, local });
 
 impl ForwardedReads {
     /// When the request in flight counts as lost.

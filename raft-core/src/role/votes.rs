@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
+use crate::recorded::recorded;
 use crate::state::NodeState;
 use crate::types::{NodeId, Term};
 
@@ -10,6 +11,8 @@ use crate::types::{NodeId, Term};
 pub(crate) struct VoteCount {
     granted: BTreeMap<NodeId, bool>,
 }
+
+recorded!(VoteCount { granted });
 
 /// Proof that a quorum voted for this node in this term. Only [`VoteCount::won`] makes one.
 #[derive(Debug)]

@@ -3,6 +3,7 @@
 use super::term::TermState;
 use crate::contradiction::Contradiction;
 use crate::ports::HardState;
+use crate::recorded::recorded;
 use crate::types::{LogIndex, NodeId};
 
 /// The last contradiction, until a leader agrees with everything that is committed here.
@@ -10,6 +11,8 @@ use crate::types::{LogIndex, NodeId};
 pub(crate) struct Agreement {
     contradiction: Option<Contradiction>,
 }
+
+recorded!(Agreement { contradiction });
 
 impl Agreement {
     /// The leader whose log contradicts what is committed here, if there is one.

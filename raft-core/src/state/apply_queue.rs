@@ -13,6 +13,7 @@ use crate::entry::Entry;
 use crate::event::Event;
 use crate::input::EntriesFetched;
 use crate::log::Log;
+use crate::recorded::recorded;
 use crate::types::{FetchId, LogId, LogIndex, RequestId, Term, Timestamp};
 
 /// The first retry of a failed entry is due immediately, the second after this delay; the delay
@@ -69,6 +70,14 @@ struct ProposedEntry {
     weight_bytes: u64,
     proposed_at: Timestamp,
 }
+
+recorded! {
+    ApplyQueue {
+        applied, dispatched, durable, restoring, outstanding, outstanding_bytes, pending_fetch,
+        fetch_failed, failed, retry_at, retry_delay, proposed, proposed_bytes, reads,
+    }
+}
+recorded!(ProposedEntry { index, term, request, weight_bytes, proposed_at });
 
 /// Entries: committed, dispatched, applied.
 impl ApplyQueue {

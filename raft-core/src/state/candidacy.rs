@@ -3,6 +3,7 @@
 use super::restore::Restore;
 use super::voting::Voting;
 use crate::membership::Priority;
+use crate::recorded::recorded;
 use crate::types::Timestamp;
 
 /// A node leaves elections to others if its priority requires that, if it has no vote, or while its state
@@ -12,6 +13,8 @@ pub(crate) struct Candidacy {
     /// When this node last refused a candidate whose log is behind, since a leader was last known.
     needed_at: Option<Timestamp>,
 }
+
+recorded!(Candidacy { needed_at });
 
 impl Candidacy {
     /// A candidate lacks entries that this node has. If the other voters lack them too, no one else

@@ -4,12 +4,22 @@ use alloc::vec::Vec;
 
 use crate::effect::{Effect, Outcome, Refusal, Response};
 use crate::event::Event;
+use crate::recorded::{Decoder, Encoder, Malformed, Recorded};
 use crate::types::RequestId;
 
 /// The host's list of effects during a step; empty between steps.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Effects {
     list: Vec<Effect>,
+}
+
+/// There are none between two steps.
+impl Recorded for Effects {
+    fn put(&self, _: &mut Encoder) {}
+
+    fn take(_: &mut Decoder<'_>) -> Result<Self, Malformed> {
+        Ok(Self::default())
+    }
 }
 
 impl Effects {

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use crate::config::Config;
 use crate::membership::Membership;
+use crate::recorded::recorded;
 use crate::types::{NodeId, Timestamp};
 
 /// More failures do not count.
@@ -28,6 +29,8 @@ pub(crate) struct FailedLeaderships {
     /// The failures of each voter since it last led for long.
     failures: BTreeMap<NodeId, u32>,
 }
+
+recorded!(FailedLeaderships { leader, successor, failures });
 
 impl FailedLeaderships {
     /// The leader gives its leadership up for this voter, which may fail to win it.

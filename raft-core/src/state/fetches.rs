@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::config::Limits;
 use crate::effect::FetchEntries;
 use crate::log::Log;
+use crate::recorded::recorded;
 use crate::types::{FetchId, LogIndex, NodeId};
 
 /// The pending fetches for followers, and the numbers of all fetches.
@@ -20,6 +21,8 @@ pub(crate) struct Fetches {
     /// the same index on share one.
     followers: BTreeMap<NodeId, (FetchId, LogIndex)>,
 }
+
+recorded!(Fetches { last, followers });
 
 impl Fetches {
     /// A new request for the entries from `from` to `last`.

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use crate::recorded::recorded;
 use crate::types::{LogIndex, Timestamp};
 
 /// How recent the state of the state machine is known to be.
@@ -28,6 +29,9 @@ struct Confirmed {
     index: LogIndex,
     requested_at: Timestamp,
 }
+
+recorded!(Freshness { current_at, next, last });
+recorded!(Confirmed { index, requested_at });
 
 impl Freshness {
     /// For how long writes that this state lacks may have been acknowledged.

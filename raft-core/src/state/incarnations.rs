@@ -26,6 +26,7 @@ use alloc::vec::Vec;
 
 use crate::membership::Membership;
 use crate::message::{Body, Message, MessageRefusal};
+use crate::recorded::recorded;
 use crate::types::{Identity, Incarnation, LogId, NodeId};
 
 /// The incarnation of each peer that counts: the one that the configuration in force pins, or the
@@ -34,6 +35,8 @@ use crate::types::{Identity, Incarnation, LogId, NodeId};
 pub(crate) struct Incarnations {
     current: BTreeMap<NodeId, Incarnation>,
 }
+
+recorded!(Incarnations { current });
 
 /// What a message shows about the incarnation of its sender.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

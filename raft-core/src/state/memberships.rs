@@ -4,6 +4,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::membership::{Membership, MembershipError};
+use crate::recorded::recorded;
 use crate::types::{LogIndex, NodeId};
 
 /// Every configuration that is in force or may be rolled back to, ascending by index. The first is
@@ -14,6 +15,8 @@ pub(crate) struct Memberships {
     /// The configuration of a log that has none.
     no_members: Arc<Membership>,
 }
+
+recorded!(Memberships { by_index, no_members });
 
 impl Memberships {
     /// The configurations of a recovered log.

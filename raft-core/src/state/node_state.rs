@@ -37,6 +37,7 @@ use crate::log::Log;
 use crate::membership::Membership;
 use crate::message::{Body, Message, Rpc};
 use crate::ports::{BrokenMark, LogReset, Recovered};
+use crate::recorded::recorded;
 use crate::recovery::{self, RecoveryError};
 use crate::types::{LogId, LogIndex, NodeId, PersistId, RequestId, Term, Timestamp};
 
@@ -67,6 +68,14 @@ pub(crate) struct NodeState {
     pub(crate) observations: Observations,
     pub(crate) outbox: Outbox,
     pub(crate) effects: Effects,
+}
+
+recorded! {
+    NodeState {
+        now, log, settings, term, memberships, incarnations, agreement, candidacy, vote_withholding,
+        failed_leaderships, transfer, random, persists, fetches, apply, undecided, unanswered,
+        freshness, snapshots, restore, observations, outbox, effects,
+    }
 }
 
 /// Start and step.

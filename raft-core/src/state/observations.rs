@@ -7,6 +7,7 @@ use crate::explain::VoteRefusal;
 use crate::membership::Membership;
 use crate::message::MessageRefusal;
 use crate::quorum::MEMBERS_MAX;
+use crate::recorded::recorded;
 use crate::types::{LogIndex, NodeId, Timestamp};
 
 /// Contacts with the members, refusals, and the progress of the state machine.
@@ -29,6 +30,9 @@ pub(super) struct RefusedCandidate {
     pub(super) reason: VoteRefusal,
     pub(super) at: Timestamp,
 }
+
+recorded!(Observations { contacts, refused_messages, refused_candidate, applying });
+recorded!(RefusedCandidate { candidate, reason, at });
 
 impl Observations {
     /// A message was accepted. Others than members are not recorded: they must not make the map

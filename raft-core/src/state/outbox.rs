@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use super::persists::Persists;
 use crate::effect::Effect;
 use crate::message::{AppendOutcome, Body, Message};
+use crate::recorded::recorded;
 use crate::types::{PersistId, Term};
 
 /// What must be durable before a message is sent.
@@ -48,6 +49,19 @@ struct Held {
     sequence: u64,
     message: Message,
 }
+
+recorded!(
+    enum DependsOn {
+        HardState,
+        HardStateAndLog,
+    }
+);
+recorded! {
+    Outbox {
+        unassigned, for_hard_state, for_log, sequence, others, term, #[cfg(test)] visited,
+    }
+}
+recorded!(Held { persist, sequence, message });
 
 /// The most responses to appends that are held: more than a leader sends appends to a follower that does
 /// not respond.

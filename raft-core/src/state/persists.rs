@@ -5,6 +5,7 @@ use core::time::Duration;
 use super::term::TermState;
 use crate::log::{Log, LogChange};
 use crate::ports::{BrokenMark, Persist};
+use crate::recorded::recorded;
 use crate::types::{PersistId, Timestamp};
 
 /// Makes the persists of a node and watches their completion.
@@ -21,6 +22,8 @@ pub(crate) struct Persists {
     /// The mark that the next persist carries.
     broken: Option<BrokenMark>,
 }
+
+recorded!(Persists { last, last_hard_state, durable, waiting_since, broken });
 
 /// Whether a persist carries a term or a vote that the one before it does not.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -6,6 +6,7 @@ use core::time::Duration;
 use crate::config::Config;
 use crate::membership::{Membership, Priority};
 use crate::prng::Prng;
+use crate::recorded::recorded;
 use crate::types::{ForwardingId, NodeId, ReadIndexId, Timestamp};
 
 /// How often a node campaigns soon after a failed campaign, before the next election timeout.
@@ -22,6 +23,8 @@ pub(crate) struct RandomChoices {
     /// election timeout.
     early_campaigns: u32,
 }
+
+recorded!(RandomChoices { prng, early_campaigns });
 
 /// What the time of a campaign depends on, besides a random number.
 #[derive(Clone, Copy, Debug)]

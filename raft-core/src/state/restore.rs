@@ -7,6 +7,7 @@
 
 use core::time::Duration;
 
+use crate::recorded::recorded;
 use crate::types::{LogIndex, Timestamp};
 
 /// After so many rounds without a gain the state machine is as close to the commit index as it gets.
@@ -58,6 +59,9 @@ struct RestoreRound {
     gain_below: Option<Duration>,
     rounds_without_gain: u8,
 }
+
+recorded!(Restore { round });
+recorded!(RestoreRound { target, began, gain_below, rounds_without_gain });
 
 impl RestoreRound {
     /// The first round, for a snapshot that ends at `last`.

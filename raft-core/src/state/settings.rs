@@ -5,6 +5,7 @@ use super::memberships::Memberships;
 use crate::config::Config;
 use crate::event::Event;
 use crate::membership::Membership;
+use crate::recorded::recorded;
 use crate::types::LogIndex;
 
 /// The node's own settings with those of the cluster in their place. They follow the configurations in the
@@ -21,6 +22,8 @@ pub(crate) struct SettingsInForce {
     /// Set by the host at any time.
     accepts_forwarded: bool,
 }
+
+recorded!(SettingsInForce { config, uncommitted, changed, unreported, accepts_forwarded });
 
 impl SettingsInForce {
     /// The settings of a node that starts with these configurations.

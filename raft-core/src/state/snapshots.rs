@@ -11,6 +11,7 @@ use crate::effect::Effect;
 use crate::event::Event;
 use crate::input::{SnapshotSent, SnapshotTaken};
 use crate::log::TermRuns;
+use crate::recorded::recorded;
 use crate::types::{LogId, LogIndex, NodeId, PersistId};
 
 /// Belongs to the node, not to a leadership: a capture and a transfer stay pending until the host
@@ -40,6 +41,9 @@ struct Reset {
     /// The persist that carries it; `None` until the end of the step.
     persist: Option<PersistId>,
 }
+
+recorded!(Snapshots { latest, capturing_from, transfers, resetting, log_bytes_max, readers });
+recorded!(Reset { last, persist });
 
 /// The local snapshot and its transfers.
 impl Snapshots {
@@ -108,6 +112,11 @@ impl Snapshots {
     /// The host sets what the log may take for a follower that is replicated by a snapshot.
     pub(crate) const fn limit_log(&mut self, bytes_max: Option<u64>) {
         self.log_bytes_max = bytes_max;
+    }
+
+    /// What [`limit_log`](Self::limit_log) has set.
+    pub(crate) const fn log_limit(&self) -> Option<u64> {
+        self.log_bytes_max
     }
 
     /// The bytes that the log may take for a follower that is replicated by a snapshot. For one that is

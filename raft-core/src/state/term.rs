@@ -4,6 +4,7 @@
 use crate::log::Log;
 use crate::message::AppendEntries;
 use crate::ports::HardState;
+use crate::recorded::recorded;
 use crate::types::{LogIndex, NodeId, Round, Term};
 
 /// The hard state, and what a node knows of its current term.
@@ -21,6 +22,8 @@ pub(crate) struct TermState {
     /// See [`TermState::leader_round`].
     leader_round: Round,
 }
+
+recorded!(TermState { hard_state, changed, leader, leader_commit, leader_round });
 
 impl TermState {
     /// The state that was recovered: durable, and without a known leader.

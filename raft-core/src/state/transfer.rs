@@ -4,6 +4,7 @@ use super::effects::Effects;
 use super::term::TermState;
 use crate::effect::Outcome;
 use crate::event::{Event, TransferFailure};
+use crate::recorded::recorded;
 use crate::types::{NodeId, RequestId, Timestamp};
 
 /// A transfer that was requested, or that a priority caused, and the node that is to lead.
@@ -20,6 +21,9 @@ pub(crate) struct EndingTransfer {
     /// The request, and when it ends although no leader is known.
     pending: Option<(TransferRequest, Timestamp)>,
 }
+
+recorded!(TransferRequest { id, target });
+recorded!(EndingTransfer { pending });
 
 impl EndingTransfer {
     /// Waits for the next leader.

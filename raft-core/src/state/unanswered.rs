@@ -11,6 +11,7 @@ use super::undecided::Decision;
 use crate::entry::Payload;
 use crate::input::Proposal;
 use crate::log::Log;
+use crate::recorded::recorded;
 use crate::types::{LogIndex, RequestId, Term, Timestamp};
 
 /// Proposals that were sent in one message.
@@ -30,9 +31,17 @@ pub(crate) struct UnansweredProposals {
     messages: Vec<(SentProposals, Timestamp)>,
 }
 
+recorded!(SentProposals { proposals, term, commit });
+recorded!(UnansweredProposals { messages });
+
 impl UnansweredProposals {
     pub(super) fn add(&mut self, sent: SentProposals, deadline: Timestamp) {
         self.messages.push((sent, deadline));
+    }
+
+    /// The lowest commit index at which one of them was sent.
+    pub(crate) fn commit_at_forwarding(&self) -> Option<LogIndex> {
+        self.messages.iter().map(|(sent, _)| sent.commit).min()
     }
 
     /// When the next proposal ends without a decision.

@@ -7,6 +7,7 @@
 use alloc::vec::Vec;
 
 use crate::log::TermRuns;
+use crate::recorded::recorded;
 use crate::types::{LogId, LogIndex, RequestId, Timestamp};
 
 /// The proposals whose entries were not committed when their leader was lost.
@@ -24,6 +25,9 @@ struct Undecided {
     request: RequestId,
     deadline: Timestamp,
 }
+
+recorded!(UndecidedProposals { proposals, commit });
+recorded!(Undecided { entry, request, deadline });
 
 /// What has become of the entry of a proposal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -2,6 +2,7 @@
 
 use crate::config::Config;
 use crate::ports::HardState;
+use crate::recorded::recorded;
 use crate::types::{NodeId, Term, Timestamp};
 
 /// With leases: the time in which this node neither votes nor campaigns, unless the leader requests it.
@@ -12,6 +13,8 @@ pub(crate) struct VoteWithholding {
     /// The leader for which the vote is withheld, if that is known.
     leader: Option<NodeId>,
 }
+
+recorded!(VoteWithholding { until, leader });
 
 impl VoteWithholding {
     /// A node that starts withholds its vote: it may have responded to a leader just before it stopped. A

@@ -29,6 +29,7 @@ mod new_files;
 mod output;
 mod recover;
 mod serve;
+mod shell_word;
 mod snapshot;
 mod sourced;
 mod variables;

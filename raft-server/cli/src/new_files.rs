@@ -68,7 +68,7 @@ fn create_directories(directory: &Path, created: &mut Vec<PathBuf>) -> io::Resul
 }
 
 /// Creates a file that is complete from the moment at which it has its name.
-fn publish(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
+pub(crate) fn publish(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     let temporary = temporary_for(path);
     create(&temporary, content, mode)?;
     // A link overwrites nothing, but some file systems have none.

@@ -14,6 +14,7 @@ use raft_server_protocol::wire::{
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tracing::debug;
 
+use crate::call_stream::CallStream;
 use crate::config::{ClientConfig, Retry};
 use crate::connection::{NodeConnection, RequestError};
 use crate::dial::{Dialler, no_response};
@@ -142,14 +143,24 @@ impl Caller {
 
     /// As [`Self::call_at`], on a stream of its own.
     pub(crate) async fn reply_at(&self, address: &str, call: &Call) -> Result<Reply, Error> {
-        let (reply, _) = self.exchange_at(address, call, self.timeout).await?;
+        self.replies_at(address, call, self.timeout).await.map(|(reply, _)| reply)
+    }
+
+    /// As [`Self::reply_at`], with the stream of the further replies.
+    pub(crate) async fn replies_at(
+        &self,
+        address: &str,
+        call: &Call,
+        time_max: Duration,
+    ) -> Result<(Reply, CallStream), Error> {
+        let (reply, stream) = self.exchange_at(address, call, time_max).await?;
         if let Reply::Invalid(reason) = reply {
             return Err(Error::Invalid { reason });
         }
         if let Reply::Unavailable(reason) | Reply::Unknown(reason) = reply {
             return Err(Error::Unavailable { reason });
         }
-        Ok(reply)
+        Ok((reply, stream))
     }
 
     async fn call_at_for(

@@ -23,8 +23,9 @@ impl CallStream {
         connection: &Arc<NodeConnection>,
         call: &Call,
     ) -> Result<(Reply, Self), RequestError> {
-        if !connection.extensions().calls {
-            let lacks = if matches!(call, Call::Overview | Call::LogLevel(_)) {
+        let is_recording = matches!(call, Call::Recording(_));
+        if !connection.extensions().calls || is_recording && !connection.has_calls_in_sessions() {
+            let lacks = if is_recording || matches!(call, Call::Overview | Call::LogLevel(_)) {
                 "this command: upgrade it"
             } else {
                 "watches and leases: upgrade all members"

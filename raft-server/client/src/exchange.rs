@@ -89,6 +89,7 @@ impl Exchange for Call {
             | Reply::MembershipChanged(_)
             | Reply::Output(_)
             | Reply::NoSession
+            | Reply::Recording { .. }
             | Reply::NoSuchLease(_) => {
                 nodes.responded(node);
                 return Ok(Some((reply, stream, node)));

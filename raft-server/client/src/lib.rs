@@ -57,6 +57,7 @@ mod node_entry;
 mod nodes;
 mod outputs;
 mod progress;
+mod recordings;
 mod reported_members;
 mod session;
 mod settings;

@@ -26,6 +26,7 @@ use crate::host::{Host, SimulatedHost};
 use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::queue_limits::QueueLimits;
 use crate::peers::peer_set::{Connections, PeerSet};
+use crate::recordings::{Keeper, RecordingOptions};
 use crate::shared::Shared;
 use crate::snapshots::SnapshotOptions;
 use crate::start::{StartTransport, Starter};
@@ -138,6 +139,7 @@ pub struct NodeBuilder {
     kept_at_start: Option<Retention>,
     peers: Vec<PeerAddress>,
     queues: QueueLimits,
+    recording: Option<RecordingOptions>,
     state_machine: Option<Box<dyn StateMachine>>,
     store: Option<Box<dyn LogStore>>,
     snapshots: Option<SnapshotOptions>,
@@ -240,6 +242,14 @@ impl NodeBuilder {
     #[must_use]
     pub fn queues(mut self, queues: QueueLimits) -> Self {
         self.queues = queues;
+        self
+    }
+
+    /// Has the node [record](raft_core::recording) its last minutes, without commands, so that an incident can be replayed:
+    /// `.recording(RecordingOptions::in_directory("data/recordings"))`. By default it does not.
+    #[must_use]
+    pub fn recording(mut self, options: RecordingOptions) -> Self {
+        self.recording = Some(options);
         self
     }
 
@@ -359,6 +369,7 @@ impl NodeBuilder {
             if let Some(message_bytes_max) = transport.message_bytes_max() {
                 core.limit_messages(message_bytes_max);
             }
+            self.recording.iter().for_each(|it| core.start_recording(it.memory_bytes_max));
             Ok((core, clock, transport))
         });
         let (core, clock, transport) = match started {
@@ -380,6 +391,8 @@ impl NodeBuilder {
         let mut shared =
             Shared::new(identity, mailbox, counters, snapshots, refusals, holds, &core);
         shared.is_simulated = host.is_simulated();
+        shared.recordings =
+            self.recording.map(|options| Arc::new(Keeper::new(options, identity.cluster)));
         let shared = Arc::new(shared);
         let own = identity.node;
         let membership = shared.membership.clone();

@@ -82,6 +82,9 @@ pub trait SimulatedHost: Send + Sync + 'static {
 
     /// The core has handled an input. Called before the effects are executed.
     fn core_stepped(&self, _input: &Input, _effects: &[Effect], _core: &raft_core::Node) {}
+
+    /// The core is dropped, because the node has stopped or its machine has crashed.
+    fn core_ended(&self, _core: &raft_core::Node) {}
 }
 
 /// The host of a node. By default this machine, with threads of their own for the ports.

@@ -73,6 +73,7 @@ mod builder;
 mod capture;
 mod clock;
 mod consistency;
+mod disk_budget;
 mod driver;
 mod encoding;
 mod error;
@@ -86,6 +87,7 @@ mod observation;
 #[cfg(feature = "quic")]
 mod over_quic;
 mod peers;
+mod recordings;
 mod running_clock;
 mod shared;
 mod sleepers;
@@ -103,7 +105,7 @@ pub use error::{
     BoxError, ChangeMembershipError, ProposeError, ReadError, StartError, StopReason, StreamError,
     TransferError, WaitError,
 };
-pub use handle::{CommandStream, Leading, NodeHandle};
+pub use handle::{CommandStream, Leading, NodeHandle, RecordingError};
 pub use host::{NodeTask, NodeThread, SimulatedHost};
 pub use mailbox::apply_waiters::PromptApply;
 pub use mailbox::queue_limits::QueueLimits;
@@ -120,6 +122,7 @@ pub use observation::peer_refusals::RefusedBy;
 pub use observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
 pub use observation::transfers::{TransferDirection, TransferProgress};
 pub use raft_inline_tasks::allow_inline_polls;
+pub use recordings::{Moment, RecordingOptions, SavedRecording};
 pub use snapshot_error::{RestoreError, SnapshotRequestError, TooLittleSpace};
 pub use snapshots::SnapshotOptions;
 pub use source_io::{SourceReader, WrittenSource};

@@ -28,6 +28,7 @@ use crate::observation::event_stream::EventSource;
 use crate::observation::explanation::HostInsight;
 use crate::observation::peer_refusals::PeerRefusals;
 use crate::observation::status::{Leadership, MembershipInForce};
+use crate::recordings::Keeper;
 use crate::running_clock::RunningClock;
 use crate::sleepers::Sleepers;
 use crate::snapshots::Snapshots;
@@ -36,6 +37,8 @@ use crate::snapshots::Snapshots;
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
     pub(crate) is_simulated: bool,
+    /// `None` in a node that does not record.
+    pub(crate) recordings: Option<Arc<Keeper>>,
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) counters: Arc<Counters>,
     /// Taken when the node stops: a handle must not keep the store, and its lock, from the next start.
@@ -107,6 +110,7 @@ impl Shared {
         Self {
             identity,
             is_simulated: false,
+            recordings: None,
             mailbox,
             counters,
             snapshots: Mutex::new(snapshots),

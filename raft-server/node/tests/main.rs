@@ -17,6 +17,7 @@ mod lifecycle;
 mod machine;
 mod membership;
 mod reads;
+mod recordings;
 mod requests;
 mod retries;
 mod settings;

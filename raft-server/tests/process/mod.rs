@@ -29,6 +29,7 @@ mod mistaken_changes;
 pub(crate) mod operations;
 mod peer_identity;
 pub(crate) mod poll;
+mod recordings;
 pub(crate) mod recover;
 mod removed_node;
 mod repeated_recovery;

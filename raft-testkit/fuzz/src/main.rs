@@ -17,6 +17,7 @@ use raft_testkit::altered::{Target, check_allocated};
 
 const TARGETS: &[&[Target]] = &[
     raft_core::wire::fuzz_targets::ALL,
+    raft_core::recording::fuzz_targets::ALL,
     raft_storage::fuzz_targets::ALL,
     raft_transport_quic::fuzz_targets::ALL,
     raft_server_protocol::fuzz_targets::ALL,

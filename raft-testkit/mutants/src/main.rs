@@ -6,6 +6,7 @@
 
 mod copy;
 mod found;
+mod replays;
 mod search;
 mod services;
 mod table;

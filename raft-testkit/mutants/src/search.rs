@@ -8,13 +8,15 @@ use std::thread;
 
 use anyhow::{Result, ensure};
 
-use crate::copy;
 use crate::found::Found;
 use crate::services::ServerTests;
 use crate::table::{Mutant, Table};
+use crate::{copy, replays};
 
 /// The directory of the copy, in the target directory.
 const COPY: &str = "mutants/listed";
+/// That of the recordings that the mistakes replay.
+const RECORDINGS: &str = "mutants/recordings";
 
 /// Which mistakes to try, and for how long.
 #[derive(clap::Args, Debug)]
@@ -48,6 +50,8 @@ pub(crate) fn run(args: &Args, root: &Path, target: &Path) -> Result<ExitCode> {
     let (tried, mut missed, mut times) = (named.len(), 0, Vec::new());
     println!("| mistake | found by | seed | events | CPU s |\n| --- | --- | --- | --- | --- |");
     let mut searched = search_on_all_cores(&runner, &named, args.seconds)?;
+    let is_of_core = |&(_, mutant): &(usize, &Mutant)| table.is_of_core(mutant);
+    let of_core: Vec<_> = named.iter().copied().filter(is_of_core).collect();
     for (number, mutant) in named {
         let found = match tests.as_ref().filter(|_| mutant.in_services) {
             Some(tests) => tests.search(number, args.service_seeds)?,
@@ -68,7 +72,8 @@ pub(crate) fn run(args: &Args, root: &Path, target: &Path) -> Result<ExitCode> {
     times.sort_by(f64::total_cmp);
     let median = times.get(times.len() / 2).copied().unwrap_or_default();
     println!("\n{} of {tried} found, the median in {median:.1} s of CPU time", tried - missed);
-    Ok(if missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let is_noticed = replays::report(&runner, &target.join(RECORDINGS), &of_core)?;
+    Ok(if missed == 0 && is_noticed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Fails if a mistake quotes code that has changed, or does not compile.

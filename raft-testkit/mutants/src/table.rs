@@ -56,6 +56,12 @@ impl Table {
         Ok(table)
     }
 
+    /// Whether a mistake is made in raft-core.
+    pub(crate) fn is_of_core(&self, mutant: &Mutant) -> bool {
+        let mut changes = self.changes.iter().filter(|it| it.file.starts_with("raft-core/"));
+        changes.any(|change| change.changed.contains(&format!("mutant!({})", mutant.name)))
+    }
+
     /// Replaces `mutant!(name)` by the condition that this mistake is selected.
     fn select(&self, file: &str, changed: &str) -> Result<String> {
         let core = if file.starts_with("raft-core/") { "crate" } else { "raft_core" };

@@ -56,7 +56,7 @@ impl Checker {
 
     /// The state machine of a node returned an output.
     pub(crate) fn on_output(&mut self, at: usize, index: LogIndex, output: &Bytes, record: u64) {
-        let Some(place) = offset_of(index) else { return };
+        let Some(place) = offset_of(index).filter(|_| at < self.nodes.len()) else { return };
         let outputs = &mut self.committed.outputs;
         if outputs.len() <= place {
             outputs.resize(place + 1, None);

@@ -10,6 +10,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::committed::CommittedEntries;
 use super::confirmations::ReadConfirmations;
+use super::glimpses::{self, Glimpses};
 use super::known_entries::EntryRegistry;
 use super::membership_log::MembershipLog;
 use super::notified_membership::NotifiedMembership;
@@ -53,6 +54,8 @@ pub(crate) struct Checker {
     pub(super) memberships: BTreeMap<(LogIndex, Term), Membership>,
     /// The algorithm as the paper states it, in the state of this cluster. `None` if it is off.
     pub(super) model: Option<Model>,
+    /// `Some` for the nodes of a recording, whose history is not known.
+    pub(super) glimpses: Option<Glimpses>,
     pub(super) rules: Rules,
     pub(super) violation: Option<Violation>,
 }
@@ -93,6 +96,7 @@ impl Checker {
             campaigns_requested: FxHashSet::default(),
             memberships: BTreeMap::new(),
             model: Some(Model::new(size, membership)),
+            glimpses: None,
             rules: Rules::All,
             violation: None,
         }
@@ -109,7 +113,8 @@ impl Checker {
         earlier: (String, u64),
         later: (String, u64),
     ) {
-        if self.violation.is_none() && self.rules.contain(rule) {
+        let can_tell = self.glimpses.is_none() || glimpses::RULES.contains(&rule);
+        if self.violation.is_none() && self.rules.contain(rule) && can_tell {
             let observation = |(text, record)| Observation { text, record };
             self.violation =
                 Some(Violation { rule, earlier: observation(earlier), later: observation(later) });
@@ -187,6 +192,7 @@ impl Checker {
 
     /// A node crashed: its log is the durable one.
     pub(crate) fn on_crash(&mut self, at: usize) {
+        self.on_recorded_start(node_id(at));
         if let Some(node) = self.nodes.get_mut(at) {
             node.log.clone_from(&node.durable);
             node.memberships.clone_from(&node.durable_memberships);

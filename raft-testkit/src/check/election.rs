@@ -1,6 +1,6 @@
 //! Checks of a new leader.
 
-use raft_core::Status;
+use raft_core::{NodeId, Status, Term};
 
 use super::checker::Checker;
 use super::observed::ObservedNode;
@@ -8,13 +8,7 @@ use super::rule::Rule;
 
 impl Checker {
     pub(super) fn on_leader(&mut self, at: usize, status: &Status, record: u64) {
-        let known = *self.leaders.entry(status.term).or_insert((status.node, record));
-        if known.0 != status.node {
-            let earlier = (format!("{:?} leads term {}", known.0, status.term), known.1);
-            let later = (format!("{:?} leads term {} as well", status.node, status.term), record);
-            self.record_violation(Rule::ElectionSafety, earlier, later);
-            return;
-        }
+        self.check_only_leader(status.node, status.term, record);
         // Logs match entry by entry: if the last committed entry is there, all of them are.
         let Some((index, entry)) = self.committed.last_before(status.term) else { return };
         let Some(node) = self.nodes.get(at) else { return };
@@ -39,6 +33,16 @@ impl Checker {
                 record,
             );
             self.record_violation(Rule::LeaderCompleteness, earlier, later);
+        }
+    }
+
+    /// A node is known to lead a term.
+    pub(super) fn check_only_leader(&mut self, node: NodeId, term: Term, record: u64) {
+        let known = *self.leaders.entry(term).or_insert((node, record));
+        if known.0 != node {
+            let earlier = (format!("{:?} leads term {term}", known.0), known.1);
+            let later = (format!("{node:?} leads term {term} as well"), record);
+            self.record_violation(Rule::ElectionSafety, earlier, later);
         }
     }
 }

@@ -40,6 +40,7 @@ impl fmt::Debug for History<'_> {
             wiped: _,
             // The servers of the model are in the states of the nodes and their disks.
             model: _,
+            glimpses: _,
             rules: _,
             violation: _,
         } = self.0;

@@ -11,6 +11,7 @@ mod committed;
 mod confirmations;
 mod durability;
 mod election;
+mod glimpses;
 mod history;
 mod known_entries;
 mod lease;
@@ -33,6 +34,7 @@ mod steps;
 mod tests;
 mod transfer;
 mod violation;
+mod without_history;
 
 pub(crate) use self::checker::Checker;
 pub(crate) use self::local_reads::LocalReadView;

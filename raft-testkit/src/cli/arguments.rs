@@ -3,12 +3,15 @@
 use std::ops::Range;
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 use raft_testkit::trace::format::Format;
 
-/// Runs scenarios of Raft clusters; renders, explains and compares their traces.
+use super::rendering::{OutputOptions, format_help};
+use super::replay::ReplayArgs;
+
+/// Runs scenarios of Raft clusters and replays recordings; renders, explains and compares their traces.
 ///
-/// Exit codes: 0 success; 1 a scenario fails, or traces differ; 2 wrong arguments, or a file that
+/// Exit codes: 0 success; 1 a scenario fails, traces differ, or a replay differs or violates a rule; 2 wrong arguments, or a file that
 /// cannot be read, written or parsed.
 #[derive(Debug, Parser)]
 #[command(name = "raft-testkit", version)]
@@ -49,6 +52,8 @@ pub(crate) enum Command {
         /// The number of the record.
         record: u64,
     },
+    /// Replays a recording of real nodes, explains an incident in it, and shows its trace.
+    Replay(ReplayArgs),
     /// Writes a page for each trace of a directory, and the matrix of features and scenarios.
     Docs {
         /// The directory of the traces (*.jsonl).
@@ -86,25 +91,10 @@ pub(crate) enum Command {
     },
 }
 
-/// Where a trace is written, and how much of it.
-#[derive(Debug, Args)]
-pub(crate) struct OutputOptions {
-    /// The file to write [default: standard output].
-    #[arg(long, short, value_name = "FILE")]
-    pub(crate) out: Option<PathBuf>,
-    /// Includes disk writes, timers and applied entries (format term only).
-    #[arg(long)]
-    pub(crate) details: bool,
-}
-
 fn seed_range(text: &str) -> Result<Range<u64>, String> {
     let range = text.split_once("..").and_then(|(from, to)| {
         let range = from.parse().ok()?..to.parse().ok()?;
         (!range.is_empty()).then_some(range)
     });
     range.ok_or_else(|| "write two numbers, the smaller one first, such as 0..2000".to_owned())
-}
-
-fn format_help(what: &str) -> String {
-    format!("{what}: {}", Format::ALL.map(Format::name).join(", "))
 }

@@ -12,13 +12,12 @@ use raft_testkit::script::{self, RunError};
 use raft_testkit::swarm::Swarm;
 use raft_testkit::trace::format::Format;
 use raft_testkit::trace::record::Trace;
-use raft_testkit::trace::table::terminal::{self, Options, WIDTH_MAX};
-use raft_testkit::trace::view::TraceView;
 use raft_testkit::trace::{diff, documents, files};
 
-use super::arguments::{Arguments, Command, OutputOptions};
+use super::arguments::{Arguments, Command};
 use super::error::CommandError;
-use super::output;
+use super::rendering::{OutputOptions, print_causes, render};
+use super::{output, replay};
 
 /// Carries out the command in the arguments of the process.
 pub(crate) fn run() -> ExitCode {
@@ -38,7 +37,8 @@ fn dispatch(command: Command) -> Result<ExitCode, CommandError> {
             render(&read(&trace)?, to, output)?;
             Ok(ExitCode::SUCCESS)
         }
-        Command::Why { trace, record } => why(&trace, record),
+        Command::Why { trace, record } => print_causes(&read(&trace)?, &trace, record),
+        Command::Replay(args) => replay::run(args),
         Command::Docs { traces, out } => docs(&traces, &out),
         Command::Diff { a, b } => compare(&a, &b),
         Command::Swarm { seeds, cores: false } => swarm(seeds),
@@ -125,34 +125,6 @@ fn run_scenario(
         }
         (Err(error), _) => return Err(error.into()),
     }
-    Ok(ExitCode::SUCCESS)
-}
-
-fn render(trace: &Trace, to: Format, options: OutputOptions) -> Result<(), CommandError> {
-    let OutputOptions { out, details } = options;
-    let text = if to == Format::Terminal {
-        let colours = out.is_none() && output::colours();
-        terminal::table(&TraceView::new(trace), Options { colours, details })
-    } else {
-        to.render(trace)
-    };
-    match out {
-        Some(path) => {
-            std::fs::write(&path, text).map_err(|source| CommandError::Io { path, source })
-        }
-        None => output::print(&text).map_err(CommandError::Output),
-    }
-}
-
-fn why(path: &Path, record: u64) -> Result<ExitCode, CommandError> {
-    let trace = read(path)?;
-    let chain = TraceView::new(&trace).causes(record);
-    if chain.is_empty() {
-        let last = trace.records.len();
-        return Err(CommandError::NoRecord { path: path.to_owned(), record, last });
-    }
-    let lines = terminal::record_lines(&chain, WIDTH_MAX);
-    output::print(&(lines.join("\n") + "\n")).map_err(CommandError::Output)?;
     Ok(ExitCode::SUCCESS)
 }
 

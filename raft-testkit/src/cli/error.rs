@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use raft_testkit::replay::ReplayError;
 use raft_testkit::script::RunError;
 use raft_testkit::trace::documents::DocumentsError;
 use raft_testkit::trace::record::TraceError;
@@ -18,6 +19,8 @@ pub(crate) enum CommandError {
     NoRecord { path: PathBuf, record: u64, last: usize },
     #[error(transparent)]
     Scenario(#[from] RunError),
+    #[error(transparent)]
+    Replay(#[from] ReplayError),
     #[error(transparent)]
     Documents(#[from] DocumentsError),
     #[error("standard output: {0}")]

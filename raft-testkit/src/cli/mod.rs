@@ -4,5 +4,7 @@ mod arguments;
 mod commands;
 mod error;
 mod output;
+mod rendering;
+mod replay;
 
 pub(crate) use commands::run;

@@ -86,7 +86,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// A copy of the trace so far.
     #[must_use]
     pub fn trace(&self) -> Trace {
-        self.recorder.trace()
+        let mut trace = self.recorder.trace();
+        if let Some(origin) = &self.settings.recorded {
+            trace.header.nodes.retain(|node| origin.members.contains(node));
+        }
+        trace
     }
 
     /// The records of the trace so far.

@@ -200,7 +200,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         at: usize,
         record: impl FnOnce(u64) -> RecordKind,
     ) -> (RequestId, u64) {
-        let id = self.clients.requests.len() as u64 + 1;
+        let id = self.clients.ids_before + self.clients.requests.len() as u64 + 1;
         let started = self.record_at(at, record(id), None);
         let node = self.nodes[at].id;
         let floor = self.checker.client_seen();

@@ -55,6 +55,9 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
                 self.checker.on_persist(at, change, commit, record);
             }
         }
+        if let Some(core) = &self.nodes[at].core {
+            self.checker.on_recorded_step(core, effects, record);
+        }
         self.observe_lease(at);
         self.checker.observe(at, &self.nodes[at].status, record);
         let node = &self.nodes[at];

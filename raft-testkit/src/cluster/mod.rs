@@ -9,6 +9,7 @@ mod disk;
 mod effects;
 mod expect;
 mod explain;
+mod from_recording;
 mod leading;
 mod membership_actions;
 mod network_actions;

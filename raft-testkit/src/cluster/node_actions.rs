@@ -213,6 +213,13 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             return self.restart_process(node);
         }
         let at = self.slot(node);
+        let identity = self.nodes[at].config.identity();
+        let unrecorded = self.settings.recorded.as_ref().map(|origin| &origin.unrecorded);
+        if unrecorded.is_some_and(|it| it.contains(&(identity.node, identity.incarnation))) {
+            self.fail(&format!(
+                "node {node} cannot restart: the recording lacks its state; wipe it instead"
+            ));
+        }
         self.reopen(at);
         let slot = &mut self.nodes[at];
         let store = slot.store.as_mut().expect("it was opened");

@@ -25,6 +25,8 @@ impl RequestHandle {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Clients {
     pub(super) requests: Vec<Request>,
+    /// The ids that the nodes of a recording have used. The first request has the next one.
+    pub(super) ids_before: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -43,13 +45,13 @@ pub(super) struct Request {
 
 impl Clients {
     pub(super) fn get(&self, handle: RequestHandle) -> &Request {
-        let at = usize::try_from(handle.0 - 1).unwrap_or(usize::MAX);
+        let at = usize::try_from(handle.0.wrapping_sub(self.ids_before + 1)).unwrap_or(usize::MAX);
         self.requests
             .get(at)
             .expect("a handle belongs to this cluster or to the cluster that it is a fork of")
     }
 
     pub(super) fn get_mut(&mut self, id: u64) -> Option<&mut Request> {
-        self.requests.get_mut(usize::try_from(id.checked_sub(1)?).ok()?)
+        self.requests.get_mut(usize::try_from(id.checked_sub(self.ids_before + 1)?).ok()?)
     }
 }

@@ -1,7 +1,10 @@
 //! The settings of a cluster.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
+
+use raft_core::{Config, Incarnation, NodeId};
 
 use crate::check::Rules;
 
@@ -54,6 +57,19 @@ pub(crate) struct Settings {
     pub(crate) panic_on_violation: bool,
     /// The command line that repeats the test, for reports.
     pub(crate) repeat_command: Option<String>,
+    /// `Some` if the cluster continues a recording.
+    pub(crate) recorded: Option<Arc<RecordedOrigin>>,
+}
+
+/// What a cluster keeps of the recording that it continues.
+#[derive(Debug)]
+pub(crate) struct RecordedOrigin {
+    /// Of one of the nodes. Others are created like it.
+    pub(crate) config: Config,
+    /// The ids in use. The cluster has a node for each lower one too, which is down.
+    pub(crate) members: BTreeSet<NodeId>,
+    /// Those whose state is not known.
+    pub(crate) unrecorded: BTreeSet<(NodeId, Incarnation)>,
 }
 
 impl Default for Settings {
@@ -66,6 +82,7 @@ impl Default for Settings {
             rules: Rules::All,
             panic_on_violation: true,
             repeat_command: None,
+            recorded: None,
         }
     }
 }

@@ -149,7 +149,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         }
     }
 
-    fn build(&self, at: usize) -> SimNode<M, S> {
+    pub(super) fn build(&self, at: usize) -> SimNode<M, S> {
         let id = NodeId(at as u64 + 1);
         let config = self.config_of(id, FIRST_INCARNATION);
         let mut store = (self.factory.store)(id.get());
@@ -214,6 +214,14 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let seed = self.settings.seed.wrapping_mul(0x9E37_79B9_7F4A_7C15).wrapping_add(id.get());
         let earlier = incarnation.get().saturating_sub(1);
         let seed = seed.wrapping_add(earlier.wrapping_mul(0xA076_1D64_78BD_642F));
+        if let Some(recorded) = self.settings.recorded.as_ref().map(|origin| &origin.config) {
+            let identity = Identity { node: id, incarnation, ..recorded.identity() };
+            let settings = raft_core::Settings::clone(recorded);
+            return Config::new(identity, seed, settings).unwrap_or_else(|_| {
+                Config::new(identity, seed, raft_core::Settings::default())
+                    .expect("the defaults are valid")
+            });
+        }
         let mut settings = raft_core::Settings::default();
         settings.check_quorum = self.settings.timers == Timers::On;
         if self.settings.timers == Timers::Off {

@@ -12,6 +12,7 @@ use tokio::task::AbortHandle;
 use tokio::time::sleep;
 
 use super::observer::Observer;
+use super::replayed;
 use super::shared::Shared;
 
 /// How long a snapshot takes at most, in milliseconds.
@@ -270,6 +271,12 @@ impl SimulatedHost for ProcessHost {
     fn core_started(&self, core: &raft_core::Node) {
         if let Some(observer) = &self.observer {
             observer.core_started(core);
+        }
+    }
+
+    fn core_ended(&self, core: &raft_core::Node) {
+        if let Some(observer) = &self.observer {
+            observer.recordings().extend(replayed::file_of(core));
         }
     }
 

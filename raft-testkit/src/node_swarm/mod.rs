@@ -103,6 +103,7 @@ mod plan;
 mod planned_change;
 mod promotion_records;
 mod removal;
+mod replayed;
 mod requests;
 mod restore_records;
 mod rival_memberships;

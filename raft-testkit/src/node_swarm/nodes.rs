@@ -9,7 +9,9 @@ use raft_core::ports::{BootstrapFingerprint, Transport};
 use raft_core::{
     ClusterId, Config, GroupId, Identity, Incarnation, MemberInfo, Membership, NodeId, RoleKind,
 };
-use raft_server_node::{Leadership, Node, NodeBuilder, NodeHandle, SnapshotOptions, StopReason};
+use raft_server_node::{
+    Leadership, Node, NodeBuilder, NodeHandle, RecordingOptions, SnapshotOptions, StopReason,
+};
 use raft_storage::{MemLogStore, MemSnapshotStore};
 use tokio::sync::watch;
 
@@ -20,6 +22,7 @@ use super::network::Network;
 use super::observed::ObservedMachine;
 use super::observer::Observer;
 use super::plan::NodePlan;
+use super::replayed;
 use super::settings::{has_ample_space, queue_limits, random_settings};
 use super::shared::{SIMULATED_FAULT, Shared};
 use super::snapshot_store::{FaultySnapshotStore, OpenSnapshots};
@@ -37,6 +40,7 @@ pub(super) struct Nodes {
     pub(super) workload: Arc<dyn Workload>,
     log_faults: bool,
     command_faults: bool,
+    recording: RecordingOptions,
     places: BTreeMap<NodeId, Place>,
 }
 
@@ -105,6 +109,8 @@ impl Nodes {
             workload,
             log_faults: plan.log_faults,
             command_faults: plan.command_faults,
+            recording: RecordingOptions::in_memory()
+                .memory_bytes_max(replayed::ring_bytes(plan.seed)),
             places,
         }
     }
@@ -226,7 +232,7 @@ impl Nodes {
             self.shared.records(|all| (all.has_first_state, all.differing));
         // With a digest of every entry, all nodes have one to compare at the end.
         let interval = NonZeroU64::MIN.saturating_add(if differing.is_some() { 0 } else { 15 });
-        let builder = Node::builder().digest_interval(interval);
+        let builder = Node::builder().digest_interval(interval).recording(self.recording.clone());
         let membership = bootstrap_membership(self.places.len() as u64);
         match self.workload.first_state().filter(|_| has_first_state) {
             Some(state) => builder.bootstrap_from(membership, |_| Ok(Box::new(state))),

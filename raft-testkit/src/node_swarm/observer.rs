@@ -28,6 +28,7 @@ use crate::trace::record::{
 pub(super) struct Observer {
     shared: Arc<Shared>,
     state: Mutex<State>,
+    recordings: Mutex<Vec<u8>>,
 }
 
 struct State {
@@ -65,7 +66,12 @@ impl Observer {
             nodes: vec![Observed::default(); size],
             requests: 0,
         };
-        Self { shared: Arc::clone(shared), state: Mutex::new(state) }
+        Self { shared: Arc::clone(shared), state: Mutex::new(state), recordings: Mutex::default() }
+    }
+
+    /// What the cores that have ended have recorded, as one file.
+    pub(super) fn recordings(&self) -> MutexGuard<'_, Vec<u8>> {
+        self.recordings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The records of the run. The last one is its violation, if it has one.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_core::{LogIndex, NodeId};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -16,6 +17,7 @@ use super::observed::digest_of;
 use super::observer::Observer;
 use super::operator::Operator;
 use super::plan::NodePlan;
+use super::replayed;
 use super::shared::Shared;
 use super::statistics::NodeStatistics;
 use super::workload::Workload;
@@ -37,6 +39,8 @@ pub(super) struct Outcome {
     pub(super) digest: u64,
     /// Has no records unless they were requested.
     pub(super) trace: Trace,
+    /// What all processes have recorded, as one file.
+    pub(super) recording: Bytes,
 }
 
 /// Carries out a plan on a runtime of its own.
@@ -46,7 +50,7 @@ pub(super) fn run(plan: &NodePlan, workload: Arc<dyn Workload>, records: bool) -
         .start_paused(true)
         .build()
         .expect("a runtime without sockets needs nothing from the system");
-    runtime.block_on(async {
+    let (mut outcome, observer) = runtime.block_on(async {
         let shared = Arc::new(Shared::new(plan.seed));
         shared.records(|all| {
             all.has_first_state = plan.seed % 16 == 7 && workload.first_state().is_some();
@@ -62,14 +66,26 @@ pub(super) fn run(plan: &NodePlan, workload: Arc<dyn Workload>, records: bool) -
             count.runs += 1;
             count.seconds += shared.elapsed().as_secs();
         });
-        Outcome {
+        let outcome = Outcome {
             statistics: shared.statistics(),
             violation: shared.violation(),
             events: shared.events(),
             digest: shared.final_digest(),
             trace: observer.trace(),
+            recording: Bytes::new(),
+        };
+        (outcome, observer)
+    });
+    // This ends the cores that still run.
+    drop(runtime);
+    outcome.recording = std::mem::take(&mut *observer.recordings()).into();
+    if outcome.violation.is_none() {
+        match replayed::check(outcome.recording.clone(), plan.seed) {
+            Ok(steps) => outcome.statistics.replayed_steps = steps,
+            Err(how) => outcome.violation = Some(format!("recordings are replayed exactly: {how}")),
         }
-    })
+    }
+    outcome
 }
 
 async fn run_in(

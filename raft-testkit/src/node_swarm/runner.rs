@@ -122,6 +122,12 @@ impl NodeSwarm {
         run::run(plan, (self.workload)(plan.seed), true).trace
     }
 
+    /// What the nodes of one plan have recorded, as a file for a [`Replay`](crate::replay::Replay).
+    #[must_use]
+    pub fn recording(&self, plan: &NodePlan) -> Vec<u8> {
+        run::run(plan, (self.workload)(plan.seed), false).recording.into()
+    }
+
     /// Finds a shorter run that violates the same rule. It takes up to a minute.
     #[must_use]
     pub fn shrink(&self, failure: NodeFailure) -> NodeFailure {

@@ -18,6 +18,8 @@ run_statistics! {
         duplicates,
         /// Entries applied, over all nodes.
         applied,
+        /// Steps that were recorded, and replayed with the same effects.
+        replayed_steps,
         /// Writes acknowledged.
         writes,
         /// Writes that were refused, without an effect.

@@ -1,9 +1,12 @@
 //! Records as text, for terminals, diagrams and pages.
 
+use super::describe_folded::folded;
+pub(crate) use super::describe_folded::span;
 pub use super::describe_membership::{cluster_settings, membership_change};
 use super::describe_membership::{contradiction, lost_entries};
 use super::describe_message::index_range;
 pub use super::describe_message::{log_id, message, message_label, node_name};
+pub use super::paragraph::in_lines;
 use super::record::{CommandOutcome, Liveness, Loss, NodeState, Record, RecordKind, Role, Side};
 
 /// The category of a record, which decides its colour and whether a reader can hide it.
@@ -69,9 +72,11 @@ pub const fn category(kind: &RecordKind) -> Category {
         | RecordKind::ApplyRetried { .. }
         | RecordKind::Halted { .. }
         | RecordKind::Violation { .. } => Category::Alarm,
-        RecordKind::TestAction { .. } | RecordKind::Section { .. } | RecordKind::Note { .. } => {
-            Category::Test
-        }
+        RecordKind::TestAction { .. }
+        | RecordKind::Section { .. }
+        | RecordKind::Note { .. }
+        | RecordKind::Observed { .. }
+        | RecordKind::Folded { .. } => Category::Test,
         RecordKind::TimerFired
         | RecordKind::PersistStarted { .. }
         | RecordKind::PersistDone { .. }
@@ -208,7 +213,8 @@ fn without_message(kind: &RecordKind) -> String {
         RecordKind::LinkCut { to } => format!("link to {} is cut", node_name(*to)),
         RecordKind::LinkHealed { to } => format!("link to {} is restored", node_name(*to)),
         RecordKind::Section { title, .. } => title.clone(),
-        RecordKind::Note { text } => text.clone(),
+        RecordKind::Note { text } | RecordKind::Observed { text } => text.clone(),
+        RecordKind::Folded { .. } => folded(kind),
         RecordKind::Violation { rule, text } => format!("VIOLATION of {rule}: {text}"),
         RecordKind::PersistStarted { .. }
         | RecordKind::PersistDone { .. }
@@ -377,6 +383,7 @@ pub const fn loss(why: Loss) -> &'static str {
         Loss::ReceiverDown => "receiver down",
         Loss::Damaged => "damaged",
         Loss::Busy => "receiver busy",
+        Loss::NeverArrived => "never arrived",
     }
 }
 

@@ -4,6 +4,7 @@
 //! alone, so that a saved trace can be rendered at any time. `docs/traces.md` describes the formats.
 
 pub mod describe;
+mod describe_folded;
 mod describe_membership;
 mod describe_message;
 pub mod diagram;
@@ -16,6 +17,7 @@ pub mod links;
 pub mod log_replay;
 pub mod notation;
 pub mod page;
+mod paragraph;
 pub mod record;
 pub mod report;
 pub mod sequence;

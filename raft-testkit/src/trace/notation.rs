@@ -17,9 +17,10 @@
 
 use raft_core::{LogIndex, NodeId};
 
+use super::describe;
 use super::record::{
-    BodyView, CommandOutcome, MembershipView, MessageView, NodeState, Record, RecordKind, Role,
-    Side,
+    BodyView, CommandOutcome, Loss, MembershipView, MessageView, NodeState, Record, RecordKind,
+    Role, Side,
 };
 
 /// A role in four letters. Candidates and pre-candidates have the same.
@@ -50,6 +51,12 @@ pub fn op(record: &Record) -> Option<String> {
         RecordKind::Wiped { .. } => "WIPED",
         RecordKind::CommandStarted { .. } => "CMD START",
         RecordKind::CommandDone { .. } => "CMD DONE",
+        RecordKind::Observed { .. } | RecordKind::Folded { .. } => {
+            return Some(describe::record(record));
+        }
+        RecordKind::MessageLost { why: Loss::NeverArrived } => {
+            return record.message.as_ref().map(|it| format!("LOST {}", handled(it)));
+        }
         RecordKind::Crashed { .. } => "CRASH",
         RecordKind::Restarted => "RESTART",
         RecordKind::NetSplit => "NETSPLIT",

@@ -18,6 +18,10 @@ const WAITS: &[(&str, &str)] = &[
         "polls other processes, which do not notify a test when their state changes",
     ),
     ("raft-server/daemon/tests/simulated/virtual_time.rs", "its time is virtual"),
+    (
+        "raft-server/node/tests/recordings.rs",
+        "polls a directory, to which a thread of the node writes",
+    ),
     ("raft-server/node/src/sleepers.rs", "its time is virtual"),
     ("raft-transport-quic/src/port_watch.rs", "its time is virtual"),
     ("raft-server/service/src/etcd_port/http2.rs", "its time is virtual"),

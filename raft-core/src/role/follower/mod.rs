@@ -15,8 +15,9 @@ use crate::message::{
     MessageRefusal, PreVoteResponse, ProposeResponse, ReadIndexResponse, TimeoutNow,
     TimeoutNowResponse,
 };
+use crate::recorded::recorded;
 use crate::state::{DependsOn, NodeState};
-use crate::types::{LogId, NodeId, RequestId, Round, Timestamp};
+use crate::types::{LogId, LogIndex, NodeId, RequestId, Round, Timestamp};
 
 /// Responds to requests and sends none (Raft §5.1).
 #[derive(Clone, Debug)]
@@ -36,6 +37,13 @@ pub(crate) struct Follower {
     proposals: ForwardedProposals,
     /// Whether a quorum responds to this node, after the leader has requested it to campaign.
     contact_check: Option<ContactCheck>,
+}
+
+recorded! {
+    Follower {
+        election_deadline, is_postponed, last_contact, disconnected_at, declined_at, elections_left,
+        reads, proposals, contact_check,
+    }
 }
 
 /// How many elections a node leaves to others while its state machine is restored. Then no one else seems
@@ -115,6 +123,11 @@ impl Follower {
             self.restart_timer(state);
             self.is_postponed = true;
         }
+    }
+
+    /// The commit index at which the proposals in flight were first sent.
+    pub(crate) fn commit_at_forwarding(&self) -> Option<LogIndex> {
+        self.proposals.commit_at_forwarding()
     }
 
     /// Forwards the proposals to the leader, or refuses them.

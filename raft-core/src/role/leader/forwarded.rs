@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::message::{Propose, ProposeResponse};
+use crate::recorded::recorded;
 use crate::types::{LogIndex, NodeId, Round};
 
 /// The last forwarded commands of each node, so that a message which arrives again appends nothing. One
@@ -22,6 +23,9 @@ struct LastForwarded {
     /// The first and the last entry of the node that it does not know to be committed.
     uncommitted: Option<(LogIndex, LogIndex)>,
 }
+
+recorded!(ForwardedToLeader { nodes });
+recorded!(LastForwarded { response, began_in, uncommitted });
 
 /// What to do with forwarded commands.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

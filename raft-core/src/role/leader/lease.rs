@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use super::commit;
 use super::replication::Replication;
+use crate::recorded::recorded;
 use crate::state::NodeState;
 use crate::types::{LogIndex, Round, Timestamp};
 
@@ -59,6 +60,9 @@ struct LeaseRound {
     /// The version of the configuration that was in force.
     version: LogIndex,
 }
+
+recorded!(Lease { rounds, forfeited });
+recorded!(LeaseRound { round, began, duration, version });
 
 impl Lease {
     /// A round begins: no message has carried it before.

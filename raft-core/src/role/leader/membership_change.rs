@@ -17,6 +17,7 @@ use crate::membership::{
     Membership, MembershipChange, MembershipError, MembershipRefusal, MembershipRequest,
     PromoteWhen,
 };
+use crate::recorded::recorded;
 use crate::role::transition::Transition;
 use crate::state::NodeState;
 use crate::types::{Incarnation, LogId, LogIndex, NodeId, RequestId, Timestamp};
@@ -57,6 +58,10 @@ struct Promotion {
     /// The number of rounds that the learner had completed when the request arrived.
     rounds_before: u64,
 }
+
+recorded!(MembershipChanges { pending, promotions });
+recorded!(Appended { id, target });
+recorded!(Promotion { id, node, if_version, began, rounds_before });
 
 impl MembershipChanges {
     /// The learners whose promotions wait, each with the rounds that it had completed when that was requested.

@@ -5,6 +5,7 @@ use core::time::Duration;
 use super::commit;
 use super::replication::Replication;
 use crate::explain::LeaderFinding;
+use crate::recorded::recorded;
 use crate::state::NodeState;
 use crate::types::{NodeId, Timestamp};
 
@@ -14,6 +15,8 @@ pub(super) struct Preference {
     /// The voter, and since when it has been preferred.
     voter: Option<(NodeId, Timestamp)>,
 }
+
+recorded!(Preference { voter });
 
 impl Preference {
     /// A heartbeat is due, and no transfer is in progress. Returns the voter that is to lead now. A

@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::message::{Body, ReadIndexResponse};
+use crate::recorded::recorded;
 use crate::state::NodeState;
 use crate::types::{LogIndex, NodeId, ReadIndexId, RequestId, Round, Timestamp};
 
@@ -43,6 +44,11 @@ pub(super) struct Spared {
     /// They get it at this time, unless a quorum has responded.
     pub(super) until: Timestamp,
 }
+
+recorded!(enum Reader { Local(it), Peer { node, id } });
+recorded!(ReadQueue { confirming, waiting });
+recorded!(Confirmation { round, read_index, began_at, readers, spared });
+recorded!(Spared { voters, until });
 
 impl ReadQueue {
     /// Adds reads of this node, which wait for the next round.

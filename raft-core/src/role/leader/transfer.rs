@@ -4,6 +4,7 @@ use super::replication::Replication;
 use crate::effect::{Outcome, Refusal};
 use crate::event::{Event, TransferFailure};
 use crate::message::{Body, DeclineReason, TimeoutNow};
+use crate::recorded::recorded;
 use crate::state::{NodeState, TransferRequest};
 use crate::types::{NodeId, RequestId, Timestamp};
 
@@ -28,6 +29,15 @@ enum TransferProgress {
     /// The target was requested to campaign.
     Requested,
 }
+
+recorded!(LeadershipTransfer { current });
+recorded!(Transfer { request, deadline, progress });
+recorded!(
+    enum TransferProgress {
+        CatchingUp,
+        Requested,
+    }
+);
 
 impl LeadershipTransfer {
     /// The target. While there is one, the leader refuses proposals: its log does not grow, so that

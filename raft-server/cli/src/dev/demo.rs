@@ -8,8 +8,8 @@ use raft_server_daemon::process::exit::{Exit, Failure};
 use tokio::process::Command;
 
 use super::cluster::{DevCluster, POLL_INTERVAL, READY_TIME_MAX};
-use super::instructions::quote;
 use crate::output::show;
+use crate::shell_word::quote;
 
 /// Writes, kills the leader, writes again, reads, and restarts the killed node. Returns the id of
 /// the leader at the end.

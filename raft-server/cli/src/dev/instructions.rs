@@ -1,8 +1,7 @@
 //! What `dev` prints: the nodes of the cluster, and commands that use it.
 
-use std::path::Path;
-
 use super::cluster::DevCluster;
+use crate::shell_word::quote;
 
 /// The addresses and the process of each node.
 pub(super) fn overview(cluster: &DevCluster, leader: u64) -> String {
@@ -72,27 +71,9 @@ const fn after_kill(restarts: bool) -> &'static str {
     if restarts { "it is restarted after a few seconds" } else { "with --no-restart it stays down" }
 }
 
-/// A path as an argument for a POSIX shell.
-pub(super) fn quote(path: &Path) -> String {
-    let text = path.display().to_string();
-    let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '/' | '.' | '-' | '_' | '+');
-    if !text.is_empty() && text.chars().all(plain) {
-        text
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn path_is_quoted_only_where_a_shell_needs_it() {
-        assert_eq!(quote(Path::new("/a/b-1.toml")), "/a/b-1.toml");
-        assert_eq!(quote(Path::new("/a b/c")), "'/a b/c'");
-        assert_eq!(quote(Path::new("/it's")), r"'/it'\''s'");
-    }
 
     #[test]
     fn restart_is_promised_only_if_killed_nodes_are_restarted() {

@@ -7,6 +7,7 @@ mod explanation;
 mod json;
 mod log_level;
 mod printer;
+mod recordings;
 mod screen;
 mod settings;
 mod status_watch;

@@ -15,6 +15,7 @@ mod log_level;
 mod member_checks;
 mod members;
 mod outcome;
+mod record;
 mod repeat;
 mod settings;
 mod snapshot;

@@ -53,6 +53,8 @@ pub(crate) enum VerbError {
     LogLevel { failed: usize, nodes: usize },
     #[error("the backup was interrupted each time: {0}")]
     Interrupted(String),
+    #[error("no node has sent a recording, so no file is written")]
+    NoRecording,
     #[error("no node responds")]
     NoResponse,
     #[error("no node leads, so that nothing is written; `raft-server explain` shows why")]
@@ -78,6 +80,7 @@ impl VerbError {
         match self {
             Self::Usage(_) | Self::Connection(ConnectionError::Endpoint { file: None, .. }) => 2,
             Self::NoResponse
+            | Self::NoRecording
             | Self::Interrupted(_)
             | Self::NoLeader
             | Self::TooMuchInput { .. }
@@ -133,6 +136,7 @@ impl From<VerbError> for Failure {
             | VerbError::LogLevel { .. }
             | VerbError::Interrupted(_)
             | VerbError::NoLeader
+            | VerbError::NoRecording
             | VerbError::Lost { .. }
             | VerbError::Program { .. }
             | VerbError::Runtime(_) => Cause::Other,

@@ -108,7 +108,7 @@ async fn compare(
     Ok(Ended::Done)
 }
 
-fn check_new(path: &Path) -> Result<(), VerbError> {
+pub(super) fn check_new(path: &Path) -> Result<(), VerbError> {
     if path.exists() {
         return Err(file_error(path, &"it exists already"));
     }
@@ -123,7 +123,7 @@ fn check_directory(path: &Path) -> Result<(), VerbError> {
     Err(file_error(path, &"there is no such directory: create it, or mount its volume"))
 }
 
-fn file_error(path: &Path, reason: &dyn std::fmt::Display) -> VerbError {
+pub(super) fn file_error(path: &Path, reason: &dyn std::fmt::Display) -> VerbError {
     VerbError::File { path: path.to_owned(), reason: reason.to_string() }
 }
 

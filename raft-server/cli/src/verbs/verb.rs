@@ -8,8 +8,8 @@ use raft_server_daemon::process::exit::Failure;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{EXIT_CODES, Ended, VerbError};
 use super::{
-    clients, cluster, keys, leases, lock, log_level, members, settings, snapshot, status_watch,
-    top, txn, watch,
+    clients, cluster, keys, leases, lock, log_level, members, record, settings, snapshot,
+    status_watch, top, txn, watch,
 };
 
 /// A command that sends requests to a cluster.
@@ -63,6 +63,9 @@ pub(crate) enum Verb {
     /// Show the filter of the log of each member, or change it for some time
     #[command(after_help = EXIT_CODES)]
     LogLevel(log_level::LogLevelArgs),
+    /// Collect what the flight recorders of the members have kept, to explain an election or a stall
+    #[command(subcommand, after_help = EXIT_CODES)]
+    Record(record::RecordCommand),
     /// List and change the members of the cluster
     #[command(after_help = EXIT_CODES)]
     Members(Box<members::MembersArgs>),
@@ -101,6 +104,7 @@ impl Verb {
             Self::Top(args) => top::run(args).await,
             Self::Explain(args) => cluster::explain(args).await,
             Self::LogLevel(args) => log_level::run(args).await,
+            Self::Record(command) => record::run(command).await,
             Self::Members(args) => members::run(*args).await,
             Self::Settings(args) => settings::run(*args).await,
             Self::Transfer(args) => cluster::transfer(args).await,

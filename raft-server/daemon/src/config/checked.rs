@@ -58,6 +58,10 @@ pub struct Config {
     pub(crate) storage_reserve_bytes: u64,
     /// Bytes of a snapshot that are sent in one second; zero for no limit.
     pub(crate) snapshot_bytes_per_second_max: u64,
+    /// The ring of the flight recorder; zero turns that off.
+    pub(crate) recording_bytes: u64,
+    /// Its files; zero for none.
+    pub(crate) recording_directory_bytes: u64,
     /// Limits on the requests of clients.
     pub clients: ClientSettings,
     /// The log on stderr.

@@ -4,6 +4,8 @@
 use std::num::NonZero;
 use std::time::Duration;
 
+use raft_server_node::RecordingOptions;
+
 /// The highest `etcd_request_bytes_max`: a command must fit into a frame between nodes of every release.
 pub const ETCD_REQUEST_BYTES_MAX: u64 = 15 << 20;
 /// The highest `etcd_txn_operations_max`. A decoded operation takes far more memory than its bytes.
@@ -35,6 +37,13 @@ pub(super) const SLOW_REQUEST_TIME: Duration = Duration::from_millis(100);
 
 /// One of so many requests is traced.
 pub(super) const TRACE_ONE_IN: u64 = 1000;
+
+/// The default, the least and the most `recording_bytes`.
+pub(super) const RECORDING_BYTES: u64 = RecordingOptions::MEMORY_BYTES_DEFAULT as u64;
+pub(super) const RECORDING_BYTES_MIN: u64 = 1 << 20;
+pub(super) const RECORDING_BYTES_MAX: u64 = 256 << 20;
+/// By default the directory has room for so many full recordings.
+pub(super) const RECORDINGS: u64 = 8;
 
 /// The longest `batch_delay`. A batch that is longer in the making saves nothing more.
 pub(super) const BATCH_DELAY_MAX: Duration = Duration::from_millis(100);

@@ -17,7 +17,8 @@ use serde::Deserialize;
 use super::auth_token::rebase_keys;
 use super::auto_compaction::{CompactionMode, CompactionRetention};
 use super::defaults::{
-    ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX, FORWARD_WRITES, RUNTIME_THREADS_DEFAULT_MAX,
+    ETCD_REQUEST_BYTES_MAX, ETCD_TXN_OPERATIONS_MAX, FORWARD_WRITES, RECORDING_BYTES,
+    RECORDING_BYTES_MAX, RECORDING_BYTES_MIN, RECORDINGS, RUNTIME_THREADS_DEFAULT_MAX,
     RUNTIME_THREADS_MAX, SHUTDOWN_GRACE, SLOW_REQUEST_TIME, SNAPSHOT_BYTES_PER_SECOND,
     TCP_FALLBACK, TRACE_ONE_IN,
 };
@@ -451,6 +452,14 @@ settings! {
         /// disables that.
         slow_request_time: Span, "RAFT_SERVER_SLOW_REQUEST_TIME", Duration,
             value(Span(SLOW_REQUEST_TIME)), "0 or more";
+    }
+    "Flight recorder" {
+        /// The memory in which the node records its last minutes, without keys and values. 0 turns the recorder off.
+        recording_bytes: Size, "RAFT_SERVER_RECORDING_BYTES", Bytes,
+            value(Size(RECORDING_BYTES)), format!("0, or {} to {}", Size(RECORDING_BYTES_MIN), Size(RECORDING_BYTES_MAX));
+        /// The size of the files in `recordings` of the data directory. The oldest are removed. With 0 the node saves none.
+        recording_directory_bytes: Size, "RAFT_SERVER_RECORDING_DIRECTORY_BYTES", Bytes,
+            text(&format!("{RECORDINGS} times `recording_bytes`")), "0, or at least twice `recording_bytes`";
     }
     "Traces" {
         /// The collector of OpenTelemetry to which traces of requests are sent (OTLP over HTTP, without TLS), or

@@ -13,6 +13,7 @@ mod node_overview;
 mod pages;
 mod probe;
 mod recorder;
+mod recording_page;
 mod round_trips;
 #[cfg(test)]
 mod sample;

@@ -11,7 +11,7 @@ use raft_server_service::service::Probe;
 use serde::Serialize;
 
 use super::started::{STARTING, StartedNode};
-use super::{dashboard, metrics, probe, status};
+use super::{dashboard, metrics, probe, recording_page, status};
 use crate::terminal::printable::{printable, printable_json, printable_lines};
 
 /// The router of all pages.
@@ -22,6 +22,7 @@ pub(super) fn router(started: StartedNode) -> Router {
         .route("/v1/status", get(status_page))
         .route("/explain", get(explain_page))
         .route("/v1/explain", get(explain_json))
+        .route("/recordings/{term}", get(recording_page::page))
         .merge(dashboard::router(Arc::clone(&started)))
         .fallback(|| async {
             (

@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use super::environment::Data;
 use super::moved_members::MovedMembers;
 use super::open::Opened;
-use super::{cluster_mark, snapshots};
+use super::{cluster_mark, recordings, snapshots};
 use crate::config::Config;
 use crate::data::node_record::NodeRecord;
 use crate::process::exit::{Exit, Failure};
@@ -43,6 +43,7 @@ impl Directory {
             .store(log)
             .state_machine(store)
             .snapshots(snapshots::options(config, snapshots));
+        let builder = recordings::configure(builder, config);
         let data = Data { identity: record.identity, builder, reader };
         Ok((data, Self { record, has_membership, first_voters }))
     }

@@ -13,6 +13,7 @@ mod member_list;
 mod membership_watch;
 mod moved_members;
 mod open;
+mod recordings;
 mod recovered_log;
 mod restore;
 mod run;

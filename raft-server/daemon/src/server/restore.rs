@@ -14,6 +14,7 @@ use raft_storage::open_snapshot_file;
 
 use super::failure::{open_failure, store_failure};
 use super::open::{LOG_DIRECTORY, STORE_DIRECTORY, new_record};
+use super::recordings::RECORDING_DIRECTORY;
 use crate::config::Config;
 use crate::data::node_record::{
     DRAFT_DIRECTORY, IDENTITY_FILE, first_membership, is_restoring, restored_fingerprint,
@@ -175,7 +176,7 @@ pub(super) fn check_empty(data_dir: &Path) -> Result<(), Failure> {
     };
     let is_interrupted = is_restoring(data_dir);
     let is_known = |name: &str| {
-        [LOST_AND_FOUND, LOCK_FILE].contains(&name)
+        [LOST_AND_FOUND, LOCK_FILE, RECORDING_DIRECTORY].contains(&name)
             || ETCD_DIRECTORIES.contains(&name)
             || name.starts_with('.')
             || is_interrupted && [DRAFT_DIRECTORY, LOG_DIRECTORY, STORE_DIRECTORY].contains(&name)

@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 
 use super::digests::DigestComparison;
 use super::forwarding::Forwarding;
+use super::incidents::Incidents;
 use super::next_apply::{LogProgress, NextApply};
 use super::next_batch::NextBatch;
 use super::pauses::Pauses;
@@ -53,6 +54,7 @@ pub(crate) struct Driver {
     pub(super) now: Timestamp,
     timer: Timer,
     pauses: Pauses,
+    incidents: Incidents,
     /// The content of the mailbox; empty between cycles.
     arrivals: Arrivals,
     /// Empty between steps.
@@ -101,6 +103,7 @@ impl Driver {
         let counters = Arc::clone(&shared.counters);
         Self {
             leadership: Leadership::of(&core),
+            incidents: Incidents::new(shared.recordings.clone(), &core),
             core,
             now: clock.now(),
             pauses: Pauses::new(clock.now(), Arc::clone(&shared.running_clock)),
@@ -176,7 +179,7 @@ impl Driver {
     fn cycle(&mut self) -> ControlFlow<StopReason> {
         let mut arrivals = mem::take(&mut self.arrivals);
         self.now = self.clock.now();
-        self.pauses.on_cycle(self.now, &mut self.core);
+        let has_paused = self.pauses.on_cycle(self.now, &mut self.core);
         self.shared.sleepers.on_cycle(Instant::now());
         self.shared.log_holds.pass_on(&mut self.core);
         self.requests.end_old(self.now, self.leadership.leader);
@@ -196,6 +199,7 @@ impl Driver {
         self.submit();
         self.publish(&mut arrivals);
         self.forwarding.respond(&*self.transport);
+        self.incidents.on_cycle(self.now, &self.core, has_paused, &mut arrivals);
         let outcome = self.check_stop(&mut arrivals);
         arrivals.reset_weights();
         self.arrivals = arrivals;
@@ -384,6 +388,7 @@ impl Driver {
 
     /// Waits until the threads have finished their work, ends all requests, and frees the transport.
     async fn shut_down(mut self, reason: StopReason) {
+        self.incidents.on_stop(self.now, &self.core, &reason);
         self.publish_last_status();
         self.shared.leading.send_replace(None);
         self.shared.mailbox.stop();
@@ -425,6 +430,7 @@ impl Driver {
         if timeout(TRANSPORT_END_TIME_MAX, freed).await.is_err() {
             tracing::warn!(target: TARGET, "the transport still has its port or the snapshot store");
         }
+        self.incidents.last_saved().await;
     }
 
     fn publish_last_status(&self) {
@@ -442,6 +448,10 @@ impl Drop for Driver {
         // The runtime drops a driver that has not shut down.
         if self.stop.reason.is_none() {
             self.publish_last_status();
+        }
+        self.incidents.on_drop(self.now, &self.core);
+        if let Some(simulation) = self.clock.host().simulation() {
+            simulation.core_ended(&self.core);
         }
     }
 }

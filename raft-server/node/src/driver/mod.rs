@@ -5,6 +5,7 @@ mod cycle;
 mod digests;
 mod files_questions;
 mod forwarding;
+mod incidents;
 mod next_apply;
 mod next_batch;
 mod pauses;

@@ -27,13 +27,16 @@ impl Pauses {
         core.deadline().min(self.last_cycle.after(core.election_timeout_min() / CYCLES_MIN))
     }
 
-    /// A cycle begins. Tells the core if it is so late that the election timeout may have expired only for that.
-    pub(super) fn on_cycle(&mut self, now: Timestamp, core: &mut Node) {
+    /// A cycle begins. Tells the core if it is so late that the election timeout may have expired only for that, and
+    /// returns true then.
+    pub(super) fn on_cycle(&mut self, now: Timestamp, core: &mut Node) -> bool {
         let gap_max = core.election_timeout_min() / CYCLES_MIN * 2;
-        if now.since(self.last_cycle) > gap_max {
+        let has_paused = now.since(self.last_cycle) > gap_max;
+        if has_paused {
             core.resume(now);
         }
         self.last_cycle = now;
         self.running_clock.on_cycle(gap_max);
+        has_paused
     }
 }

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use raft_core::ports::{QueryError, StateDigest};
+use raft_core::recording::Recording;
 use raft_core::{
     ApplyFailure, EntriesFetched, LogIndex, Message, NodeId, PersistId, Refusal, RequestId,
 };
@@ -43,6 +44,7 @@ pub(crate) struct Arrivals {
     pub(crate) snapshot_requests: Vec<SnapshotRequest>,
     /// Notified when the driver has published the status.
     pub(crate) status_requests: Vec<oneshot::Sender<()>>,
+    pub(crate) recording_requests: Vec<oneshot::Sender<Recording>>,
     /// The highest persist that is durable.
     pub(crate) persisted: Option<PersistId>,
     pub(crate) fetched: Vec<EntriesFetched>,

@@ -4,6 +4,7 @@ use std::mem;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
+use raft_core::recording::Recording;
 use raft_core::{Budget, Message, Refusal};
 use raft_inline_tasks::is_in_turn;
 use tokio::sync::oneshot;
@@ -206,6 +207,15 @@ impl Mailbox {
         }
         wake(state);
         dropped
+    }
+
+    /// Requests what the core has recorded. The request is dropped once the driver has taken the last recording.
+    pub(crate) fn request_recording(&self, taken: oneshot::Sender<Recording>) {
+        let mut state = self.state();
+        if state.phase < Phase::Stopping {
+            state.arrivals.recording_requests.push(taken);
+            wake(state);
+        }
     }
 
     /// Adds content that needs no limit here: completions, whose number the core's limits bound,

@@ -6,13 +6,8 @@ use std::{fmt, io};
 
 use raft_core::ports::SnapshotStore;
 
+use crate::disk_budget::DiskBudget;
 use crate::snapshot_error::TooLittleSpace;
-
-/// The name by which log filters select this file.
-const TARGET: &str = "raft_server::node::snapshots::options";
-
-/// Returns the number of free bytes.
-type FreeBytes = Arc<dyn Fn() -> io::Result<u64> + Send + Sync>;
 
 /// Where a node keeps its snapshots, and what they may use.
 ///
@@ -24,13 +19,6 @@ pub struct SnapshotOptions {
     pub(super) store: Arc<dyn SnapshotStore>,
     pub(super) bytes_per_second_max: Option<NonZeroU64>,
     pub(super) disk: Option<DiskBudget>,
-}
-
-/// The free space that captures, receptions and restores leave.
-#[derive(Clone)]
-pub(super) struct DiskBudget {
-    reserve_bytes: u64,
-    free_bytes: FreeBytes,
 }
 
 impl SnapshotOptions {
@@ -62,7 +50,7 @@ impl SnapshotOptions {
         reserve_bytes: u64,
         free_bytes: impl Fn() -> io::Result<u64> + Send + Sync + 'static,
     ) -> Self {
-        self.disk = Some(DiskBudget { reserve_bytes, free_bytes: Arc::new(free_bytes) });
+        self.disk = Some(DiskBudget::new(reserve_bytes, free_bytes));
         self
     }
 
@@ -75,38 +63,6 @@ impl SnapshotOptions {
     /// them.
     pub(super) fn check_urgent_space(&self, bytes: u64) -> Result<(), TooLittleSpace> {
         self.disk.as_ref().map_or(Ok(()), |disk| disk.check(bytes, 0))
-    }
-}
-
-impl DiskBudget {
-    /// The free bytes beyond the reserve; `None` if they cannot be read.
-    pub(super) fn spare_bytes(&self) -> Option<u64> {
-        let free_bytes = (self.free_bytes)().ok()?;
-        Some(free_bytes.saturating_sub(self.reserve_bytes))
-    }
-
-    fn check(&self, bytes: u64, reserve_bytes: u64) -> Result<(), TooLittleSpace> {
-        let free_bytes = match (self.free_bytes)() {
-            Ok(free_bytes) => free_bytes,
-            Err(error) => {
-                tracing::warn!(target: TARGET, %error, "the free space of the disk cannot be read");
-                return Ok(());
-            }
-        };
-        let needed_bytes = bytes.saturating_add(reserve_bytes);
-        if free_bytes >= needed_bytes {
-            Ok(())
-        } else {
-            Err(TooLittleSpace { free_bytes, needed_bytes, reserve_bytes })
-        }
-    }
-}
-
-impl fmt::Debug for DiskBudget {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DiskBudget")
-            .field("reserve_bytes", &self.reserve_bytes)
-            .finish_non_exhaustive()
     }
 }
 

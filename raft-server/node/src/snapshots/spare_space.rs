@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::options::DiskBudget;
+use crate::disk_budget::DiskBudget;
 use crate::host::Host;
 
 /// How often the free space is read while it is asked for. What is written in this time fits into the reserve.

@@ -6,13 +6,13 @@ use std::num::ParseIntError;
 use std::str::FromStr;
 
 use bytes::Bytes;
-use raft_core::LogIndex;
+use raft_core::{LogIndex, Term};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::frame::read_extensible;
 use super::membership::MemberChange;
-use crate::commands::{KeyRange, KeyValue, Output, Put, Revision, SessionSerial};
+use crate::commands::{KeyRange, KeyValue, Output, Put, Revision, SessionSerial, blob};
 
 /// The first bytes on the stream of a call: an empty frame, which is not a ping.
 pub const CALL_MARK: [u8; 4] = [0; 4];
@@ -72,6 +72,20 @@ pub enum Call {
     },
     /// As `Put`, and applied once however often it is sent. Only for a node with [`Extensions::SESSIONS`].
     PutInSession(Put, LeaseId, SessionSerial),
+    /// Requests [`Reply::Recording`] until the last one. Only for a node with [`Extensions::SESSIONS`].
+    Recording(RecordedMoment),
+}
+
+/// What a recording is wanted of.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RecordedMoment {
+    /// The last minutes.
+    Now,
+    /// The election of this term.
+    Election(Term),
+    /// This time since 1970.
+    UnixMilliseconds(u64),
 }
 
 /// A change of the filter of a node's log.
@@ -110,7 +124,7 @@ pub struct WatchRequest {
     pub prev_kv: bool,
 }
 
-/// A message of the node on the stream of a call. All but `Watching` and `Events` end the stream.
+/// A message of the node on the stream of a call. All but `Watching`, `Events` and `Recording` end the stream.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Reply {
@@ -165,6 +179,14 @@ pub enum Reply {
     Output(Output),
     /// The call had no effect: this node does not know that every member supports calls in sessions.
     NoSession,
+    /// The next bytes of a file for `raft-testkit replay`.
+    Recording {
+        /// The bytes.
+        #[serde(with = "blob")]
+        part: Bytes,
+        /// Whether they end the file.
+        is_last: bool,
+    },
 }
 
 /// A change of a key.
@@ -191,7 +213,7 @@ impl Extensions {
     /// Those of this release.
     pub const SUPPORTED: Self = Self { mark: *b"ext1", calls: true };
 
-    /// Follows the extensions of a side that supports [`Call::PutInSession`].
+    /// Follows the extensions of a side that supports [`Call::PutInSession`] and [`Call::Recording`].
     pub const SESSIONS: [u8; 4] = *b"ext2";
 
     /// Whether [`Self::SESSIONS`] follows the hello `H` and its extensions in the content of a frame.

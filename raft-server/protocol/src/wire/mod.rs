@@ -23,7 +23,7 @@ mod tests;
 
 pub use calls::{
     CALL_MARK, Call, Event, EventKind, Extensions, LeaseId, LogLevelChange, LogLevelReport,
-    QUORUM_AT_RISK, Reply, WatchRequest,
+    QUORUM_AT_RISK, RecordedMoment, Reply, WatchRequest,
 };
 pub use frame::{
     FRAME_BYTES_MAX, FrameError, FrameReader, HELLO_BYTES_MAX, REQUEST_BYTES_MAX, read_extensible,

@@ -19,6 +19,18 @@ impl Services {
         self.propose(self.own_account(), Op::Alarm(request)).await.map(drop)
     }
 
+    /// Has the node save its recording whenever another alarm is raised, by any member.
+    pub(super) async fn record_alarms(self) {
+        let count = || self.0.reader.tables(|it| it.alarms().count() + it.differing().count());
+        loop {
+            let before = count();
+            self.until_in_tables(|| count() != before).await;
+            if count() > before {
+                self.0.node.record_alarm();
+            }
+        }
+    }
+
     /// The account for commands of this member that need the right to administer. The user `root` has that right as
     /// long as authentication is enabled.
     pub(super) fn own_account(&self) -> Option<Account> {

@@ -72,6 +72,7 @@ impl Services {
         tasks.spawn(&node, services.clone().request_checks());
         tasks.spawn(&node, services.clone().judge_digests());
         tasks.spawn(&node, services.clone().follow_own_alarm());
+        tasks.spawn(&node, services.clone().record_alarms());
         tasks.spawn(&node, services.clone().expire_leases());
         tasks.spawn(&node, services.clone().compact_automatically());
         tasks.spawn(&node, services.clone().follow_size());

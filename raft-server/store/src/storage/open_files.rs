@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn replaced_database_is_not_closed_in_the_task_that_read_it_last() {
         let (database, _directory) = TestDatabase::new().into_parts();
-        let path = database.path().to_owned();
+        let path = database.directory().path().to_owned();
         database.directory().remove_when_dropped();
         let runtime = Builder::new_current_thread().max_blocking_threads(1).build().unwrap();
         let (release, held) = mpsc::channel::<()>();

@@ -1,6 +1,7 @@
 //! Sequence diagrams: a lifeline for each node, coloured by its role, and an arrow for each message
 //! from its sending to its handling.
 
+mod caption;
 mod elements;
 mod layout;
 mod lifeline;

@@ -11,7 +11,7 @@ use super::elements::{
 use super::layout::{GUTTER, LINE, LOGS, Layout, heading_height};
 use super::lifeline::{Lifeline, LifelineState};
 use super::message_category::MessageCategory;
-use super::palette;
+use super::{caption, palette};
 use crate::trace::describe::{self, Category, clip};
 use crate::trace::links::{LinkChange, LinkHistory};
 use crate::trace::log_replay::LogReplay;
@@ -65,7 +65,8 @@ impl<'r, 't> Drawing<'r, 't> {
         let count = view.nodes.len();
         let links = LinkHistory::new(view);
         let has_title = sections.len() == view.sections.len();
-        let top = if has_title { 80.0 } else { 36.0 };
+        let (caption, height) = caption::of(&view.trace.header);
+        let (front, top) = if has_title { (caption, 80.0 + height) } else { (String::new(), 36.0) };
         let y = top + 14.0;
         let layout = Layout::new(view, &links, sections, y);
         let mut drawing = Self {
@@ -81,7 +82,7 @@ impl<'r, 't> Drawing<'r, 't> {
             drawn_logs: vec![Vec::new(); count],
             back: String::new(),
             arrows: String::new(),
-            front: String::new(),
+            front,
         };
         let first = sections.first().map_or(0, |section| section.records.start);
         for record in view.trace.records.iter().take(first) {
@@ -91,7 +92,7 @@ impl<'r, 't> Drawing<'r, 't> {
             |state: &Option<&NodeState>| state.map_or(LifelineState::INITIAL, LifelineState::of);
         let states = drawing.states.iter().map(state);
         drawing.lifelines = states.map(|state| Lifeline::new(state, top)).collect();
-        drawing.heads(has_title);
+        drawing.heads();
         drawing
     }
 
@@ -119,16 +120,7 @@ impl<'r, 't> Drawing<'r, 't> {
         self.view.column(message.from).zip(self.view.column(message.to))
     }
 
-    fn heads(&mut self, has_title: bool) {
-        if has_title {
-            let header = &self.view.trace.header;
-            let title = if header.title.is_empty() { &header.scenario } else { &header.title };
-            let _ = writeln!(
-                self.front,
-                "<text class=\"title\" x=\"20\" y=\"30\">{}</text>",
-                escaped(title)
-            );
-        }
+    fn heads(&mut self) {
         for (column, node) in self.view.nodes.iter().enumerate() {
             let (x, y, name) = (self.layout.x(column), self.top - 14.0, describe::node_name(*node));
             let _ = writeln!(self.front, "<text class=\"head\" x=\"{x}\" y=\"{y}\">{name}</text>");

@@ -321,6 +321,25 @@ pub enum RecordKind {
         /// The two observations that contradict each other.
         text: String,
     },
+    /// What a recording shows of the node or its host: a lost connection, a pause, the end of the recording.
+    Observed {
+        /// In a few words.
+        text: String,
+    },
+    /// The steps of all nodes of a recording from this record to the next, which have no records of their own. `node` is the
+    /// leader, if one is known.
+    Folded {
+        /// The time that passes.
+        nanos: u64,
+        /// The messages that are sent.
+        messages: u64,
+        /// Those of them that never arrive.
+        lost: u64,
+        /// The entries that are committed.
+        committed: u64,
+        /// Steps other than those of steady replication, for which the trace has no room.
+        unusual_steps: u64,
+    },
 }
 
 /// Why a message is lost.
@@ -342,6 +361,8 @@ pub enum Loss {
     Damaged,
     /// The receiver refuses a snapshot while it receives another one.
     Busy,
+    /// The recording of its receiver does not have it.
+    NeverArrived,
 }
 
 /// The outcome of a command.

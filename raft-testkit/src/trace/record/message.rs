@@ -1,5 +1,6 @@
 //! Messages and entries as traces show them.
 
+use raft_core::recording::{checksum_in_stand_in, is_stand_in};
 use raft_core::{
     AppendOutcome, Body, Entry, LogId, LogIndex, Message, NodeId, Payload, ReadIndexId, Round, Term,
 };
@@ -159,9 +160,14 @@ impl EntryView {
     }
 }
 
-/// A command as text: the command itself if it is printable, else its bytes in hexadecimal.
+/// A command as text: the command itself if it is printable, else its bytes in hexadecimal. Of a recorded one, its length
+/// and checksum.
 #[must_use]
 pub fn command_text(command: &[u8]) -> String {
+    if is_stand_in(command) {
+        let checksum = checksum_in_stand_in(command).map(|it| format!(", {it:08x}"));
+        return format!("({} bytes{})", command.len(), checksum.unwrap_or_default());
+    }
     match std::str::from_utf8(command) {
         Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
         _ => command.iter().map(|byte| format!("{byte:02x}")).collect(),

@@ -19,3 +19,5 @@ pub use membership::MembershipView;
 pub use message::{BodyView, EntryView, MessageView, command_text};
 pub use node_state::{Liveness, NodeState, Role, Side};
 pub use trace::{FORMAT, Header, Trace, TraceError, VERSION};
+
+pub(crate) use trace::RECORDING_SCENARIO;

@@ -22,6 +22,9 @@ pub struct Trace {
     pub records: Vec<Record>,
 }
 
+/// [`Header::scenario`] of the trace of an incident.
+pub(crate) const RECORDING_SCENARIO: &str = "recording";
+
 /// The first line of a trace.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Header {

@@ -23,6 +23,7 @@ use crate::input::{EntriesFetched, ReadConsistency, SnapshotSent};
 use crate::membership::MembershipRequest;
 use crate::message::{AppendEntriesResponse, DeclineReason, MessageRefusal, PreVoteResponse};
 use crate::progress::Progress;
+use crate::recorded::recorded;
 use crate::role::transition::Transition;
 use crate::role::votes::QuorumOfVotes;
 use crate::state::{CompactionCause, NodeState};
@@ -45,6 +46,13 @@ pub(crate) struct Leader {
     quorum_check_deadline: Timestamp,
     /// When a pause of the host has postponed the next check of the quorum.
     check_postponed_at: Option<Timestamp>,
+}
+
+recorded! {
+    Leader {
+        replication, reads, forwarded, lease, membership_changes, transfer, preference,
+        announced_commit, heartbeat_deadline, quorum_check_deadline, check_postponed_at,
+    }
 }
 
 impl Leader {

@@ -19,6 +19,7 @@ use crate::message::{
     AppendEntries, AppendEntriesResponse, AppendOutcome, Body, LogSlice, MessageRefusal,
 };
 use crate::progress::{Departure, Progress, ReplicationMode};
+use crate::recorded::recorded;
 use crate::state::first_state::base_for;
 use crate::state::{NodeState, Retention};
 use crate::types::{LogId, LogIndex, NodeId, Round};
@@ -30,6 +31,8 @@ pub(super) struct Replication {
     /// Counts heartbeats and the beginnings of replication sessions, from 1.
     round: Round,
 }
+
+recorded!(Replication { progress, round });
 
 /// What the leader derives from the progress of its followers.
 impl Replication {

@@ -11,7 +11,7 @@ use super::peers;
 use super::raft::raft;
 use super::requests::requests;
 use super::roles::access;
-use super::{etcd, etcd_port, tokens};
+use super::{etcd, etcd_port, recording, tokens};
 use crate::config::checked::{ClientSettings, Config};
 use crate::config::defaults::{self, BATCH_DELAY_MAX, RUNTIME_THREADS_MAX};
 use crate::config::log::{LogFilter, LogSettings};
@@ -29,6 +29,7 @@ pub(in crate::config) fn check(
     let listen = listen(&settings, own.as_ref(), &mut findings);
     families(listen.peer, &members, &mut findings);
     let raft = raft(&settings, &mut findings);
+    let (recording_bytes, recording_directory_bytes) = recording::sizes(&settings, &mut findings);
     let clients = clients(&settings, &mut findings);
     let etcd = etcd_port::port(&settings, &mut findings);
     let mut services = etcd::services(
@@ -72,6 +73,8 @@ pub(in crate::config) fn check(
         snapshot_bytes_per_second_max: settings
             .snapshot_bytes_per_second
             .map_or(defaults::SNAPSHOT_BYTES_PER_SECOND, |size| size.0),
+        recording_bytes,
+        recording_directory_bytes,
         clients,
         log: LogSettings {
             format: settings.log_format.unwrap_or_default(),

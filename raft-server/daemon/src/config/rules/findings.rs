@@ -8,8 +8,11 @@ use raft_core::MEMBERS_MAX;
 use raft_server_protocol::settings::BrokenRule;
 use raft_transport_quic::FRAME_BYTES_MAX_DEFAULT;
 
-use crate::config::defaults::{BATCH_DELAY_MAX, RUNTIME_THREADS_MAX};
+use crate::config::defaults::{
+    BATCH_DELAY_MAX, RECORDING_BYTES_MAX, RECORDING_BYTES_MIN, RUNTIME_THREADS_MAX,
+};
 use crate::config::member::AddressFault;
+use crate::config::quantity::Size;
 
 /// All findings of one check.
 ///
@@ -140,6 +143,15 @@ pub enum Problem {
         "batch_delay is {0:?}, but must be at most {BATCH_DELAY_MAX:?}: writes would wait for that long"
     )]
     BatchDelay(Duration),
+    #[error(
+        "recording_bytes is {0}, but must be {min} to {max}, or 0 to record nothing",
+        min = Size(RECORDING_BYTES_MIN), max = Size(RECORDING_BYTES_MAX)
+    )]
+    RecordingBytes(Size),
+    #[error(
+        "recording_directory_bytes is {0}, but must be at least twice recording_bytes, or 0 to save no files"
+    )]
+    RecordingDirectoryBytes(Size),
     #[error(
         "{key} ({value}) must be at most {value_max}: longer append messages do not fit into a \
          frame of {FRAME_BYTES_MAX_DEFAULT} bytes between nodes and would be dropped; lower {key}"

@@ -12,6 +12,7 @@ mod member_urls;
 mod members;
 mod peers;
 mod raft;
+mod recording;
 mod requests;
 mod roles;
 mod tokens;

@@ -60,8 +60,16 @@ function eventRow(event, nodes, before, after) {
   }
   lanes.setAttribute("aria-hidden", "true");
   const repeats = event.repeats ? element("span", "", ` (${count(event.repeats + 1)} times)`) : null;
-  const text = element("p", "", element("b", "", `Node ${event.node}:`), " ", event.text, repeats);
+  const text = element("p", "", element("b", "", `Node ${event.node}:`), " ", event.text, repeats, ...recordingLink(event));
   return element("li", `row kind-${event.kind.replace(/[^a-z]/g, "")}`, eventTime(event), lanes, text);
+}
+
+// An election has a page that leads to its recording.
+function recordingLink({ kind, role, term }) {
+  if (kind !== "role" || role !== "leader" || !Number.isSafeInteger(term)) return [];
+  const link = element("a", "", "recording");
+  link.href = `recordings/${term}`;
+  return [" · ", link];
 }
 
 // The last row: the role and the term that each member has now.

@@ -5,7 +5,7 @@ use raft_server_protocol::wire::{Call, RequestBody, SnapshotRequest};
 use serde::de::DeserializeOwned;
 
 const ROUTES: &str = include_str!("../../../../service/src/etcd_port/routes.rs");
-const WITHOUT_CASE: [&str; 8] = [
+const WITHOUT_CASE: [&str; 9] = [
     // The port answers them with a constant.
     "Health/Check",
     "Health/Watch",
@@ -15,6 +15,7 @@ const WITHOUT_CASE: [&str; 8] = [
     // They are about the process, and a simulated node refuses them.
     "Call::Overview",
     "Call::LogLevel",
+    "Call::Recording",
     // They are for a store that was imported with `--follow`, which refuses the writes of all other cases.
     "Follow/State",
     "Follow/Step",

@@ -21,16 +21,24 @@ pub(super) fn log_level(
 ) -> Reply {
     let Some(console) = &context.config.console else { return invalid(&NO_CONSOLE) };
     if let Some(change) = change {
-        // By the rights that this node knows: its log is of most interest when it cannot catch up.
-        let grants = caller.grants();
-        let of_user = context.service.services().user_of_certificate(grants);
-        let grants = of_user.as_ref().map_or(grants, |(grants, _)| grants);
-        if let Err(denied) = grants.permit_administration("change the level of the log") {
-            return invalid(&denied);
+        if let Err(denied) = permit_administration(context, caller, "change the level of the log") {
+            return denied;
         }
         if let Err(reason) = console.change_log_level(&caller.identity(None), change) {
             return invalid(&reason);
         }
     }
     Reply::LogLevel(console.log_level())
+}
+
+/// By the rights that this node knows: its log and its recording are of most interest when it cannot catch up.
+pub(super) fn permit_administration(
+    context: &Context,
+    caller: &Caller,
+    action: &'static str,
+) -> Result<(), Reply> {
+    let grants = caller.grants();
+    let of_user = context.service.services().user_of_certificate(grants);
+    let grants = of_user.as_ref().map_or(grants, |(grants, _)| grants);
+    grants.permit_administration(action).map_err(|denied| invalid(&denied))
 }

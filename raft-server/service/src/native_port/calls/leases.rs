@@ -34,6 +34,7 @@ pub(super) async fn serve(
         | Call::Watch(_)
         | Call::Overview
         | Call::LogLevel(_)
+        | Call::Recording(_)
         | Call::ForceMembershipChange { .. } => (None, false),
         _ => (None, false),
     };
@@ -59,6 +60,7 @@ pub(super) async fn serve(
         Call::Watch(_)
         | Call::Overview
         | Call::LogLevel(_)
+        | Call::Recording(_)
         | Call::ForceMembershipChange { .. } => Ok(invalid(&"the call is not about a lease")),
         _ => Ok(invalid(&"this node does not serve the call")),
     };

@@ -5,6 +5,7 @@ mod console;
 mod leader;
 mod leases;
 mod members;
+mod recordings;
 mod replies;
 mod stream;
 mod watch;

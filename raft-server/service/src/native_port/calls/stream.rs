@@ -11,7 +11,7 @@ use raft_transport_quic::FrameTooLarge;
 use tokio::time::timeout;
 
 use super::replies::Replies;
-use super::{console, leases, members, watch};
+use super::{console, leases, members, recordings, watch};
 use crate::native_port::context::Context;
 use crate::native_port::error::{ConnectionError, REQUEST_TIMEOUT};
 use crate::native_port::timing;
@@ -70,6 +70,15 @@ impl<'a> Calls<'a> {
             if let Call::Watch(request) = call {
                 drop(space);
                 return self.watch(request, &mut replies).await;
+            }
+            if let Call::Recording(moment) = call {
+                return Box::pin(recordings::serve(
+                    self.context,
+                    &self.caller,
+                    moment,
+                    &mut replies,
+                ))
+                .await;
             }
             replies.send(self.reply(call).await).await.map(drop)
         };

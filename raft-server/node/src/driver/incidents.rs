@@ -1,0 +1,122 @@
+//! Decides when the recording of the node is saved.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use raft_core::recording::{Cause, Label, Recording};
+use raft_core::{Node, NodeId, Term, Timestamp};
+
+use crate::error::StopReason;
+use crate::mailbox::arrivals::Arrivals;
+use crate::recordings::Keeper;
+
+/// A file includes this much time after its incident.
+const AFTERMATH: Duration = Duration::from_secs(1);
+/// The least time from one file to the next. Under load a ring holds less than a minute, and a slow disk must not get a file
+/// for each of its stalls.
+const INTERVAL_FOR_LEADERS: Duration = Duration::from_secs(5);
+const INTERVAL_FOR_OTHERS: Duration = Duration::from_secs(20);
+/// How long a node that stops waits for its last file.
+const LAST_SAVE_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// Watches the core for incidents.
+#[derive(Debug)]
+pub(super) struct Incidents {
+    /// `None` in a node that does not record.
+    keeper: Option<Arc<Keeper>>,
+    /// As at the end of the last cycle.
+    leadership: (Term, Option<NodeId>),
+    is_stalled: bool,
+    /// The next file. It covers all incidents until then.
+    due: Option<(Timestamp, Cause)>,
+    last_saved: Option<Timestamp>,
+}
+
+impl Incidents {
+    pub(super) fn new(keeper: Option<Arc<Keeper>>, core: &Node) -> Self {
+        let leadership = (core.term(), core.leader());
+        Self { keeper, leadership, is_stalled: false, due: None, last_saved: None }
+    }
+
+    /// A cycle ends. The driver has several in each election timeout.
+    pub(super) fn on_cycle(
+        &mut self,
+        now: Timestamp,
+        core: &Node,
+        has_paused: bool,
+        arrivals: &mut Arrivals,
+    ) {
+        let Some(has_alarm) = self.keeper.as_ref().map(|keeper| keeper.take_alarm()) else {
+            return;
+        };
+        for request in arrivals.recording_requests.drain(..) {
+            if let Some(recording) = take(core, now, Cause::Request) {
+                let _ = request.send(recording);
+            }
+        }
+        let (leadership, is_stalled) = ((core.term(), core.leader()), core.is_storage_stalled());
+        if std::mem::replace(&mut self.leadership, leadership) != leadership {
+            self.plan(now, Cause::LeaderChange, INTERVAL_FOR_LEADERS);
+        }
+        let was_stalled = std::mem::replace(&mut self.is_stalled, is_stalled);
+        if has_paused || is_stalled && !was_stalled {
+            self.plan(now, Cause::Stall, INTERVAL_FOR_OTHERS);
+        }
+        if has_alarm {
+            self.plan(now, Cause::Alarm, INTERVAL_FOR_LEADERS);
+        }
+        if let Some(keeper) = &self.keeper
+            && let Some((_, cause)) =
+                self.due.take_if(|(due, _)| *due <= now && !keeper.is_saving())
+        {
+            self.last_saved = Some(now);
+            take(core, now, cause).into_iter().for_each(|recording| keeper.save(recording));
+        }
+    }
+
+    /// The core makes no further step.
+    pub(super) fn on_stop(&self, now: Timestamp, core: &Node, reason: &StopReason) {
+        let cause = if let StopReason::Panicked { .. } = reason {
+            Cause::Assertion
+        } else if let StopReason::Shutdown | StopReason::RuntimeEnded = reason {
+            Cause::Shutdown
+        } else {
+            Cause::Failure
+        };
+        if let Some((keeper, recording)) = self.keeper.as_ref().zip(take(core, now, cause)) {
+            keeper.save(keeper.last.get_or_init(|| recording).clone());
+        }
+    }
+
+    /// Waits for the file of the stop.
+    pub(super) async fn last_saved(&self) {
+        if let Some(keeper) = &self.keeper {
+            keeper.saved(LAST_SAVE_TIME_MAX).await;
+        }
+    }
+
+    /// The driver is dropped, perhaps by its runtime and without a stop.
+    pub(super) fn on_drop(&self, now: Timestamp, core: &Node) {
+        if let Some(keeper) = self.keeper.as_ref().filter(|keeper| keeper.last.get().is_none()) {
+            self.on_stop(now, core, &StopReason::RuntimeEnded);
+            keeper.block_until_saved(LAST_SAVE_TIME_MAX);
+        }
+    }
+
+    fn plan(&mut self, now: Timestamp, cause: Cause, interval: Duration) {
+        let permitted = self.last_saved.map_or(now, |last| last.after(interval));
+        let due = permitted.max(now.after(AFTERMATH));
+        self.due = Some(match self.due {
+            // The file of an election is found by its cause.
+            Some((planned, Cause::LeaderChange)) => (planned.min(due), Cause::LeaderChange),
+            Some((planned, _)) => (planned.min(due), cause),
+            None => (due, cause),
+        });
+    }
+}
+
+/// What the core has recorded.
+fn take(core: &Node, now: Timestamp, cause: Cause) -> Option<Recording> {
+    let unix_time = SystemTime::now().duration_since(UNIX_EPOCH).ok();
+    core.recording(Label { cause, now, unix_time })
+}

@@ -1,0 +1,86 @@
+//! `record save`, and the files that the nodes save by themselves.
+
+use std::fs;
+
+use raft_testkit::replay::Replay;
+
+use super::cluster::Cluster;
+use super::membership::{run, succeed};
+use crate::runtime::block_on;
+
+const KEY: &str = "confidential-key";
+const VALUE: &str = "private-value-of-a-customer";
+
+#[test]
+fn recordings_explain_a_killed_leader_and_have_no_keys_and_values() {
+    let mut cluster = Cluster::started(3);
+    succeed(&cluster, &["put", KEY, VALUE]);
+    succeed(&cluster, &["get", KEY]);
+    let killed = block_on(cluster.leader(&cluster.client()));
+    let survivor = cluster.ids().find(|&node| node != killed).unwrap();
+    let before =
+        block_on(cluster.until(&cluster.client(), survivor, |it| it.leader.is_some())).term;
+    cluster.kill(killed);
+    let elected =
+        |it: &raft_server::kv::protocol::StatusReport| it.term > before && it.leader.is_some();
+    let term = block_on(cluster.until(&cluster.client(), survivor, elected)).term.to_string();
+    succeed(&cluster, &["put", KEY, VALUE]);
+
+    let file = cluster.path("incident.recording");
+    let arguments = ["record", "save", file.to_str().unwrap(), "--term", &term];
+    let text = succeed(&cluster, &arguments);
+    assert!(
+        text.matches("missing: ").count() == 1 && text.ends_with(&format!("--term {term}\n")),
+        "{text}"
+    );
+    let replay = Replay::open(&[&file]).unwrap();
+    let answer = &replay.election(term.parse().unwrap()).unwrap().answer;
+    assert!(
+        replay.defect().is_none()
+            && answer.contains(&format!("nothing arrived from node {killed}")),
+        "{answer}"
+    );
+    assert!(
+        String::from_utf8_lossy(&run(&cluster, &arguments).stderr).contains("it exists already")
+    );
+
+    cluster.stop();
+    let saved = fs::read_dir(cluster.data_dir(survivor).join("recordings")).unwrap();
+    let saved: Vec<_> = saved.map(|entry| entry.unwrap().path()).collect();
+    assert!(!saved.is_empty());
+    for file in saved.iter().chain([&file]) {
+        let bytes = fs::read(file).unwrap();
+        for piece in [KEY, VALUE].iter().flat_map(|text| text.as_bytes().windows(6)) {
+            assert!(!bytes.windows(6).any(|it| it == piece), "{}", file.display());
+        }
+    }
+}
+
+#[test]
+fn only_administrators_get_a_recording_and_they_need_no_leader() {
+    let mut cluster = Cluster::new(3);
+    let cases = [
+        (1, false, "", "lacks the right `administer`"),
+        (2, true, "", "saved;"),
+        (3, true, "recording_bytes = 0", "does not record"),
+    ];
+    for (node, administers, setting, expected) in cases {
+        let role = format!(
+            "roles = [{{ clients = [\"test\"], read = [\"\"], administer = {administers} }}]"
+        );
+        fs::write(
+            cluster.config(node),
+            format!("{role}\n{setting}\n{}", cluster.config_text(node)),
+        )
+        .unwrap();
+        cluster.start(node);
+        block_on(cluster.until(&cluster.client(), node, |_| true));
+        let (address, file) =
+            (cluster.ports(node).client.to_string(), cluster.path(&format!("{node}.recording")));
+        let output =
+            run(&cluster, &["record", "save", file.to_str().unwrap(), "--endpoints", &address]);
+        assert!(String::from_utf8_lossy(&output.stdout).contains(expected), "{output:?}");
+        assert_eq!((output.status.success(), file.exists()), (node == 2, node == 2));
+        cluster.kill(node);
+    }
+}

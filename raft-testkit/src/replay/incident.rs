@@ -1,0 +1,64 @@
+//! Something unusual in a recording, with its cause in plain words.
+
+use std::time::Duration;
+
+use raft_core::Term;
+
+use super::track::Place;
+
+/// Something unusual in a recording.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Incident {
+    /// What it is.
+    pub kind: IncidentKind,
+    /// The time since the start of the recording.
+    pub time: Duration,
+    /// What happened, in a few words.
+    pub title: String,
+    /// What happened and why, in one paragraph.
+    pub answer: String,
+    /// The time of the first step that belongs to it: for an election, the start of the first campaign.
+    pub(super) began: u64,
+    /// The steps that show the cause.
+    pub(super) evidence: Vec<Place>,
+}
+
+/// The kinds of incidents. A later one is more serious.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[non_exhaustive]
+pub enum IncidentKind {
+    /// A time that was asked for ([`Replay::moment`](super::Replay::moment)).
+    Moment,
+    /// A node has not run for a while.
+    Pause,
+    /// A write to a disk has taken a second or longer.
+    Stall,
+    /// A node has campaigned, and no other leader was elected.
+    Campaign,
+    /// The leader of this term was elected.
+    Election(Term),
+    /// A node has stopped, because of its disk, its state machine or an assertion.
+    Failure,
+    /// A rule of Raft is violated.
+    Violation,
+    /// The replay of a node differs from its recording.
+    Difference,
+}
+
+impl Incident {
+    pub(super) fn new(kind: IncidentKind, time: u64, title: String, answer: String) -> Self {
+        Self {
+            kind,
+            time: Duration::from_nanos(time),
+            title,
+            answer,
+            began: time,
+            evidence: Vec::new(),
+        }
+    }
+
+    pub(super) fn since(self, began: u64, evidence: Vec<Place>) -> Self {
+        Self { began: began.min(self.began), evidence, ..self }
+    }
+}

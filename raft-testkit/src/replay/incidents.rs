@@ -1,0 +1,115 @@
+//! Finds the incidents of a recording.
+
+use raft_core::recording::Cause;
+
+use super::elections::{elections, explain_campaign};
+use super::incident::{Incident, IncidentKind};
+use super::repeat::Ending;
+use super::track::{Campaign, MILLISECOND, Mark, Track};
+use super::words::{nanos, span};
+
+/// A write that takes this long is an incident.
+const STALL_TIME: u64 = 1000 * MILLISECOND;
+
+/// All incidents of the tracks, in no order.
+pub(super) fn find(tracks: &[Track]) -> Vec<Incident> {
+    let mut incidents = elections(tracks);
+    let elected: Vec<_> = incidents.iter().map(|it| (it.kind, nanos(it.time))).collect();
+    for (at, track) in tracks.iter().enumerate() {
+        let is_in_vain = |it: &&Campaign| match (it.former, it.end) {
+            // A node that returns from a partition learns of an election that it had no part in.
+            (Some((_, former)), Some((step, _, term))) => {
+                let at_once =
+                    |time: u64| track.time(step) <= time.saturating_add(2 * track.election_timeout);
+                term == former
+                    || !elected
+                        .iter()
+                        .any(|&(kind, time)| kind == IncidentKind::Election(term) && at_once(time))
+            }
+            (None, Some(_)) => false,
+            (_, None) => true,
+        };
+        incidents
+            .extend(track.campaigns.iter().filter(is_in_vain).map(|it| in_vain(tracks, at, it)));
+        incidents.extend(stalls(track, at).chain(pauses(track, at)).chain(ending(track, at)));
+    }
+    incidents
+}
+
+fn in_vain(tracks: &[Track], at: usize, campaign: &Campaign) -> Incident {
+    let (track, mut evidence) = (&tracks[at], Vec::new());
+    let (id, began) = (track.node, track.time(campaign.step));
+    let why = explain_campaign(tracks, at, campaign, &mut evidence);
+    let outcome = match campaign.end {
+        Some((step, leader, _)) => {
+            format!(
+                "It was not elected, and followed node {leader} after {}.",
+                span(track.time(step) - began)
+            )
+        }
+        None => format!(
+            "It still had no leader when its recording ends, {} later.",
+            span(track.end() - began)
+        ),
+    };
+    let title = format!("node {id} campaigned and was not elected");
+    Incident::new(IncidentKind::Campaign, began, title, format!("{why} {outcome}"))
+        .since(began, evidence)
+}
+
+fn stalls(track: &Track, at: usize) -> impl Iterator<Item = Incident> {
+    track.slow_writes.iter().filter_map(move |write| {
+        let (id, began) = (track.node, track.time(write.began));
+        let ended = write.ended.map_or_else(|| track.end(), |step| track.time(step));
+        let at_least = if write.ended.is_some() { "" } else { "at least " };
+        let length = format!("{at_least}{}", span(ended - began));
+        (ended - began >= STALL_TIME).then(|| {
+            let title = format!("the disk of node {id} stalled for {length}");
+            let answer =
+                format!("Node {id}'s disk had been syncing for {length}, without progress.");
+            Incident::new(IncidentKind::Stall, ended, title, answer)
+                .since(began, vec![(at, write.began)])
+        })
+    })
+}
+
+fn pauses(track: &Track, at: usize) -> impl Iterator<Item = Incident> {
+    track.marks.iter().filter(|it| it.1 == Mark::Paused).map(move |&(step, _)| {
+        let (id, began, ended) = (track.node, track.time(step - 1), track.time(step));
+        let length = span(ended - began);
+        let title = format!("node {id} did not run for up to {length}");
+        let answer = format!(
+            "Node {id} did not run for up to {length}: its process or its machine was paused."
+        );
+        Incident::new(IncidentKind::Pause, ended, title, answer)
+            .since(began, vec![(at, step - 1), (at, step)])
+    })
+}
+
+fn ending(track: &Track, at: usize) -> Option<Incident> {
+    let id = track.node;
+    let (kind, what, details) = match (&track.ending, track.stop()) {
+        (Ending::Differs(how), _) => {
+            (IncidentKind::Difference, "differs from its recording", how.as_str())
+        }
+        (Ending::Assertion(message), _) => {
+            (IncidentKind::Failure, "failed an assertion", message.as_str())
+        }
+        (Ending::Complete, Some(Cause::Assertion)) => (
+            IncidentKind::Failure,
+            "failed an assertion",
+            "outside of the core: its log has the message",
+        ),
+        (Ending::Complete, Some(Cause::Failure)) => (
+            IncidentKind::Failure,
+            "stopped",
+            "because its disk or its state machine failed: its log has the error",
+        ),
+        (Ending::Complete, _) => return None,
+    };
+    let (title, answer) = (format!("node {id} {what}"), format!("Node {id} {what} {details}."));
+    Some(
+        Incident::new(kind, track.end(), title, answer)
+            .since(track.end(), vec![(at, track.steps.len() - 1)]),
+    )
+}

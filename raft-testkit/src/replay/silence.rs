@@ -1,0 +1,265 @@
+//! Why nothing has arrived at one node from another for a time.
+
+use std::ops::Range;
+
+use raft_core::recording::Cause;
+use raft_core::{NodeId, RoleCause};
+
+use super::track::{Fate, MILLISECOND, Mark, Passage, PassageKind, Place, Track, fate};
+use super::words::{counted, span};
+
+/// A message that takes longer does not show that its link works.
+const PROMPT_TIME: u64 = 250 * MILLISECOND;
+/// The messages that have waited for a paused node are handled in this time.
+const CATCH_UP_TIME: u64 = 5 * MILLISECOND;
+/// So many followers are named as the reason why a leader has stepped down.
+const NAMED_FOLLOWERS_MAX: usize = 2;
+
+/// The time in which a listener has waited for a speaker in vain.
+pub(super) struct Silence<'a> {
+    tracks: &'a [Track],
+    listener: usize,
+    speaker: NodeId,
+    is_of_leader: bool,
+    /// The last arrival; `None` if it was before the recording.
+    last_step: Option<usize>,
+    since: u64,
+    until: u64,
+}
+
+impl<'a> Silence<'a> {
+    /// The silence that a node has noticed in a step.
+    pub(super) fn before(
+        tracks: &'a [Track],
+        (listener, step): Place,
+        speaker: NodeId,
+        is_of_leader: bool,
+    ) -> Self {
+        let track = &tracks[listener];
+        let earlier = &track.received[..track.received.partition_point(|it| it.step < step)];
+        let counts = |it: &&Passage| {
+            it.peer == speaker && (!is_of_leader || it.kind == PassageKind::OfLeader)
+        };
+        let last_step = earlier.iter().rfind(counts).map(|it| it.step);
+        let (since, until) = (track.time(last_step.unwrap_or(0)), track.time(step));
+        Self { tracks, listener, speaker, is_of_leader, last_step, since, until }
+    }
+
+    pub(super) const fn since(&self) -> u64 {
+        self.since
+    }
+
+    pub(super) const fn has_last_arrival(&self) -> bool {
+        self.last_step.is_some()
+    }
+
+    /// How long it has lasted, and why. Adds the steps that show it.
+    pub(super) fn explain(&self, evidence: &mut Vec<Place>) -> String {
+        evidence.extend(self.last_step.map(|step| (self.listener, step)));
+        let at_least = if self.last_step.is_some() { "" } else { "at least " };
+        let length = span(self.until - self.since);
+        format!(
+            "nothing arrived from node {} for {at_least}{length}; {}",
+            self.speaker,
+            self.cause(evidence)
+        )
+    }
+
+    fn cause(&self, evidence: &mut Vec<Place>) -> String {
+        let of_speaker = self.tracks.iter().enumerate().filter(|(_, it)| it.node == self.speaker);
+        let begun =
+            of_speaker.filter(|(_, it)| it.began() <= self.since).max_by_key(|(_, it)| it.began());
+        let Some((at, speaker)) = begun else { return self.not_recorded(evidence) };
+        let id = self.speaker;
+        if speaker.end() < self.until {
+            return match speaker
+                .stop()
+                .filter(|_| speaker.end() + speaker.election_timeout >= self.since)
+            {
+                Some(Cause::Shutdown) => format!("node {id} was shut down"),
+                Some(Cause::Assertion) => format!("node {id} stopped, because an assertion failed"),
+                Some(_) => {
+                    format!("node {id} stopped, because its disk or its state machine failed")
+                }
+                None => self.not_recorded(evidence),
+            };
+        }
+        let stepped_down = step_down(speaker, self.until).filter(|_| self.is_of_leader);
+        let has_own_reason = |&(_, cause): &(usize, RoleCause)| {
+            !matches!(cause, RoleCause::QuorumLost | RoleCause::HigherTerm)
+        };
+        let why_stepped_down = |(step, cause), evidence: &mut _| {
+            explain_step_down(self.tracks, (at, step), cause, evidence)
+        };
+        if let Some(found) = stepped_down.filter(has_own_reason) {
+            return why_stepped_down(found, evidence);
+        }
+        let leads_until = stepped_down.map_or(self.until, |(step, _)| speaker.time(step));
+        (self.pause(at, leads_until, evidence))
+            .or_else(|| self.pause(self.listener, 0, evidence))
+            .or_else(|| self.link(at, leads_until, evidence))
+            // A follower only responds.
+            .or_else(|| {
+                let back = Self { listener: at, speaker: self.tracks[self.listener].node, ..*self };
+                if self.is_of_leader {
+                    None
+                } else {
+                    back.link(self.listener, self.until, evidence)
+                }
+            })
+            .or_else(|| stepped_down.map(|found| why_stepped_down(found, evidence)))
+            .unwrap_or_else(|| match speaker.slow_write_at(self.until) {
+                Some((step, time)) => {
+                    evidence.push((at, step));
+                    format!("node {id}'s disk had been syncing for {}", span(time))
+                }
+                None => format!("node {id} sent it nothing"),
+            })
+    }
+
+    /// A node has not run for half of the silence. A host reports that, unless its clock stood still too. But a leader has a
+    /// step with each heartbeat, so its gaps before `leads_until` count as well.
+    fn pause(&self, at: usize, leads_until: u64, evidence: &mut Vec<Place>) -> Option<String> {
+        let track = &self.tracks[at];
+        let reported = track.marks.iter().filter(|it| it.1 == Mark::Paused).map(|it| it.0);
+        let leading =
+            if self.is_of_leader { self.since..leads_until.max(self.since) } else { 0..0 };
+        let steps = track.steps_before(leading.start).max(1)..=track.steps_before(leading.end);
+        let steps = steps.filter(|&step| !leading.is_empty() && step < track.steps.len());
+        let overlap = |step: usize| {
+            track.time(step).min(self.until).saturating_sub(track.time(step - 1).max(self.since))
+        };
+        let step = reported.chain(steps).max_by_key(|&step| overlap(step))?;
+        (overlap(step) * 2 > self.until - self.since).then(|| {
+            evidence.extend([(at, step - 1), (at, step)]);
+            // A clock that stood still catches up with each message that has waited.
+            let soon = track.steps[step].local.saturating_add(CATCH_UP_TIME);
+            let caught_up = track.steps.partition_point(|it| it.local <= soon) - 1;
+            let length = span(track.time(caught_up) - track.time(step - 1));
+            format!(
+                "node {} did not run for {length}: its process or its machine was paused",
+                track.node
+            )
+        })
+    }
+
+    /// The speaker has sent messages before `sent_before` that have not arrived in time.
+    fn link(&self, at: usize, sent_before: u64, evidence: &mut Vec<Place>) -> Option<String> {
+        let (speaker, listener) = (&self.tracks[at], &self.tracks[self.listener]);
+        // The last ones may be on their way.
+        let times = self.since.saturating_sub(PROMPT_TIME)
+            ..sent_before.min(self.until - (self.until - self.since) / 4);
+        let missed = self.sent(speaker, listener.node, times).filter(|&(sent, fate)| match fate {
+            Fate::Arrived(took) => speaker.time(sent.step) + took >= self.until,
+            Fate::Lost | Fate::Unknown => speaker.time(sent.step) + MILLISECOND >= self.since,
+        });
+        let missed: Vec<_> = missed.collect();
+        let &(first, first_fate) = missed.first()?;
+        evidence.push((at, first.step));
+        let how = match first_fate {
+            Fate::Arrived(took) => format!("arrived up to {} late", span(took)),
+            Fate::Lost | Fate::Unknown => "never arrived".to_owned(),
+        };
+        let (id, other) = (speaker.node, listener.node);
+        let later = self.since + (self.until - self.since) / 4
+            ..self.until + listener.election_timeout / 4 + 1;
+        let back: Vec<_> = self.sent(listener, id, later).map(|(_, fate)| fate).collect();
+        let verdict = if back.iter().any(|fate| matches!(fate, Fate::Arrived(..PROMPT_TIME))) {
+            format!(
+                ", while those of node {other} reached it: the link from node {id} to node {other} failed in that direction only"
+            )
+        } else if back.is_empty() {
+            format!(": the link from node {id} to node {other} failed")
+        } else {
+            format!(
+                ", and those of node {other} did not reach it either: the link between them failed"
+            )
+        };
+        Some(format!("node {id} sent {} that {how}{verdict}", counted(missed.len(), "message")))
+    }
+
+    fn sent(
+        &self,
+        from: &'a Track,
+        to: NodeId,
+        times: Range<u64>,
+    ) -> impl Iterator<Item = (&'a Passage, Fate)> {
+        let sent = from.sent[from.passed(&from.sent, times)].iter().filter(move |it| it.peer == to);
+        sent.map(move |it| (it, fate(self.tracks, from, it)))
+    }
+
+    /// What the listener and a later process of the speaker show.
+    fn not_recorded(&self, evidence: &mut Vec<Place>) -> String {
+        let (id, listener) = (self.speaker, &self.tracks[self.listener]);
+        let marks = listener
+            .marks_until(self.until)
+            .take_while(|&(step, _)| listener.time(step) >= self.since);
+        let lost =
+            marks.filter(|&(_, mark)| mark == Mark::Unreachable(id)).map(|(step, _)| step).last();
+        evidence.extend(lost.map(|step| (self.listener, step)));
+        let closed = lost.map(|step| {
+            format!(
+                "the connection to node {id} was closed after {}",
+                span(listener.time(step) - self.since)
+            )
+        });
+        let later = self.tracks.iter().filter(|it| it.node == id && it.began() > self.since);
+        let next = later.min_by_key(|it| it.began());
+        let restart = next.filter(|it| it.part.is_first).map(|it| span(it.began() - self.since));
+        match (closed, restart) {
+            (Some(closed), Some(later)) => format!(
+                "{closed}, and node {id} started again {later} later without a recording of its stop: its process was killed or crashed"
+            ),
+            (Some(closed), None) => format!(
+                "{closed}, as when its process is killed; the recording of node {id} is missing for that time"
+            ),
+            (None, _) => format!(
+                "the recording of node {id} is missing for that time, and its connection stayed open: its machine may have failed, been paused or been cut off"
+            ),
+        }
+    }
+}
+
+/// The step in which a node has given up its last leadership before a time, unless it leads then.
+pub(super) fn step_down(track: &Track, time: u64) -> Option<(usize, RoleCause)> {
+    let mut marks =
+        track.marks_until(time).take_while(|(_, mark)| !matches!(mark, Mark::Elected(_)));
+    marks.find_map(
+        |(step, mark)| if let Mark::SteppedDown(cause) = mark { Some((step, cause)) } else { None },
+    )
+}
+
+/// Why a leader has stepped down in a step.
+pub(super) fn explain_step_down(
+    tracks: &[Track],
+    place: Place,
+    cause: RoleCause,
+    evidence: &mut Vec<Place>,
+) -> String {
+    let track = &tracks[place.0];
+    let id = track.node;
+    evidence.push(place);
+    if cause == RoleCause::StorageStalled {
+        let write = track.slow_write_at(track.time(place.1));
+        evidence.extend(write.map(|(step, _)| (place.0, step)));
+        let time = write.map_or_else(|| "too long".to_owned(), |(_, time)| span(time));
+        format!("node {id}'s disk had been syncing for {time}, so it stepped down")
+    } else if cause == RoleCause::QuorumLost {
+        let others = track.members.iter().filter(|&&member| member != id);
+        let silences = others.map(|&member| Silence::before(tracks, place, member, false));
+        let mut silences: Vec<_> =
+            silences.filter(|it| it.until - it.since > track.election_timeout / 2).collect();
+        // The last ones have cost it the quorum.
+        silences.sort_by_key(|it| std::cmp::Reverse(it.since));
+        let named = silences.iter().take(NAMED_FOLLOWERS_MAX);
+        let reasons: String =
+            named.map(|it| format!(". At node {id}, {}", it.explain(evidence))).collect();
+        format!("node {id} stepped down without contact to a quorum{reasons}")
+    } else if cause == RoleCause::Removed {
+        format!("node {id} stepped down, because it is no longer a voter")
+    } else if cause == RoleCause::Requested {
+        format!("node {id} stepped down on request")
+    } else {
+        format!("node {id} stepped down, because it learned of a later term")
+    }
+}

@@ -1,0 +1,194 @@
+//! What a replay keeps of one part of a recording: a few bytes for each step and message, and the rare events.
+//!
+//! Times are nanoseconds on the common axis of all tracks (`timeline`), unless they are named local.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use raft_core::recording::{Cause, Part};
+use raft_core::{LogIndex, NodeId, RoleCause, Term};
+
+use super::repeat::Ending;
+
+pub(super) const MILLISECOND: u64 = 1_000_000;
+
+/// A message that has not arrived counts as lost if the recording of its receiver goes on for this long.
+const LOSS_TIME: u64 = 250 * MILLISECOND;
+
+/// A step of a track, or a message in one of its lists: the position of the track, and the position in it.
+pub(super) type Place = (usize, usize);
+
+/// The steps of one process of a node, without a gap.
+#[derive(Debug)]
+pub(super) struct Track {
+    pub(super) part: Part,
+    pub(super) node: NodeId,
+    /// There is at least one.
+    pub(super) steps: Vec<Step>,
+    pub(super) sent: Vec<Passage>,
+    pub(super) received: Vec<Passage>,
+    /// Each with its step.
+    pub(super) marks: Vec<(usize, Mark)>,
+    pub(super) campaigns: Vec<Campaign>,
+    pub(super) slow_writes: Vec<SlowWrite>,
+    /// The term of the leader that it knew at its first step.
+    pub(super) first_led_term: Option<Term>,
+    /// Of every membership that it has had.
+    pub(super) members: BTreeSet<NodeId>,
+    pub(super) election_timeout: u64,
+    pub(super) ending: Ending,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Step {
+    pub(super) local: u64,
+    pub(super) time: u64,
+    pub(super) commit: LogIndex,
+    /// Whether it is one of those that a healthy cluster makes all the time.
+    pub(super) is_steady: bool,
+}
+
+/// A message at its sender or at its receiver.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Passage {
+    pub(super) step: usize,
+    /// The node at the other end.
+    pub(super) peer: NodeId,
+    pub(super) fingerprint: u64,
+    pub(super) kind: PassageKind,
+    /// The same message at the other end.
+    pub(super) other: Option<(u32, u32)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum PassageKind {
+    /// An append or a snapshot.
+    OfLeader,
+    /// A response to one, or a vote.
+    Response,
+    VoteRequest,
+    /// These are often repeated without a change.
+    Other,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Mark {
+    Elected(Term),
+    /// The node learns of a leader. `is_change` if it knew one of an earlier term, or has voted in this one.
+    Follows {
+        leader: NodeId,
+        term: Term,
+        is_change: bool,
+    },
+    SteppedDown(RoleCause),
+    Transfers {
+        is_requested: bool,
+    },
+    Unreachable(NodeId),
+    /// The host reports that it has not run since the previous step.
+    Paused,
+}
+
+/// From the first request for votes until the node has a leader again.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Campaign {
+    pub(super) step: usize,
+    pub(super) cause: RoleCause,
+    /// The last leader that the node knew, and its term.
+    pub(super) former: Option<(NodeId, Term)>,
+    /// The step that ends it, and the leader and term then.
+    pub(super) end: Option<(usize, NodeId, Term)>,
+}
+
+/// The steps between which the disk made no progress.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SlowWrite {
+    pub(super) began: usize,
+    pub(super) ended: Option<usize>,
+}
+
+/// What has become of a message that was sent.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Fate {
+    /// After this time.
+    Arrived(u64),
+    Lost,
+    /// Its receiver is not recorded then.
+    Unknown,
+}
+
+impl Passage {
+    pub(super) fn other(&self) -> Option<Place> {
+        self.other.map(|(track, at)| (track as usize, at as usize))
+    }
+}
+
+impl Track {
+    pub(super) fn time(&self, step: usize) -> u64 {
+        self.steps[step].time
+    }
+
+    pub(super) fn began(&self) -> u64 {
+        self.time(0)
+    }
+
+    /// The last time at which all its steps are known.
+    pub(super) fn end(&self) -> u64 {
+        let is_whole = self.part.reaches_label && !matches!(self.ending, Ending::Differs(_));
+        if is_whole { self.time_of_label() } else { self.time(self.steps.len() - 1) }
+    }
+
+    pub(super) fn time_of_label(&self) -> u64 {
+        let last = self.steps[self.steps.len() - 1];
+        last.time.saturating_add(self.part.label.now.0.saturating_sub(last.local))
+    }
+
+    /// Why the process has stopped, if it has at the end of this track.
+    pub(super) fn stop(&self) -> Option<Cause> {
+        Some(self.part.label.cause).filter(|cause| self.part.reaches_label && cause.is_stop())
+    }
+
+    pub(super) fn covers(&self, time: u64) -> bool {
+        (self.began()..=self.end()).contains(&time)
+    }
+
+    /// The number of the steps before a time.
+    pub(super) fn steps_before(&self, time: u64) -> usize {
+        self.steps.partition_point(|step| step.time < time)
+    }
+
+    /// The positions of the messages of a list of this track that passed within these times.
+    pub(super) fn passed(&self, list: &[Passage], times: Range<u64>) -> Range<usize> {
+        let before = |time| list.partition_point(|passage| self.time(passage.step) < time);
+        before(times.start)..before(times.end.max(times.start))
+    }
+
+    /// The write that the disk is busy with at a time, and for how long it has been.
+    pub(super) fn slow_write_at(&self, time: u64) -> Option<(usize, u64)> {
+        let mut begun = self.slow_writes.iter().rev().filter(|it| self.time(it.began) <= time);
+        let write =
+            begun.next().filter(|it| it.ended.is_none_or(|step| self.time(step) >= time))?;
+        Some((write.began, time - self.time(write.began)))
+    }
+
+    /// The marks up to a time, the last one first.
+    pub(super) fn marks_until(&self, time: u64) -> impl Iterator<Item = (usize, Mark)> {
+        let count = self.marks.partition_point(|&(step, _)| self.time(step) <= time);
+        self.marks[..count].iter().rev().copied()
+    }
+}
+
+/// What has become of a message of a sender.
+pub(super) fn fate(tracks: &[Track], sender: &Track, sent: &Passage) -> Fate {
+    let time = sender.time(sent.step);
+    if let Some((receiver, at)) = sent.other() {
+        let receiver = &tracks[receiver];
+        return Fate::Arrived(receiver.time(receiver.received[at].step).saturating_sub(time));
+    }
+    let watches = |it: &Track| it.covers(time) && it.covers(time.saturating_add(LOSS_TIME));
+    if tracks.iter().any(|it| it.node == sent.peer && watches(it)) {
+        Fate::Lost
+    } else {
+        Fate::Unknown
+    }
+}

@@ -1,0 +1,6 @@
+//! Recordings of cores in virtual time, and what a replay makes of them.
+
+mod answers;
+mod continued;
+mod recorded_nodes;
+mod traces;
