@@ -210,3 +210,7 @@ pub use trace::record::CommandOutcome;
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct ReadmeDoctests;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/flight-recorder.md")]
+struct FlightRecorderDoctests;

@@ -67,6 +67,11 @@ def write(machine: Machine) -> None:
             pass  # The faults make writes fail.
 
 
+def await_file(trial: Trial, machine: Machine, term: int) -> None:
+    page = f"http://{machine.address}:8080/recordings/{term}"
+    trial.until(f"a file in {page}", 30, lambda: f"{DATA}/recordings/" in fetch(page))
+
+
 def provoke(trial: Trial, cluster: Cluster, name: str) -> Path:
     """Returns the recording of the election that the fault causes."""
     fault, cause = INCIDENTS[name]
@@ -80,8 +85,7 @@ def provoke(trial: Trial, cluster: Cluster, name: str) -> Path:
     end()
     cluster.await_ready()
     for machine in cluster.nodes.values():
-        page = f"http://{machine.address}:8080/recordings/{term}"
-        trial.until(f"a file in {page}", 30, lambda page=page: f"{DATA}/recordings/" in fetch(page))
+        await_file(trial, machine, term)
     cluster.operator.shell(f"raft-server record save {name}.recording --term {term}")
     file = Path(shutil.copy(cluster.operator.home / f"{name}.recording", DIRECTORY))
     replay = [TESTKIT, "replay", str(file), "--term", str(term)]
