@@ -44,6 +44,16 @@ fn recordings_explain_a_killed_leader_and_have_no_keys_and_values() {
         String::from_utf8_lossy(&run(&cluster, &arguments).stderr).contains("it exists already")
     );
 
+    for (flag, value) in [("--term", "99"), ("--at", "2020-01-01T00:00:00Z")] {
+        let other = cluster.path(&format!("{value}.recording"));
+        let at = cluster.ports(survivor).client.to_string();
+        let output = run(
+            &cluster,
+            &["record", "save", other.to_str().unwrap(), flag, value, "--endpoints", &at],
+        );
+        assert!(output.status.code() == Some(1) && other.exists(), "{output:?}");
+    }
+
     cluster.stop();
     let saved = fs::read_dir(cluster.data_dir(survivor).join("recordings")).unwrap();
     let saved: Vec<_> = saved.map(|entry| entry.unwrap().path()).collect();

@@ -55,6 +55,10 @@ pub(crate) enum VerbError {
     Interrupted(String),
     #[error("no node has sent a recording, so no file is written")]
     NoRecording,
+    #[error(
+        "no node that responds has a recording of that term or time; the file has what is nearest to it"
+    )]
+    NotRecorded,
     #[error("no node responds")]
     NoResponse,
     #[error("no node leads, so that nothing is written; `raft-server explain` shows why")]
@@ -101,6 +105,7 @@ impl VerbError {
             Self::Client(Error::Unknown { .. }) => 5,
             Self::LogsNotCompacted { failed, nodes } if *failed == *nodes => 4,
             Self::LogsNotCompacted { .. }
+            | Self::NotRecorded
             | Self::LogLevel { .. }
             | Self::Connection(_)
             | Self::Stdin(_)
@@ -137,6 +142,7 @@ impl From<VerbError> for Failure {
             | VerbError::Interrupted(_)
             | VerbError::NoLeader
             | VerbError::NoRecording
+            | VerbError::NotRecorded
             | VerbError::Lost { .. }
             | VerbError::Program { .. }
             | VerbError::Runtime(_) => Cause::Other,

@@ -110,7 +110,7 @@ async fn compare(
 
 pub(super) fn check_new(path: &Path) -> Result<(), VerbError> {
     if path.exists() {
-        return Err(file_error(path, &"it exists already"));
+        return Err(file_error(path, &"it exists already: name another file"));
     }
     check_directory(path.parent().unwrap_or(path))
 }
