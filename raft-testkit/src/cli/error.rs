@@ -23,6 +23,8 @@ pub(crate) enum CommandError {
     Replay(#[from] ReplayError),
     #[error(transparent)]
     Documents(#[from] DocumentsError),
+    #[error("{0}")]
+    Arguments(&'static str),
     #[error("standard output: {0}")]
     Output(io::Error),
 }

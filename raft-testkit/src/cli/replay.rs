@@ -13,7 +13,7 @@ use raft_testkit::trace::table::terminal::WIDTH_MAX;
 
 use super::error::CommandError;
 use super::output;
-use super::rendering::{OutputOptions, format_help, print_causes, render};
+use super::rendering::{OutputOptions, print_causes, render};
 
 /// So many incidents are listed: those nearest to the one that is explained.
 const LISTED_INCIDENTS_MAX: usize = 12;
@@ -41,9 +41,9 @@ pub(crate) struct ReplayArgs {
     /// Prints the chain of causes of the record with this number, in place of the trace.
     #[arg(long, value_name = "RECORD", conflicts_with_all = ["to", "out"])]
     why: Option<u64>,
-    /// The format.
-    #[arg(long, value_name = "FORMAT", default_value = "term", help = format_help("The format"))]
-    to: Format,
+    /// The format, as for `render` but not tla [default: by the extension of --out, or else term].
+    #[arg(long, value_name = "FORMAT")]
+    to: Option<Format>,
     #[command(flatten)]
     output: OutputOptions,
 }
@@ -55,6 +55,7 @@ enum Time {
 }
 
 pub(super) fn run(args: ReplayArgs) -> Result<ExitCode, CommandError> {
+    let to = format(&args)?;
     let replay = Replay::open(&args.files)?;
     let incident = select(&replay, &args)?;
     let mut window = Window::default();
@@ -65,11 +66,32 @@ pub(super) fn run(args: ReplayArgs) -> Result<ExitCode, CommandError> {
         return print_causes(&trace, &args.files[0], record).map(|_| code);
     }
     // Another format on standard output is for a program.
-    if args.to == Format::Terminal || args.output.out.is_some() {
+    if to == Format::Terminal || args.output.out.is_some() {
         output::print(&report(&replay, &incident)).map_err(CommandError::Output)?;
     }
-    render(&trace, args.to, args.output)?;
+    render(&trace, to, args.output)?;
     Ok(code)
+}
+
+/// Also refuses to write over a recording.
+fn format(args: &ReplayArgs) -> Result<Format, CommandError> {
+    let out = args.output.out.as_ref();
+    let extension = out.and_then(|path| path.extension()?.to_str());
+    let is_input =
+        |out: PathBuf| args.files.iter().any(|file| file.canonicalize().is_ok_and(|it| it == out));
+    if extension == Some("recording")
+        || out.and_then(|path| path.canonicalize().ok()).is_some_and(is_input)
+    {
+        return Err(CommandError::Arguments("--out names a recording: name another file"));
+    }
+    let named = || Format::ALL.into_iter().find(|format| Some(format.extension()) == extension);
+    let format = args.to.or_else(named).unwrap_or(Format::Terminal);
+    if format == Format::Tla {
+        return Err(CommandError::Arguments(
+            "the format tla needs a run from its start: choose another for a recording",
+        ));
+    }
+    Ok(format)
 }
 
 fn select(replay: &Replay, args: &ReplayArgs) -> Result<Incident, ReplayError> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use raft_core::recording::Cause;
 use raft_core::{NodeId, RoleCause, Term};
 
-use super::incident::{Incident, IncidentKind};
+use super::incident::{Incident, IncidentKind, Urgency};
 use super::silence::{Silence, explain_step_down, step_down};
 use super::track::{Campaign, MILLISECOND, Mark, Place, Track};
 use super::words::span;
@@ -54,7 +54,10 @@ fn election(tracks: &[Track], term: Term, (time, place, leader): (u64, Place, No
     let mut evidence = vec![place];
     let (why, first) = match telling {
         None => {
-            (format!("The start of its campaign is not in the recording of node {leader}."), time)
+            let remedy = format!(
+                "add the files of node {leader}, or collect them with `record save --term {term}`"
+            );
+            (format!("The start of its campaign is not in the recording: {remedy}."), time)
         }
         Some(telling @ &(at, campaign)) => match outlasting_contact(tracks, at, campaign, time) {
             Some((voter, silence)) => {
@@ -73,8 +76,22 @@ fn election(tracks: &[Track], term: Term, (time, place, leader): (u64, Place, No
         },
     };
     let title = format!("node {leader} became the leader of term {term}");
-    let answer = format!("Node {leader} became the leader of term {term}. {why}");
-    Incident::new(IncidentKind::Election(term), time, title, answer).since(first, evidence)
+    let outage = telling.and_then(|it| outage(tracks, it.1, time)).unwrap_or_default();
+    let answer = format!("Node {leader} became the leader of term {term}{outage}. {why}");
+    let is_intended =
+        term == Term(1) || telling.is_some_and(|it| it.1.cause == RoleCause::TransferRequested);
+    let incident = Incident::new(IncidentKind::Election(term), time, title, answer);
+    let urgency = if is_intended { Urgency::Intended } else { Urgency::Usual };
+    Incident { urgency, ..incident.since(first, evidence) }
+}
+
+/// The end of a sentence, if the former leader has stepped down long before an election.
+fn outage(tracks: &[Track], campaign: &Campaign, elected: u64) -> Option<String> {
+    let (former, _) = campaign.former?;
+    let track = tracks.iter().find(|it| it.node == former && it.covers(elected))?;
+    let length = elected.saturating_sub(track.time(step_down(track, elected)?.0));
+    (length > 4 * track.election_timeout)
+        .then(|| format!(", {} after node {former} had stepped down", span(length)))
 }
 
 /// A node that still heard from the former leader long after a campaign began, and its silence before the election. What has

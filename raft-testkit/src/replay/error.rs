@@ -4,8 +4,8 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use raft_core::NodeId;
 use raft_core::recording::ReadError;
+use raft_core::{ClusterId, NodeId};
 
 /// Why a recording cannot be replayed or continued.
 #[derive(Debug, thiserror::Error)]
@@ -28,10 +28,10 @@ pub enum ReplayError {
         source: ReadError,
     },
     /// They are of several clusters or groups.
-    #[error("the recordings are of several clusters: replay those of one")]
-    SeveralClusters,
+    #[error("the recordings are of several clusters, {}: replay those of one", clusters(.0))]
+    SeveralClusters(Vec<ClusterId>),
     /// The election is not in the recording.
-    #[error("the recording has no election of term {term}; {}", elections(.terms))]
+    #[error("the recording has no election of term {term}; {}", elections(*.term, .terms))]
     NoElection {
         /// Its term.
         term: u64,
@@ -64,10 +64,20 @@ pub enum ReplayError {
     },
 }
 
-fn elections(terms: &[u64]) -> String {
+fn clusters(ids: &[ClusterId]) -> String {
+    ids.iter().take(4).map(ClusterId::to_string).collect::<Vec<_>>().join(" and ")
+}
+
+fn elections(term: u64, terms: &[u64]) -> String {
+    let later = terms.iter().filter(|&&it| it > term).min();
+    if let Some(next) = later.filter(|_| terms.iter().any(|&it| it < term)) {
+        return format!("perhaps nobody won it, and the next one is that of term {next}");
+    }
     match terms {
         [] => "it has none: collect it with `raft-server record save --term`".to_owned(),
         [only] => format!("it has that of term {only}"),
-        [first, .., last] => format!("it has {} from term {first} to term {last}", terms.len()),
+        [first, .., last] => {
+            format!("it has {} elections, from term {first} to term {last}", terms.len())
+        }
     }
 }

@@ -22,6 +22,17 @@ pub struct Incident {
     pub(super) began: u64,
     /// The steps that show the cause.
     pub(super) evidence: Vec<Place>,
+    pub(super) urgency: Urgency,
+}
+
+/// What counts before the kind when the main incident is chosen.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) enum Urgency {
+    /// An election that no fault has caused.
+    Intended,
+    Usual,
+    /// A defect, a failure, or a cluster that has no leader at the end.
+    High,
 }
 
 /// The kinds of incidents. A later one is more serious.
@@ -55,6 +66,7 @@ impl Incident {
             answer,
             began: time,
             evidence: Vec::new(),
+            urgency: if kind >= IncidentKind::Failure { Urgency::High } else { Urgency::Usual },
         }
     }
 

@@ -3,7 +3,7 @@
 use raft_core::recording::Cause;
 
 use super::elections::{elections, explain_campaign};
-use super::incident::{Incident, IncidentKind};
+use super::incident::{Incident, IncidentKind, Urgency};
 use super::repeat::Ending;
 use super::track::{Campaign, MILLISECOND, Mark, Track};
 use super::words::{nanos, span};
@@ -53,8 +53,13 @@ fn in_vain(tracks: &[Track], at: usize, campaign: &Campaign) -> Incident {
         ),
     };
     let title = format!("node {id} campaigned and was not elected");
-    Incident::new(IncidentKind::Campaign, began, title, format!("{why} {outcome}"))
-        .since(began, evidence)
+    let incident = Incident::new(IncidentKind::Campaign, began, title, format!("{why} {outcome}"));
+    let lasts = |it: &&Track| it.end() > began.saturating_add(3 * track.election_timeout);
+    let campaigns = |it: &Track| it.campaigns.last().is_some_and(|last| last.end.is_none());
+    let is_leaderless =
+        campaign.end.is_none() && lasts(&track) && tracks.iter().filter(lasts).all(campaigns);
+    let urgency = if is_leaderless { Urgency::High } else { Urgency::Usual };
+    Incident { urgency, ..incident.since(began, evidence) }
 }
 
 fn stalls(track: &Track, at: usize) -> impl Iterator<Item = Incident> {

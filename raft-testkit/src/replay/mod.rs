@@ -18,6 +18,7 @@
 
 mod elections;
 mod error;
+mod files;
 mod folding;
 mod incident;
 mod incidents;

@@ -2,15 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::fs::{self, File};
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use raft_core::{NodeId, ReadableBytes, Term, recording};
+use raft_core::{NodeId, ReadableBytes, recording};
 
 use super::error::ReplayError;
+use super::files::Files;
 use super::incident::{Incident, IncidentKind};
 use super::selection::{Selection, Window};
 use super::track::Track;
@@ -20,8 +19,6 @@ use crate::check::Checker;
 use crate::recorder::Recorder;
 use crate::trace::record::{RECORDING_SCENARIO, Trace};
 
-/// The most bytes of all files. A replay takes about twenty times as much memory as its recordings without their overlaps.
-const FILE_BYTES_MAX: u64 = 2 << 30;
 /// The last second of the year 9999.
 const UNIX_SECONDS_MAX: u64 = 253_402_300_799;
 /// So many parts of a node are listed in the summary.
@@ -34,6 +31,8 @@ pub struct Replay {
     incidents: Vec<Incident>,
     other_releases: BTreeMap<NodeId, String>,
     lost_bytes: u64,
+    /// What is wrong with single files.
+    flaws: Vec<String>,
 }
 
 impl Replay {
@@ -42,15 +41,10 @@ impl Replay {
     /// # Errors
     /// When a file cannot be read, or the files have nothing that this release can replay.
     pub fn open(paths: &[impl AsRef<Path>]) -> Result<Self, ReplayError> {
-        let mut bytes = Vec::new();
-        for path in paths.iter().map(AsRef::as_ref) {
-            let failed = |path: &Path, source| ReplayError::Io { path: path.to_owned(), source };
-            for file in files_at(path).map_err(|source| failed(path, source))? {
-                append(&file, &mut bytes).map_err(|source| failed(&file, source))?;
-            }
-        }
+        let files = Files::read(paths)?;
         let names: Vec<_> = paths.iter().map(|path| path.as_ref().display().to_string()).collect();
-        Self::named(bytes.into(), names.join(", "))
+        let replay = Self::named(files.bytes.clone(), names.join(", "))?;
+        Ok(Self { flaws: files.flaws(replay.lost_bytes > 0), ..replay })
     }
 
     /// Replays the recordings in these bytes, which may be those of several files.
@@ -67,7 +61,7 @@ impl Replay {
         let groups: BTreeSet<_> =
             contents.parts.iter().map(|it| (it.identity.cluster, it.identity.group)).collect();
         if groups.len() > 1 {
-            return Err(ReplayError::SeveralClusters);
+            return Err(ReplayError::SeveralClusters(groups.into_iter().map(|it| it.0).collect()));
         }
         let mut checker = Checker::without_history();
         let of_part =
@@ -94,6 +88,7 @@ impl Replay {
             incidents,
             other_releases: contents.other_releases,
             lost_bytes: contents.lost_bytes,
+            flaws: Vec::new(),
         })
     }
 
@@ -103,10 +98,11 @@ impl Replay {
         &self.incidents
     }
 
-    /// The last one of the most serious kind. A cluster's first election counts only if nothing else has happened.
+    /// The last one of the most serious kind. A cluster's first election and transfers of the leadership count only if nothing
+    /// else has happened, and a cluster without a leader at the end is more serious than any election.
     #[must_use]
     pub fn main_incident(&self) -> Option<&Incident> {
-        self.incidents.iter().max_by_key(|it| (it.kind != IncidentKind::Election(Term(1)), it.kind))
+        self.incidents.iter().max_by_key(|it| (it.urgency, it.kind))
     }
 
     /// The first difference from the recording or violation of a rule, if there is one.
@@ -211,7 +207,10 @@ impl Replay {
                 None => writeln!(text, "node {node}: missing from the recording"),
             };
         }
-        if self.lost_bytes > 0 {
+        for flaw in &self.flaws {
+            let _ = writeln!(text, "{flaw}");
+        }
+        if self.lost_bytes > 0 && self.flaws.is_empty() {
             let _ = writeln!(
                 text,
                 "{} of the file are damaged or cut, and left out",
@@ -255,27 +254,4 @@ impl Replay {
             .then(|| nanos(time))
             .ok_or_else(|| ReplayError::OutOfRange { covers: covers() })
     }
-}
-
-fn files_at(path: &Path) -> io::Result<Vec<PathBuf>> {
-    if !path.is_dir() {
-        return Ok(vec![path.to_owned()]);
-    }
-    let mut files =
-        fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "recording"));
-    files.sort();
-    if files.is_empty() {
-        Err(io::Error::other("the directory has no file *.recording"))
-    } else {
-        Ok(files)
-    }
-}
-
-fn append(file: &Path, bytes: &mut Vec<u8>) -> io::Result<()> {
-    let (opened, room) = (File::open(file)?, FILE_BYTES_MAX - bytes.len() as u64);
-    if opened.metadata()?.len() > room || opened.take(room + 1).read_to_end(bytes)? as u64 > room {
-        return Err(io::Error::other("a replay reads at most 2 GiB: name fewer files"));
-    }
-    Ok(())
 }

@@ -175,7 +175,33 @@ impl<'a> Silence<'a> {
                 ", and those of node {other} did not reach it either: the link between them failed"
             )
         };
-        Some(format!("node {id} sent {} that {how}{verdict}", counted(missed.len(), "message")))
+        let (count, others) =
+            (counted(missed.len(), "message"), self.also_missed(speaker, sent_before));
+        Some(format!("node {id} sent {count} that {how}{verdict}{others}"))
+    }
+
+    /// The end of a sentence that names the other nodes which no message of the speaker has reached in the middle of the silence.
+    fn also_missed(&self, speaker: &'a Track, sent_before: u64) -> String {
+        let quarter = (self.until - self.since) / 4;
+        let times =
+            self.since + quarter..sent_before.min(self.until - quarter).max(self.since + quarter);
+        let is_missed = |&&node: &&NodeId| {
+            let mut sent = self.sent(speaker, node, times.clone()).peekable();
+            sent.peek().is_some()
+                && sent.all(|(sent, fate)| match fate {
+                    Fate::Arrived(took) => speaker.time(sent.step) + took >= self.until,
+                    Fate::Lost => true,
+                    Fate::Unknown => false,
+                })
+        };
+        let others =
+            speaker.members.iter().filter(|&&node| node != self.tracks[self.listener].node);
+        let names: Vec<_> = others.filter(is_missed).map(|node| format!("node {node}")).collect();
+        if names.is_empty() {
+            String::new()
+        } else {
+            format!(". Nor did node {} reach {}", speaker.node, names.join(" or "))
+        }
     }
 
     fn sent(

@@ -75,7 +75,9 @@ impl Builder {
             (self.role, self.leader) = (node.role(), node.leader().map(|id| (id, node.term())));
             self.track.first_led_term = self.leader.map(|(_, term)| term);
             self.track.members = node.status().membership.members().into_iter().collect();
-        } else if let Some(CallKind::Resume) = call {
+        } else if let Some(CallKind::Resume) = call
+            && !self.is_starting()
+        {
             self.track.marks.push((step, Mark::Paused));
             is_steady = false;
         }
@@ -90,6 +92,11 @@ impl Builder {
         let is_new_term = |before| before != commit && node.term_at(before) != node.term_at(commit);
         is_steady &= !(self.role == RoleKind::Leader && commit_before.is_some_and(is_new_term));
         self.track.steps[step].is_steady = is_steady;
+    }
+
+    /// A host makes its core before it starts its transport, and reports the time between them as a pause.
+    fn is_starting(&self) -> bool {
+        self.track.part.is_first && self.track.received.is_empty() && self.track.sent.is_empty()
     }
 
     /// Returns whether the input is steady.

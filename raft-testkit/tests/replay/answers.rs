@@ -204,3 +204,27 @@ fn gap_is_listed_and_its_messages_are_not_lost() {
     assert!(replay.length().abs_diff(std::time::Duration::from_secs(22)).as_millis() < 10);
     assert_eq!(replay.incidents().len(), 1, "{:?}", replay.incidents());
 }
+
+#[test]
+fn later_transfer_does_not_hide_an_election_and_all_cut_links_are_named() {
+    let mut nodes = super::traces::cut_off(3);
+    nodes.cut.clear();
+    nodes.run(1000);
+    let leader = nodes.at(2).core.leader().unwrap().get();
+    nodes.give(leader, Input::TransferLeadership { id: RequestId(0), to: Some(NodeId(1)) });
+    nodes.run(1000);
+    let replay = nodes.replay(&[1, 2, 3]);
+    assert!(replay.election(3).unwrap().answer.contains("on request"));
+    assert_answer(&replay, &["leader of term 2", "Nor did node 1 reach node "]);
+}
+
+#[test]
+fn cluster_without_a_leader_is_the_main_incident_and_its_next_election_says_for_how_long() {
+    let mut nodes = super::traces::cut_off(3);
+    nodes.cut.extend([(2, 3), (3, 2), (2, 1), (3, 1)]);
+    nodes.run(5000);
+    assert_answer(&nodes.replay(&[1, 2, 3]), &["It still had no leader when its recording ends"]);
+    nodes.cut.clear();
+    nodes.run(2000);
+    assert_answer(&nodes.replay(&[1, 2, 3]), &[" s after node ", "had stepped down."]);
+}

@@ -103,8 +103,18 @@ fn command_begins_with_the_answer_and_says_what_is_wrong_with_its_arguments() {
     assert!(text.contains(" messages, ") && text.contains("lost (never arrived)"), "{text}");
     assert!(run(&file, &["--at", "1.2"]).1.starts_with("No election"));
     assert!(run(&file, &["--to", "jsonl"]).1.starts_with('{'));
+    let page = directory.path().join("page.html");
+    let (code, text) = run(&file, &[other.to_str().unwrap(), "--out", page.to_str().unwrap()]);
+    assert!(code == 0 && text.contains("other: it is not a recording"), "{text}");
+    assert!(std::fs::read_to_string(page).unwrap().contains("<svg"));
     let wrong = [
-        (&file, &["--term", "9"][..], "no election of term 9; it has 2 from term 1 to term 2"),
+        (&other, &["--out", other.to_str().unwrap()][..], "--out names a recording"),
+        (&file, &["--to", "tla"], "the format tla"),
+        (
+            &file,
+            &["--term", "9"],
+            "no election of term 9; it has 2 elections, from term 1 to term 2",
+        ),
         (
             &file,
             &["--at", "2020-01-01T00:00:00Z"],

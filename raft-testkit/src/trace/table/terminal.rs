@@ -4,7 +4,9 @@
 use std::fmt::Write as _;
 
 use crate::trace::describe::{self, Category, clip};
-use crate::trace::record::{Liveness, NodeState, Record, RecordKind, Role, Side};
+use crate::trace::record::{
+    Liveness, NodeState, RECORDING_SCENARIO, Record, RecordKind, Role, Side,
+};
 use crate::trace::view::TraceView;
 
 /// The most columns of a line.
@@ -55,6 +57,8 @@ then term, last index/commit index: L2 7/5
 struct Layout {
     digits: usize,
     cell: usize,
+    /// Whether the cells have no indexes.
+    is_brief: bool,
     /// The number of nodes with a cell; there is no room for the others.
     shown: usize,
     text: usize,
@@ -62,15 +66,23 @@ struct Layout {
 
 impl Layout {
     fn of(view: &TraceView<'_>) -> Self {
+        // Real nodes have long indexes, and any of them may be the one that matters.
+        let full = Self::with(view, false);
+        let is_recording = view.trace.header.scenario == RECORDING_SCENARIO;
+        if is_recording && full.shown < view.nodes.len() { Self::with(view, true) } else { full }
+    }
+
+    fn with(view: &TraceView<'_>, is_brief: bool) -> Self {
         let digits = view.trace.records.len().to_string().len().max(2);
         let widest = view.trace.records.iter().filter_map(|record| record.state.as_ref());
-        let cell = widest.map(|state| cell(state).chars().count()).max().unwrap_or(0).max(4);
+        let cell =
+            widest.map(|state| cell(state, is_brief).chars().count()).max().unwrap_or(0).max(4);
         // The number and the node, with a space after each.
         let left = digits + 1 + 4 + 1;
         let room = WIDTH_MAX.saturating_sub(left + TEXT_MIN);
         let shown = (room / (cell + 3)).min(view.nodes.len());
         let text = WIDTH_MAX - left - shown * (cell + 3);
-        Self { digits, cell, shown, text }
+        Self { digits, cell, is_brief, shown, text }
     }
 
     fn head(&self, view: &TraceView<'_>) -> String {
@@ -109,7 +121,7 @@ impl Layout {
         let text = if options.colours { coloured(&text, colour_of(class)) } else { text };
         let mut line = format!("{:>1$} {node:<4} {text}", record.sequence, self.digits);
         for (column, state) in states.iter().enumerate().take(self.shown) {
-            let cell = state.map(cell).unwrap_or_default();
+            let cell = state.map(|state| cell(state, self.is_brief)).unwrap_or_default();
             let cell = format!("{cell:<width$}", width = self.cell);
             let role = state.map(role_colour).filter(|_| options.colours);
             let cell = role.map_or_else(|| cell.clone(), |colour| coloured(&cell, colour));
@@ -120,7 +132,7 @@ impl Layout {
     }
 }
 
-fn cell(state: &NodeState) -> String {
+fn cell(state: &NodeState, is_brief: bool) -> String {
     let role = match (state.liveness, state.role) {
         (Liveness::Down | Liveness::Halted, _) => 'x',
         (Liveness::Blocked, _) => 'b',
@@ -129,6 +141,9 @@ fn cell(state: &NodeState) -> String {
         (Liveness::Up, Role::Candidate) => 'C',
         (Liveness::Up, Role::Leader) => 'L',
     };
+    if is_brief {
+        return format!("{role}{}", state.term);
+    }
     let side = if state.side == Side::Minority { "~" } else { "" };
     format!("{role}{} {}/{}{side}", state.term, state.last.index, state.commit)
 }
