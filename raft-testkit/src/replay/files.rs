@@ -11,7 +11,7 @@ use raft_core::recording::{self, ReadError};
 
 use super::error::ReplayError;
 
-/// The most bytes of all files. A replay takes about twenty times as much memory as its recordings without their overlaps.
+/// The most bytes of all files. A replay takes about ten times as much memory as its recordings without their overlaps.
 const FILE_BYTES_MAX: u64 = 2 << 30;
 /// So many files with a flaw are named.
 const FLAWS_MAX: usize = 8;
