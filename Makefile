@@ -1,6 +1,7 @@
 # Every way to build, try and test this repository. `make help` lists them.
 #
-# The demo, the tests and the checks use cargo's profile dev; what is installed, packaged or measured uses release.
+# The demo, the tests and the checks use cargo's profile dev; benchmarks and long trials use release; what is
+# installed or packaged uses tuned.
 # One directory holds what was built: CARGO_TARGET_DIR, or target.
 
 CARGO ?= cargo
@@ -19,9 +20,9 @@ TEST ?=
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 export CARGO_TARGET_DIR := $(TARGET_DIR)
 SCENARIO_DOCS := $(TARGET_DIR)/scenario-docs
-RELEASE_SERVER := $(TARGET_DIR)/release/raft-server
+TUNED_SERVER := $(TARGET_DIR)/tuned/raft-server
 # The program of the trials, of bench-peers and of etcd-sizes. One that the command line names is used as it is.
-SERVER := $(RELEASE_SERVER)
+SERVER := $(TARGET_DIR)/release/raft-server
 SERVER_BUILD := $(if $(filter command line,$(origin SERVER)),,release-server)
 override SERVER := $(abspath $(SERVER))
 
@@ -58,20 +59,16 @@ debug-build: prerequisites
 build: benchmarks ## Build the programs raft-server and raft-testkit and the benchmarks, optimised
 	$(CARGO) build --release -p raft-testkit
 
-tuned: release-prerequisites ## Build raft-server with link-time and profile-guided optimisation, in tuned/ of the target directory; takes TUNING
+tuned: release-prerequisites ## Build raft-server as it is installed and packaged, in tuned/ of the target directory; takes TUNING
 	@scripts/tuned_build.sh "$(TARGET_DIR)" $(TUNING)
 
-install: release-server ## Build the program raft-server and copy it to PREFIX/bin
+install: tuned ## Build the program raft-server and copy it to PREFIX/bin
 	mkdir -p "$(PREFIX)/bin"
-	install "$(RELEASE_SERVER)" "$(PREFIX)/bin"
+	install "$(TUNED_SERVER)" "$(PREFIX)/bin"
 
-package: release-prerequisites ## Build a Debian package, a static tarball and the files of a container image, in package/ of the target directory
+package: tuned ## Build a Debian package, a static tarball and the files of a container image, in package/ of the target directory
 	@command -v cargo-deb >/dev/null || $(CARGO) install --locked cargo-deb@3.8.0
-	@# The static program is a second result of the last link step, which therefore has to run.
-	@[ "$(RELEASE_SERVER)-static" -nt "$(RELEASE_SERVER)" ] || touch raft-server/src/main.rs
-	PATH="$(CURDIR)/scripts/package/static:$$PATH" STATIC_PROGRAM="$(RELEASE_SERVER)-static" \
-		$(CARGO) build --release --locked -p raft-server
-	@scripts/package/build.sh "$(RELEASE_SERVER)" "$(TARGET_DIR)/package"
+	@scripts/package/build.sh "$(TUNED_SERVER)" "$(TARGET_DIR)/package"
 
 package-test: package ## Install, start, upgrade and remove the packages in a clean Debian with systemd; needs root
 	@scripts/package/test.sh "$(TARGET_DIR)/package"
