@@ -18,7 +18,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from machines import DATA, Cluster, Machine, fetch, run
-from trial import FAULTS, Trial
+from trial import FAULTS, Trial  # type: ignore[import-not-found]  # machines puts it on the path
 
 KEY, VALUE = b"confidential-key", b"private-value-of-a-customer"
 SETTINGS = 'listen_etcd = "0.0.0.0:2379"\netcd_security = "plain"\n'
