@@ -23,7 +23,7 @@ compare() {
     start_etcd "$directory/etcd"
     start_cluster "$program" "$directory/raft-server"
     python3 -B -u "$here/compare" "$part" "$etcd_endpoint" "$endpoints" && return
-    grep -h -A 2 -w -E 'panic|panicked|WARN|ERROR' "$directory"/*/*.log | tail -n 20 >&2
+    grep -h -A 2 -w -E 'fatal|panic|panicked|WARN|ERROR' "$directory"/*/*.log | tail -n 20 >&2
     return 1
 }
 

@@ -276,7 +276,7 @@ impl SimulatedHost for ProcessHost {
 
     fn core_ended(&self, core: &raft_core::Node) {
         if let Some(observer) = &self.observer {
-            observer.recordings().extend(replayed::file_of(core));
+            replayed::add_file(&mut observer.recordings(), core);
         }
     }
 

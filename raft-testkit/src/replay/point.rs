@@ -73,9 +73,12 @@ impl Replay {
         let mut nodes = BTreeMap::new();
         for node in self.nodes() {
             let begun = self.tracks.iter().filter(|it| it.node == node && it.began() <= time);
-            let track = begun
-                .max_by_key(|it| it.began())
-                .filter(|it| it.covers(time) || self.is_still_down(it, time));
+            let last = begun.clone().max_by_key(|it| it.began());
+            if last.is_some_and(|last| begun.filter(|it| it.end() >= last.began()).count() > 1) {
+                let reason = "its clock leaves open which of its processes ran then".to_owned();
+                return Err(ReplayError::Unsuitable { node, reason });
+            }
+            let track = last.filter(|it| it.covers(time) || self.is_still_down(it, time));
             nodes.insert(node, track.map(|track| self.node_at(track, time)).transpose()?);
         }
         Ok((Timestamp(time), nodes))

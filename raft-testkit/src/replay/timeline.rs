@@ -2,7 +2,7 @@
 //!
 //! Each track keeps the intervals of its own clock, and is moved forward whenever a message would arrive too early. So the axis
 //! follows the fastest clock, and a clock that stood still catches up with the next message. Wall clocks place only the tracks
-//! that no message connects with the others.
+//! that no message connects with the others, and tell the order of the processes of one node.
 
 use super::track::Track;
 
@@ -94,6 +94,15 @@ fn advance(tracks: &mut [Track], mut offsets: Offsets) -> Offsets {
             }
             let arrives = tracks[at].received.get(arrival).filter(|it| it.step == step).copied();
             let local = i128::from(tracks[at].steps[step].local);
+            if let Some(before) = (step == 0).then(|| predecessor(tracks, at)).flatten() {
+                let last = tracks[before].steps.len() - 1;
+                if next[before].0 > last {
+                    offsets[at] = offsets[at].max(i128::from(tracks[before].end()) + 1 - local);
+                } else if !waiting.iter().any(|&(track, _)| track == before) {
+                    waiting.push((before, last));
+                    continue;
+                }
+            }
             if let Some((sender, sending)) = arrives.and_then(|it| it.other()) {
                 let sent_in = tracks[sender].sent[sending].step;
                 if next[sender].0 > sent_in {
@@ -120,4 +129,15 @@ fn advance(tracks: &mut [Track], mut offsets: Offsets) -> Offsets {
         .zip(initial)
         .map(|(joined, initial)| joined.unwrap_or(initial))
         .collect()
+}
+
+/// The track of the same node that has ended before this one. They are sorted by the wall clock, which is believed unless the
+/// commit indexes contradict it.
+fn predecessor(tracks: &[Track], at: usize) -> Option<usize> {
+    let before = at.checked_sub(1)?;
+    let (earlier, later) = (&tracks[before], &tracks[at]);
+    let commit = |track: &Track| track.steps.last().map(|step| step.commit);
+    let is_earlier = earlier.part.run == later.part.run
+        || earlier.part.label.unix_time.is_some() && commit(earlier) <= commit(later);
+    (earlier.node == later.node && is_earlier).then_some(before)
 }
