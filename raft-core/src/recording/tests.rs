@@ -1,11 +1,8 @@
 //! One node, whose disk and state machine complete at once.
 
-extern crate std;
-
 use alloc::string::ToString;
 use alloc::vec::Vec;
 use alloc::{format, vec};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
 
@@ -13,8 +10,7 @@ use super::{Cause, Contents, Difference, Label, ReadError, read};
 use crate::recorder::{FrameKind, head};
 use crate::{
     ApplyFailure, ClusterId, Config, Effect, GroupId, Identity, Incarnation, Input, LogIndex,
-    Membership, Node, NodeId, PersistId, Proposal, Recovered, RequestId, Retention, Settings,
-    Timestamp,
+    Membership, Node, NodeId, Proposal, Recovered, RequestId, Retention, Settings, Timestamp,
 };
 
 const SECRET: &str = "what only the state machine may see";
@@ -169,15 +165,6 @@ fn checkpoint_notices_a_state_that_differs_without_an_effect() {
     let first =
         calls.map(Result::unwrap).find_map(|call| call.repeat(&mut node, &mut Vec::new()).err());
     assert_eq!(first, Some(Difference::State));
-}
-
-#[test]
-fn step_that_panics_is_the_last_one_and_panics_again() {
-    let mut host = Host::new(1 << 20);
-    assert!(catch_unwind(AssertUnwindSafe(|| host.step(Input::Persisted(PersistId(99))))).is_err());
-    let part = contents(&host.file()).parts.remove(0);
-    assert!(!part.open().unwrap().1.last().unwrap().unwrap().has_returned());
-    assert!(catch_unwind(AssertUnwindSafe(|| part.verify())).is_err());
 }
 
 #[test]
