@@ -233,6 +233,12 @@ impl Log {
     pub(crate) fn shrink(&mut self, bytes_max: u64) {
         self.tail.shrink(self.persisted, bytes_max);
     }
+
+    /// Drops all durable entries from memory, and the room that they had.
+    pub(crate) fn release(&mut self) {
+        self.shrink(0);
+        self.tail.shrink_to_fit();
+    }
 }
 
 #[cfg(test)]

@@ -141,6 +141,11 @@ impl Tail {
         }
     }
 
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.runs.shrink_to_fit();
+        self.unshared.shrink_to_fit();
+    }
+
     /// Drops every entry up to `up_to`; the next one that is pushed follows `up_to` or the last.
     pub(super) fn drop_to(&mut self, up_to: LogIndex) {
         self.share();

@@ -7,6 +7,7 @@
 mod accessors;
 mod receive;
 mod recording;
+mod sleep;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -207,6 +208,11 @@ impl Node {
     /// When a [`Input::Tick`] is next useful.
     #[must_use]
     pub fn deadline(&self) -> Timestamp {
+        let of_role = self.role.deadline();
+        self.deadline_in_any_role().map_or(of_role, |other| other.min(of_role))
+    }
+
+    fn deadline_in_any_role(&self) -> Option<Timestamp> {
         let state = &self.state;
         let others = [
             state.apply.retry_deadline(state.config()),
@@ -214,7 +220,7 @@ impl Node {
             state.undecided.deadline(),
             state.unanswered.deadline(),
         ];
-        others.into_iter().flatten().fold(self.role.deadline(), Timestamp::min)
+        others.into_iter().flatten().min()
     }
 
     /// Passes an input to its handler. Returns the change of role that it causes, if any.

@@ -18,6 +18,13 @@ impl Node {
         self.recorder = Some(Box::new(recorder));
     }
 
+    /// Changes the size of a recording in progress. A smaller one drops its oldest calls at once.
+    pub fn limit_recording(&mut self, bytes_max: usize) {
+        if let Some(recorder) = &mut self.recorder {
+            recorder.limit(bytes_max);
+        }
+    }
+
     /// What is recorded; `None` before [`start_recording`](Self::start_recording). It copies at most one block of calls. It may
     /// be called after a step has panicked: the recording then ends with the input of that step.
     #[must_use]

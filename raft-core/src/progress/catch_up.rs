@@ -36,6 +36,11 @@ impl CatchUp {
         }
     }
 
+    /// The round in progress begins again.
+    pub(crate) const fn restart_round(&mut self, now: Timestamp) {
+        self.began = now;
+    }
+
     /// The number of rounds that ended.
     pub(crate) const fn completed(&self) -> u64 {
         self.completed

@@ -13,6 +13,7 @@ use super::label::Label;
 use crate::effect::Effect;
 use crate::input::Input;
 use crate::recorded::{Encoder, Recorded, checksum, recorded};
+use crate::role::LeaderContact;
 use crate::state::Retention;
 use crate::types::{Identity, LogIndex, Term, Timestamp};
 
@@ -30,6 +31,8 @@ pub(crate) enum Tag {
     LimitMessages,
     /// `limit_log_for_snapshots` and `retain_log`.
     LimitLog,
+    Wake,
+    ReleaseEntries,
 }
 
 recorded!(
@@ -38,6 +41,8 @@ recorded!(
         Resume,
         LimitMessages,
         LimitLog,
+        Wake,
+        ReleaseEntries,
     }
 );
 
@@ -131,6 +136,15 @@ impl Recorder {
         self.begin_call(Tag::Resume, now);
     }
 
+    pub(crate) fn on_wake(&mut self, now: Timestamp, contact: LeaderContact) {
+        self.begin_call(Tag::Wake, now);
+        contact.put(&mut self.block);
+    }
+
+    pub(crate) fn on_release_entries(&mut self) {
+        self.begin_call(Tag::ReleaseEntries, self.now);
+    }
+
     pub(crate) fn on_input(&mut self, now: Timestamp, input: &Input) {
         self.begin_call(Tag::Step, now);
         input.put(&mut self.block);
@@ -175,14 +189,19 @@ impl Recorder {
         self.keep(Bytes::copy_from_slice(self.block.bytes()));
     }
 
-    /// Adds a block to the last segment, and drops the segments for which there is no room. The last but one stays: the last may have
-    /// no calls yet.
+    /// Adds a block to the last segment.
     fn keep(&mut self, block: Bytes) {
         let last = self.segments.back_mut().expect("a recording begins with a checkpoint");
         last.bytes += block.len();
         self.bytes += block.len();
         last.blocks.push(block);
         self.block_number += 1;
+        self.limit(self.bytes_max);
+    }
+
+    /// Drops the segments for which there is no room. The last but one stays: the last may have no calls yet.
+    pub(crate) fn limit(&mut self, bytes_max: usize) {
+        self.bytes_max = bytes_max;
         while self.bytes > self.bytes_max && self.segments.len() > 2 {
             self.bytes -= self.segments.pop_front().map_or(0, |oldest| oldest.bytes);
         }

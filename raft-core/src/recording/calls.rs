@@ -12,6 +12,7 @@ use crate::input::Input;
 use crate::node::Node;
 use crate::recorded::{Decoder, Encoder, Malformed, Recorded, StandIns};
 use crate::recorder::{Block, BlockKind, EffectDigest, Tag};
+use crate::role::LeaderContact;
 use crate::state::Retention;
 use crate::types::Timestamp;
 
@@ -50,6 +51,10 @@ pub enum CallKind {
     LimitMessages(u64),
     /// [`Node::limit_log_for_snapshots`] and [`Node::retain_log`].
     LimitLog(Option<u64>, Vec<Retention>),
+    /// [`Node::wake`].
+    Wake(LeaderContact),
+    /// [`Node::release_entries`].
+    ReleaseEntries,
     /// No call: the recorded state at this moment.
     Checkpoint(Box<Node>),
 }
@@ -129,6 +134,8 @@ impl Call {
                 node.limit_log_for_snapshots(*bytes_max);
                 node.retain_log(readers.clone());
             }
+            CallKind::Wake(contact) => node.wake(self.now, *contact),
+            CallKind::ReleaseEntries => node.release_entries(),
             CallKind::Checkpoint(recorded) => {
                 if node.checkpoint().bytes() != recorded.checkpoint().bytes() {
                     return Err(Difference::State);
@@ -155,6 +162,8 @@ impl Call {
                 CallKind::Step(input)
             }
             Tag::Resume => CallKind::Resume,
+            Tag::Wake => CallKind::Wake(Recorded::take(from)?),
+            Tag::ReleaseEntries => CallKind::ReleaseEntries,
             Tag::LimitMessages => CallKind::LimitMessages(from.number()?),
             Tag::LimitLog => CallKind::LimitLog(Recorded::take(from)?, Recorded::take(from)?),
         };

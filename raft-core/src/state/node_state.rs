@@ -154,6 +154,11 @@ impl NodeState {
         core::mem::swap(self.effects.list(), effects);
     }
 
+    /// Frees the memory of all durable entries.
+    pub(crate) fn release_entries(&mut self) {
+        self.log.release();
+    }
+
     /// Restores the state machine once the reset of the log is durable: before that a crash could
     /// leave a state machine that is ahead of its log.
     fn restore_after_reset(&mut self) {

@@ -14,7 +14,7 @@ use raft_core::{
     Config, ConfigError, FirstElection, FollowerProposals, FollowerReads, Identity, LogIndex,
     Membership, RecoveryError, Retention, Settings,
 };
-use tracing::Instrument;
+use tracing::{Instrument, Span};
 
 use crate::bootstrap::Bootstrap;
 use crate::clock::Clock;
@@ -23,13 +23,14 @@ use crate::driver::pending_requests::PendingRequests;
 use crate::error::{BoxError, StartError};
 use crate::handle::NodeHandle;
 use crate::host::{Host, SimulatedHost};
+use crate::hosted::{Hosting, StartSchedule};
 use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::queue_limits::QueueLimits;
 use crate::peers::peer_set::{Connections, PeerSet};
 use crate::recordings::{Keeper, RecordingOptions};
 use crate::shared::Shared;
 use crate::snapshots::SnapshotOptions;
-use crate::start::{StartTransport, Starter};
+use crate::start::{LogSource, StartTransport, Starter};
 use crate::threads::digests::DigestSchedule;
 use crate::threads::worker::EndTime;
 
@@ -141,7 +142,8 @@ pub struct NodeBuilder {
     queues: QueueLimits,
     recording: Option<RecordingOptions>,
     state_machine: Option<Box<dyn StateMachine>>,
-    store: Option<Box<dyn LogStore>>,
+    log: Option<LogSource>,
+    schedule: Option<StartSchedule>,
     snapshots: Option<SnapshotOptions>,
     transport: Option<StartTransport>,
     response_time_max: Option<Duration>,
@@ -264,7 +266,7 @@ impl NodeBuilder {
     /// The log store. Required. It is called on its own thread and dropped there.
     #[must_use]
     pub fn store(mut self, store: impl LogStore) -> Self {
-        self.store = Some(Box::new(store));
+        self.log = Some(LogSource::Store(Box::new(store)));
         self
     }
 
@@ -328,7 +330,17 @@ impl NodeBuilder {
     /// and its clock is that of the host. Everything else is as in production.
     #[must_use]
     pub fn simulated(mut self, host: impl SimulatedHost) -> Self {
-        self.host = Host::simulated(host);
+        self.host.simulate(host);
+        self
+    }
+
+    /// Makes the node one of the groups of a host.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hosted(mut self, hosting: Hosting) -> Self {
+        let Hosting { log, pool, schedule } = hosting;
+        (self.log, self.host.pool) = (Some(LogSource::Shared(log)), Some(pool));
+        self.schedule = Some(schedule);
         self
     }
 
@@ -345,7 +357,7 @@ impl NodeBuilder {
     /// Outside of a Tokio runtime, and on one without timers.
     pub async fn start(self) -> Result<NodeHandle, StartError> {
         let config = self.config.ok_or(StartError::Missing("a config"))??;
-        let store = self.store.ok_or(StartError::Missing("a log store"))?;
+        let log = self.log.ok_or(StartError::Missing("a log store"))?;
         let state_machine = self.state_machine.ok_or(StartError::Missing("a state machine"))?;
         let transport = self.transport.ok_or(StartError::Missing("a transport"))?;
         if let Some(bootstrap) = &self.bootstrap {
@@ -355,12 +367,12 @@ impl NodeBuilder {
         if config.lease.is_some() && !Clock::COUNTS_SUSPENSION {
             return Err(StartError::LeaseWithoutClock);
         }
-        let span = tracing::info_span!(target: TARGET, parent: None, "raft", node = %config.identity().node);
+        let span = span_of(config.identity(), &self.host);
         let end_time = EndTime::new(self.shutdown_time_max.unwrap_or(SHUTDOWN_TIME_MAX));
         let starter = Starter::new(&config, self.host, self.queues, self.snapshots, end_time);
         let digests = DigestSchedule::new(self.digest_interval.unwrap_or(DIGEST_INTERVAL));
         let (mut threads, opened) =
-            starter.start_threads(store, self.bootstrap, state_machine, digests).await?;
+            starter.start_threads(log, self.bootstrap, state_machine, digests).await?;
         let started = span.in_scope(|| {
             let clock = Clock::start(starter.host.clone());
             let fingerprint = BootstrapFingerprint::of_log(&opened.recovered);
@@ -390,7 +402,7 @@ impl NodeBuilder {
         let holds = LogHolds::new(self.kept_at_start);
         let mut shared =
             Shared::new(identity, mailbox, counters, snapshots, refusals, holds, &core);
-        shared.is_simulated = host.is_simulated();
+        shared.set_host(&host);
         shared.recordings =
             self.recording.map(|options| Arc::new(Keeper::new(options, identity.cluster)));
         let shared = Arc::new(shared);
@@ -404,8 +416,16 @@ impl NodeBuilder {
         let connections = Connections { transport, peers };
         let driver =
             Driver::new(shared, core, clock, connections, threads, requests, drain_time_max);
-        host.spawn(driver.run().instrument(span));
+        host.spawn(Box::new(driver.scheduled_by(self.schedule)).run().instrument(span));
         Ok(handle)
+    }
+}
+
+fn span_of(Identity { node, group, .. }: Identity, host: &Host) -> Span {
+    if host.pool.is_some() {
+        tracing::info_span!(target: TARGET, parent: None, "raft", %node, %group)
+    } else {
+        tracing::info_span!(target: TARGET, parent: None, "raft", %node)
     }
 }
 

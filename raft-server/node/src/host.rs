@@ -87,33 +87,82 @@ pub trait SimulatedHost: Send + Sync + 'static {
     fn core_ended(&self, _core: &raft_core::Node) {}
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a default would hide the method of the host")]
+impl SimulatedHost for Arc<dyn SimulatedHost> {
+    fn now(&self) -> Duration {
+        (**self).now()
+    }
+
+    fn time_until(&self, reading: Duration) -> Duration {
+        (**self).time_until(reading)
+    }
+
+    fn work_time(&self, thread: NodeThread) -> Duration {
+        (**self).work_time(thread)
+    }
+
+    fn poll_work(&self, thread: NodeThread, context: &mut Context<'_>) -> Poll<()> {
+        (**self).poll_work(thread, context)
+    }
+
+    fn may_tick(&self) -> bool {
+        (**self).may_tick()
+    }
+
+    fn spawn(&self, task: NodeTask) {
+        (**self).spawn(task);
+    }
+
+    fn core_started(&self, core: &raft_core::Node) {
+        (**self).core_started(core);
+    }
+
+    fn core_stepped(&self, input: &Input, effects: &[Effect], core: &raft_core::Node) {
+        (**self).core_stepped(input, effects, core);
+    }
+
+    fn core_ended(&self, core: &raft_core::Node) {
+        (**self).core_ended(core);
+    }
+}
+
+/// Threads that the nodes of many groups share.
+pub trait WorkerPool: Send + Sync {
+    /// Runs the work of one thread of a node. Its polls may block.
+    fn spawn(&self, thread: NodeThread, work: NodeTask);
+}
+
 /// The host of a node. By default this machine, with threads of their own for the ports.
 #[derive(Clone, Default)]
-pub(crate) struct Host(Option<Arc<dyn SimulatedHost>>);
+pub(crate) struct Host {
+    simulation: Option<Arc<dyn SimulatedHost>>,
+    /// `None` unless the node is one of many groups.
+    pub(crate) pool: Option<Arc<dyn WorkerPool>>,
+}
 
 impl Host {
-    pub(crate) fn simulated(host: impl SimulatedHost) -> Self {
-        Self(Some(Arc::new(host)))
+    pub(crate) fn simulate(&mut self, host: impl SimulatedHost) {
+        self.simulation = Some(Arc::new(host));
     }
 
     /// Whether the work of the threads runs on tasks.
     pub(crate) const fn is_simulated(&self) -> bool {
-        self.0.is_some()
+        self.simulation.is_some()
     }
 
     /// The simulation that the node is a part of.
     pub(crate) fn simulation(&self) -> Option<&dyn SimulatedHost> {
-        self.0.as_deref()
+        self.simulation.as_deref()
     }
 
     /// The reading of the clock.
     pub(crate) fn now(&self) -> Duration {
-        self.0.as_ref().map_or_else(boot_clock, |host| host.now())
+        self.simulation.as_ref().map_or_else(boot_clock, |host| host.now())
     }
 
     /// The time of the runtime until the clock has this reading.
     pub(crate) fn time_until(&self, reading: Duration) -> Duration {
-        match &self.0 {
+        match &self.simulation {
             Some(host) => host.time_until(reading),
             None => reading.saturating_sub(boot_clock()),
         }
@@ -122,12 +171,12 @@ impl Host {
     /// How long the next work of a thread takes in a simulation. `None` on a machine, where it takes the
     /// time that it takes.
     pub(crate) fn work_time(&self, thread: NodeThread) -> Option<Duration> {
-        self.0.as_ref().map(|host| host.work_time(thread))
+        self.simulation.as_ref().map(|host| host.work_time(thread))
     }
 
     /// Runs a task on the runtime. It never blocks, so other threads may poll it.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        match &self.0 {
+        match &self.simulation {
             Some(host) => host.spawn(Box::pin(task)),
             None => drop(tokio::spawn(raft_inline_tasks::inline(task))),
         }

@@ -79,7 +79,10 @@ mod encoding;
 mod error;
 mod handle;
 mod host;
+#[doc(hidden)]
+pub mod hosted;
 mod inbox;
+mod log_task;
 mod mailbox;
 #[cfg(feature = "metrics")]
 pub mod metrics;

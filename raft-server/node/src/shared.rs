@@ -17,6 +17,7 @@ use raft_core::{
 use tokio::sync::watch;
 
 use crate::error::StopReason;
+use crate::host::Host;
 use crate::mailbox::Mailbox;
 use crate::mailbox::apply_waiters::ApplyWaiters;
 use crate::mailbox::log_holds::LogHolds;
@@ -134,6 +135,12 @@ impl Shared {
             status: watch::Sender::new(PublishedStatus::of(core, Timestamp(0))),
             stopped: watch::Sender::new(None),
         }
+    }
+
+    pub(crate) fn set_host(&mut self, host: &Host) {
+        self.is_simulated = host.is_simulated();
+        // Thousands of groups would keep gigabytes of times.
+        self.journal.is_off = host.pool.is_some();
     }
 
     /// Returns the contradiction if it is with a leader that was not published before.

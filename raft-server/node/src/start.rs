@@ -10,6 +10,7 @@ use crate::bootstrap::{self, Bootstrap, FirstStateRequest};
 use crate::clock::Clock;
 use crate::error::{BoxError, StartError, StopReason};
 use crate::host::{Host, NodeThread};
+use crate::hosted::{LogOpening, LogReports, Pending};
 use crate::inbox::NodeInbox;
 use crate::mailbox::Mailbox;
 use crate::mailbox::arrivals::ApplierReport;
@@ -23,7 +24,8 @@ use crate::snapshots::{SnapshotOptions, Snapshots};
 use crate::threads::applier::{Applier, ApplierTask};
 use crate::threads::digests::DigestSchedule;
 use crate::threads::log_reader::ReadTask;
-use crate::threads::persister::{LogTask, Persister};
+use crate::threads::log_writer::LogWriter;
+use crate::threads::persister::Persister;
 use crate::threads::snapshot_writer;
 use crate::threads::work_queue::WorkQueue;
 use crate::threads::worker::{EndTime, Worker};
@@ -45,6 +47,12 @@ type OpenedStateMachine = Result<Position, StartError>;
 /// of the state machine in it.
 type StartedApplier =
     (Worker<ApplierTask>, oneshot::Sender<TermRuns>, oneshot::Receiver<OpenedStateMachine>);
+
+/// Where a node has its log.
+pub(crate) enum LogSource {
+    Store(Box<dyn LogStore>),
+    Shared(LogOpening),
+}
 
 /// Starts the parts of one node.
 pub(crate) struct Starter {
@@ -95,17 +103,20 @@ impl Starter {
     /// it is behind the log.
     pub(crate) async fn start_threads(
         &self,
-        store: Box<dyn LogStore>,
+        log: LogSource,
         bootstrap: Option<Bootstrap>,
         state_machine: Box<dyn StateMachine>,
         digests: DigestSchedule,
     ) -> Result<(Threads, Opened), StartError> {
         let (request, first_state) = oneshot::channel();
-        let (mut persister, recovered) = self.start_persister(store, bootstrap, request)?;
+        let (mut persister, recovered) = match log {
+            LogSource::Store(store) => self.start_persister(store, bootstrap, request)?,
+            LogSource::Shared(opening) => self.join_log(opening, bootstrap, request),
+        };
         let (mut applier, terms, position) =
             self.start_applier(state_machine, digests, first_state)?;
         let opened = async {
-            let (recovered, reader) = opened(recovered.await)?;
+            let (recovered, reader) = recovered.await?;
             // The receiver is dropped by a thread that has failed, which reports the failure.
             let _ = terms.send(recovered.terms.clone());
             let position = opened(position.await)?;
@@ -139,7 +150,10 @@ impl Starter {
         clock: &Clock,
     ) -> Result<raft_core::Node, StartError> {
         let Opened { recovered, position } = opened;
-        warn_of_constant_incarnation(&config, &recovered);
+        // A host of many groups derives their incarnations from its own.
+        if self.host.pool.is_none() {
+            warn_of_constant_incarnation(&config, &recovered);
+        }
         let core = raft_core::Node::new(config, recovered, clock.now())?;
         self.report(&position);
         Ok(core)
@@ -183,15 +197,15 @@ impl Starter {
         mut store: Box<dyn LogStore>,
         bootstrap: Option<Bootstrap>,
         applier: oneshot::Sender<FirstStateRequest>,
-    ) -> Result<(Worker<LogTask>, oneshot::Receiver<OpenedStore>), StartError> {
-        let (opened, receiver) = oneshot::channel();
+    ) -> Result<(LogWriter, Pending<OpenedStore>), StartError> {
+        let (outcome, receiver) = oneshot::channel();
         let (mailbox, counters) = (Arc::clone(&self.mailbox), Arc::clone(&self.counters));
         let worker =
             self.start_worker(NodeThread::Log, move |queue: Arc<WorkQueue<_>>| async move {
                 let recovered = bootstrap::recover(store.as_mut(), bootstrap, applier).await;
                 let recovered = recovered.map(|recovered| (recovered, store.reader()));
                 // If the start was cancelled, the queue is closed and empty.
-                let _ = opened.send(recovered);
+                let _ = outcome.send(recovered);
                 let persister = Persister {
                     store,
                     mailbox: Arc::clone(&mailbox),
@@ -200,7 +214,22 @@ impl Starter {
                 };
                 queue.run(persister, &mailbox).await;
             })?;
-        Ok((worker, receiver))
+        Ok((LogWriter::Own(worker), Box::pin(async { opened(receiver.await) })))
+    }
+
+    fn join_log(
+        &self,
+        LogOpening { recovered, log }: LogOpening,
+        bootstrap: Option<Bootstrap>,
+        applier: oneshot::Sender<FirstStateRequest>,
+    ) -> (LogWriter, Pending<OpenedStore>) {
+        let (mailbox, counters) = (Arc::clone(&self.mailbox), Arc::clone(&self.counters));
+        let writer = LogWriter::Shared(Arc::clone(&log), Arc::clone(&self.end_time));
+        let opening = async move {
+            let (recovered, first) = bootstrap::prepare(recovered, bootstrap, applier).await?;
+            Ok((recovered, log.open(first, LogReports { mailbox, counters }).await?))
+        };
+        (writer, Box::pin(opening))
     }
 
     fn start_applier(

@@ -87,7 +87,12 @@ fn text(call: &CallKind) -> String {
         }
         CallKind::Step(input) => format!("{input:?}").chars().take(SHOWN_CHARACTERS_MAX).collect(),
         CallKind::Checkpoint(_) => "a checkpoint".to_owned(),
-        other @ (CallKind::Resume | CallKind::LimitMessages(_) | CallKind::LimitLog(..) | _) => {
+        other @ (CallKind::Resume
+        | CallKind::LimitMessages(_)
+        | CallKind::LimitLog(..)
+        | CallKind::Wake(_)
+        | CallKind::ReleaseEntries
+        | _) => {
             format!("{other:?}")
         }
     }

@@ -167,6 +167,7 @@ impl TrackRows<'_> {
                 )),
                 None,
             ),
+            (Some(CallKind::Wake(_)), _) => (observed("wakes".to_owned()), None),
             (_, Some(Input::Persisted(id))) => {
                 let took = slow.map(|it| span(track.time(step) - track.time(it.began)));
                 let late = took.map(|took| observed(format!("write {id} is durable after {took}")));

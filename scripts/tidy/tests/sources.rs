@@ -100,6 +100,12 @@ fn the_length_of_functions_is_limited_in_every_crate() {
     report("functions without a limit of length", &violations);
 }
 
+/// Not in longer names: groups fall asleep.
+fn calls_sleep(text: &str) -> bool {
+    let is_in_name = |at: usize| text[..at].ends_with(|it: char| it.is_alphanumeric() || it == '_');
+    text.match_indices("sleep(").any(|(at, _)| !is_in_name(at))
+}
+
 #[test]
 fn tests_do_not_sleep() {
     let mut violations = Vec::new();
@@ -111,13 +117,13 @@ fn tests_do_not_sleep() {
         let excused = WAITS.iter().any(|(path, _)| *path == file.path);
         let first_line = file.text[..tests_from].lines().count();
         for (number, line) in file.text[tests_from..].lines().enumerate() {
-            if line.contains("sleep(") && !excused {
+            if calls_sleep(line) && !excused {
                 violations.push(format!("{}:{}", file.path, first_line + number + 1));
             }
         }
     }
     for (path, _) in WAITS {
-        if !files(&[".rs"]).iter().any(|file| file.path == *path && file.text.contains("sleep(")) {
+        if !files(&[".rs"]).iter().any(|file| file.path == *path && calls_sleep(&file.text)) {
             violations.push(format!("{path}: does not sleep, remove it from WAITS"));
         }
     }

@@ -1,6 +1,7 @@
 //! Following: the log agrees with the leader's, and a missing leader is noticed.
 
 mod insight;
+mod sleep;
 
 use alloc::vec::Vec;
 

@@ -35,6 +35,11 @@ impl Preference {
         is_due.then_some(preferred)
     }
 
+    /// Whether a voter is to lead once it has been preferred for long enough.
+    pub(super) const fn is_waiting(&self) -> bool {
+        self.voter.is_some()
+    }
+
     /// The voter that is to lead instead of this node, if one is, and when.
     pub(super) fn explain(
         &self,

@@ -9,7 +9,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use raft_core::ports::Transport;
-use raft_core::{Body, Effect, HaltReason, Input, RoleKind, Timestamp};
+use raft_core::{Body, Effect, HaltReason, Input, Message, RoleKind, Timestamp};
 use raft_inline_tasks::{end_turn, is_polled_inline, return_home};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -24,6 +24,7 @@ use super::pending_requests::PendingRequests;
 use super::snapshots::SnapshotDispatch;
 use crate::clock::{Clock, Timer};
 use crate::error::StopReason;
+use crate::hosted::{Doorbell, Schedule, StartSchedule, Turn};
 use crate::mailbox::arrivals::{ApplierReport, Arrivals};
 use crate::observation::counters::Counters;
 use crate::observation::event_log::EventLog;
@@ -54,6 +55,8 @@ pub(crate) struct Driver {
     pub(super) now: Timestamp,
     timer: Timer,
     pauses: Pauses,
+    /// `None` unless the node is one of the groups of a host.
+    pub(super) schedule: Option<Box<dyn Schedule>>,
     incidents: Incidents,
     /// The content of the mailbox; empty between cycles.
     arrivals: Arrivals,
@@ -109,6 +112,7 @@ impl Driver {
             pauses: Pauses::new(clock.now(), Arc::clone(&shared.running_clock)),
             clock,
             timer: Timer::new(),
+            schedule: None,
             arrivals: Arrivals::default(),
             effects: Vec::new(),
             taken_commands: Vec::new(),
@@ -131,8 +135,19 @@ impl Driver {
         }
     }
 
-    /// Runs the node until it stops. A panic of the core or the transport stops this node only.
-    pub(crate) async fn run(mut self) {
+    /// Leaves the ticks to the host of the node, if it has one.
+    pub(crate) fn scheduled_by(mut self, start: Option<StartSchedule>) -> Self {
+        if let Some(start) = start {
+            let doorbell = Doorbell(Arc::clone(&self.shared.mailbox));
+            doorbell.ring();
+            self.schedule = Some(start(doorbell));
+        }
+        self
+    }
+
+    /// Runs the node until it stops. A panic of the core or the transport stops this node only. The boxes keep the task
+    /// small: it would have room for the driver several times.
+    pub(crate) async fn run(mut self: Box<Self>) {
         self.snapshots.limit_log(&mut self.core);
         let reason = loop {
             self.receive().await;
@@ -147,14 +162,15 @@ impl Driver {
         };
         // After a panic there, a thread of this node would wait for its own end.
         return_home().await;
-        self.shut_down(reason).await;
+        Box::pin(self.shut_down(reason)).await;
     }
 
     /// Waits until the mailbox has content or the core's deadline has passed.
     async fn receive(&mut self) {
         let others = [self.requests.deadline(), self.peers.deadline(), self.next_batch.deadline()];
-        let others = others.into_iter().flatten();
-        let deadline = self.clock.instant(others.fold(self.pauses.deadline(&self.core), Ord::min));
+        let of_core =
+            if self.is_resting() { Timestamp(u64::MAX) } else { self.pauses.deadline(&self.core) };
+        let deadline = self.clock.instant(others.into_iter().flatten().fold(of_core, Ord::min));
         self.timer.set(self.drain_deadline.map_or(deadline, |drain| drain.min(deadline)));
         let Self { shared, arrivals, timer, .. } = self;
         poll_fn(|context| match shared.mailbox.poll_take(context, arrivals) {
@@ -179,6 +195,9 @@ impl Driver {
     fn cycle(&mut self) -> ControlFlow<StopReason> {
         let mut arrivals = mem::take(&mut self.arrivals);
         self.now = self.clock.now();
+        if self.is_resting() {
+            self.pauses.excuse(self.now);
+        }
         let has_paused = self.pauses.on_cycle(self.now, &mut self.core);
         self.shared.sleepers.on_cycle(Instant::now());
         self.shared.log_holds.pass_on(&mut self.core);
@@ -202,8 +221,30 @@ impl Driver {
         self.incidents.on_cycle(self.now, &self.core, has_paused, &mut arrivals);
         let outcome = self.check_stop(&mut arrivals);
         arrivals.reset_weights();
-        self.arrivals = arrivals;
+        if self.is_resting() {
+            self.shrink();
+        } else {
+            self.arrivals = arrivals;
+        }
         outcome
+    }
+
+    /// Whether the host withholds the ticks.
+    fn is_resting(&self) -> bool {
+        self.schedule.as_ref().is_some_and(|schedule| schedule.withholds_ticks())
+    }
+
+    /// Whether the host has no memory for further entries of this group.
+    pub(super) fn is_over_budget(&self) -> bool {
+        self.schedule.as_ref().is_some_and(|schedule| schedule.is_over_budget())
+    }
+
+    /// Frees the room that the last load has needed.
+    fn shrink(&mut self) {
+        self.effects = Vec::new();
+        self.requests.shrink();
+        self.threads.shrink();
+        self.shared.mailbox.shrink();
     }
 
     /// Passes the collected work to the threads, except for entries that may wait for further ones.
@@ -222,6 +263,9 @@ impl Driver {
     /// Steps the core with one input and dispatches the effects in their order. Messages are sent
     /// at once; work for the threads is collected until the end of the cycle.
     pub(super) fn step(&mut self, input: Input) {
+        if let Some(schedule) = &mut self.schedule {
+            schedule.before_step(&mut self.core, self.now, &input);
+        }
         let observed = self.clock.host().simulation().map(|simulation| (simulation, input.clone()));
         self.core.step(self.now, input, &mut self.effects);
         if let Some((simulation, input)) = observed {
@@ -316,6 +360,11 @@ impl Driver {
 
     fn step_messages(&mut self, arrivals: &mut Arrivals) {
         self.counters.messages_received.add(arrivals.messages.len() as u64);
+        if self.is_over_budget() {
+            let count = arrivals.messages.len();
+            arrivals.messages.retain(|message| !has_entries(message));
+            self.counters.inbox_dropped.add((count - arrivals.messages.len()) as u64);
+        }
         for message in arrivals.messages.drain(..) {
             // A snapshot is installed once this host holds its data: `SnapshotReport::Received`.
             if !matches!(message.body(), Body::InstallSnapshot(_)) {
@@ -328,12 +377,27 @@ impl Driver {
     }
 
     fn step_tick(&mut self) {
+        if self.schedule.is_some() {
+            while let Some(input) = self.scheduled_input() {
+                self.step_in_turn(input);
+            }
+            return;
+        }
         let simulation = self.clock.host().simulation();
         if self.core.deadline() <= self.now && simulation.is_none_or(|host| host.may_tick()) {
-            // A leader compacts its log with its ticks.
-            self.snapshots.limit_log(&mut self.core);
-            self.step(Input::Tick);
+            self.step_in_turn(Input::Tick);
         }
+    }
+
+    fn scheduled_input(&mut self) -> Option<Input> {
+        let has_requests = !self.requests.is_empty() || self.next_batch.deadline().is_some();
+        self.schedule.as_mut()?.next_input(&mut self.core, Turn { now: self.now, has_requests })
+    }
+
+    fn step_in_turn(&mut self, input: Input) {
+        // A leader compacts its log with its ticks.
+        self.snapshots.limit_log(&mut self.core);
+        self.step(input);
     }
 
     /// Publishes the leadership if it has changed, and the status if it was requested. Admin
@@ -359,7 +423,9 @@ impl Driver {
         self.snapshots.finish_cycle();
         self.peers.observe(&self.core, self.now);
         if !arrivals.status_requests.is_empty() {
-            self.shared.status.send_replace(PublishedStatus::of(&self.core, self.now));
+            // The time of a sleep would look like a loss of contact.
+            let now = if self.is_resting() { Timestamp(0) } else { self.now };
+            self.shared.status.send_replace(PublishedStatus::of(&self.core, now));
         }
         for waiting in arrivals.status_requests.drain(..).chain(self.taken_commands.drain(..)) {
             let _ = waiting.send(());
@@ -387,7 +453,7 @@ impl Driver {
     }
 
     /// Waits until the threads have finished their work, ends all requests, and frees the transport.
-    async fn shut_down(mut self, reason: StopReason) {
+    async fn shut_down(mut self: Box<Self>, reason: StopReason) {
         self.incidents.on_stop(self.now, &self.core, &reason);
         self.publish_last_status();
         self.shared.leading.send_replace(None);
@@ -441,6 +507,12 @@ impl Driver {
             self.shared.status.send_replace(status);
         }
     }
+}
+
+fn has_entries(message: &Message) -> bool {
+    let body = message.body();
+    matches!(body, Body::Propose(_))
+        || matches!(body, Body::AppendEntries(append) if !append.entries().is_empty())
 }
 
 impl Drop for Driver {

@@ -27,6 +27,11 @@ impl Pauses {
         core.deadline().min(self.last_cycle.after(core.election_timeout_min() / CYCLES_MIN))
     }
 
+    /// The time since the last cycle is no pause: the host has withheld the ticks.
+    pub(super) const fn excuse(&mut self, now: Timestamp) {
+        self.last_cycle = now;
+    }
+
     /// A cycle begins. Tells the core if it is so late that the election timeout may have expired only for that, and
     /// returns true then.
     pub(super) fn on_cycle(&mut self, now: Timestamp, core: &mut Node) -> bool {

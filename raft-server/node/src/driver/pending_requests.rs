@@ -322,6 +322,11 @@ impl PendingRequests {
         }
     }
 
+    /// Frees the room of requests that have ended.
+    pub(crate) fn shrink(&mut self) {
+        self.requests.shrink_to_fit();
+    }
+
     fn count_refused_proposal(&self, result: &Outcome) {
         let counter = if let Outcome::Refused(Refusal::Busy { .. }) = result {
             &self.counters.proposals_busy

@@ -1,12 +1,13 @@
 //! Passes the requests of callers to the core.
 
-use raft_core::{Input, ReadConsistency, RequestId};
+use raft_core::{Budget, Input, ReadConsistency, RequestId};
 
 use super::cycle::Driver;
 use super::next_batch::Backlog;
 use super::pending_requests::AdmittedRead;
 use crate::error::{ProposeError, ReadError, StreamError};
 use crate::mailbox::arrivals::Arrivals;
+use crate::mailbox::queue_limits::busy;
 use crate::mailbox::request::{EntriesRequest, QueuedRead};
 use crate::threads::log_reader::ReadTask;
 
@@ -77,6 +78,13 @@ impl Driver {
             self.counters.proposals_failed_otherwise.add(queued.len() as u64);
             for proposal in queued {
                 let _ = proposal.outcome.send(Err(ProposeError::Restoring { up_to }));
+            }
+            return;
+        }
+        if self.is_over_budget() {
+            self.counters.proposals_busy.add(queued.len() as u64);
+            for proposal in queued {
+                let _ = proposal.outcome.send(Err(busy(Budget::Unapplied).into()));
             }
             return;
         }

@@ -275,6 +275,14 @@ impl Mailbox {
         mem::take(&mut state.arrivals)
     }
 
+    /// Frees the room of an empty queue.
+    pub(crate) fn shrink(&self) {
+        let mut state = self.state();
+        if !state.pending {
+            state.arrivals = Arrivals::default();
+        }
+    }
+
     /// The bounds of the queues.
     pub(crate) const fn limits(&self) -> QueueLimits {
         self.limits

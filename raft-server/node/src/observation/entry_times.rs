@@ -26,6 +26,8 @@ pub struct EntryTimes {
 /// The times of recent entries. They are recorded for batches, so an entry costs nothing.
 #[derive(Debug, Default)]
 pub(crate) struct EntryJournal {
+    /// Whether nothing is recorded.
+    pub(crate) is_off: bool,
     writes: Mutex<Batches<PersistId>>,
     applications: Mutex<Batches<LogIndex>>,
 }
@@ -46,23 +48,27 @@ struct Batch<K> {
 
 impl EntryJournal {
     pub(crate) fn on_persist(&self, id: PersistId, entries: &Entries) {
-        if let Some((first, last)) = bounds(entries) {
+        if let Some((first, last)) = bounds(entries).filter(|_| !self.is_off) {
             locked(&self.writes).begin(id, first, last, Instant::now());
         }
     }
 
     pub(crate) fn on_persisted(&self, id: PersistId) {
-        locked(&self.writes).end(id, Instant::now());
+        if !self.is_off {
+            locked(&self.writes).end(id, Instant::now());
+        }
     }
 
     pub(crate) fn on_apply(&self, entries: &Entries) {
-        if let Some((first, last)) = bounds(entries) {
+        if let Some((first, last)) = bounds(entries).filter(|_| !self.is_off) {
             locked(&self.applications).begin(last, first, last, Instant::now());
         }
     }
 
     pub(crate) fn on_applied(&self, last: LogIndex) {
-        locked(&self.applications).end(last, Instant::now());
+        if !self.is_off {
+            locked(&self.applications).end(last, Instant::now());
+        }
     }
 
     /// The times of the entry that has this index now.

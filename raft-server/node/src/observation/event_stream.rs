@@ -1,7 +1,7 @@
 //! The events of a node as a stream.
 
 use std::fmt;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock, Weak};
 
 use raft_core::Event;
 use tokio::sync::broadcast;
@@ -52,23 +52,24 @@ impl EventStream {
 
 /// The driver's end. The streams end when it is dropped.
 #[derive(Debug)]
-pub(crate) struct EventPublisher {
-    sender: broadcast::Sender<Event>,
-}
+pub(crate) struct EventPublisher(Arc<Channel>);
 
 /// What the handles make streams of. It keeps none of them open.
 #[derive(Debug, Default)]
 pub(crate) struct EventSource {
     /// Set when the driver is created.
-    sender: OnceLock<broadcast::WeakSender<Event>>,
+    channel: OnceLock<Weak<Channel>>,
 }
+
+/// Created for the first stream: it takes more memory than an idle node.
+type Channel = OnceLock<broadcast::Sender<Event>>;
 
 impl EventPublisher {
     /// Passes an event to every stream. Without one it costs a comparison.
     pub(crate) fn publish(&self, event: &Event) {
-        if self.sender.receiver_count() > 0 {
+        if let Some(sender) = self.0.get().filter(|sender| sender.receiver_count() > 0) {
             // All readers may be gone by now.
-            let _ = self.sender.send(event.clone());
+            let _ = sender.send(event.clone());
         }
     }
 }
@@ -76,17 +77,19 @@ impl EventPublisher {
 impl EventSource {
     /// The end of the driver. Called once.
     pub(crate) fn publisher(&self) -> EventPublisher {
-        let sender = broadcast::Sender::new(CAPACITY);
-        self.sender.set(sender.downgrade()).expect("a node has one driver");
-        EventPublisher { sender }
+        let channel = Arc::default();
+        self.channel.set(Arc::downgrade(&channel)).expect("a node has one driver");
+        EventPublisher(channel)
     }
 
     /// A stream of the events from now on.
     pub(crate) fn subscribe(&self) -> EventStream {
-        // The stream of a node that has stopped ends at once.
-        let running = self.sender.get().and_then(broadcast::WeakSender::upgrade);
-        let sender = running.unwrap_or_else(|| broadcast::Sender::new(1));
-        EventStream { receiver: sender.subscribe() }
+        let receiver = match self.channel.get().and_then(Weak::upgrade) {
+            Some(channel) => channel.get_or_init(|| broadcast::Sender::new(CAPACITY)).subscribe(),
+            // The stream of a node that has stopped ends at once.
+            None => broadcast::Sender::new(1).subscribe(),
+        };
+        EventStream { receiver }
     }
 }
 

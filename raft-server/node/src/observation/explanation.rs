@@ -75,6 +75,10 @@ pub enum HostFinding {
     },
     /// The state of a peer differs from that of this node.
     Diverged(Divergence),
+    /// The group is idle, and its host watches the hosts of the other members in its place.
+    Asleep,
+    /// The group would campaign, but its host has as many elections as it permits.
+    ElectionQueued,
 }
 
 /// A part of a host that explains what the node itself cannot know: connections, disk space.
@@ -91,7 +95,8 @@ impl HostFinding {
     #[must_use]
     pub const fn topic(&self) -> &'static str {
         match self {
-            Self::Stopped { .. } | Self::DriverSilent { .. } => "node",
+            Self::Stopped { .. } | Self::DriverSilent { .. } | Self::Asleep => "node",
+            Self::ElectionQueued => "leader",
             Self::Excluded(_) => "membership",
             Self::LogWrite { .. } | Self::SpaceLow { .. } => "disk",
             Self::QueueFills { .. } => "queues",
@@ -109,6 +114,8 @@ impl fmt::Display for HostFinding {
             Self::DriverSilent { age } => {
                 write!(f, "the driver does not respond; this state is {} ms old", age.as_millis())
             }
+            Self::Asleep => f.write_str("the group sleeps: the next request or message wakes it"),
+            Self::ElectionQueued => f.write_str("its election waits for those of other groups"),
             Self::Diverged(divergence) => write!(f, "{divergence}"),
             Self::Excluded(exclusion) => write!(f, "{exclusion}"),
             Self::LogWrite { elapsed, changes, bytes } => write!(

@@ -26,7 +26,13 @@ impl SnapshotOptions {
     /// space.
     #[must_use]
     pub fn new(store: impl SnapshotStore) -> Self {
-        Self { store: Arc::new(store), bytes_per_second_max: None, disk: None }
+        Self::shared(Arc::new(store))
+    }
+
+    /// As [`new`](Self::new), for a store that others hold too.
+    #[must_use]
+    pub const fn shared(store: Arc<dyn SnapshotStore>) -> Self {
+        Self { store, bytes_per_second_max: None, disk: None }
     }
 
     /// Sends at most this many bytes of a snapshot in one second to each follower; `None`, the

@@ -4,6 +4,7 @@ pub(crate) mod applier;
 pub(crate) mod digests;
 pub(crate) mod executor;
 pub(crate) mod log_reader;
+pub(crate) mod log_writer;
 pub(crate) mod persister;
 mod set;
 pub(crate) mod snapshot_writer;

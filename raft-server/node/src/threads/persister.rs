@@ -9,21 +9,12 @@ use raft_inline_tasks::then_poll_woken;
 
 use super::executor::Executor;
 use crate::error::StopReason;
+use crate::log_task::LogTask;
 use crate::mailbox::Mailbox;
 use crate::observation::counters::{Counters, LogWrite};
 
 /// After a larger write more work is likely to wait, and this thread leaves the consequences to the runtime.
 const INLINE_BYTES_MAX: u64 = 16 << 10;
-
-/// Work for the persister.
-#[allow(clippy::large_enum_variant, reason = "nearly every task is a persist")]
-#[derive(Debug)]
-pub(crate) enum LogTask {
-    /// Make this change durable.
-    Persist(Persist),
-    /// Remove the entries up to this one.
-    Compact(LogId),
-}
 
 /// Owns the log store on its thread.
 pub(crate) struct Persister {

@@ -5,17 +5,18 @@ use raft_core::{CommittedEntries, LogId, LogIndex, Persist, RequestId};
 
 use super::applier::ApplierTask;
 use super::log_reader::ReadTask;
-use super::persister::LogTask;
+use super::log_writer::LogWriter;
 use super::worker::Worker;
 use crate::capture::CapturePurpose;
 use crate::host::NodeThread;
+use crate::log_task::LogTask;
 use crate::snapshots::writer::SnapshotTask;
 
 /// The threads of a node. Work is collected over a cycle and passed on by [`Threads::submit`] and
 /// [`Threads::submit_to_applier`], with at most one wake-up for each thread.
 #[derive(Debug)]
 pub(crate) struct Threads {
-    persister: Worker<LogTask>,
+    persister: LogWriter,
     log_reader: Worker<ReadTask>,
     applier: Worker<ApplierTask>,
     /// `None` in a node without a snapshot store.
@@ -28,7 +29,7 @@ pub(crate) struct Threads {
 
 impl Threads {
     pub(crate) const fn new(
-        persister: Worker<LogTask>,
+        persister: LogWriter,
         log_reader: Worker<ReadTask>,
         applier: Worker<ApplierTask>,
         snapshot_writer: Option<Worker<SnapshotTask>>,
@@ -106,6 +107,14 @@ impl Threads {
 
     pub(crate) fn submit_to_applier(&mut self) {
         self.applier.push_all(&mut self.tasks);
+    }
+
+    /// Frees the room for work that is not collected now.
+    pub(crate) fn shrink(&mut self) {
+        self.log_tasks.shrink_to_fit();
+        self.reads.shrink_to_fit();
+        self.tasks.shrink_to_fit();
+        self.snapshot_tasks.shrink_to_fit();
     }
 
     /// Waits until the threads have finished all work, and have ended. Returns one that is left behind in

@@ -79,17 +79,34 @@ impl<T> WorkQueue<T> {
     /// Waits for items and exchanges them for the empty `batch`. False once the queue is closed
     /// and empty.
     pub(crate) async fn take(&self, batch: &mut Vec<T>) -> bool {
+        if self.host.pool.is_some() {
+            self.end_turn(batch).await;
+        }
         let has_items = poll_fn(|context| self.poll_take(context, batch)).await;
         if has_items
             && let Some(time) = self.host.work_time(self.thread)
             && !time.is_zero()
         {
-            tokio::time::sleep(time).await;
+            Box::pin(tokio::time::sleep(time)).await;
         }
         if has_items && let Some(simulation) = self.host.simulation() {
             poll_fn(|context| simulation.poll_work(self.thread, context)).await;
         }
         has_items
+    }
+
+    /// In a pool the other groups come before the next batch, and an idle group keeps no room for one.
+    async fn end_turn(&self, batch: &mut Vec<T>) {
+        *batch = Vec::new();
+        let mut is_due = !self.state().items.is_empty();
+        poll_fn(|context| {
+            if !mem::take(&mut is_due) {
+                return Poll::Ready(());
+            }
+            context.waker().wake_by_ref();
+            Poll::Pending
+        })
+        .await;
     }
 
     fn poll_take(&self, context: &Context<'_>, batch: &mut Vec<T>) -> Poll<bool> {

@@ -37,7 +37,7 @@ impl EndTime {
         Self { time_max, deadline: OnceLock::new() }
     }
 
-    fn deadline(&self) -> Instant {
+    pub(crate) fn deadline(&self) -> Instant {
         *self.deadline.get_or_init(|| Instant::now() + self.time_max.min(DISTANT))
     }
 }
@@ -59,7 +59,7 @@ pub(crate) struct Worker<T> {
 struct Running {
     /// Closed when the thread has dropped its port; in a simulation, when the task has.
     ended: oneshot::Receiver<()>,
-    /// The same for a caller without a runtime. `None` in a simulation, whose tasks end with it.
+    /// The same for a caller without a runtime. `None` in a simulation and in a pool, whose tasks end with it.
     thread_ended: Option<mpsc::Receiver<()>>,
 }
 
@@ -77,7 +77,8 @@ impl<T: Send + 'static> Worker<T> {
         let queue = Arc::new(WorkQueue::new(kind, host.clone()));
         let source = Arc::clone(&queue);
         let work = async move {
-            let mut work = pin!(work(Arc::clone(&source)));
+            // In a box of its own: an async block would have room for it twice.
+            let mut work = Box::pin(work(Arc::clone(&source)));
             let ended = poll_fn(|context| {
                 panic::catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context)))
                     .map_or_else(|panic| Poll::Ready(Err(panic)), |poll| poll.map(Ok))
@@ -89,11 +90,15 @@ impl<T: Send + 'static> Worker<T> {
             }
         };
         let (ends, ended) = oneshot::channel();
-        let thread_ended = if host.is_simulated() {
-            host.spawn(async move {
+        let thread_ended = if host.is_simulated() || host.pool.is_some() {
+            let work = async move {
                 work.await;
                 drop(ends);
-            });
+            };
+            match &host.pool {
+                Some(pool) => pool.spawn(kind, Box::pin(work)),
+                None => host.spawn(work),
+            }
             None
         } else {
             let (thread_ends, ended) = mpsc::channel();

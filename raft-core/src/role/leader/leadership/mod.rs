@@ -3,6 +3,7 @@
 mod insight;
 mod proposals;
 mod reads;
+mod sleep;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

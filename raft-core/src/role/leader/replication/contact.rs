@@ -1,6 +1,7 @@
 //! Which followers have responded lately.
 
 use super::Replication;
+use crate::progress::Progress;
 use crate::state::NodeState;
 use crate::types::{NodeId, Timestamp};
 
@@ -20,6 +21,30 @@ impl Replication {
         time: Timestamp,
     ) -> bool {
         self.is_quorum(state, |progress| progress.last_contact > time)
+    }
+
+    /// Whether all members that are not away have the whole log, have responded to the last round, and are a quorum.
+    pub(in crate::role::leader) fn is_idle(
+        &self,
+        state: &NodeState,
+        is_away: impl Fn(NodeId) -> bool,
+    ) -> bool {
+        let last = state.log().last().index;
+        let is_level =
+            |it: &Progress| it.match_index == last && it.round_acknowledged == self.round;
+        self.is_quorum(state, is_level)
+            && self.progress.iter().all(|(&node, progress)| {
+                progress.departure.is_none() && (is_level(progress) || is_away(node))
+            })
+    }
+
+    /// The time of a sleep does not count against the followers that had responded to the last round.
+    pub(in crate::role::leader) fn wake(&mut self, state: &NodeState) {
+        let round = self.round;
+        for progress in self.progress.values_mut().filter(|it| it.round_acknowledged == round) {
+            progress.last_contact = state.now();
+            progress.catch_up.restart_round(state.now());
+        }
     }
 
     /// Whether this peer has responded within the last election timeout.

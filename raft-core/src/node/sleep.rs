@@ -1,0 +1,80 @@
+//! What a host of many groups needs to give a node no ticks for a while, and to bound the memory of all.
+
+use alloc::sync::Arc;
+
+use super::Node;
+use crate::membership::Membership;
+use crate::role::{LeaderContact, Role};
+use crate::types::{NodeId, Timestamp};
+
+impl Node {
+    /// Whether ticks would change nothing but heartbeats and the election timeout: the node has a leader or is one, and
+    /// its whole log is durable, committed and applied. The members of a leader have that log, and have responded to a
+    /// heartbeat with its commit index, except for those that `is_away` names. These must leave a quorum.
+    ///
+    /// Its host may then let it *sleep*: withhold its ticks, and call [`wake`](Self::wake) before the next message or
+    /// request. A node is safe without ticks in every state, as long as its clock goes on. It only notices no failure:
+    /// the host has to.
+    #[must_use]
+    pub fn is_idle(&self, is_away: impl Fn(NodeId) -> bool) -> bool {
+        let state = &self.state;
+        let last = state.log().last().index;
+        let is_settled = !self.halted
+            && state.apply.applied() == last
+            && !state.persists.is_outstanding()
+            && !state.restore.is_in_progress()
+            && state.agreement.contradiction().is_none()
+            && self.deadline_in_any_role().is_none();
+        is_settled
+            && match &self.role {
+                Role::Follower(follower) => follower.is_idle(state),
+                Role::Leader(leader) => leader.is_idle(state, is_away),
+                Role::PreCandidate(_) | Role::Candidate(_) => false,
+            }
+    }
+
+    /// Ends a [sleep](Self::is_idle). A follower waits for a whole election timeout, and a leader sends heartbeats with
+    /// the next tick and has an election timeout for the responses. Term, vote, log and leases do not change.
+    pub fn wake(&mut self, now: Timestamp, contact: LeaderContact) {
+        if let Some(recorder) = self.recorder() {
+            recorder.on_wake(now, contact);
+        }
+        self.state.advance_time(now);
+        match &mut self.role {
+            Role::Follower(follower) => follower.wake(&mut self.state, contact),
+            Role::Leader(leader) => leader.wake(&self.state),
+            Role::PreCandidate(_) | Role::Candidate(_) => {}
+        }
+    }
+
+    /// From when on a tick may begin a campaign; `None` at a leader. A host that limits its elections withholds such a
+    /// tick; cheap.
+    #[must_use]
+    pub fn campaign_deadline(&self) -> Option<Timestamp> {
+        match &self.role {
+            Role::Follower(follower) => Some(follower.election_deadline()),
+            Role::PreCandidate(_) | Role::Candidate(_) => Some(self.role.deadline()),
+            Role::Leader(_) => None,
+        }
+    }
+
+    /// The configuration in force; cheap.
+    #[must_use]
+    pub fn membership(&self) -> &Arc<Membership> {
+        self.state.memberships.current()
+    }
+
+    /// The bytes of entries in memory, as in [`Status::tail_bytes`](super::Status::tail_bytes); cheap.
+    #[must_use]
+    pub const fn tail_bytes(&self) -> u64 {
+        self.state.log().tail_bytes()
+    }
+
+    /// Frees the memory of all durable entries. They are fetched from the log store if they are needed again.
+    pub fn release_entries(&mut self) {
+        if let Some(recorder) = self.recorder() {
+            recorder.on_release_entries();
+        }
+        self.state.release_entries();
+    }
+}

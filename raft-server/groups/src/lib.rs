@@ -1,0 +1,3 @@
+//! Groups.
+#[doc(hidden)]
+pub mod watch;

@@ -1,0 +1,4 @@
+//! Tests of a host of many groups.
+#![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
+
+mod sleep_schedules;

@@ -1,0 +1,22 @@
+//! What `raft-server-groups` puts in place of the parts that a single node owns. It may change in any release.
+
+mod log;
+mod schedule;
+
+pub use crate::host::WorkerPool;
+pub use crate::log_task::LogTask;
+pub use log::{GroupLog, LogOpening, LogReports, Pending};
+pub use schedule::{Doorbell, Schedule, StartSchedule, Turn};
+
+use std::sync::Arc;
+
+/// The parts of a host that one of its groups uses.
+#[allow(missing_debug_implementations, reason = "its parts have none")]
+pub struct Hosting {
+    /// In place of a log store and its thread.
+    pub log: LogOpening,
+    /// In place of the other threads.
+    pub pool: Arc<dyn WorkerPool>,
+    /// Called once the driver exists.
+    pub schedule: StartSchedule,
+}

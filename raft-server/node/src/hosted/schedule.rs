@@ -1,0 +1,46 @@
+//! Who decides when a group gets its ticks.
+
+use std::sync::Arc;
+
+use raft_core::{Input, Node, Timestamp};
+
+use crate::mailbox::Mailbox;
+
+/// The side of a host in the driver of one group. The driver calls it with its core.
+pub trait Schedule: Send {
+    /// The core is about to get this input.
+    fn before_step(&mut self, core: &mut Node, now: Timestamp, input: &Input);
+
+    /// Everything that has arrived is handled. Returns an input for the core, such as the tick that is due, and is called
+    /// again then.
+    fn next_input(&mut self, core: &mut Node, turn: Turn) -> Option<Input>;
+
+    /// Whether the deadline of the core does not count: no cycle runs until something arrives.
+    fn withholds_ticks(&self) -> bool;
+
+    /// Whether the group takes no further entries, because the host lacks the memory.
+    fn is_over_budget(&self) -> bool;
+}
+
+/// Creates the schedule of a driver.
+pub type StartSchedule = Box<dyn FnOnce(Doorbell) -> Box<dyn Schedule> + Send>;
+
+/// What the driver knows at the end of a cycle.
+#[derive(Clone, Copy, Debug)]
+pub struct Turn {
+    /// The time of the core.
+    pub now: Timestamp,
+    /// Whether callers wait for the node.
+    pub has_requests: bool,
+}
+
+/// Makes a driver run a cycle.
+#[derive(Clone, Debug)]
+pub struct Doorbell(pub(crate) Arc<Mailbox>);
+
+impl Doorbell {
+    /// Never blocks.
+    pub fn ring(&self) {
+        self.0.post(|_| {});
+    }
+}
