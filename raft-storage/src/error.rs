@@ -7,6 +7,7 @@ use raft_core::Identity;
 use raft_core::ports::StoreError;
 
 use crate::data_directory::DirectoryError;
+use crate::host_group::HOST_GROUP;
 
 /// What an operator does with damaged data. They may be the last copy of what other members have lost, too.
 pub(crate) const DAMAGE_ADVICE: &str =
@@ -138,7 +139,11 @@ fn holder(pid: Option<u32>) -> String {
 /// The incarnation comes from the log, so other data with an earlier one has outlived its log.
 fn advice(found: &Identity, expected: &Identity) -> &'static str {
     let is_same_node = Identity { incarnation: expected.incarnation, ..*found } == *expected;
-    if is_same_node && found.incarnation < expected.incarnation {
+    if found.group == HOST_GROUP && expected.group != HOST_GROUP {
+        "a single node cannot use the directory of a host of many groups: use another directory"
+    } else if found.group != HOST_GROUP && expected.group == HOST_GROUP {
+        "a host of many groups cannot use the directory of a single node: use another directory"
+    } else if is_same_node && found.incarnation < expected.incarnation {
         "if the log of this node was lost, move this directory and its other data away without deleting \
          them, and replace the member; otherwise use the directories that belong together"
     } else {
@@ -149,5 +154,8 @@ fn advice(found: &Identity, expected: &Identity) -> &'static str {
 /// An identity as operators write it.
 fn name(identity: &Identity) -> String {
     let Identity { cluster, group, node, incarnation } = identity;
+    if *group == HOST_GROUP {
+        return format!("host {node} (incarnation {incarnation}) of cluster {cluster}");
+    }
     format!("node {node} (incarnation {incarnation}) of cluster {cluster}, group {group}")
 }

@@ -9,6 +9,8 @@
 //! | `FileLogStore` | the same, without RocksDB: fewer bytes are written, the opening reads the whole log | none; Unix |
 //! | [`FileSnapshotStore`] | snapshots in files | none |
 //! | [`MemSnapshotStore`] | snapshots in tests and simulations | none |
+//! | [`shared_log`] | the logs of many groups in one of these log stores | none |
+//! | [`FileSnapshotStores`], [`MemSnapshotStores`] | the snapshots of many groups | none |
 //! | [`file_set`] | a captured state that is a set of files | none |
 //! | `conformance`, `log_store_suite!`, `snapshot_store_suite!` | tests of a store | `conformance` |
 //!
@@ -57,6 +59,7 @@ mod files;
 mod frame;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz_targets;
+mod host_group;
 mod last_sync;
 mod mem;
 mod mem_snapshots;
@@ -69,6 +72,8 @@ mod removals;
 mod rocks;
 #[cfg(any(test, fuzzing))]
 mod samples;
+pub mod shared_log;
+mod snapshot_stores;
 mod snapshots;
 mod store_directory;
 mod summary;
@@ -79,7 +84,7 @@ pub use error::OpenError;
 #[cfg(unix)]
 pub use files::{FileLogOptions, FileLogStore};
 pub use mem::MemLogStore;
-pub use mem_snapshots::MemSnapshotStore;
+pub use mem_snapshots::{MemSnapshotStore, MemSnapshotStores};
 pub use node_identity::new_identity;
 pub use removals::{Removals, Removed};
 #[cfg(feature = "rocksdb")]
@@ -87,7 +92,10 @@ pub use removals::{Removals, Removed};
 pub use rocks::DeletedFiles;
 #[cfg(feature = "rocksdb")]
 pub use rocks::{FORMAT, RocksLogStore, RocksOptions, remove_incomplete_writes};
-pub use snapshots::{DamagedSnapshot, FileSnapshotStore, SnapshotFileWriter, open_snapshot_file};
+pub use snapshot_stores::SnapshotStores;
+pub use snapshots::{
+    DamagedSnapshot, FileSnapshotStore, FileSnapshotStores, SnapshotFileWriter, open_snapshot_file,
+};
 
 /// Compiles the example of the README.
 #[cfg(all(doctest, feature = "rocksdb"))]

@@ -1,4 +1,4 @@
-//! A snapshot store in memory.
+//! Snapshot stores in memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,7 +8,9 @@ use raft_core::ports::{
     SnapshotError, SnapshotMetadata, SnapshotReader, SnapshotSource, SnapshotStore, SnapshotWriter,
     StorageFailure,
 };
-use raft_core::{LogId, LogIndex, Membership};
+use raft_core::{GroupId, Incarnation, LogId, LogIndex, Membership};
+
+use crate::snapshot_stores::SnapshotStores;
 
 /// Keeps snapshots in memory with the semantics of a store on disk: complete snapshots and
 /// interrupted receptions are present after [`MemSnapshotStore::restarted`].
@@ -124,6 +126,58 @@ impl SnapshotStore for MemSnapshotStore {
     }
 }
 
+/// A [`MemSnapshotStore`] for each of many groups.
+#[derive(Debug, Default)]
+pub struct MemSnapshotStores {
+    stores: Arc<Mutex<Stores>>,
+}
+
+type Stores = BTreeMap<(GroupId, Incarnation), Arc<MemSnapshotStore>>;
+
+impl MemSnapshotStores {
+    /// Stores without snapshots.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Stores on the same memory, as after a restart of the process. The previous stores and their
+    /// writers must not be used any more.
+    #[must_use]
+    pub fn restarted(&self) -> Self {
+        lock(&self.stores).values_mut().for_each(|store| *store = Arc::new(store.restarted()));
+        Self { stores: Arc::clone(&self.stores) }
+    }
+}
+
+impl SnapshotStores for MemSnapshotStores {
+    fn of_group(
+        &self,
+        group: GroupId,
+        incarnation: Incarnation,
+    ) -> Result<Arc<dyn SnapshotStore>, SnapshotError> {
+        Ok(Arc::<MemSnapshotStore>::clone(
+            lock(&self.stores).entry((group, incarnation)).or_default(),
+        ))
+    }
+
+    fn remove(&self, group: GroupId, incarnation: Incarnation) -> Result<(), SnapshotError> {
+        if let Some(store) = lock(&self.stores).remove(&(group, incarnation)) {
+            *store.contents() = Contents::default();
+        }
+        Ok(())
+    }
+
+    fn list(&self) -> Result<Vec<(GroupId, Incarnation)>, SnapshotError> {
+        let has_data = |store: &MemSnapshotStore| {
+            let Contents { complete, interrupted, writing } = &*store.contents();
+            !complete.is_empty() || interrupted.is_some() || !writing.is_empty()
+        };
+        let stores = lock(&self.stores);
+        Ok(stores.iter().filter(|(_, store)| has_data(store)).map(|(&key, _)| key).collect())
+    }
+}
+
 #[derive(Debug)]
 struct MemSnapshotWriter {
     contents: Arc<Mutex<Contents>>,
@@ -226,6 +280,6 @@ impl SnapshotReader for MemSnapshotReader {
 }
 
 /// Changes are applied as a whole, so the data is consistent after a panic under the lock.
-fn lock(contents: &Mutex<Contents>) -> MutexGuard<'_, Contents> {
-    contents.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use raft_core::{ClusterId, GroupId, Identity, Incarnation, NodeId};
 
 use crate::OpenError;
+use crate::host_group::HOST_GROUP;
 #[cfg(unix)]
 use crate::{FileLogOptions, FileLogStore};
 #[cfg(feature = "rocksdb")]
@@ -48,9 +49,17 @@ pub fn new_identity(cluster: ClusterId, node: NodeId) -> Identity {
 /// it with both identities.
 fn identity_for(found: Option<Identity>, cluster: ClusterId, node: NodeId) -> Identity {
     match found {
+        Some(found) if found.group == HOST_GROUP => {
+            Identity { cluster, group: GroupId(0), node, ..found }
+        }
         Some(found) => Identity { cluster, node, ..found },
         None => new_identity(cluster, node),
     }
+}
+
+/// The same for a host of many groups.
+fn host_identity_for(found: Option<Identity>, cluster: ClusterId, node: NodeId) -> Identity {
+    Identity { group: HOST_GROUP, ..identity_for(found, cluster, node) }
 }
 
 #[cfg(unix)]
@@ -60,7 +69,7 @@ impl FileLogStore {
     /// disk was lost neither votes nor counts until the other members admit it.
     ///
     /// # Errors
-    /// See [`OpenError`]. A directory of another node or cluster is refused.
+    /// See [`OpenError`]. A directory of another node or cluster, or of a host of many groups, is refused.
     pub fn open_node(
         directory: impl AsRef<Path>,
         cluster: ClusterId,
@@ -68,6 +77,21 @@ impl FileLogStore {
         options: FileLogOptions,
     ) -> Result<(Self, Identity), OpenError> {
         let identity = identity_for(Self::identity_of(&directory)?, cluster, node);
+        Ok((Self::open(directory, identity, options)?, identity))
+    }
+
+    /// As [`open_node`](Self::open_node), for the [shared log](crate::shared_log) of a host of many groups. The
+    /// group of the identity is [`HOST_GROUP`].
+    ///
+    /// # Errors
+    /// See [`OpenError`]. A directory of another host or cluster, or of a single node, is refused.
+    pub fn open_host(
+        directory: impl AsRef<Path>,
+        cluster: ClusterId,
+        node: NodeId,
+        options: FileLogOptions,
+    ) -> Result<(Self, Identity), OpenError> {
+        let identity = host_identity_for(Self::identity_of(&directory)?, cluster, node);
         Ok((Self::open(directory, identity, options)?, identity))
     }
 }
@@ -79,7 +103,7 @@ impl RocksLogStore {
     /// disk was lost neither votes nor counts until the other members admit it.
     ///
     /// # Errors
-    /// See [`OpenError`]. A directory of another node or cluster is refused.
+    /// See [`OpenError`]. A directory of another node or cluster, or of a host of many groups, is refused.
     pub fn open_node(
         directory: impl AsRef<Path>,
         cluster: ClusterId,
@@ -87,6 +111,21 @@ impl RocksLogStore {
         options: RocksOptions,
     ) -> Result<(Self, Identity), OpenError> {
         let identity = identity_for(Self::identity_of(&directory)?, cluster, node);
+        Ok((Self::open(directory, identity, options)?, identity))
+    }
+
+    /// As [`open_node`](Self::open_node), for the [shared log](crate::shared_log) of a host of many groups. The
+    /// group of the identity is [`HOST_GROUP`].
+    ///
+    /// # Errors
+    /// See [`OpenError`]. A directory of another host or cluster, or of a single node, is refused.
+    pub fn open_host(
+        directory: impl AsRef<Path>,
+        cluster: ClusterId,
+        node: NodeId,
+        options: RocksOptions,
+    ) -> Result<(Self, Identity), OpenError> {
+        let identity = host_identity_for(Self::identity_of(&directory)?, cluster, node);
         Ok((Self::open(directory, identity, options)?, identity))
     }
 }

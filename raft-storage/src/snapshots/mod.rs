@@ -39,6 +39,7 @@ mod file_sets;
 mod format;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz_target;
+mod groups;
 mod open;
 #[cfg(all(test, unix))]
 mod random_removals;
@@ -48,7 +49,7 @@ mod resumption;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU64;
@@ -60,6 +61,7 @@ use raft_core::ports::{
 use raft_core::{LogId, LogIndex, Membership};
 
 pub use file::{SnapshotFileWriter, open_snapshot_file};
+pub use groups::FileSnapshotStores;
 pub use open::DamagedSnapshot;
 
 use self::file_sets::RemovedFiles;
@@ -80,6 +82,7 @@ pub struct FileSnapshotStore {
 #[derive(Debug)]
 struct Shared {
     directory: PathBuf,
+    presence: Mutex<Presence>,
     contents: Mutex<Contents>,
     /// Held while complete files are renamed or removed, so that a removal and a publication of the
     /// same snapshot do not overlap, and while one is opened. `contents` stays available meanwhile.
@@ -88,6 +91,16 @@ struct Shared {
     /// The number of the next directory for a set of files.
     next_files: AtomicU64,
     lock: Arc<DirectoryLock>,
+}
+
+/// Whether the directory of a store exists. Only that of a group of [`FileSnapshotStores`] may not.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Presence {
+    /// The first writer creates it.
+    Missing,
+    Present,
+    /// It must not be created again.
+    Removed,
 }
 
 #[derive(Debug, Default)]
@@ -222,6 +235,27 @@ impl Shared {
         self.directory.join(file_name(last, kind))
     }
 
+    /// Creates the directory if it is missing; durable on return.
+    fn create_directory(&self) -> Result<(), SnapshotError> {
+        let (mut presence, path) = (lock(&self.presence), &self.directory);
+        match *presence {
+            Presence::Present => return Ok(()),
+            Presence::Removed => {
+                let reason = format!("the snapshots in {} are removed", path.display());
+                return Err(SnapshotError::Invalid(reason));
+            }
+            Presence::Missing => {}
+        }
+        let mut builder = DirBuilder::new();
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+        // It exists if the sync of an earlier attempt has failed.
+        builder.recursive(true).create(path).map_err(|error| failed("creating", path, error))?;
+        path.parent().map_or(Ok(()), sync_directory)?;
+        *presence = Presence::Present;
+        Ok(())
+    }
+
     /// The pin of a complete snapshot.
     fn pin(&self, last: LogId) -> Option<Pin> {
         lock(&self.contents).complete.get(&last).map(|complete| Arc::clone(&complete.pin))
@@ -260,8 +294,7 @@ impl Shared {
     }
 
     fn sync_directory(&self) -> Result<(), SnapshotError> {
-        let sync = || File::open(&self.directory)?.sync_all();
-        sync().map_err(|error| failed("syncing the directory", &self.directory, error))
+        sync_directory(&self.directory)
     }
 }
 
@@ -280,6 +313,7 @@ impl Registration {
                 "a snapshot up to entry {last} with a membership of index {membership_index}"
             )));
         }
+        shared.create_directory()?;
         if !lock(&shared.contents).writing.insert(last) {
             return Err(SnapshotError::Busy(last));
         }
@@ -295,6 +329,11 @@ impl Drop for Registration {
 
 fn file_name(last: LogId, kind: FileKind) -> String {
     format!("{}-{}.{}", last.index, last.term, kind.extension())
+}
+
+fn sync_directory(directory: &Path) -> Result<(), SnapshotError> {
+    let sync = || File::open(directory)?.sync_all();
+    sync().map_err(|error| failed("syncing the directory", directory, error))
 }
 
 fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {

@@ -11,8 +11,10 @@ use raft_core::Identity;
 use raft_core::ports::SnapshotMetadata;
 
 use super::format::{FileStart, Files, FormatError, Header, TRAILER_BYTES};
-use super::{Contents, FileKind, FileSnapshotStore, Shared, file_name, file_sets, files_in};
-use crate::data_directory::{DirectoryError, Stage};
+use super::{
+    Contents, FileKind, FileSnapshotStore, Presence, Shared, file_name, file_sets, files_in,
+};
+use crate::data_directory::{DirectoryError, DirectoryLock, Stage};
 use crate::error::OpenError;
 use crate::removals::{Removals, STEP_BYTES};
 use crate::store_directory::StoreDirectory;
@@ -59,6 +61,15 @@ impl FileSnapshotStore {
         }
         let removals =
             Removals::with_steps(directory, step_bytes).map_err(io_error("read", directory))?;
+        Ok(Self::read(directory, removals, Arc::new(lock))?)
+    }
+
+    /// Opens a directory that exists, and that `lock` protects.
+    pub(super) fn read(
+        directory: &Path,
+        removals: Removals,
+        lock: Arc<DirectoryLock>,
+    ) -> Result<Self, DirectoryError> {
         let (contents, damaged, named) = read_directory(directory, &removals)?;
         let paths = files_in(directory).map_err(io_error("read", directory))?;
         // A damaged snapshot may name any of them.
@@ -68,12 +79,10 @@ impl FileSnapshotStore {
         }
         let used = paths.iter().filter_map(|path| file_sets::number_of(path)).chain(named).max();
         let shared = Shared {
-            directory: directory.to_owned(),
+            presence: Mutex::new(Presence::Present),
             contents: Mutex::new(contents),
-            changes: Mutex::new(()),
-            removals,
             next_files: AtomicU64::new(used.map_or(0, |number| number.wrapping_add(1))),
-            lock: Arc::new(lock),
+            ..Shared::without_directory(directory, removals, lock)
         };
         Ok(Self { shared: Arc::new(shared), damaged })
     }
@@ -91,6 +100,25 @@ impl FileSnapshotStore {
     #[must_use]
     pub fn damaged(&self) -> &[DamagedSnapshot] {
         &self.damaged
+    }
+}
+
+impl Shared {
+    /// An empty store whose first writer creates its directory.
+    pub(super) fn without_directory(
+        directory: &Path,
+        removals: Removals,
+        lock: Arc<DirectoryLock>,
+    ) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            presence: Mutex::new(Presence::Missing),
+            contents: Mutex::default(),
+            changes: Mutex::new(()),
+            removals,
+            next_files: AtomicU64::new(0),
+            lock,
+        }
     }
 }
 
@@ -168,7 +196,7 @@ fn remove(path: &Path, removals: &Removals) -> Result<(), DirectoryError> {
     removals.remove(path).map_err(io_error("remove", path))
 }
 
-fn io_error(
+pub(super) fn io_error(
     action: &'static str,
     path: &Path,
 ) -> impl FnOnce(std::io::Error) -> DirectoryError + use<> {

@@ -8,7 +8,7 @@ use raft_core::LogIndex;
 use raft_core::ports::{SnapshotError, SnapshotMetadata};
 
 use super::format::{CHUNK_BYTES, CRC_BYTES, FormatError, Header};
-use super::{FileKind, Shared, failed, file_name, files_in, lock};
+use super::{FileKind, Presence, Shared, failed, file_name, files_in, lock};
 
 impl Shared {
     /// Removes what was received of snapshots other than this one, as far as no writer exists for them.
@@ -42,6 +42,9 @@ impl Shared {
         &self,
         is_removed: impl Fn(&str) -> bool,
     ) -> Result<(), SnapshotError> {
+        if *lock(&self.presence) != Presence::Present {
+            return Ok(());
+        }
         let writing = lock(&self.contents).writing.clone();
         let kept: Vec<_> =
             writing.into_iter().map(|last| file_name(last, FileKind::Received)).collect();
