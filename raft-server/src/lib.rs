@@ -80,6 +80,8 @@ pub mod kv;
 
 #[cfg(feature = "server")]
 pub use raft_server_daemon::loopback::{ports as loopback_ports, proxy as loopback_proxy};
+#[doc(inline)]
+pub use raft_server_groups as groups;
 pub use raft_server_node::*;
 #[cfg(feature = "certificates")]
 pub use raft_server_protocol::certificates;

@@ -230,7 +230,8 @@ impl Settings {
     }
 
     /// `storage_stall_timeout`, or its default.
-    pub(crate) fn stall_timeout(&self) -> Duration {
+    #[must_use]
+    pub fn stall_timeout(&self) -> Duration {
         let default = self.election_timeout_min.saturating_mul(5);
         self.storage_stall_timeout.unwrap_or(default)
     }

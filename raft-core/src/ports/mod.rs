@@ -5,6 +5,7 @@
 //! return.
 
 mod bootstrap_fingerprint;
+mod boxed_state_machine;
 mod log_store;
 mod membership_versions;
 mod rate_limit;

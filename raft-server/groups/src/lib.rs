@@ -1,3 +1,79 @@
-//! Groups.
+//! Thousands of Raft groups in one process, with one log, one port and shared threads.
+//!
+//! A [`GroupHost`] creates, recovers and destroys groups. Each is a node of `raft-server-node`, with its
+//! [`NodeHandle`](raft_server_node::NodeHandle). The host knows nothing of keys, splits or placement.
+//!
+//! ```
+//! use raft_core::{ClusterId, GroupId, Membership, NodeId};
+//! use raft_server_groups::{GroupHost, Start};
+//! use raft_server_node::BoxError;
+//! use raft_server_node::typed::{InMemory, TypedHandle, TypedMachine};
+//! use raft_storage::{MemLogStore, MemSnapshotStores, new_identity};
+//! use raft_transport_mem::Hub;
+//!
+//! #[derive(serde::Serialize, serde::Deserialize)]
+//! struct Sum(u64);
+//!
+//! impl TypedMachine for Sum {
+//!     type Command = u64;
+//!     type Output = u64;
+//!     type Query = ();
+//!     type Answer = u64;
+//!
+//!     fn execute(&mut self, number: u64) -> u64 {
+//!         self.0 = self.0.saturating_add(number);
+//!         self.0
+//!     }
+//!
+//!     fn answer(&self, (): ()) -> u64 {
+//!         self.0
+//!     }
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), BoxError> {
+//! let identity = new_identity(ClusterId(1), NodeId(1));
+//! let host = GroupHost::builder(identity)
+//!     .store(MemLogStore::new())
+//!     .snapshots(MemSnapshotStores::new())
+//!     .connect(move |inbox| Ok(Hub::new().join(identity, inbox)))
+//!     .start()
+//!     .await?;
+//! for group in (0..100).map(GroupId) {
+//!     let start = Start::empty(Membership::of_voters([NodeId(1)]));
+//!     let sum = TypedHandle::<Sum>::new(host.create(group, start, InMemory(Sum(0))).await?);
+//!     assert_eq!(sum.propose(&group.get()).await?, group.get());
+//! }
+//! host.shutdown().await;
+//! # Ok(())
+//! # }
+//! ```
+
+mod builder;
+mod connections;
+mod error;
+mod host;
+mod life;
+mod limits;
+mod log;
+mod observation;
+#[cfg(feature = "quic")]
+mod over_quic;
+mod parts;
+mod registry;
+mod scheduling;
+mod slots;
+mod start;
+mod supervisor;
+mod threads;
+mod unpoisoned;
 #[doc(hidden)]
 pub mod watch;
+
+pub use builder::GroupHostBuilder;
+pub use connections::UnknownGroup;
+pub use error::{GroupError, HostStartError};
+pub use host::{GroupHost, Recovery};
+pub use limits::HostLimits;
+pub use observation::{Finding, HostEvent, HostEvents, HostExplanation, HostStatus};
+pub use start::Start;

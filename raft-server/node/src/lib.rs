@@ -89,6 +89,7 @@ pub mod metrics;
 mod observation;
 #[cfg(feature = "quic")]
 mod over_quic;
+mod panic_message;
 mod peers;
 mod recordings;
 mod running_clock;

@@ -29,10 +29,10 @@ use crate::mailbox::arrivals::{ApplierReport, Arrivals};
 use crate::observation::counters::Counters;
 use crate::observation::event_log::EventLog;
 use crate::observation::status::Leadership;
+use crate::panic_message::panic_message;
 use crate::peers::peer_set::{Connections, PeerSet};
 use crate::shared::{PublishedStatus, Shared, StopGuard};
 use crate::threads::Threads;
-use crate::threads::executor::panic_message;
 use crate::threads::log_reader::ReadTask;
 
 /// The name by which filters of logs select these lines.

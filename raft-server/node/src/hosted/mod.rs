@@ -5,6 +5,7 @@ mod schedule;
 
 pub use crate::host::WorkerPool;
 pub use crate::log_task::LogTask;
+pub use crate::panic_message::panic_message;
 pub use log::{GroupLog, LogOpening, LogReports, Pending};
 pub use schedule::{Doorbell, Schedule, StartSchedule, Turn};
 

@@ -13,7 +13,7 @@ use raft_core::{
 use raft_inline_tasks::then_poll_woken;
 
 use super::digests::{DeferredDigests, DigestSchedule};
-use super::executor::{Executor, panic_message};
+use super::executor::Executor;
 use crate::capture::{CapturePurpose, Captured, Form};
 use crate::consistency::AppliedCommand;
 use crate::error::StopReason;
@@ -21,6 +21,7 @@ use crate::mailbox::Mailbox;
 use crate::mailbox::arrivals::ApplierReport;
 use crate::mailbox::snapshot_report::SnapshotReport;
 use crate::observation::counters::Counters;
+use crate::panic_message::panic_message;
 use crate::snapshot_error::{RestoreError, SnapshotRequestError};
 use crate::snapshots::Snapshots;
 use crate::snapshots::recovery::Position;

@@ -6,10 +6,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::{fmt, mem};
 
-use super::executor::{Executor, panic_message};
+use super::executor::Executor;
 use crate::error::StopReason;
 use crate::host::{Host, NodeThread};
 use crate::mailbox::Mailbox;
+use crate::panic_message::panic_message;
 
 /// A queue whose consumer takes the whole content as one batch. It has no bound of its own: the
 /// limits of the core and of [`QueueLimits`](crate::mailbox::queue_limits::QueueLimits) bound its content.

@@ -13,11 +13,11 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::executor::panic_message;
 use super::work_queue::WorkQueue;
 use crate::error::StopReason;
 use crate::host::{Host, NodeThread};
 use crate::mailbox::Mailbox;
+use crate::panic_message::panic_message;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::worker";

@@ -1,0 +1,3 @@
+//! Measures hosts of many groups.
+
+fn main() {}

@@ -1,0 +1,265 @@
+//! Builds and starts a host.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use raft_core::ports::{Inbox, LogStore, PeerAddress, Transport};
+use raft_core::{Config, GroupId, Identity, Prng, Settings};
+use raft_server_node::{BoxError, NodeThread, SimulatedHost, SnapshotOptions};
+use raft_storage::SnapshotStores;
+use raft_storage::shared_log::{SharedLog, SharedLogOptions};
+
+use crate::connections::{HostInbox, UnknownGroups, Watcher, Wires};
+use crate::error::HostStartError;
+use crate::host::GroupHost;
+use crate::limits::HostLimits;
+use crate::log::write_log;
+use crate::parts::{AdjustSnapshots, Parts};
+use crate::registry::Registry;
+use crate::scheduling::Scheduler;
+use crate::supervisor::{Supervisor, silent_ticks_max};
+use crate::threads::{Machine, Simulation};
+use crate::watch::Watch;
+
+type StartTransport =
+    Box<dyn FnOnce(Arc<dyn Inbox>) -> Result<Arc<dyn Transport>, BoxError> + Send>;
+
+/// Describes a host; [`start`](Self::start) starts it.
+pub struct GroupHostBuilder {
+    identity: Identity,
+    settings: Settings,
+    limits: HostLimits,
+    seed: u64,
+    peers: Vec<PeerAddress>,
+    sleep_after: Option<Duration>,
+    spreads_leaders: bool,
+    recording_bytes_max: Option<usize>,
+    store: Option<Box<dyn LogStore>>,
+    snapshots: Option<Arc<dyn SnapshotStores>>,
+    snapshot_options: AdjustSnapshots,
+    transport: Option<StartTransport>,
+    simulation: Option<Simulation>,
+}
+
+impl GroupHost {
+    /// A builder of a host. Its identity comes from `open_host` of a log store on disk, or from
+    /// [`new_identity`](raft_storage::new_identity) for one in memory. The group in it does not count.
+    #[must_use]
+    pub fn builder(identity: Identity) -> GroupHostBuilder {
+        GroupHostBuilder {
+            identity,
+            settings: Self::settings(),
+            limits: HostLimits::default(),
+            seed: RandomState::new().hash_one(identity.node),
+            peers: Vec::new(),
+            sleep_after: None,
+            spreads_leaders: true,
+            recording_bytes_max: None,
+            store: None,
+            snapshots: None,
+            snapshot_options: Box::new(|options| options),
+            transport: None,
+            simulation: None,
+        }
+    }
+}
+
+impl GroupHostBuilder {
+    /// The store of the [shared log](raft_storage::shared_log). Required.
+    #[must_use]
+    pub fn store(mut self, store: impl LogStore) -> Self {
+        self.store = Some(Box::new(store));
+        self
+    }
+
+    /// Where the groups keep their snapshots. Required, and as durable as the log.
+    #[must_use]
+    pub fn snapshots(mut self, stores: impl SnapshotStores) -> Self {
+        self.snapshots = Some(Arc::new(stores));
+        self
+    }
+
+    /// Changes the options of each group: `|options| options.bytes_per_second_max(rate)`.
+    #[must_use]
+    pub fn snapshot_options(
+        mut self,
+        change: impl Fn(SnapshotOptions) -> SnapshotOptions + Send + Sync + 'static,
+    ) -> Self {
+        self.snapshot_options = Box::new(change);
+        self
+    }
+
+    /// Starts the transport, once the log is recovered. Required. Any transport with host messages serves.
+    #[must_use]
+    pub fn connect<T: Transport>(
+        mut self,
+        start: impl FnOnce(Arc<dyn Inbox>) -> Result<T, BoxError> + Send + 'static,
+    ) -> Self {
+        self.transport = Some(Box::new(|inbox| Ok(Arc::new(start(inbox)?))));
+        self
+    }
+
+    /// The first value of [`GroupHost::set_peers`]. This host may be among them.
+    #[must_use]
+    pub fn peers(mut self, peers: Vec<PeerAddress>) -> Self {
+        self.peers = peers;
+        self
+    }
+
+    /// The settings of every group, in place of [`GroupHost::settings`]. Their times also are those by which hosts watch
+    /// each other, so all hosts need about the same.
+    #[must_use]
+    pub fn settings(mut self, settings: Settings) -> Self {
+        self.settings = settings;
+        self
+    }
+
+    /// The budgets that the groups share.
+    #[must_use]
+    pub const fn limits(mut self, limits: HostLimits) -> Self {
+        self.limits = limits;
+        self
+    }
+
+    /// Lets a group sleep once it is idle and has had no request for this time. It sends no heartbeats then, and the next
+    /// request wakes it. Set it on all hosts. By default no group sleeps.
+    #[must_use]
+    pub const fn sleep_after(mut self, time: Duration) -> Self {
+        self.sleep_after = Some(time);
+        self
+    }
+
+    /// Whether a host that leads more groups than another one transfers leaderships to it. By default it does.
+    #[must_use]
+    pub const fn spread_leaders(mut self, spreads: bool) -> Self {
+        self.spreads_leaders = spreads;
+        self
+    }
+
+    /// Has the groups [record](raft_core::recording) in memory, each in an equal share of so many bytes, but in at least a
+    /// few KiB. [`NodeHandle::recording`](raft_server_node::NodeHandle::recording) returns the file of one group, also after
+    /// it has stopped. By default they do not record.
+    #[must_use]
+    pub const fn recording(mut self, bytes_max: usize) -> Self {
+        self.recording_bytes_max = Some(bytes_max);
+        self
+    }
+
+    /// Runs the host on a simulated machine, with this seed, which differs at each start. `machine` returns that machine as
+    /// one group sees it, or for `None` the host itself. See
+    /// [`NodeBuilder::simulated`](raft_server_node::NodeBuilder::simulated).
+    #[must_use]
+    pub fn simulated<H: SimulatedHost>(
+        mut self,
+        seed: u64,
+        machine: impl Fn(Option<GroupId>) -> H + Send + Sync + 'static,
+    ) -> Self {
+        self.seed = seed;
+        self.simulation = Some(Box::new(move |group| Arc::new(machine(group))));
+        self
+    }
+
+    /// Reads the whole log and starts the transport, on the current Tokio runtime. No group runs yet:
+    /// [`recover`](GroupHost::recover) starts those in the log.
+    ///
+    /// # Errors
+    /// When a required part is missing, a setting is invalid, or a store or the transport fails.
+    ///
+    /// # Panics
+    /// Outside of a Tokio runtime, and on one without timers.
+    pub async fn start(mut self) -> Result<GroupHost, HostStartError> {
+        let store = self.store.take().ok_or(HostStartError::Missing("a log store"))?;
+        let snapshots = self.snapshots.clone().ok_or(HostStartError::Missing("snapshot stores"))?;
+        let connect = self.transport.take().ok_or(HostStartError::Missing("a transport"))?;
+        let config = self.check()?;
+        let machine =
+            Arc::new(Machine::new(self.identity.node, &self.limits, self.simulation.take()));
+        let options = self.limits.log;
+        let opened = machine.call(NodeThread::Log, None, move || open(store, &*snapshots, options));
+        let log = opened.await.map_err(HostStartError::Interrupted)??;
+        let spreads_leaders = self.spreads_leaders;
+        let parts = Arc::new(self.into_parts(machine, &log));
+
+        let (identity, unknown) = (parts.identity, Arc::clone(&parts.unknown));
+        let inbox = HostInbox { identity, watcher: Arc::downgrade(&parts.watcher), unknown };
+        let transport = connect(Arc::new(inbox)).map_err(HostStartError::Transport)?;
+        if let Some(message_bytes_max) = transport.message_bytes_max() {
+            config.check_transport(message_bytes_max)?;
+        }
+        parts.watcher.wires.transport.get_or_init(|| transport);
+        let writer = write_log(log, Arc::clone(&parts.log), Arc::clone(&parts.machine));
+        parts.machine.spawn_work(NodeThread::Log, None, Box::pin(writer));
+        parts.machine.spawn(Supervisor::new(Arc::clone(&parts), spreads_leaders).run());
+        Ok(GroupHost::new(parts))
+    }
+
+    fn check(&self) -> Result<Config, HostStartError> {
+        if let Some(name) = self.limits.zero() {
+            return Err(HostStartError::ZeroLimit(name));
+        }
+        if self.sleep_after.is_some() && !(self.settings.pre_vote && self.settings.check_quorum) {
+            return Err(HostStartError::SleepWithoutPreVote);
+        }
+        Ok(Config::new(self.identity, self.seed, self.settings.clone())?)
+    }
+
+    fn into_parts(self, machine: Arc<Machine>, log: &SharedLog) -> Parts {
+        let Self { identity, settings, limits, .. } = self;
+        let registry = Arc::new(Registry::new(identity, log.groups(), log.tombstones()));
+        let wires = Arc::new(Wires::new(identity.node, limits.snapshots_sending_max));
+        wires.list_peers(self.peers);
+        let watch = Mutex::new(Watch::new(identity.node, silent_ticks_max(&settings)));
+        let watcher =
+            Arc::new(Watcher { watch, wires, slots: Arc::default(), events: Arc::default() });
+        let scheduler = Scheduler::new(
+            Arc::clone(&watcher),
+            &limits,
+            self.sleep_after,
+            self.recording_bytes_max,
+        );
+        scheduler.budget.set_groups(registry.len());
+        Parts {
+            identity,
+            settings,
+            limits,
+            seeds: Mutex::new(Prng::new(self.seed)),
+            snapshot_options: self.snapshot_options,
+            machine,
+            log: Arc::default(),
+            snapshots: Mutex::new(self.snapshots),
+            unknown: Arc::new(UnknownGroups::new(Arc::clone(&registry))),
+            registry,
+            watcher,
+            scheduler: Arc::new(scheduler),
+            shutdown: tokio::sync::Notify::new(),
+            stopped: tokio::sync::watch::Sender::new(None),
+        }
+    }
+}
+
+/// Recovers the log, and removes the snapshots that an interrupted creation or destruction has left.
+fn open(
+    store: Box<dyn LogStore>,
+    snapshots: &dyn SnapshotStores,
+    options: SharedLogOptions,
+) -> Result<SharedLog, HostStartError> {
+    let log = SharedLog::open(store, options)?;
+    let groups: BTreeSet<_> = log.groups().collect();
+    for (group, incarnation) in snapshots.list()?.into_iter().filter(|it| !groups.contains(it)) {
+        snapshots.remove(group, incarnation)?;
+    }
+    Ok(log)
+}
+
+impl fmt::Debug for GroupHostBuilder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("GroupHostBuilder")
+            .field("identity", &self.identity)
+            .field("limits", &self.limits)
+            .field("peers", &self.peers)
+            .finish_non_exhaustive()
+    }
+}

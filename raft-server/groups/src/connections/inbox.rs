@@ -1,0 +1,194 @@
+//! The receiving side of the transport.
+
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use raft_core::ports::{
+    BootstrapFingerprint, Inbox, PeerRefusal, SnapshotOffer, SnapshotRefusal, SnapshotResponse,
+};
+use raft_core::{Body, GroupId, Identity, Message, NodeId, wire};
+
+use super::notes::{self, Note};
+use super::unknown_groups::UnknownGroups;
+use super::watcher::Watcher;
+use crate::slots::{Signal, Slot};
+use crate::unpoisoned::lock;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::groups::inbox";
+
+/// Stated by every host, so that a host and a single node refuse each other: the bytes of "raftgrps".
+const FINGERPRINT: BootstrapFingerprint = BootstrapFingerprint(0x7261_6674_6772_7073);
+
+/// Passes what arrives to its group. The transport admits hosts; each group admits its own members.
+pub(crate) struct HostInbox {
+    pub(crate) identity: Identity,
+    /// The watcher has the transport, which has this.
+    pub(crate) watcher: Weak<Watcher>,
+    pub(crate) unknown: Arc<UnknownGroups>,
+}
+
+impl Inbox for HostInbox {
+    fn deliver(&self, message: Message) {
+        if let Some(watcher) = self.watcher.upgrade() {
+            self.route(&watcher, message);
+        }
+    }
+
+    fn deliver_all(&self, messages: Vec<Message>) {
+        if let Some(watcher) = self.watcher.upgrade() {
+            messages.into_iter().for_each(|message| self.route(&watcher, message));
+        }
+    }
+
+    fn deliver_from_host(&self, from: NodeId, payload: Bytes) {
+        if let Some(watcher) = self.watcher.upgrade() {
+            notes::decode(&payload).for_each(|note| self.on_note(&watcher, from, note));
+        }
+    }
+
+    /// Groups that sleep wait for the judgement of a quorum.
+    fn peer_unreachable(&self, peer: NodeId) {
+        let Some(watcher) = self.watcher.upgrade() else { return };
+        let awake = watcher.slots.awake_with(peer);
+        watcher.with(|watch| watch.on_unreachable(peer));
+        awake
+            .iter()
+            .filter_map(|slot| slot.inbox.get())
+            .for_each(|inbox| inbox.peer_unreachable(peer));
+    }
+
+    fn refused_by_peer(&self, peer: NodeId, refusal: PeerRefusal, reason: &str) {
+        let reason = if refusal == PeerRefusal::OtherBootstrap {
+            "it is a single node, and no host of groups"
+        } else {
+            reason
+        };
+        tracing::error!(target: TARGET, %peer, reason, "a peer refuses this host");
+        if let Some(watcher) = self.watcher.upgrade() {
+            lock(&watcher.wires.refusals).insert(peer, reason.to_owned());
+        }
+    }
+
+    fn snapshot_offered(&self, from: NodeId, offer: &SnapshotOffer) -> SnapshotResponse {
+        let refuse =
+            |reason: &str| SnapshotResponse::Refuse(SnapshotRefusal::Failed(reason.to_owned()));
+        let message = &offer.message;
+        if !self.is_addressed(from, message) {
+            return refuse("the offer is for another cluster or host");
+        }
+        let slot = self.watcher.upgrade().and_then(|watcher| watcher.slots.get(message.group));
+        let Some((slot, inbox)) = slot.as_ref().and_then(|slot| Some((slot, slot.inbox.get()?)))
+        else {
+            self.unknown.on_message(message);
+            return refuse("the group does not run on this host");
+        };
+        if message.to_incarnation.is_some_and(|to| to != slot.identity.incarnation) {
+            return refuse("the offer is for another incarnation of this member");
+        }
+        let is_admitted = {
+            let state = slot.state();
+            let pinned = state.peer(from).map(|peer| peer.incarnation);
+            let is_member =
+                pinned.is_some_and(|it| it.is_none_or(|it| it == message.from_incarnation));
+            is_member || state.accepts_outsiders
+        };
+        if is_admitted {
+            inbox.snapshot_offered(from, offer)
+        } else {
+            refuse("the sender is no member of this group")
+        }
+    }
+
+    fn bootstrap_fingerprint(&self) -> Option<BootstrapFingerprint> {
+        Some(FINGERPRINT)
+    }
+}
+
+impl HostInbox {
+    fn route(&self, watcher: &Watcher, message: Message) {
+        let Some(slot) = watcher.slots.get(message.group) else {
+            if self.is_addressed(message.from, &message) {
+                self.unknown.on_message(&message);
+            }
+            return;
+        };
+        let is_admitted = {
+            let mut state = slot.state();
+            // The node forgets a refusal with the next message of that peer.
+            state.refused_by.retain(|&peer| peer != message.from);
+            state.admits(message.from)
+        };
+        if is_admitted {
+            if let Some(inbox) = slot.inbox.get() {
+                inbox.deliver(message);
+            }
+        } else if matches!(message.body(), Body::AppendEntries(_)) {
+            // A member that has missed the addition of its leader accepts outsiders after a time without one.
+            slot.signal(Signal::Wake);
+        } else if matches!(message.body(), Body::PreVote(_) | Body::RequestVote(_)) {
+            refuse(watcher, &message, PeerRefusal::NotAPeer);
+        }
+    }
+
+    fn on_note(&self, watcher: &Watcher, from: NodeId, note: Note) {
+        let of_member =
+            |group: GroupId| watcher.slots.get(group).filter(|slot| slot.state().admits(from));
+        match note {
+            Note::Watch(note) => watcher.with(|watch| watch.on_note(from, note)),
+            Note::ForGroup(group, payload) => {
+                if let Some(inbox) = of_member(group).as_ref().and_then(|slot| slot.inbox.get()) {
+                    inbox.deliver_from_host(from, payload.into());
+                }
+            }
+            Note::Founded(group) => {
+                of_member(group).iter().for_each(|it| it.signal(Signal::Founded))
+            }
+            Note::FirstVote(fingerprint, encoded) => {
+                let message = wire::decode(&encoded.into());
+                if let Some(message) = message.ok().filter(|it| self.is_addressed(from, it)) {
+                    self.on_first_vote(watcher, BootstrapFingerprint(fingerprint), message);
+                }
+            }
+            Note::Refused(group, refusal) => {
+                of_member(group).iter().for_each(|slot| on_refused(slot, from, refusal));
+            }
+        }
+    }
+
+    fn on_first_vote(&self, watcher: &Watcher, theirs: BootstrapFingerprint, message: Message) {
+        let slot = watcher.slots.get(message.group);
+        let own = slot.and_then(|slot| slot.inbox.get()?.bootstrap_fingerprint());
+        if own.is_none_or(|own| own == theirs) {
+            self.route(watcher, message);
+        } else {
+            refuse(watcher, &message, PeerRefusal::OtherBootstrap);
+        }
+    }
+
+    fn is_addressed(&self, from: NodeId, message: &Message) -> bool {
+        (message.cluster, message.from, message.to)
+            == (self.identity.cluster, from, self.identity.node)
+    }
+}
+
+fn refuse(watcher: &Watcher, message: &Message, refusal: PeerRefusal) {
+    // The candidate campaigns again.
+    let _ = watcher.wires.send_note(message.from, &Note::Refused(message.group, refusal));
+}
+
+fn on_refused(slot: &Slot, by: NodeId, refusal: PeerRefusal) {
+    let reason = if refusal == PeerRefusal::OtherBootstrap {
+        "its member of this group was created with other founders, or with another kind of start"
+    } else {
+        "its member of this group does not have this host as a member"
+    };
+    let mut state = slot.state();
+    if !state.refused_by.contains(&by)
+        && let Some(inbox) = slot.inbox.get()
+    {
+        state.refused_by.push(by);
+        drop(state);
+        inbox.refused_by_peer(by, refusal, reason);
+    }
+}

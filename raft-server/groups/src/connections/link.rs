@@ -1,0 +1,131 @@
+//! The transport of one group.
+
+use std::mem;
+use std::pin::Pin;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raft_core::ports::{
+    Inbox, MembershipVersions, NotSent, PeerAddress, SnapshotTransfer, Transport,
+};
+use raft_core::{Body, LogId, LogIndex, Message, NodeId, wire};
+
+use super::notes::Note;
+use super::transfers::Need;
+use super::watcher::Watcher;
+use crate::slots::Slot;
+
+/// Passes what a node sends to the transport of its host.
+pub(crate) struct Link {
+    slot: Arc<Slot>,
+    transport: Arc<dyn Transport>,
+    watcher: Arc<Watcher>,
+}
+
+impl Link {
+    /// From now on the group gets its messages.
+    pub(crate) fn open(
+        slot: Arc<Slot>,
+        inbox: Arc<dyn Inbox>,
+        transport: Arc<dyn Transport>,
+        watcher: Arc<Watcher>,
+    ) -> Self {
+        slot.inbox.get_or_init(|| inbox);
+        watcher.slots.insert(Arc::clone(&slot));
+        Self { slot, transport, watcher }
+    }
+
+    fn close(&self) {
+        let peers = self.watcher.slots.remove(&self.slot);
+        // A second call finds none: by then another node of the group may have transfers.
+        if !peers.is_empty() {
+            self.watcher.wires.cancel_transfers(self.slot.identity.group, None);
+            self.watcher.wires.replace_peers(&peers, &[]);
+        }
+    }
+
+    /// A connection serves many groups, so it cannot compare their bootstraps. The voters of a first leader do.
+    fn first_vote(&self, message: &Message) -> Option<Note> {
+        let last_log = if let Body::PreVote(request) = message.body() {
+            request.last_log
+        } else if let Body::RequestVote(request) = message.body() {
+            request.last_log
+        } else {
+            return None;
+        };
+        let fingerprint = self.slot.inbox.get()?.bootstrap_fingerprint()?;
+        (last_log.index <= LogId::FIRST_STATE.index).then(|| {
+            let mut encoded = Vec::new();
+            wire::encode(message, &mut encoded);
+            Note::FirstVote(fingerprint.0, encoded)
+        })
+    }
+
+    fn need_of(&self, to: NodeId) -> Need {
+        let membership = self.slot.state().membership.clone();
+        let Some(membership) = membership.filter(|it| it.is_voter(to)) else {
+            return Need::Learner;
+        };
+        let own = self.slot.identity.node;
+        let has_quorum = self.watcher.with(|watch| {
+            membership.is_quorum(|voter| voter == own || voter != to && watch.is_connected(voter))
+        });
+        if has_quorum { Need::Voter } else { Need::Quorum }
+    }
+}
+
+impl Transport for Link {
+    fn send(&self, message: Message) {
+        match self.first_vote(&message) {
+            Some(note) => drop(self.watcher.wires.send_note(message.to, &note)),
+            None => self.transport.send(message),
+        }
+    }
+
+    fn send_urgent(&self, message: Message) {
+        self.transport.send_urgent(message);
+    }
+
+    fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {
+        if !self.watcher.with(|watch| watch.is_connected(to)) {
+            return Err(NotSent::Unreachable);
+        }
+        self.watcher.wires.send_note(to, &Note::ForGroup(self.slot.identity.group, payload.into()))
+    }
+
+    fn set_peers(&self, peers: &[PeerAddress], membership_version: Option<LogIndex>) {
+        self.set_peers_of(peers, MembershipVersions::in_force(membership_version));
+    }
+
+    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
+        let before = {
+            let mut state = self.slot.state();
+            state.accepts_outsiders = versions.accepts_outsider(Some(LogIndex(u64::MAX)));
+            mem::replace(&mut state.peers, peers.to_vec())
+        };
+        self.watcher.wires.replace_peers(&before, peers);
+    }
+
+    fn send_snapshot(&self, transfer: SnapshotTransfer) {
+        self.watcher.wires.queue_transfer(self.need_of(transfer.offer.message.to), transfer);
+    }
+
+    fn cancel_snapshot(&self, to: NodeId) {
+        self.watcher.wires.cancel_transfers(self.slot.identity.group, Some(to));
+    }
+
+    fn message_bytes_max(&self) -> Option<u64> {
+        self.transport.message_bytes_max()
+    }
+
+    fn free_resources(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        self.close();
+        Box::pin(async {})
+    }
+}
+
+impl Drop for Link {
+    fn drop(&mut self) {
+        self.close();
+    }
+}

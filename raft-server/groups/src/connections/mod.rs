@@ -1,0 +1,18 @@
+//! One transport for all groups. Their messages pass as they are; all else between hosts is a note in a host message.
+
+mod inbox;
+mod link;
+mod notes;
+mod peers;
+mod transfers;
+mod unknown_groups;
+mod watcher;
+mod wires;
+
+pub(crate) use inbox::HostInbox;
+pub(crate) use link::Link;
+pub(crate) use notes::Note;
+pub use unknown_groups::UnknownGroup;
+pub(crate) use unknown_groups::UnknownGroups;
+pub(crate) use watcher::Watcher;
+pub(crate) use wires::Wires;

@@ -1,0 +1,158 @@
+//! The sending side of the transport.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
+
+use raft_core::ports::{
+    MembershipVersions, NotSent, OutgoingSnapshot, PeerAddress, SnapshotOutcome, SnapshotTransfer,
+    StorageFailure, Transport,
+};
+use raft_core::{GroupId, LogIndex, NodeId};
+use tokio::sync::Notify;
+
+use super::notes::{Frames, Note};
+use super::peers::Peers;
+use super::transfers::{Need, TransferQueue};
+use crate::unpoisoned::lock;
+
+/// The transport, and what waits for it. One task [passes that on](Self::flush): so notes share host messages, and no
+/// call of the transport is made from within another one.
+pub(crate) struct Wires {
+    own: NodeId,
+    pub(crate) transport: OnceLock<Arc<dyn Transport>>,
+    /// Notified when there is something to pass on.
+    pub(crate) due: Notify,
+    state: Mutex<State>,
+    /// The peers that refuse this host, with their reasons.
+    pub(crate) refusals: Mutex<BTreeMap<NodeId, String>>,
+}
+
+struct State {
+    frames: Frames,
+    peers: Peers,
+    may_have_other_peers: bool,
+    /// As the transport has them.
+    addresses: Option<Vec<PeerAddress>>,
+    transfers: TransferQueue<SnapshotTransfer>,
+}
+
+/// The data of a transfer, whose end lets the next one begin.
+struct Queued {
+    data: Box<dyn OutgoingSnapshot>,
+    turn: Turn,
+}
+
+/// Also ends if a transport drops the data.
+struct Turn(Weak<Wires>, NodeId);
+
+impl Wires {
+    pub(crate) fn new(own: NodeId, snapshots_sending_max: usize) -> Self {
+        let state = State {
+            frames: Frames::default(),
+            peers: Peers::default(),
+            may_have_other_peers: true,
+            addresses: None,
+            transfers: TransferQueue::new(snapshots_sending_max),
+        };
+        let (transport, due, refusals) = Default::default();
+        Self { own, transport, due, state: Mutex::new(state), refusals }
+    }
+
+    /// It may be lost nevertheless.
+    pub(crate) fn send_note(&self, to: NodeId, note: &Note) -> Result<(), NotSent> {
+        self.state().frames.push(to, note)?;
+        self.due.notify_one();
+        Ok(())
+    }
+
+    pub(crate) fn list_peers(&self, peers: Vec<PeerAddress>) {
+        let mut state = self.state();
+        state.peers.list(peers);
+        state.may_have_other_peers = true;
+        self.due.notify_one();
+    }
+
+    /// How many snapshots are sent, and how many wait.
+    pub(crate) fn transfer_counts(&self) -> (usize, usize) {
+        self.state().transfers.counts()
+    }
+
+    /// Passes on what waits. Returns the peers, if they have changed.
+    pub(crate) fn flush(self: &Arc<Self>) -> Option<Vec<NodeId>> {
+        let transport = self.transport.get()?;
+        let peers = self.state().take_other_peers(self.own);
+        if let Some(peers) = &peers {
+            // Configurations belong to groups: none that a host states lets it in.
+            let version = Some(LogIndex::ZERO);
+            let versions = MembershipVersions::in_force(version).with_committed(version);
+            transport.set_peers_of(peers, versions.without_outsiders());
+        }
+        let Frames(frames) = mem::take(&mut self.state().frames);
+        for (to, frames) in frames {
+            // Beacons make up for what is lost.
+            let _ = frames.into_iter().try_for_each(|it| transport.send_to_host(to, it.into()));
+        }
+        let cancelled = self.state().transfers.take_cancelled();
+        cancelled.into_iter().for_each(|to| transport.cancel_snapshot(to));
+        let begun: Vec<_> = std::iter::from_fn(|| self.state().transfers.begin_next()).collect();
+        for transfer in begun {
+            let turn = Turn(Arc::downgrade(self), transfer.offer.message.to);
+            let data = Box::new(Queued { data: transfer.data, turn });
+            transport.send_snapshot(SnapshotTransfer { data, ..transfer });
+        }
+        peers.map(|peers| peers.iter().map(|peer| peer.node).collect())
+    }
+
+    pub(super) fn replace_peers(&self, before: &[PeerAddress], after: &[PeerAddress]) {
+        let mut state = self.state();
+        if state.peers.replace(before, after) {
+            state.may_have_other_peers = true;
+            self.due.notify_one();
+        }
+    }
+
+    pub(super) fn queue_transfer(&self, need: Need, transfer: SnapshotTransfer) {
+        let (group, to) = (transfer.offer.message.group, transfer.offer.message.to);
+        self.cancel_transfers(group, Some(to));
+        self.state().transfers.push(group, to, need, transfer);
+        self.due.notify_one();
+    }
+
+    pub(super) fn cancel_transfers(&self, group: GroupId, to: Option<NodeId>) {
+        let cancelled = self.state().transfers.cancel(group, to);
+        cancelled.into_iter().for_each(|transfer| transfer.data.ended(SnapshotOutcome::Cancelled));
+        self.due.notify_one();
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+}
+
+impl State {
+    fn take_other_peers(&mut self, own: NodeId) -> Option<Vec<PeerAddress>> {
+        let now = mem::take(&mut self.may_have_other_peers).then(|| self.peers.addresses(own))?;
+        (self.addresses.replace(now.clone()).as_ref() != Some(&now)).then_some(now)
+    }
+}
+
+impl OutgoingSnapshot for Queued {
+    fn read_at(&mut self, offset: u64, buffer: &mut [u8]) -> Result<(), StorageFailure> {
+        self.data.read_at(offset, buffer)
+    }
+
+    fn ended(self: Box<Self>, outcome: SnapshotOutcome) {
+        drop(self.turn);
+        self.data.ended(outcome);
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        if let Some(wires) = self.0.upgrade() {
+            wires.state().transfers.on_ended(self.1);
+            wires.due.notify_one();
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Why a host or a group does not start.
+
+use std::sync::Arc;
+
+use raft_core::ports::{SnapshotError, StoreError};
+use raft_core::{ConfigError, GroupId};
+use raft_server_node::{BoxError, StartError};
+
+/// Why a host has not started.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum HostStartError {
+    /// A required part was not set.
+    #[error("the host needs {0} before it can start")]
+    Missing(&'static str),
+    /// The settings of the groups are invalid.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// This field of the [limits](crate::HostLimits) is zero.
+    #[error("the limit {0} of the host is zero: set it to 1 or more")]
+    ZeroLimit(&'static str),
+    /// Groups are to sleep, but one that wakes would depose its leader.
+    #[error("groups can sleep only with the settings pre_vote and check_quorum: turn them on")]
+    SleepWithoutPreVote,
+    /// The log cannot be read.
+    #[error("the shared log could not be recovered")]
+    Store(#[from] StoreError),
+    /// The snapshots cannot be listed.
+    #[error("the snapshots could not be read")]
+    Snapshots(#[from] SnapshotError),
+    /// The transport has not started.
+    #[error("the transport could not be started")]
+    Transport(#[source] BoxError),
+    /// A store has panicked, or the system refuses a thread.
+    #[error("the host could not open its stores: {0}")]
+    Interrupted(String),
+}
+
+/// Why a group was not created, recovered or destroyed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum GroupError {
+    /// The host has this group already, running or in its log.
+    #[error("group {0} exists on this host: recover it, or destroy it first")]
+    Exists(GroupId),
+    /// The host does not have this group.
+    #[error("group {0} does not exist on this host")]
+    Unknown(GroupId),
+    /// A second bootstrap could begin a second history.
+    #[error("group {0} was destroyed on this host: it can only join as a new member")]
+    Destroyed(GroupId),
+    /// Another call creates, recovers or destroys it.
+    #[error("group {0} is being started or destroyed: try again when that has ended")]
+    Busy(GroupId),
+    /// The directories of the host have this id.
+    #[error("the id {0} is reserved for the host: choose another one")]
+    Reserved(GroupId),
+    /// The host shuts down or has stopped.
+    #[error("the host has stopped")]
+    HostStopped,
+    /// The function that opens the state machine has failed or panicked.
+    #[error("the state machine could not be opened")]
+    Open(#[source] BoxError),
+    /// The node of the group has not started.
+    #[error(transparent)]
+    Start(#[from] StartError),
+    /// The shared log has failed, or has refused the change.
+    #[error("the shared log has not stored the change")]
+    Store(#[from] Arc<StoreError>),
+    /// The snapshots of the group cannot be opened or removed.
+    #[error("the snapshots of the group could not be opened or removed")]
+    Snapshots(#[from] SnapshotError),
+}

@@ -1,0 +1,221 @@
+//! The handle of a host.
+
+use std::fmt;
+use std::sync::Arc;
+
+use futures_util::{StreamExt, stream};
+use raft_core::ports::{PeerAddress, StateMachine};
+use raft_core::{BrokenMark, GroupId, Identity, Settings};
+use raft_server_node::{BoxError, NodeHandle, StopReason};
+
+use crate::connections::UnknownGroup;
+use crate::error::GroupError;
+use crate::life::{self, Open};
+use crate::limits::group_settings;
+use crate::observation::{HostEvents, HostExplanation, HostStatus};
+use crate::parts::Parts;
+use crate::registry::{Absence, Phase};
+use crate::start::Start;
+use crate::unpoisoned::lock;
+
+/// The groups that one call recovers at a time.
+const RECOVERING_MAX: usize = 256;
+
+/// The members of many Raft groups in one process. All have the node id of the host, and share its log, its transport
+/// and its threads. Clones refer to the same host; dropping the last one shuts it down.
+///
+/// A call that changes a group runs to its end, also if its future is dropped. One group that fails stops alone. A failure
+/// of the log stops all.
+#[derive(Clone)]
+pub struct GroupHost(Arc<LastHandle>);
+
+struct LastHandle(Arc<Parts>);
+
+/// What [`GroupHost::recover`] has done.
+#[derive(Debug, Default)]
+#[must_use = "some groups may have failed"]
+#[non_exhaustive]
+pub struct Recovery {
+    /// The groups that run now, ascending.
+    pub started: Vec<GroupId>,
+    /// Those that do not, ascending. They stay in the log.
+    pub failed: Vec<(GroupId, GroupError)>,
+}
+
+/// The life of groups.
+impl GroupHost {
+    /// The settings of each group, unless the builder gets others. They are those of
+    /// [`Node::settings`](raft_server_node::Node::settings) with an election timeout of 1 s, heartbeats every 200 ms, 8 MiB of
+    /// commands in progress, and 5,000 entries or 4 MiB that the log keeps.
+    #[must_use]
+    pub fn settings() -> Settings {
+        group_settings()
+    }
+
+    pub(crate) fn new(parts: Arc<Parts>) -> Self {
+        Self(Arc::new(LastHandle(parts)))
+    }
+
+    /// Creates the member of a group on this host, and starts it. On return it is durable: after a restart it is
+    /// [recovered](Self::recover). Calls that overlap share their syncs.
+    ///
+    /// # Errors
+    /// When the group exists, when it was destroyed and does not [join](Start::join), or when its node does not start. If
+    /// [`groups`](Self::groups) has it after the last of these, recover or destroy it.
+    pub async fn create(
+        &self,
+        group: GroupId,
+        start: Start,
+        machine: impl StateMachine,
+    ) -> Result<NodeHandle, GroupError> {
+        let parts = self.parts();
+        let identity = parts.registry.begin_create(group, start.founders().is_none())?;
+        let created = life::create(Arc::clone(parts), identity, start, Box::new(machine));
+        parts.machine.complete(created).await.unwrap_or(Err(GroupError::HostStopped))
+    }
+
+    /// Starts all groups in the log that do not run: after a restart, or after some have stopped. `open` returns the state
+    /// machine of one, and may block. Each group serves as soon as it has started.
+    pub async fn recover<M: StateMachine>(
+        &self,
+        open: impl Fn(Identity) -> Result<M, BoxError> + Send + Sync + 'static,
+    ) -> Recovery {
+        let open: Open = Arc::new(move |identity| Ok(Box::new(open(identity)?)));
+        let stored = self.parts().registry.all().into_iter().filter(|(_, phase)| phase.is_stored());
+        let groups: Vec<_> = stored.map(|(group, _)| group).collect();
+        let starts = stream::iter(groups).map(|group| self.recover_one(group, Arc::clone(&open)));
+        let mut outcomes: Vec<_> = starts.buffer_unordered(RECOVERING_MAX).collect().await;
+        outcomes.sort_by_key(|&(group, _)| group);
+        let mut recovery = Recovery::default();
+        for (group, outcome) in outcomes {
+            match outcome {
+                Ok(()) => recovery.started.push(group),
+                Err(error) => recovery.failed.push((group, error)),
+            }
+        }
+        recovery
+    }
+
+    /// Stops the member of a group on this host, and removes its log and its snapshots. Remove it from the membership
+    /// first, and its state machine's data afterwards. Only a tombstone stays: the group can come back to this host only as
+    /// a new member that [joins](Start::join), with a later incarnation.
+    ///
+    /// # Errors
+    /// When the host does not have the group, another call changes it, or a store fails.
+    pub async fn destroy(&self, group: GroupId) -> Result<(), GroupError> {
+        let parts = self.parts();
+        let (identity, phase) = parts.registry.begin_change(group, |_| true)?;
+        let destroyed = life::destroy(Arc::clone(parts), identity, phase);
+        parts.machine.complete(destroyed).await.unwrap_or(Err(GroupError::HostStopped))
+    }
+
+    /// Removes the mark that a failure of its state machine has left in the log of a group, and returns it. The group can be
+    /// recovered then.
+    ///
+    /// # Errors
+    /// When the log has failed.
+    pub async fn mark_fixed(&self, group: GroupId) -> Result<Option<BrokenMark>, GroupError> {
+        Ok(self.parts().log.mark_fixed(group).await?)
+    }
+
+    /// Stops all groups, and closes the stores and the transport.
+    pub async fn shutdown(&self) {
+        self.parts().shutdown.notify_one();
+        self.stopped().await;
+    }
+
+    /// Waits until the host has stopped, and returns why: a shutdown, or a failure of its log.
+    pub async fn stopped(&self) -> StopReason {
+        let mut stopped = self.parts().stopped.subscribe();
+        let reason = stopped.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
+        reason.unwrap_or(StopReason::RuntimeEnded)
+    }
+
+    async fn recover_one(&self, group: GroupId, open: Open) -> (GroupId, Result<(), GroupError>) {
+        let parts = self.parts();
+        let started = async {
+            let (identity, _) = parts.registry.begin_change(group, Phase::is_stored)?;
+            let recovered =
+                parts.machine.complete(life::recover(Arc::clone(parts), identity, open));
+            recovered.await.ok_or(GroupError::HostStopped)?.map(drop)
+        };
+        (group, started.await)
+    }
+
+    fn parts(&self) -> &Arc<Parts> {
+        &self.0.0
+    }
+}
+
+/// Groups and peers.
+impl GroupHost {
+    /// The handle of a group that runs. To drop it does not stop the group.
+    #[must_use]
+    pub fn group(&self, group: GroupId) -> Option<NodeHandle> {
+        self.parts().registry.handle(group)
+    }
+
+    /// The groups of this host, ascending, whether they run or not.
+    #[must_use]
+    pub fn groups(&self) -> Vec<GroupId> {
+        self.parts().registry.all().into_iter().map(|(group, _)| group).collect()
+    }
+
+    /// Whether this group was destroyed here, and has not joined again.
+    #[must_use]
+    pub fn is_destroyed(&self, group: GroupId) -> bool {
+        matches!(self.parts().registry.absence(group), Absence::Destroyed(_))
+    }
+
+    /// The identity of the member of a group on this host, or the one that it would be created with.
+    #[must_use]
+    pub fn identity_of(&self, group: GroupId) -> Identity {
+        self.parts().registry.identity_of(group)
+    }
+
+    /// Replaces the hosts that are admitted beside the members of the groups, and whose addresses count before those in
+    /// memberships. A host joins a group only if it admits that of the leader.
+    pub fn set_peers(&self, peers: Vec<PeerAddress>) {
+        self.parts().watcher.wires.list_peers(peers);
+    }
+
+    /// Calls `callback` for messages of groups that this host does not have, about once in an election timeout for each.
+    /// It runs on a thread of the transport, and must not block: send the group to a task, which decides whether to
+    /// [`create`](Self::create) it. A callback that holds a `GroupHost` keeps the host from shutting down by a drop.
+    pub fn on_unknown_group(&self, callback: impl Fn(UnknownGroup) + Send + Sync + 'static) {
+        let earlier = lock(&self.parts().unknown.callback).replace(Arc::new(callback));
+        drop(earlier);
+    }
+
+    /// Its figures. Takes time for each group, and wakes none.
+    #[must_use]
+    pub fn status(&self) -> HostStatus {
+        self.parts().status()
+    }
+
+    /// What holds up its groups. Takes time for each group, and wakes none.
+    #[must_use]
+    pub fn explain(&self) -> HostExplanation {
+        self.parts().explain()
+    }
+
+    /// Its events from now on.
+    #[must_use]
+    pub fn events(&self) -> HostEvents {
+        self.parts().watcher.events.subscribe()
+    }
+}
+
+impl fmt::Debug for GroupHost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("GroupHost")
+            .field("node", &self.parts().identity.node)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Drop for LastHandle {
+    fn drop(&mut self) {
+        self.0.shutdown.notify_one();
+    }
+}

@@ -1,0 +1,170 @@
+//! Starts and destroys groups. The registry has marked the group as changing, and each function ends that.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use raft_core::ports::{SnapshotError, StateMachine, Transport};
+use raft_core::{Config, Identity, Recovered};
+use raft_server_node::hosted::{Hosting, LogOpening};
+use raft_server_node::{
+    BoxError, Node, NodeBuilder, NodeHandle, NodeThread, RecordingOptions, SnapshotOptions,
+    StartError,
+};
+use raft_storage::SnapshotStores;
+
+use crate::connections::{Link, Note};
+use crate::error::GroupError;
+use crate::log::LogOfGroup;
+use crate::observation::HostEvent;
+use crate::parts::{Parts, describe};
+use crate::registry::Phase;
+use crate::scheduling::GroupSchedule;
+use crate::slots::Slot;
+use crate::start::Start;
+use crate::unpoisoned::lock;
+
+/// Opens the state machine of a group that is recovered.
+pub(crate) type Open =
+    Arc<dyn Fn(Identity) -> Result<Box<dyn StateMachine>, BoxError> + Send + Sync>;
+
+pub(crate) async fn create(
+    parts: Arc<Parts>,
+    identity: Identity,
+    start: Start,
+    machine: Box<dyn StateMachine>,
+) -> Result<NodeHandle, GroupError> {
+    let Identity { group, node, incarnation, .. } = identity;
+    let founders = start.founders().map(|founders| founders.voters.clone());
+    let started = async {
+        // A creation that has failed may have left its first state.
+        with_snapshots(&parts, identity, move |stores| stores.remove(group, incarnation)).await?;
+        start_node(&parts, identity, None, start.configure(Node::builder()).state_machine(machine))
+            .await
+    };
+    let started = started.await;
+    if started.is_ok() {
+        for founder in founders.into_iter().flatten().filter(|&founder| founder != node) {
+            // Otherwise the election timeout does it.
+            let _ = parts.watcher.wires.send_note(founder, &Note::Founded(group));
+        }
+    } else if matches!(parts.log.recovered(group).await, Ok(None)) {
+        parts.registry.abandon(group);
+        return started;
+    }
+    end_start(&parts, identity, started).await
+}
+
+pub(crate) async fn recover(
+    parts: Arc<Parts>,
+    identity: Identity,
+    open: Open,
+) -> Result<NodeHandle, GroupError> {
+    let group = identity.group;
+    let started = async {
+        let recovered = parts.log.recovered(group).await?.ok_or(GroupError::Unknown(group))?;
+        let opened =
+            parts.machine.call(NodeThread::Apply, Some(group), move || open(identity)).await;
+        let machine = opened.map_err(BoxError::from).flatten().map_err(GroupError::Open)?;
+        start_node(&parts, identity, Some(recovered), Node::builder().state_machine(machine)).await
+    };
+    end_start(&parts, identity, started.await).await
+}
+
+/// The tombstone decides. Snapshots that are left after it are removed at the next start of the host.
+pub(crate) async fn destroy(
+    parts: Arc<Parts>,
+    identity: Identity,
+    phase: Phase,
+) -> Result<(), GroupError> {
+    let Identity { group, incarnation, .. } = identity;
+    if let Some(handle) = phase.handle() {
+        handle.shutdown().await;
+    }
+    if let Err(error) = parts.log.destroy(group).await {
+        parts.registry.end_change(identity, Phase::Stored(Some(describe(&error))));
+        return Err(error.into());
+    }
+    let removed = with_snapshots(&parts, identity, move |it| it.remove(group, incarnation)).await;
+    parts.registry.on_destroyed(identity);
+    parts.watcher.events.send(HostEvent::GroupDestroyed(group));
+    removed
+}
+
+/// `recovered` is `None` for a group that the log does not have yet.
+async fn start_node(
+    parts: &Arc<Parts>,
+    identity: Identity,
+    recovered: Option<Recovered>,
+    node: NodeBuilder,
+) -> Result<NodeHandle, GroupError> {
+    let Identity { group, incarnation, .. } = identity;
+    let snapshots =
+        with_snapshots(parts, identity, move |it| it.of_group(group, incarnation)).await?;
+    let transport = parts.watcher.wires.transport.get().cloned().ok_or(GroupError::HostStopped)?;
+    let config = Config::new(identity, lock(&parts.seeds).next_u64(), parts.settings.clone())
+        .map_err(StartError::from)?;
+    let slot = Arc::new(Slot::new(identity));
+    let new = recovered.is_none().then_some(incarnation);
+    let log = Arc::new(LogOfGroup { queue: Arc::clone(&parts.log), group, new });
+    let (scheduler, scheduled) = (Arc::clone(&parts.scheduler), Arc::clone(&slot));
+    let hosting = Hosting {
+        log: LogOpening { recovered: recovered.unwrap_or_default(), log },
+        pool: parts.machine.workers_of(group),
+        schedule: Box::new(|doorbell| Box::new(GroupSchedule::new(scheduler, scheduled, doorbell))),
+    };
+    let (watcher, linked) = (Arc::clone(&parts.watcher), Arc::clone(&slot));
+    let mut node = node
+        .config(config)
+        .queues(parts.limits.queues)
+        .snapshots((parts.snapshot_options)(SnapshotOptions::shared(snapshots)))
+        .hosted(hosting)
+        .transport(|inbox| {
+            Ok(Arc::new(Link::open(linked, inbox, transport, watcher)) as Arc<dyn Transport>)
+        });
+    if let Some(bytes) = parts.scheduler.budget.ring_bytes() {
+        node = node.recording(RecordingOptions::in_memory().memory_bytes_max(bytes));
+    }
+    if let Some(simulation) = parts.machine.simulation_of(group) {
+        node = node.simulated(simulation);
+    }
+    let handle = node.start().await?;
+    handle.add_insight(slot);
+    Ok(handle)
+}
+
+async fn end_start(
+    parts: &Arc<Parts>,
+    identity: Identity,
+    started: Result<NodeHandle, GroupError>,
+) -> Result<NodeHandle, GroupError> {
+    let handle = started.inspect_err(|error| {
+        parts.registry.end_change(identity, Phase::Stored(Some(describe(error))));
+    })?;
+    if !parts.registry.end_change(identity, Phase::Running(handle.clone())) {
+        handle.shutdown().await;
+        return Err(GroupError::HostStopped);
+    }
+    let (group, watched) = (identity.group, handle.clone());
+    let (registry, events) = (Arc::clone(&parts.registry), Arc::clone(&parts.watcher.events));
+    events.send(HostEvent::GroupStarted(group));
+    parts.machine.spawn(async move {
+        let reason = watched.stopped().await;
+        let has_stopped = |known: &NodeHandle| known.stopped().now_or_never().is_some();
+        if registry.on_stopped(group, has_stopped, describe(&reason)) {
+            events.send(HostEvent::GroupStopped(group, reason));
+        }
+    });
+    Ok(handle)
+}
+
+async fn with_snapshots<T: Send + 'static>(
+    parts: &Parts,
+    identity: Identity,
+    call: impl FnOnce(&dyn SnapshotStores) -> Result<T, SnapshotError> + Send + 'static,
+) -> Result<T, GroupError> {
+    let stores = lock(&parts.snapshots).clone().ok_or(GroupError::HostStopped)?;
+    // Not on the threads that write snapshots, which may be busy for long.
+    let called =
+        parts.machine.call(NodeThread::Read, Some(identity.group), move || call(&*stores)).await;
+    Ok(called.map_err(|panic| SnapshotError::Invalid(format!("a panic: {panic}")))??)
+}

@@ -1,0 +1,78 @@
+//! What the groups of a host share, and what each gets.
+
+use std::num::NonZero;
+use std::thread;
+use std::time::Duration;
+
+use raft_core::Settings;
+use raft_server_node::{Node, QueueLimits};
+use raft_storage::shared_log::SharedLogOptions;
+
+const MIB: u64 = 1 << 20;
+
+/// The budgets of a host. Every number is at least 1.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct HostLimits {
+    /// Bytes of entries that the groups together keep in memory. Beyond it they keep only those that are not durable, and a
+    /// group with more than an equal share refuses proposals as busy. Default: 256 MiB.
+    pub entry_bytes_max: u64,
+    /// Elections at a time. Half of them are reserved for groups with requests. Default: 512.
+    pub elections_max: usize,
+    /// Snapshots that are sent at a time, each to another host. Default: 4.
+    pub snapshots_sending_max: usize,
+    /// Threads that call state machines. Default: the number of cores.
+    pub apply_threads: usize,
+    /// Each thread that is held in a long call is replaced, until there are so many. Default: 256.
+    pub apply_threads_max: usize,
+    /// The queues of each group. Default: those of a single node, with at most 8 MiB in each.
+    pub queues: QueueLimits,
+    /// When the space of the log is freed.
+    pub log: SharedLogOptions,
+}
+
+impl Default for HostLimits {
+    fn default() -> Self {
+        let mut queues = QueueLimits::default();
+        (queues.proposals_bytes_max, queues.reads_bytes_max) = (8 * MIB, 8 * MIB);
+        (queues.pending_bytes_max, queues.inbox_bytes_max) = (8 * MIB, 8 * MIB);
+        Self {
+            entry_bytes_max: 256 * MIB,
+            elections_max: 512,
+            snapshots_sending_max: 4,
+            apply_threads: thread::available_parallelism().map_or(2, NonZero::get),
+            apply_threads_max: 256,
+            queues,
+            log: SharedLogOptions::default(),
+        }
+    }
+}
+
+impl HostLimits {
+    /// The name of a limit that is zero.
+    pub(crate) fn zero(&self) -> Option<&'static str> {
+        let limits = [
+            ("entry_bytes_max", self.entry_bytes_max == 0),
+            ("elections_max", self.elections_max == 0),
+            ("snapshots_sending_max", self.snapshots_sending_max == 0),
+            ("apply_threads", self.apply_threads == 0),
+            ("apply_threads_max", self.apply_threads_max == 0),
+        ];
+        limits.into_iter().find_map(|(name, is_zero)| is_zero.then_some(name))
+    }
+}
+
+/// Heartbeats cost time, and kept entries space, for each of thousands of groups. Small windows make turns fair.
+pub(crate) fn group_settings() -> Settings {
+    let mut settings = Node::settings();
+    settings.election_timeout_min = Duration::from_secs(1);
+    settings.heartbeat_interval = Duration::from_millis(200);
+    settings.limits.unapplied_bytes_max = 8 * MIB;
+    settings.limits.inflight_bytes_max = 4 * MIB;
+    settings.limits.tail_bytes_max = 8 * MIB;
+    settings.limits.apply_bytes_max = MIB;
+    settings.compaction.kept_entries_max = 5_000;
+    settings.compaction.kept_bytes_max = 4 * MIB;
+    settings.compaction.follower_bytes_max = 16 * MIB;
+    settings
+}

@@ -1,0 +1,157 @@
+//! The thread that writes the shared log.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use raft_core::ports::StoreError;
+use raft_core::{GroupId, Incarnation, Persist, PersistId};
+use raft_server_node::hosted::{LogReports, LogTask};
+use raft_storage::shared_log::SharedLog;
+use rustc_hash::FxHashMap;
+
+use super::queue::{LogQueue, Reply, Request};
+use crate::threads::{Machine, catch_panic};
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::groups::log";
+
+struct Writer {
+    log: SharedLog,
+    /// The groups whose nodes use the log. The tasks of others are dropped.
+    open: FxHashMap<GroupId, OpenGroup>,
+    /// The groups with changes in this batch.
+    changed: Vec<GroupId>,
+    /// What follows the sync of this batch.
+    replies: Vec<Box<dyn FnOnce(&SharedLog) + Send>>,
+}
+
+struct OpenGroup {
+    reports: LogReports,
+    /// Its last change in this batch, and their number.
+    staged: Option<(PersistId, u64)>,
+}
+
+/// Writes all that waits with one sync, again and again, until the queue is closed or the store fails. A failure stops
+/// all groups: it is unknown what is on the disk.
+pub(crate) async fn write_log(log: SharedLog, queue: Arc<LogQueue>, machine: Arc<Machine>) {
+    let open = FxHashMap::default();
+    let mut writer = Writer { log, open, changed: Vec::new(), replies: Vec::new() };
+    let mut batch = Vec::new();
+    let mut waits = false;
+    while queue.take(&mut batch, waits).await {
+        queue.update(|progress| progress.writing_since = Some(Instant::now()));
+        machine.simulate_write().await;
+        let written = catch_panic(|| writer.write(&mut batch, &queue))
+            .unwrap_or_else(|message| Err(StoreError::Poisoned(format!("a panic: {message}"))));
+        queue.update(|progress| progress.writing_since = None);
+        if let Err(error) = written {
+            writer.fail(error, &queue);
+            break;
+        }
+        waits = !writer.log.has_staged();
+    }
+    queue.abandon();
+    drop(writer);
+    queue.has_ended.send_replace(true);
+}
+
+impl Writer {
+    fn write(
+        &mut self,
+        batch: &mut Vec<(GroupId, Request)>,
+        queue: &LogQueue,
+    ) -> Result<(), StoreError> {
+        let began = Instant::now();
+        for (group, request) in batch.drain(..) {
+            self.stage(group, request);
+        }
+        let syncs = u64::from(self.log.has_staged());
+        self.log.sync()?;
+        let (took, mut changes) = (began.elapsed(), 0);
+        for group in self.changed.drain(..) {
+            if let Some(open) = self.open.get_mut(&group)
+                && let Some((last, count)) = open.staged.take()
+            {
+                open.reports.durable(last, count, took);
+                changes += count;
+            }
+        }
+        self.replies.drain(..).for_each(|reply| reply(&self.log));
+        self.log.clean()?;
+        queue.update(|progress| {
+            progress.syncs += syncs;
+            progress.changes += changes;
+            progress.usage = self.log.usage();
+        });
+        Ok(())
+    }
+
+    fn stage(&mut self, group: GroupId, request: Request) {
+        match request {
+            Request::Task(task) => self.stage_task(group, &task),
+            Request::Open(new, reports, reply) => {
+                let created = new.map_or(Ok(()), |new| self.create(group, new));
+                if created.is_ok() {
+                    self.open.insert(group, OpenGroup { reports, staged: None });
+                }
+                self.reply(reply, move |log| created.map(|()| log.reader(group)));
+            }
+            Request::Close(reply) => {
+                self.open.remove(&group);
+                self.reply(reply, |_| Ok(()));
+            }
+            Request::Recovered(reply) => self.reply(reply, move |log| Ok(log.recovered(group))),
+            Request::MarkFixed(reply) => {
+                let mark = self.log.mark_fixed(group);
+                self.reply(reply, |_| Ok(mark));
+            }
+            Request::Destroy(reply) => {
+                self.open.remove(&group);
+                let destroyed = self.log.destroy(group);
+                self.reply(reply, |_| destroyed);
+            }
+        }
+    }
+
+    /// A change that the log refuses stops its group alone.
+    fn stage_task(&mut self, group: GroupId, task: &LogTask) {
+        let Some(open) = self.open.get_mut(&group) else { return };
+        let staged = match task {
+            LogTask::Persist(change) => self.log.persist(group, change).inspect(|()| {
+                let earlier = open.staged.map_or(0, |(_, count)| count);
+                open.staged = Some((change.id, earlier + 1));
+                self.changed.push(group);
+            }),
+            LogTask::Compact(up_to) => self.log.compact(group, *up_to),
+        };
+        if let Err(error) = staged {
+            open.reports.fail(Arc::new(error));
+            self.open.remove(&group);
+        }
+    }
+
+    fn create(
+        &mut self,
+        group: GroupId,
+        (incarnation, first): (Incarnation, Option<Persist>),
+    ) -> Result<(), StoreError> {
+        self.log.create(group, incarnation)?;
+        first.map_or(Ok(()), |first| self.log.persist(group, &first))
+    }
+
+    fn reply<T: Send + 'static>(
+        &mut self,
+        reply: Reply<T>,
+        outcome: impl FnOnce(&SharedLog) -> Result<T, StoreError> + Send + 'static,
+    ) {
+        self.replies.push(Box::new(|log| drop(reply.send(outcome(log).map_err(Arc::new)))));
+    }
+
+    fn fail(&self, error: StoreError, queue: &LogQueue) {
+        let shown: &dyn std::error::Error = &error;
+        tracing::error!(target: TARGET, error = shown, "the shared log has failed: all groups stop");
+        let error = Arc::new(error);
+        queue.failure.send_replace(Some(Arc::clone(&error)));
+        self.open.values().for_each(|open| open.reports.fail(Arc::clone(&error)));
+    }
+}

@@ -1,0 +1,104 @@
+//! What a host waits for.
+
+use std::fmt;
+use std::time::Duration;
+
+use raft_core::{GroupId, NodeId, ReadableBytes};
+
+use super::status::HostStatus;
+
+/// What a host waits for at one moment, and why. Displayed as one line for its status and one for each finding.
+///
+/// [`NodeHandle::explain`](raft_server_node::NodeHandle::explain) explains one group.
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize)]
+#[non_exhaustive]
+pub struct HostExplanation {
+    /// The host.
+    pub node: NodeId,
+    /// Its figures.
+    pub status: HostStatus,
+    /// Empty if all is well. At most [`Finding::GROUPS_MAX`] of one kind name a group.
+    pub findings: Vec<Finding>,
+}
+
+/// One thing that holds up groups of a host. Displayed in words.
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Finding {
+    /// The host has stopped, for this reason.
+    Stopped(String),
+    /// This host and a peer do not hear each other. With the reason, if the peer refuses this host.
+    PeerUnconnected(NodeId, Option<String>),
+    /// The write to the log that is in progress has taken this long.
+    SlowLogWrite(Duration),
+    /// A call of the state machine of this group has taken this long.
+    StateMachineHeld(GroupId, Duration),
+    /// So many groups are in the log, and were not recovered.
+    NotRecovered(usize),
+    /// A group has stopped or has failed to start, for this reason.
+    GroupStopped(GroupId, String),
+    /// So many groups know no leader, these among them.
+    WithoutLeader(usize, Vec<GroupId>),
+    /// So many groups wait for their turn to campaign.
+    ElectionsQueued(usize),
+    /// So many snapshots wait for their turn.
+    SnapshotsQueued(usize),
+    /// The entries in memory have more bytes than the budget.
+    OverBudget {
+        /// Those of all groups.
+        bytes: u64,
+        /// [`HostLimits::entry_bytes_max`](crate::HostLimits::entry_bytes_max).
+        bytes_max: u64,
+    },
+}
+
+impl Finding {
+    /// How many groups an explanation names for one kind of finding.
+    pub const GROUPS_MAX: usize = 10;
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Stopped(reason) => write!(f, "the host has stopped: {reason}"),
+            Self::PeerUnconnected(peer, None) => write!(f, "no connection to host {peer}"),
+            Self::PeerUnconnected(peer, Some(reason)) => {
+                write!(f, "host {peer} refuses this host: {reason}")
+            }
+            Self::SlowLogWrite(time) => {
+                write!(f, "a write to the shared log has taken {} ms so far", time.as_millis())
+            }
+            Self::StateMachineHeld(group, time) => {
+                let millis = time.as_millis();
+                write!(
+                    f,
+                    "a call of the state machine of group {group} has taken {millis} ms so far"
+                )
+            }
+            Self::NotRecovered(count) => write!(f, "{count} groups are in the log: recover them"),
+            Self::GroupStopped(group, reason) => write!(f, "group {group} does not run: {reason}"),
+            Self::WithoutLeader(count, groups) => {
+                let groups: Vec<_> = groups.iter().map(GroupId::to_string).collect();
+                write!(f, "{count} groups know no leader, such as {}", groups.join(", "))
+            }
+            Self::ElectionsQueued(count) => {
+                write!(f, "{count} groups wait for their turn to campaign")
+            }
+            Self::SnapshotsQueued(count) => write!(f, "{count} snapshots wait for their turn"),
+            Self::OverBudget { bytes, bytes_max } => write!(
+                f,
+                "entries take {} of memory, more than {}: the largest groups refuse proposals",
+                ReadableBytes(*bytes),
+                ReadableBytes(*bytes_max)
+            ),
+        }
+    }
+}
+
+impl fmt::Display for HostExplanation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "host {}: {}", self.node, self.status)?;
+        self.findings.iter().try_for_each(|finding| write!(f, "\n  {finding}"))
+    }
+}

@@ -1,0 +1,131 @@
+//! What the handles of a host, its tasks and its groups share.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use raft_core::{GroupId, Identity, Prng, Settings};
+use raft_server_node::{NodeThread, SnapshotOptions, StopReason};
+use raft_storage::SnapshotStores;
+use tokio::sync::{Notify, watch};
+
+use crate::connections::{UnknownGroups, Watcher};
+use crate::limits::HostLimits;
+use crate::log::LogQueue;
+use crate::observation::{Finding, HostExplanation, HostStatus};
+use crate::registry::{Phase, Registry};
+use crate::scheduling::Scheduler;
+use crate::threads::Machine;
+use crate::unpoisoned::lock;
+
+/// A write to the log that takes longer is a finding.
+const SLOW_WRITE: Duration = Duration::from_millis(100);
+
+pub(crate) type AdjustSnapshots = Box<dyn Fn(SnapshotOptions) -> SnapshotOptions + Send + Sync>;
+
+/// The parts of one host.
+pub(crate) struct Parts {
+    pub(crate) identity: Identity,
+    pub(crate) settings: Settings,
+    pub(crate) limits: HostLimits,
+    /// Each start of a group gets its own.
+    pub(crate) seeds: Mutex<Prng>,
+    pub(crate) snapshot_options: AdjustSnapshots,
+    pub(crate) machine: Arc<Machine>,
+    pub(crate) log: Arc<LogQueue>,
+    /// Taken when the host stops: a handle must not keep their lock from the next start.
+    pub(crate) snapshots: Mutex<Option<Arc<dyn SnapshotStores>>>,
+    pub(crate) registry: Arc<Registry>,
+    pub(crate) unknown: Arc<UnknownGroups>,
+    pub(crate) watcher: Arc<Watcher>,
+    pub(crate) scheduler: Arc<Scheduler>,
+    pub(crate) shutdown: Notify,
+    /// Set once all groups have stopped, and the stores and the transport are closed.
+    pub(crate) stopped: watch::Sender<Option<StopReason>>,
+}
+
+impl Parts {
+    pub(crate) fn status(&self) -> HostStatus {
+        self.status_of(&self.registry.all())
+    }
+
+    pub(crate) fn explain(&self) -> HostExplanation {
+        let groups = self.registry.all();
+        let status = self.status_of(&groups);
+        let stopped =
+            self.stopped.borrow().as_ref().map(|reason| Finding::Stopped(describe(reason)));
+        let findings = match stopped {
+            Some(stopped) => vec![stopped],
+            None => [self.findings_of_host(&status), findings_of_groups(&groups, &status)].concat(),
+        };
+        HostExplanation { node: self.identity.node, status, findings }
+    }
+
+    fn status_of(&self, groups: &[(GroupId, Phase)]) -> HostStatus {
+        let leaders =
+            || groups.iter().filter_map(|(_, phase)| Some(phase.handle()?.leadership().leader));
+        let (elections, elections_queued) = self.scheduler.election_counts();
+        let (snapshots_sending, snapshots_queued) = self.watcher.wires.transfer_counts();
+        let log = self.log.progress();
+        HostStatus {
+            groups: groups.len(),
+            running: leaders().count(),
+            leading: leaders().filter(|&leader| leader == Some(self.identity.node)).count(),
+            without_leader: leaders().filter(Option::is_none).count(),
+            asleep: self.watcher.with(|watch| watch.asleep()),
+            elections,
+            elections_queued,
+            snapshots_sending,
+            snapshots_queued,
+            entry_bytes: self.scheduler.budget.entry_bytes.load(Ordering::Relaxed),
+            log_syncs: log.syncs,
+            log_changes: log.changes,
+            log_bytes: log.usage.stored_bytes,
+            log_live_bytes: log.usage.live_bytes,
+            threads: self.machine.thread_count(),
+        }
+    }
+
+    fn findings_of_host(&self, status: &HostStatus) -> Vec<Finding> {
+        let peers: Vec<_> = self.watcher.with(|watch| watch.peers().collect());
+        let refusals = lock(&self.watcher.wires.refusals).clone();
+        let unconnected = peers.into_iter().filter(|(_, leading)| leading.is_none());
+        let mut findings: Vec<_> = unconnected
+            .map(|(peer, _)| Finding::PeerUnconnected(peer, refusals.get(&peer).cloned()))
+            .collect();
+        let slow_write = self.log.progress().writing_for().filter(|&time| time >= SLOW_WRITE);
+        findings.extend(slow_write.map(Finding::SlowLogWrite));
+        let held = self.machine.held(NodeThread::Apply).into_iter().take(Finding::GROUPS_MAX);
+        findings.extend(held.map(|(group, time)| Finding::StateMachineHeld(group, time)));
+        let (bytes, bytes_max) = (status.entry_bytes, self.limits.entry_bytes_max);
+        findings.extend((bytes > bytes_max).then_some(Finding::OverBudget { bytes, bytes_max }));
+        findings
+    }
+}
+
+fn findings_of_groups(groups: &[(GroupId, Phase)], status: &HostStatus) -> Vec<Finding> {
+    let stopped = groups.iter().filter_map(|(group, phase)| match phase {
+        Phase::Stored(reason) => Some(Finding::GroupStopped(*group, reason.clone()?)),
+        Phase::Changing | Phase::Running(_) => None,
+    });
+    let lacks_leader =
+        |phase: &Phase| phase.handle().is_some_and(|it| it.leadership().leader.is_none());
+    let leaderless =
+        groups.iter().filter(|(_, phase)| lacks_leader(phase)).map(|&(group, _)| group);
+    let leaderless = leaderless.take(Finding::GROUPS_MAX).collect();
+    let stored = groups.iter().filter(|(_, phase)| matches!(phase, Phase::Stored(None))).count();
+    let counted = [
+        (stored, Finding::NotRecovered(stored)),
+        (status.without_leader, Finding::WithoutLeader(status.without_leader, leaderless)),
+        (status.elections_queued, Finding::ElectionsQueued(status.elections_queued)),
+        (status.snapshots_queued, Finding::SnapshotsQueued(status.snapshots_queued)),
+    ];
+    let counted = counted.into_iter().filter_map(|(count, finding)| (count > 0).then_some(finding));
+    stopped.take(Finding::GROUPS_MAX).chain(counted).collect()
+}
+
+/// An error with all its causes.
+pub(crate) fn describe(error: &dyn std::error::Error) -> String {
+    let causes = std::iter::successors(Some(error), |error| error.source());
+    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+}

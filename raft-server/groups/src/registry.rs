@@ -1,0 +1,199 @@
+//! Which groups a host has, and what is done with each.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Mutex;
+
+use raft_core::{GroupId, Identity, Incarnation};
+use raft_server_node::NodeHandle;
+use raft_storage::shared_log::HOST_GROUP;
+
+use crate::error::GroupError;
+use crate::unpoisoned::lock;
+
+/// One call at a time starts or destroys a group.
+pub(crate) struct Registry {
+    host: Identity,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    groups: BTreeMap<GroupId, (Incarnation, Phase)>,
+    /// The last incarnation that was destroyed, of each group that does not exist.
+    tombstones: BTreeMap<GroupId, Incarnation>,
+    is_closed: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Phase {
+    /// In the log, with the reason if it has stopped or has failed to start.
+    Stored(Option<String>),
+    /// A call starts or destroys it.
+    Changing,
+    Running(NodeHandle),
+}
+
+/// What a host knows of a group that has no slot.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Absence {
+    NotRunning,
+    Destroyed(Incarnation),
+    Unknown,
+}
+
+impl Registry {
+    pub(crate) fn new(
+        host: Identity,
+        groups: impl Iterator<Item = (GroupId, Incarnation)>,
+        tombstones: impl Iterator<Item = (GroupId, Incarnation)>,
+    ) -> Self {
+        let groups = groups.map(|(group, it)| (group, (it, Phase::Stored(None)))).collect();
+        let state = State { groups, tombstones: tombstones.collect(), is_closed: false };
+        Self { host, state: Mutex::new(state) }
+    }
+
+    /// The identity that a group has, or would get.
+    pub(crate) fn identity_of(&self, group: GroupId) -> Identity {
+        Identity {
+            group,
+            incarnation: lock(&self.state).incarnation(group, self.host),
+            ..self.host
+        }
+    }
+
+    pub(crate) fn begin_create(&self, group: GroupId, joins: bool) -> Result<Identity, GroupError> {
+        let mut state = lock(&self.state);
+        match state.groups.get(&group) {
+            _ if state.is_closed => return Err(GroupError::HostStopped),
+            _ if group == HOST_GROUP => return Err(GroupError::Reserved(group)),
+            Some((_, Phase::Changing)) => return Err(GroupError::Busy(group)),
+            Some(_) => return Err(GroupError::Exists(group)),
+            None if !joins && state.tombstones.contains_key(&group) => {
+                return Err(GroupError::Destroyed(group));
+            }
+            None => {}
+        }
+        let incarnation = state.incarnation(group, self.host);
+        state.groups.insert(group, (incarnation, Phase::Changing));
+        Ok(Identity { group, incarnation, ..self.host })
+    }
+
+    /// Begins to change a group that exists. Returns its identity and its phase so far.
+    pub(crate) fn begin_change(
+        &self,
+        group: GroupId,
+        permits: impl FnOnce(&Phase) -> bool,
+    ) -> Result<(Identity, Phase), GroupError> {
+        let mut state = lock(&self.state);
+        if state.is_closed {
+            return Err(GroupError::HostStopped);
+        }
+        let (incarnation, phase) =
+            state.groups.get_mut(&group).ok_or(GroupError::Unknown(group))?;
+        if matches!(phase, Phase::Changing) || !permits(phase) {
+            return Err(GroupError::Busy(group));
+        }
+        let identity = Identity { group, incarnation: *incarnation, ..self.host };
+        Ok((identity, std::mem::replace(phase, Phase::Changing)))
+    }
+
+    /// Ends a change. Returns false if the host shuts down, and no longer knows the group as running.
+    pub(crate) fn end_change(&self, identity: Identity, phase: Phase) -> bool {
+        let mut state = lock(&self.state);
+        let phase = if state.is_closed { Phase::Stored(None) } else { phase };
+        state.tombstones.remove(&identity.group);
+        state.groups.insert(identity.group, (identity.incarnation, phase));
+        !state.is_closed
+    }
+
+    /// A creation has failed before it wrote to the log.
+    pub(crate) fn abandon(&self, group: GroupId) {
+        lock(&self.state).groups.remove(&group);
+    }
+
+    pub(crate) fn on_destroyed(&self, identity: Identity) {
+        let mut state = lock(&self.state);
+        state.groups.remove(&identity.group);
+        state.tombstones.insert(identity.group, identity.incarnation);
+    }
+
+    /// Returns false if the node of this group that `has_stopped` is not the one that is known to run.
+    pub(crate) fn on_stopped(
+        &self,
+        group: GroupId,
+        has_stopped: impl FnOnce(&NodeHandle) -> bool,
+        reason: String,
+    ) -> bool {
+        let mut state = lock(&self.state);
+        let Some((_, phase)) = state.groups.get_mut(&group) else { return false };
+        let is_it = matches!(phase, Phase::Running(handle) if has_stopped(handle));
+        if is_it {
+            *phase = Phase::Stored(Some(reason));
+        }
+        is_it
+    }
+
+    pub(crate) fn handle(&self, group: GroupId) -> Option<NodeHandle> {
+        lock(&self.state).groups.get(&group)?.1.handle().cloned()
+    }
+
+    pub(crate) fn absence(&self, group: GroupId) -> Absence {
+        let state = lock(&self.state);
+        if state.groups.contains_key(&group) || state.is_closed || group == HOST_GROUP {
+            return Absence::NotRunning;
+        }
+        state.tombstones.get(&group).map_or(Absence::Unknown, |&last| Absence::Destroyed(last))
+    }
+
+    /// At most so many groups after this one, ascending.
+    pub(crate) fn after(&self, group: Option<GroupId>, count: usize) -> Vec<(GroupId, Phase)> {
+        let from = group.map_or(Bound::Unbounded, Bound::Excluded);
+        let state = lock(&self.state);
+        let later = state.groups.range((from, Bound::Unbounded)).take(count);
+        later.map(|(&group, (_, phase))| (group, phase.clone())).collect()
+    }
+
+    pub(crate) fn all(&self) -> Vec<(GroupId, Phase)> {
+        self.after(None, usize::MAX)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        lock(&self.state).groups.len()
+    }
+
+    /// Refuses all further changes, and returns the groups that run.
+    pub(crate) fn close(&self) -> Vec<NodeHandle> {
+        let mut state = lock(&self.state);
+        state.is_closed = true;
+        let phases = state.groups.values_mut().map(|(_, phase)| phase);
+        let running = phases.filter(|phase| phase.handle().is_some());
+        running
+            .filter_map(|phase| std::mem::replace(phase, Phase::Stored(None)).handle().cloned())
+            .collect()
+    }
+}
+
+impl Phase {
+    pub(crate) const fn is_stored(&self) -> bool {
+        matches!(self, Self::Stored(_))
+    }
+
+    pub(crate) const fn handle(&self) -> Option<&NodeHandle> {
+        match self {
+            Self::Running(handle) => Some(handle),
+            Self::Stored(_) | Self::Changing => None,
+        }
+    }
+}
+
+impl State {
+    /// That of the host grows by thousands each millisecond. So a host that has lost its disk gives each group a later one
+    /// than it ever had.
+    fn incarnation(&self, group: GroupId, host: Identity) -> Incarnation {
+        let after =
+            |last: &Incarnation| Incarnation(last.get().saturating_add(1)).max(host.incarnation);
+        let new = || self.tombstones.get(&group).map_or(host.incarnation, after);
+        self.groups.get(&group).map_or_else(new, |&(incarnation, _)| incarnation)
+    }
+}

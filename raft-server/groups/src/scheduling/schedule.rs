@@ -1,0 +1,309 @@
+//! When one group sleeps, wakes and campaigns.
+
+use std::mem;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use raft_core::{Body, GroupId, Input, LeaderContact, Node, NodeId, RoleKind, Timestamp};
+use raft_server_node::hosted::{Doorbell, Schedule, Turn};
+
+use super::budget::Share;
+use super::elections::Urgency;
+use super::scheduler::Scheduler;
+use crate::observation::HostEvent;
+use crate::slots::{Signal, Slot};
+use crate::watch::{SleepPoint, first_voter};
+
+/// For so many election timeouts after a request a group counts as one with requests.
+const WANTED_ELECTION_TIMEOUTS: u32 = 5;
+
+/// Decides about the ticks of one group, in its driver.
+pub(crate) struct GroupSchedule {
+    scheduler: Arc<Scheduler>,
+    slot: Arc<Slot>,
+    mode: Mode,
+    /// Whether it campaigns before its election timeout, if this host is the first of its voters.
+    is_early: bool,
+    /// Whether this cycle has had its tick or campaign.
+    has_ticked: bool,
+    last_request: Option<Timestamp>,
+    /// As they are published.
+    leader: Option<NodeId>,
+    membership: usize,
+    share: Share,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Mode {
+    Awake,
+    Asleep,
+    /// It waits for a place among the elections of the host.
+    Queued,
+    /// It has one.
+    Campaigning,
+}
+
+impl GroupSchedule {
+    pub(crate) fn new(scheduler: Arc<Scheduler>, slot: Arc<Slot>, doorbell: Doorbell) -> Self {
+        slot.doorbell.get_or_init(|| doorbell);
+        Self {
+            scheduler,
+            slot,
+            mode: Mode::Awake,
+            is_early: true,
+            has_ticked: false,
+            last_request: None,
+            leader: None,
+            membership: 0,
+            share: Share::default(),
+        }
+    }
+}
+
+impl Schedule for GroupSchedule {
+    fn before_step(&mut self, core: &mut Node, now: Timestamp, input: &Input) {
+        let origin = Origin::of(input, core);
+        if origin == Origin::Caller {
+            self.last_request = Some(now);
+        }
+        if self.mode == Mode::Asleep && origin != Origin::Own {
+            self.wake(core, now, origin != Origin::Leader);
+        }
+    }
+
+    fn next_input(&mut self, core: &mut Node, turn: Turn) -> Option<Input> {
+        let input = self.on_signals(core, turn).or_else(|| self.next_tick(core, turn));
+        if input.is_none() {
+            self.has_ticked = false;
+            self.publish(core);
+            self.scheduler.budget.settle(&mut self.share, core, self.mode == Mode::Asleep);
+        }
+        input
+    }
+
+    fn withholds_ticks(&self) -> bool {
+        matches!(self.mode, Mode::Asleep | Mode::Queued)
+    }
+
+    fn is_over_budget(&self) -> bool {
+        self.share.is_exceeded
+    }
+}
+
+/// Sleep.
+impl GroupSchedule {
+    fn on_signals(&mut self, core: &mut Node, turn: Turn) -> Option<Input> {
+        let signals = self.slot.take_signals();
+        self.is_early |= signals.has(Signal::Founded);
+        if self.mode == Mode::Asleep && signals.has(Signal::Elect) {
+            self.wake(core, turn.now, false);
+            self.is_early = true;
+            return core.leader().map(Input::PeerUnreachable);
+        }
+        if self.mode == Mode::Asleep && signals.has(Signal::Wake) {
+            self.wake(core, turn.now, true);
+        }
+        if signals.has(Signal::Offer) && self.mode != Mode::Asleep {
+            let (leader, point) = self.slot.state().offer.take()?;
+            let agrees = core.leader() == Some(leader) && point_of(core) == point;
+            if !(agrees && self.fall_asleep(core, turn)) {
+                self.scheduler.watcher.with(|watch| watch.refuse(self.group(), leader));
+            }
+        }
+        None
+    }
+
+    fn fall_asleep(&mut self, core: &Node, turn: Turn) -> bool {
+        let Some((time, leader)) = self.scheduler.sleep_after.zip(core.leader()) else {
+            return false;
+        };
+        // A follower has to sleep when its leader does.
+        let is_recent = self.last_request.is_some_and(|last| turn.now.since(last) < time);
+        if turn.has_requests || is_recent && core.role() == RoleKind::Leader {
+            return false;
+        }
+        let falls_asleep = self.scheduler.watcher.with(|watch| {
+            core.is_idle(|member| !watch.is_connected(member))
+                && watch.fall_asleep(self.group(), leader, point_of(core), core.membership())
+        });
+        if falls_asleep {
+            self.set_mode(Mode::Asleep);
+        }
+        falls_asleep
+    }
+
+    /// A follower that wakes by itself tells its leader, whose heartbeat then comes before the election timeout.
+    fn wake(&mut self, core: &mut Node, now: Timestamp, tells_leader: bool) {
+        self.set_mode(Mode::Awake);
+        let leader = core.leader().filter(|&leader| leader != self.slot.identity.node);
+        let is_connected = self.scheduler.watcher.with(|watch| {
+            if let Some(leader) = leader.filter(|_| tells_leader) {
+                watch.refuse(self.group(), leader);
+            }
+            leader.is_none_or(|leader| watch.is_connected(leader))
+        });
+        core.wake(now, if is_connected { LeaderContact::Kept } else { LeaderContact::Lost });
+    }
+}
+
+/// Ticks and elections.
+impl GroupSchedule {
+    fn next_tick(&mut self, core: &Node, turn: Turn) -> Option<Input> {
+        if self.mode == Mode::Asleep {
+            return None;
+        }
+        self.is_early &= core.leader_in_contact().is_none();
+        let is_timed_out = core.campaign_deadline().is_some_and(|deadline| deadline <= turn.now);
+        let wants_election = !self.has_ticked && (is_timed_out || self.campaigns_early(core));
+        let campaigns = matches!(core.role(), RoleKind::PreCandidate | RoleKind::Candidate);
+        let has_ended = match self.mode {
+            // For another attempt it queues again.
+            Mode::Campaigning => !campaigns || is_timed_out && wants_election,
+            Mode::Queued => !wants_election,
+            Mode::Awake | Mode::Asleep => false,
+        };
+        if has_ended {
+            self.set_mode(Mode::Awake);
+        }
+        if wants_election {
+            return self.begin_election(core, turn, is_timed_out);
+        }
+        let is_due = !self.has_ticked && core.deadline() <= turn.now;
+        if !is_due || core.role() == RoleKind::Leader && self.fall_asleep(core, turn) {
+            return None;
+        }
+        self.has_ticked = true;
+        Some(Input::Tick)
+    }
+
+    /// It is decided once the host is connected to a quorum.
+    fn campaigns_early(&mut self, core: &Node) -> bool {
+        if !self.is_early {
+            return false;
+        }
+        let (own, membership) = (self.slot.identity.node, core.membership());
+        let first = self.scheduler.watcher.with(|watch| {
+            let is_available = |voter| voter == own || watch.is_connected(voter);
+            watch
+                .reaches_quorum(membership)
+                .then(|| first_voter(self.group(), membership, is_available))
+        });
+        self.is_early = first.is_none_or(|first| first == Some(own));
+        first == Some(Some(own))
+    }
+
+    fn begin_election(&mut self, core: &Node, turn: Turn, is_timed_out: bool) -> Option<Input> {
+        let wanted_for = core.election_timeout_min().saturating_mul(WANTED_ELECTION_TIMEOUTS);
+        let had_request = self.last_request.is_some_and(|last| turn.now.since(last) < wanted_for);
+        let urgency = if !self.scheduler.watcher.with(|it| it.reaches_quorum(core.membership())) {
+            Urgency::Hopeless
+        } else if turn.has_requests || had_request {
+            Urgency::Wanted
+        } else if self.is_early {
+            Urgency::First
+        } else {
+            Urgency::Due
+        };
+        if !self.scheduler.request_election(self.group(), urgency) {
+            self.set_mode(Mode::Queued);
+            return None;
+        }
+        self.set_mode(Mode::Campaigning);
+        self.is_early &= urgency == Urgency::Hopeless;
+        self.has_ticked = true;
+        Some(if is_timed_out { Input::Tick } else { Input::Campaign })
+    }
+}
+
+/// What the host knows of it.
+impl GroupSchedule {
+    fn set_mode(&mut self, mode: Mode) {
+        match (mem::replace(&mut self.mode, mode), mode) {
+            (Mode::Asleep, _) => self.scheduler.watcher.with(|watch| watch.on_awake(self.group())),
+            (Mode::Queued | Mode::Campaigning, Mode::Awake | Mode::Asleep) => {
+                self.scheduler.end_election(self.group());
+            }
+            (Mode::Awake, _) | (_, Mode::Queued | Mode::Campaigning) => {}
+        }
+        self.slot.is_asleep.store(mode == Mode::Asleep, Ordering::Relaxed);
+        self.slot.is_queued.store(mode == Mode::Queued, Ordering::Relaxed);
+    }
+
+    fn publish(&mut self, core: &Node) {
+        // The slot keeps it, so that no other one gets its address.
+        let membership = Arc::as_ptr(core.membership()).addr();
+        if mem::replace(&mut self.membership, membership) != membership {
+            self.slot.state().membership = Some(Arc::clone(core.membership()));
+        }
+        if core.leader() != self.leader {
+            self.set_leader(core.leader());
+            let (group, leader, term) = (self.group(), core.leader(), core.term());
+            self.scheduler.watcher.events.send(HostEvent::LeaderChanged { group, leader, term });
+        }
+    }
+
+    fn set_leader(&mut self, leader: Option<NodeId>) {
+        let leads = |leader| u64::from(leader == Some(self.slot.identity.node));
+        let change = leads(leader).wrapping_sub(leads(self.leader));
+        self.scheduler.leading.fetch_add(change, Ordering::Relaxed);
+        self.leader = leader;
+    }
+
+    fn group(&self) -> GroupId {
+        self.slot.identity.group
+    }
+}
+
+impl Drop for GroupSchedule {
+    fn drop(&mut self) {
+        self.set_mode(Mode::Awake);
+        self.set_leader(None);
+        self.scheduler.budget.count(&mut self.share, 0);
+    }
+}
+
+/// Who has caused an input.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Origin {
+    /// A caller, here or at a follower.
+    Caller,
+    Leader,
+    /// Another peer, the transport, or an operator.
+    Other,
+    /// The timers and threads of the node.
+    Own,
+}
+
+impl Origin {
+    fn of(input: &Input, core: &Node) -> Self {
+        match input {
+            Input::Propose(_)
+            | Input::Read { .. }
+            | Input::ChangeMembership(_)
+            | Input::TransferLeadership { .. } => Self::Caller,
+            Input::Message(message)
+                if matches!(message.body(), Body::Propose(_) | Body::ReadIndex(_)) =>
+            {
+                Self::Caller
+            }
+            Input::Message(message) if core.leader() == Some(message.from) => Self::Leader,
+            Input::Message(_) | Input::PeerUnreachable(_) | Input::Campaign | Input::StepDown => {
+                Self::Other
+            }
+            Input::Tick
+            | Input::AcceptForwarded(_)
+            | Input::Persisted(_)
+            | Input::EntriesFetched(_)
+            | Input::Applied(_)
+            | Input::ApplyFailed(_)
+            | Input::DurablyApplied(_)
+            | Input::Compact
+            | Input::SnapshotTaken(_)
+            | Input::SnapshotSent(_) => Self::Own,
+        }
+    }
+}
+
+fn point_of(core: &Node) -> SleepPoint {
+    SleepPoint { term: core.term(), last: core.last_log().index }
+}

@@ -1,0 +1,155 @@
+//! How the host reaches the groups that run.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+
+use raft_core::ports::{Inbox, PeerAddress};
+use raft_core::{GroupId, Identity, Membership, NodeId};
+use raft_server_node::hosted::Doorbell;
+use raft_server_node::{HostFinding, HostInsight};
+
+use crate::unpoisoned::lock;
+use crate::watch::SleepPoint;
+
+/// What the host and the driver of one group share.
+pub(crate) struct Slot {
+    pub(crate) identity: Identity,
+    pub(crate) inbox: OnceLock<Arc<dyn Inbox>>,
+    pub(crate) doorbell: OnceLock<Doorbell>,
+    signals: AtomicU8,
+    /// As the driver has published them.
+    pub(crate) is_asleep: AtomicBool,
+    pub(crate) is_queued: AtomicBool,
+    state: Mutex<SlotState>,
+}
+
+#[derive(Default)]
+pub(crate) struct SlotState {
+    /// As the node has set them.
+    pub(crate) peers: Vec<PeerAddress>,
+    pub(crate) accepts_outsiders: bool,
+    /// The peers of which the node knows that they refuse it.
+    pub(crate) refused_by: Vec<NodeId>,
+    pub(crate) membership: Option<Arc<Membership>>,
+    /// That of [`Signal::Offer`].
+    pub(crate) offer: Option<(NodeId, SleepPoint)>,
+}
+
+/// What the host tells a driver.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Signal {
+    /// End the sleep.
+    Wake = 1,
+    /// End the sleep: the leader is lost.
+    Elect = 2,
+    /// The leader has fallen asleep.
+    Offer = 4,
+    /// Another founder has created the group, so a campaign may succeed now.
+    Founded = 8,
+}
+
+/// Some signals.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Signals(u8);
+
+/// The slots of the groups whose nodes have their transports.
+#[derive(Default)]
+pub(crate) struct Slots(RwLock<BTreeMap<GroupId, Arc<Slot>>>);
+
+impl Slot {
+    pub(crate) fn new(identity: Identity) -> Self {
+        Self {
+            identity,
+            inbox: OnceLock::new(),
+            doorbell: OnceLock::new(),
+            signals: AtomicU8::new(0),
+            is_asleep: AtomicBool::new(false),
+            is_queued: AtomicBool::new(false),
+            state: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn state(&self) -> MutexGuard<'_, SlotState> {
+        lock(&self.state)
+    }
+
+    pub(crate) fn signal(&self, signal: Signal) {
+        self.signals.fetch_or(signal as u8, Ordering::AcqRel);
+        self.ring();
+    }
+
+    /// Has the driver run a cycle. One that does not exist yet begins with one.
+    pub(crate) fn ring(&self) {
+        if let Some(doorbell) = self.doorbell.get() {
+            doorbell.ring();
+        }
+    }
+
+    pub(crate) fn take_signals(&self) -> Signals {
+        Signals(self.signals.swap(0, Ordering::AcqRel))
+    }
+}
+
+impl HostInsight for Slot {
+    fn explain(&self, findings: &mut Vec<HostFinding>) {
+        findings.extend(self.is_asleep.load(Ordering::Relaxed).then_some(HostFinding::Asleep));
+        findings
+            .extend(self.is_queued.load(Ordering::Relaxed).then_some(HostFinding::ElectionQueued));
+    }
+}
+
+impl SlotState {
+    pub(crate) fn admits(&self, node: NodeId) -> bool {
+        self.accepts_outsiders || self.peer(node).is_some()
+    }
+
+    pub(crate) fn peer(&self, node: NodeId) -> Option<&PeerAddress> {
+        self.peers.iter().find(|peer| peer.node == node)
+    }
+}
+
+impl Signals {
+    pub(crate) const fn has(self, signal: Signal) -> bool {
+        self.0 & signal as u8 != 0
+    }
+}
+
+impl Slots {
+    pub(crate) fn get(&self, group: GroupId) -> Option<Arc<Slot>> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).get(&group).cloned()
+    }
+
+    pub(crate) fn all(&self) -> Vec<Arc<Slot>> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+    }
+
+    /// The groups that are awake and have this peer.
+    pub(crate) fn awake_with(&self, peer: NodeId) -> Vec<Arc<Slot>> {
+        let mut all = self.all();
+        all.retain(|slot| {
+            !slot.is_asleep.load(Ordering::Relaxed) && slot.state().peer(peer).is_some()
+        });
+        all
+    }
+
+    pub(crate) fn signal(&self, group: GroupId, signal: Signal) {
+        if let Some(slot) = self.get(group) {
+            slot.signal(signal);
+        }
+    }
+
+    pub(crate) fn insert(&self, slot: Arc<Slot>) {
+        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(slot.identity.group, slot);
+    }
+
+    /// Removes this slot, and no later one of its group. Returns its peers.
+    pub(crate) fn remove(&self, slot: &Arc<Slot>) -> Vec<PeerAddress> {
+        let mut slots = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        if slots.get(&slot.identity.group).is_some_and(|known| Arc::ptr_eq(known, slot)) {
+            slots.remove(&slot.identity.group);
+        }
+        mem::take(&mut slot.state().peers)
+    }
+}

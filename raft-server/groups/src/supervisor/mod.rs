@@ -1,0 +1,6 @@
+//! The task of a host: its ticks, what it sends, and its end.
+
+mod spreading;
+mod task;
+
+pub(crate) use task::{Supervisor, silent_ticks_max};

@@ -1,0 +1,160 @@
+//! Runs a host until it stops.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use raft_core::Settings;
+use raft_server_node::StopReason;
+use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+
+use super::spreading::Spreading;
+use crate::parts::Parts;
+use crate::unpoisoned::lock;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::groups::host";
+
+/// The least time between two host messages to a peer: each costs a stream of QUIC.
+const FLUSH_PAUSE: Duration = Duration::from_millis(2);
+/// How long the end waits for the log, and for the transport.
+const END_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// Reports that the host has stopped when it is dropped, which also happens when the runtime drops it.
+pub(crate) struct Supervisor {
+    parts: Arc<Parts>,
+    /// `None` if leaders stay where they are.
+    spreading: Option<Spreading>,
+    ticks: u32,
+    /// The syncs of the log at the last tick, and for how many ticks the next one has been in progress.
+    log_wait: (u64, u32),
+    reason: StopReason,
+}
+
+/// A host sends two beacons in each heartbeat interval.
+fn tick_interval(settings: &Settings) -> Duration {
+    (settings.heartbeat_interval / 2).clamp(Duration::from_millis(1), Duration::from_secs(3_600))
+}
+
+fn ticks_in(time: Duration, settings: &Settings) -> u32 {
+    u32::try_from(time.as_nanos() / tick_interval(settings).as_nanos())
+        .unwrap_or(u32::MAX / 2)
+        .max(1)
+}
+
+/// A peer is lost after an election timeout without a beacon.
+pub(crate) fn silent_ticks_max(settings: &Settings) -> u32 {
+    ticks_in(settings.election_timeout_min, settings)
+}
+
+impl Supervisor {
+    pub(crate) fn new(parts: Arc<Parts>, spreads_leaders: bool) -> Self {
+        let spreading = spreads_leaders.then(|| Spreading::new(silent_ticks_max(&parts.settings)));
+        Self { parts, spreading, ticks: 0, log_wait: (0, 0), reason: StopReason::RuntimeEnded }
+    }
+
+    pub(crate) async fn run(mut self) {
+        let parts = Arc::clone(&self.parts);
+        // Groups that shut down still send, and their transfers have to be cancelled.
+        tokio::select! {
+            biased;
+            reason = self.run_groups() => self.reason = reason,
+            () = flush(&parts) => {}
+        }
+        parts.watcher.wires.flush();
+        parts.log.close();
+        let mut has_ended = parts.log.has_ended.subscribe();
+        if timeout(END_TIME_MAX, has_ended.wait_for(|&has_ended| has_ended)).await.is_err() {
+            self.reason = StopReason::ShutdownTimedOut { port: "log store" };
+        }
+        if let Some(transport) = parts.watcher.wires.transport.get()
+            && timeout(END_TIME_MAX, transport.free_resources()).await.is_err()
+        {
+            tracing::warn!(target: TARGET, "the transport still has its port");
+        }
+        tracing::info!(target: TARGET, reason = %self.reason, "the host has stopped");
+    }
+
+    /// Ends when all groups have stopped.
+    async fn run_groups(&mut self) -> StopReason {
+        let parts = Arc::clone(&self.parts);
+        let mut ticks = interval(tick_interval(&parts.settings));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut failure = parts.log.failure.subscribe();
+        let reason = loop {
+            if let Some(error) = failure.borrow_and_update().clone() {
+                break StopReason::Storage(error);
+            }
+            tokio::select! {
+                biased;
+                () = parts.shutdown.notified() => break StopReason::Shutdown,
+                _ = failure.changed() => {}
+                _ = ticks.tick() => self.on_tick(),
+            }
+        };
+        let running = parts.registry.close();
+        let mut stopping: FuturesUnordered<_> =
+            running.iter().map(|group| group.shutdown()).collect();
+        loop {
+            tokio::select! {
+                biased;
+                _ = ticks.tick() => parts.machine.replace_held_threads(),
+                next = stopping.next() => if next.is_none() { return reason },
+            }
+        }
+    }
+
+    fn on_tick(&mut self) {
+        let is_stalled = self.is_log_stalled();
+        let parts = &self.parts;
+        let leading = parts.scheduler.leading.load(Ordering::Relaxed);
+        parts.watcher.with(|watch| watch.on_tick(leading, is_stalled));
+        parts.machine.replace_held_threads();
+        if parts.scheduler.budget.set_groups(parts.registry.len()) {
+            parts.watcher.slots.all().iter().for_each(|slot| slot.ring());
+        }
+        if let Some(spreading) = &mut self.spreading {
+            spreading.on_tick(parts, leading);
+        }
+        self.ticks = (self.ticks + 1) % silent_ticks_max(&parts.settings);
+        if self.ticks == 0 {
+            parts.unknown.on_election_timeout();
+        }
+    }
+
+    /// Groups that sleep would notice a stalled disk only with their next write, each by itself.
+    fn is_log_stalled(&mut self) -> bool {
+        let (progress, settings) = (self.parts.log.progress(), &self.parts.settings);
+        let (syncs, ticks) = self.log_wait;
+        let waits = progress.writing_for().is_some() && progress.syncs == syncs;
+        self.log_wait = (progress.syncs, if waits { ticks.saturating_add(1) } else { 0 });
+        self.log_wait.1 > ticks_in(settings.stall_timeout(), settings)
+    }
+}
+
+async fn flush(parts: &Parts) {
+    let wires = &parts.watcher.wires;
+    loop {
+        if let Some(peers) = wires.flush() {
+            parts.watcher.with(|watch| watch.set_peers(peers.into_iter()));
+        }
+        sleep(FLUSH_PAUSE).await;
+        wires.due.notified().await;
+    }
+}
+
+impl Drop for Supervisor {
+    fn drop(&mut self) {
+        let parts = &self.parts;
+        drop(parts.registry.close());
+        parts.log.close();
+        parts.machine.close();
+        parts.watcher.events.close();
+        // The callback may hold a handle of the host.
+        let callback = lock(&parts.unknown.callback).take();
+        drop((callback, lock(&parts.snapshots).take()));
+        parts.stopped.send_replace(Some(self.reason.clone()));
+    }
+}

@@ -1,0 +1,153 @@
+//! The threads of a host, or the tasks that stand for them in a simulation.
+
+use std::future::poll_fn;
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::{GroupId, NodeId};
+use raft_server_node::hosted::{WorkerPool, panic_message};
+use raft_server_node::{NodeTask, NodeThread, SimulatedHost};
+use tokio::runtime::Handle;
+use tokio::sync::oneshot;
+
+use super::pool::Pool;
+use crate::limits::HostLimits;
+
+/// The threads that read entries, and those that write snapshots: usually, and with held ones.
+const READ_THREADS: (usize, usize) = (2, 16);
+const SNAPSHOT_THREADS: (usize, usize) = (2, 8);
+
+/// The simulated machine as a group sees it, or the host itself.
+pub(crate) type Simulation = Box<dyn Fn(Option<GroupId>) -> Arc<dyn SimulatedHost> + Send + Sync>;
+
+/// Runs tasks, and calls that may block.
+pub(crate) struct Machine {
+    runtime: Handle,
+    /// With the machine of the host itself.
+    simulation: Option<(Simulation, Arc<dyn SimulatedHost>)>,
+    pools: [(NodeThread, Arc<Pool>); 4],
+}
+
+/// The pools as one group uses them.
+struct GroupWorkers {
+    machine: Arc<Machine>,
+    group: GroupId,
+}
+
+impl Machine {
+    pub(crate) fn new(node: NodeId, limits: &HostLimits, simulation: Option<Simulation>) -> Self {
+        let pool = |thread, name, (threads, threads_max)| {
+            (thread, Pool::new(format!("raft-{node}-{name}"), threads, threads_max))
+        };
+        Self {
+            runtime: Handle::current(),
+            simulation: simulation.map(|of| {
+                let own = of(None);
+                (of, own)
+            }),
+            pools: [
+                pool(NodeThread::Log, "log", (1, 1)),
+                pool(NodeThread::Read, "read", READ_THREADS),
+                pool(NodeThread::Apply, "apply", (limits.apply_threads, limits.apply_threads_max)),
+                pool(NodeThread::Snapshot, "snapshot", SNAPSHOT_THREADS),
+            ],
+        }
+    }
+
+    pub(crate) fn simulation_of(&self, group: GroupId) -> Option<Arc<dyn SimulatedHost>> {
+        self.simulation.as_ref().map(|(of, _)| of(Some(group)))
+    }
+
+    pub(crate) fn workers_of(self: &Arc<Self>, group: GroupId) -> Arc<dyn WorkerPool> {
+        Arc::new(GroupWorkers { machine: Arc::clone(self), group })
+    }
+
+    /// Runs a task that never blocks.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        match &self.simulation {
+            Some((_, host)) => host.spawn(Box::pin(task)),
+            None => drop(self.runtime.spawn(task)),
+        }
+    }
+
+    /// Runs a task to its end, also if its result is dropped. `None` if the runtime drops it.
+    pub(crate) fn complete<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+        &self,
+        task: F,
+    ) -> impl Future<Output = Option<T>> + use<T, F> {
+        let (outcome, receiver) = oneshot::channel();
+        let task = Box::pin(task);
+        self.spawn(async move { drop(outcome.send(task.await)) });
+        async { receiver.await.ok() }
+    }
+
+    /// Runs a task whose polls may block.
+    pub(crate) fn spawn_work(&self, thread: NodeThread, group: Option<GroupId>, work: NodeTask) {
+        match &self.simulation {
+            Some((_, host)) => host.spawn(work),
+            None => self.pool(thread).spawn(group, work),
+        }
+    }
+
+    /// Makes a call that may block. The error is the message of its panic.
+    pub(crate) async fn call<T: Send + 'static>(
+        &self,
+        thread: NodeThread,
+        group: Option<GroupId>,
+        call: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, String> {
+        let (outcome, receiver) = oneshot::channel();
+        self.spawn_work(thread, group, Box::pin(async { drop(outcome.send(catch_panic(call))) }));
+        receiver.await.unwrap_or_else(|_| Err("the call was dropped".to_owned()))
+    }
+
+    /// Takes the time of a simulated write to the log.
+    pub(crate) async fn simulate_write(&self) {
+        let Some((_, host)) = &self.simulation else { return };
+        let time = host.work_time(NodeThread::Log);
+        if !time.is_zero() {
+            tokio::time::sleep(time).await;
+        }
+        poll_fn(|context| host.poll_work(NodeThread::Log, context)).await;
+    }
+
+    pub(crate) fn replace_held_threads(&self) {
+        self.pools.iter().for_each(|(_, pool)| pool.replace_held());
+    }
+
+    /// The groups whose calls hold one of these threads, and for how long.
+    pub(crate) fn held(&self, thread: NodeThread) -> Vec<(GroupId, Duration)> {
+        self.pool(thread).held()
+    }
+
+    pub(crate) fn thread_count(&self) -> usize {
+        self.pools.iter().map(|(_, pool)| pool.thread_count()).sum()
+    }
+
+    pub(crate) fn close(&self) {
+        self.pools.iter().for_each(|(_, pool)| pool.close());
+    }
+
+    fn pool(&self, thread: NodeThread) -> &Arc<Pool> {
+        let found = self.pools.iter().find(|(of, _)| *of == thread);
+        &found.expect("each kind of thread has a pool").1
+    }
+}
+
+impl Drop for Machine {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+impl WorkerPool for GroupWorkers {
+    fn spawn(&self, thread: NodeThread, work: NodeTask) {
+        self.machine.spawn_work(thread, Some(self.group), work);
+    }
+}
+
+/// The result of a call, or the message of its panic.
+pub(crate) fn catch_panic<T>(call: impl FnOnce() -> T) -> Result<T, String> {
+    panic::catch_unwind(AssertUnwindSafe(call)).map_err(|panic| panic_message(panic.as_ref()))
+}

@@ -1,0 +1,170 @@
+//! Threads that take turns among tasks whose polls may block.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use async_task::Runnable;
+use raft_core::GroupId;
+use raft_server_node::NodeTask;
+
+use crate::unpoisoned::lock;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::groups::pool";
+
+/// After this time in one call a thread counts as held.
+const HELD_AFTER: Duration = Duration::from_millis(50);
+/// A thread that is no longer needed ends after this time without work.
+const IDLE_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// A task, with the group that it works for.
+type Job = Runnable<Option<GroupId>>;
+
+/// Runs tasks in the order in which they wake. Threads begin with the first work.
+#[derive(Debug)]
+pub(crate) struct Pool {
+    name: String,
+    /// How many threads are to be free of long calls, and how many there may be.
+    threads: usize,
+    threads_max: usize,
+    state: Mutex<State>,
+    work: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    jobs: VecDeque<Job>,
+    /// Each thread by its number, with its call.
+    threads: BTreeMap<u64, Option<Call>>,
+    next_number: u64,
+    /// The threads that wait for work, and how many of them are notified.
+    waiting: usize,
+    notified: usize,
+    is_closed: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Call {
+    group: Option<GroupId>,
+    began: Instant,
+}
+
+impl Pool {
+    pub(crate) fn new(name: String, threads: usize, threads_max: usize) -> Arc<Self> {
+        let (threads, state) = (threads.min(threads_max), Mutex::default());
+        Arc::new(Self { name, threads, threads_max, state, work: Condvar::new() })
+    }
+
+    pub(crate) fn spawn(self: &Arc<Self>, group: Option<GroupId>, task: NodeTask) {
+        let pool = Arc::clone(self);
+        let builder = async_task::Builder::new().metadata(group);
+        let (job, task) = builder.spawn(|_| task, move |job| pool.push(job));
+        task.detach();
+        job.schedule();
+    }
+
+    /// Replaces the threads that are held. If all are, and work waits, more may be to come: their number doubles.
+    pub(crate) fn replace_held(self: &Arc<Self>) {
+        let mut state = lock(&self.state);
+        let held = state.held().count();
+        if held == 0 {
+            return;
+        }
+        let free = state.threads.len() - held;
+        let doubled = if free == 0 { held.min(state.jobs.len()) } else { 0 };
+        for _ in 0..self.threads.saturating_sub(free).max(doubled) {
+            self.add_thread(&mut state);
+        }
+    }
+
+    /// The groups whose calls hold a thread, and for how long.
+    pub(crate) fn held(&self) -> Vec<(GroupId, Duration)> {
+        let state = lock(&self.state);
+        state.held().filter_map(|call| Some((call.group?, call.began.elapsed()))).collect()
+    }
+
+    pub(crate) fn thread_count(&self) -> usize {
+        lock(&self.state).threads.len()
+    }
+
+    /// Threads end when they have no work. A task that wakes later gets a new one, so that it can end too.
+    pub(crate) fn close(&self) {
+        lock(&self.state).is_closed = true;
+        self.work.notify_all();
+    }
+
+    fn push(self: &Arc<Self>, job: Job) {
+        let mut state = lock(&self.state);
+        state.jobs.push_back(job);
+        if state.waiting > state.notified {
+            state.notified += 1;
+            drop(state);
+            self.work.notify_one();
+        } else if state.threads.len() < self.threads {
+            self.add_thread(&mut state);
+        }
+    }
+
+    fn add_thread(self: &Arc<Self>, state: &mut State) {
+        if state.threads.len() >= self.threads_max {
+            return;
+        }
+        let (pool, number) = (Arc::clone(self), state.next_number);
+        match thread::Builder::new().name(self.name.clone()).spawn(move || pool.run(number)) {
+            Ok(_) => {
+                state.next_number += 1;
+                state.threads.insert(number, None);
+            }
+            // The next work tries again.
+            Err(error) => {
+                tracing::error!(target: TARGET, pool = self.name, %error, "a thread could not be started")
+            }
+        }
+    }
+
+    fn run(&self, number: u64) {
+        while let Some(job) = self.next_job(number) {
+            // The task is dropped then, which its owner notices.
+            let _ = panic::catch_unwind(AssertUnwindSafe(|| job.run()));
+        }
+    }
+
+    /// `None` if the thread ends.
+    fn next_job(&self, number: u64) -> Option<Job> {
+        let mut state = lock(&self.state);
+        let mut has_waited_long = false;
+        loop {
+            let job = state.jobs.pop_front();
+            let call =
+                job.as_ref().map(|job| Call { group: *job.metadata(), began: Instant::now() });
+            state.threads.insert(number, call);
+            if job.is_some() {
+                return job;
+            }
+            let is_spare = || state.threads.len() - state.held().count() > self.threads;
+            if state.is_closed || has_waited_long && is_spare() {
+                state.threads.remove(&number);
+                return None;
+            }
+            (state, has_waited_long) = self.wait(state);
+        }
+    }
+
+    fn wait<'a>(&self, mut state: MutexGuard<'a, State>) -> (MutexGuard<'a, State>, bool) {
+        state.waiting += 1;
+        let (mut state, wait) =
+            self.work.wait_timeout(state, IDLE_TIME_MAX).unwrap_or_else(PoisonError::into_inner);
+        state.waiting -= 1;
+        state.notified = state.notified.saturating_sub(1);
+        (state, wait.timed_out())
+    }
+}
+
+impl State {
+    fn held(&self) -> impl Iterator<Item = &Call> {
+        self.threads.values().flatten().filter(|call| call.began.elapsed() >= HELD_AFTER)
+    }
+}
