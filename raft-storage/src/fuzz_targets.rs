@@ -11,6 +11,7 @@ use crate::file_set::fuzz_target as file_set;
 use crate::files::fuzz_target as segment;
 #[cfg(feature = "rocksdb")]
 use crate::rocks::fuzz_target as rocks;
+use crate::shared_log::fuzz_target as shared_log;
 use crate::snapshots::fuzz_target as snapshot;
 
 /// The name of a function, the function, and valid inputs.
@@ -27,6 +28,7 @@ pub const ALL: &[Target] = &[
     ("log_segment", segment::segment, segment::samples),
     ("snapshot_file", snapshot::file, snapshot::samples),
     ("file_listing", file_set::listing, file_set::samples),
+    ("shared_log_records", shared_log::records, shared_log::samples),
 ];
 
 #[cfg(test)]

@@ -7,5 +7,6 @@ mod directory;
 mod history;
 mod long_logs;
 mod setup;
+mod shared_log;
 mod snapshots;
 mod suite;

@@ -30,6 +30,8 @@
 mod batch;
 mod clean;
 mod contents;
+#[cfg(any(test, fuzzing))]
+pub(crate) mod fuzz_target;
 mod group;
 mod log;
 mod options;

@@ -4,6 +4,7 @@ mod damage;
 mod file;
 #[cfg(unix)]
 mod file_sets;
+mod groups;
 mod receptions;
 mod removal;
 

@@ -1,0 +1,8 @@
+//! The logs of many groups in one store.
+
+mod changes;
+mod cleaning;
+mod disk;
+mod format;
+mod random;
+mod suite;
