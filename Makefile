@@ -28,7 +28,7 @@ override SERVER := $(abspath $(SERVER))
 
 .DEFAULT_GOAL := help
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
-.PHONY: bench bench-peers bench-tcp etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
+.PHONY: bench bench-groups bench-peers bench-tcp etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-deployments etcd-go etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents
 .PHONY: server release-server tuned benchmarks debug-build lint outside acceptance package package-test ten-minutes dashboard-pictures
 
@@ -128,6 +128,12 @@ bench-peers: server release-prerequisites ## Measure raft-server and etcd side b
 	$(CARGO) build --release -p bench --bin load
 	@scripts/bench_peers.sh "$(TARGET_DIR)" --server "$(SERVER)" $(BENCH_ARGS)
 
+bench-groups: ## Measure hosts of thousands of groups, and dragonboat beside them; takes BENCH_ARGS
+	$(CARGO) build --release -p bench-groups
+	@bash -c 'source scripts/go.sh && find_go "$$1" && go -C bench/groups/dragonboat build -o "$$1/release/dragonboat-host"' \
+		bash "$(TARGET_DIR)" || echo "dragonboat-host was not built: the row dragonboat needs it, and Go to build it" >&2
+	"$(TARGET_DIR)/release/bench-groups" $(BENCH_ARGS)
+
 bench-tcp: benchmarks ## Measure writes over UDP and over TCP, in alternating turns; needs nft; takes BENCH_ARGS
 	@scripts/bench_tcp.py "$(TARGET_DIR)/release/load" $(BENCH_ARGS)
 
@@ -220,9 +226,10 @@ incidents: server ## Provoke four incidents on real nodes; check that their reco
 dashboard-pictures: server ## Take pictures of the dashboard of real nodes; needs Chromium and Python 3.11
 	@scripts/dashboard_pictures.py "$(SERVER)" "$(TARGET_DIR)/dashboard"
 
-swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS seeds
+swarm: prerequisites ## Run whole nodes at random in virtual time, with SEEDS seeds, and hosts of many groups with a quarter of them
 	$(CARGO) build --workspace --bin raft-testkit
 	"$(TARGET_DIR)/debug/raft-testkit" swarm --seeds 0..$(SEEDS)
+	"$(TARGET_DIR)/debug/raft-testkit" swarm --groups --seeds 0..$$(($(SEEDS) / 4))
 
 mutants: mutants-listed mutants-generated ## Show which mistakes in raft-core and in its host the tests find
 

@@ -37,7 +37,7 @@ select_packages() {
         fi
     done
     echo "there is no crate $crate: choose from core, storage, transport-mem, transport-quic, testkit, server," \
-        "inline-tasks, node, protocol, client, store, service, daemon, cli, bench and tidy" >&2
+        "inline-tasks, node, groups, protocol, client, store, service, daemon, cli, bench and tidy" >&2
     exit 2
 }
 

@@ -31,6 +31,7 @@ mod restores;
 mod restoring;
 mod settings;
 mod single;
+mod sleep;
 mod slow_disks;
 mod snapshots;
 mod stalled_disks;

@@ -63,6 +63,10 @@
 #[doc = include_str!("../README.md")]
 struct ReadmeDoctests;
 
+#[cfg(all(doctest, feature = "quic"))]
+#[doc = include_str!("../../docs/groups.md")]
+struct GroupsDoctests;
+
 #[cfg(all(doctest, feature = "client"))]
 #[doc = include_str!("../../docs/rust-client.md")]
 struct ClientDoctests;

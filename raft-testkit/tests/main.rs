@@ -3,6 +3,8 @@
 mod compaction;
 mod control;
 mod explore;
+#[cfg(feature = "nodes")]
+mod group_swarm;
 mod machine_disks;
 #[cfg(feature = "nodes")]
 mod node_swarm;

@@ -48,7 +48,7 @@ raft_testkit::transport_suite!(OneHub::new());
 
 /// The groups that demand more if they are named.
 mod named {
-    raft_testkit::transport_suite!(super::OneHub::new(); host_messages, bootstrap);
+    raft_testkit::transport_suite!(super::OneHub::new(); host_messages, bootstrap, many_groups);
 }
 
 #[test]

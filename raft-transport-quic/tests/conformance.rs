@@ -119,7 +119,7 @@ impl TransportFactory for Loopback {
 
 raft_testkit::transport_suite!(
     Loopback::new();
-    messages, peers, host_messages, snapshots, bootstrap, admission, priority, incoming_limit
+    messages, many_groups, peers, host_messages, snapshots, bootstrap, admission, priority, incoming_limit
 );
 
 mod over_tcp {
@@ -127,7 +127,7 @@ mod over_tcp {
 
     raft_testkit::transport_suite!(
         Loopback::without_udp();
-        messages, peers, host_messages, snapshots, bootstrap, admission, priority, incoming_limit
+        messages, many_groups, peers, host_messages, snapshots, bootstrap, admission, priority, incoming_limit
     );
 }
 

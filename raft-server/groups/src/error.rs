@@ -52,6 +52,11 @@ pub enum GroupError {
     /// Another call creates, recovers or destroys it.
     #[error("group {0} is being started or destroyed: try again when that has ended")]
     Busy(GroupId),
+    /// Two state machines must not work on the same data.
+    #[error(
+        "a call of the last state machine of group {0} has not returned: try again when it has"
+    )]
+    StillInCall(GroupId),
     /// The directories of the host have this id.
     #[error("the id {0} is reserved for the host: choose another one")]
     Reserved(GroupId),

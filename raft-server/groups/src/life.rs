@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use raft_core::ports::{SnapshotError, StateMachine, Transport};
-use raft_core::{Config, Identity, Recovered};
+use raft_core::{Config, GroupId, Identity, Recovered};
 use raft_server_node::hosted::{Hosting, LogOpening};
 use raft_server_node::{
     BoxError, Node, NodeBuilder, NodeHandle, NodeThread, RecordingOptions, SnapshotOptions,
@@ -36,6 +36,7 @@ pub(crate) async fn create(
     let Identity { group, node, incarnation, .. } = identity;
     let founders = start.founders().map(|founders| founders.voters.clone());
     let started = async {
+        check_workers(&parts, group).await?;
         // A creation that has failed may have left its first state.
         with_snapshots(&parts, identity, move |stores| stores.remove(group, incarnation)).await?;
         start_node(&parts, identity, None, start.configure(Node::builder()).state_machine(machine))
@@ -61,6 +62,7 @@ pub(crate) async fn recover(
 ) -> Result<NodeHandle, GroupError> {
     let group = identity.group;
     let started = async {
+        check_workers(&parts, group).await?;
         let recovered = parts.log.recovered(group).await?.ok_or(GroupError::Unknown(group))?;
         let opened =
             parts.machine.call(NodeThread::Apply, Some(group), move || open(identity)).await;
@@ -117,12 +119,16 @@ async fn start_node(
         .config(config)
         .queues(parts.limits.queues)
         .snapshots((parts.snapshot_options)(SnapshotOptions::shared(snapshots)))
+        .shutdown_time_max(parts.limits.shutdown_time_max)
         .hosted(hosting)
         .transport(|inbox| {
             Ok(Arc::new(Link::open(linked, inbox, transport, watcher)) as Arc<dyn Transport>)
         });
     if let Some(bytes) = parts.scheduler.budget.ring_bytes() {
         node = node.recording(RecordingOptions::in_memory().memory_bytes_max(bytes));
+    }
+    if let Some(time_max) = parts.limits.response_time_max {
+        node = node.response_time_max(time_max);
     }
     if let Some(simulation) = parts.machine.simulation_of(group) {
         node = node.simulated(simulation);
@@ -155,6 +161,11 @@ async fn end_start(
         }
     });
     Ok(handle)
+}
+
+async fn check_workers(parts: &Parts, group: GroupId) -> Result<(), GroupError> {
+    let have_ended = parts.machine.workers_have_ended(group).await;
+    have_ended.then_some(()).ok_or(GroupError::StillInCall(group))
 }
 
 async fn with_snapshots<T: Send + 'static>(

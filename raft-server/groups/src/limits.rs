@@ -27,6 +27,11 @@ pub struct HostLimits {
     pub apply_threads_max: usize,
     /// The queues of each group. Default: those of a single node, with at most 8 MiB in each.
     pub queues: QueueLimits,
+    /// How long a request may take: see [`NodeBuilder::response_time_max`](raft_server_node::NodeBuilder::response_time_max),
+    /// which also has the default.
+    pub response_time_max: Option<Duration>,
+    /// How long the end of a group, and of the host, waits for a call of a port. Default: 5 seconds.
+    pub shutdown_time_max: Duration,
     /// When the space of the log is freed.
     pub log: SharedLogOptions,
 }
@@ -43,6 +48,8 @@ impl Default for HostLimits {
             apply_threads: thread::available_parallelism().map_or(2, NonZero::get),
             apply_threads_max: 256,
             queues,
+            response_time_max: None,
+            shutdown_time_max: Duration::from_secs(5),
             log: SharedLogOptions::default(),
         }
     }

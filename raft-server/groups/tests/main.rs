@@ -1,4 +1,10 @@
 //! Tests of a host of many groups.
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
+mod admission;
+mod cluster;
+mod elections;
+mod life;
+mod machine;
+mod sharing;
 mod sleep_schedules;

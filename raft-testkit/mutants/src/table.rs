@@ -27,6 +27,9 @@ pub(crate) struct Mutant {
     /// Whether it needs a call of a port that fails, so that whole nodes have to run under a test's control.
     #[serde(default)]
     pub(crate) under_control: bool,
+    /// Whether it is made in a host of many groups, so that those have to run.
+    #[serde(default)]
+    pub(crate) in_groups: bool,
     /// Whether it is made in watches or leases, so that key-value servers have to run.
     #[serde(default)]
     pub(crate) in_services: bool,

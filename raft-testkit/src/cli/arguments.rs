@@ -71,6 +71,9 @@ pub(crate) enum Command {
         /// Runs the cores of nodes alone: many more messages in the same time.
         #[arg(long)]
         cores: bool,
+        /// Runs hosts of many groups.
+        #[arg(long, conflicts_with = "cores")]
+        groups: bool,
     },
     /// Carries out the plan of a random run of whole nodes, which `swarm` writes for a run that fails.
     Repeat {

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use raft_testkit::node_swarm::{NodePlan, NodeSwarm};
+use raft_testkit::node_swarm::{GroupSwarm, NodePlan, NodeSwarm};
 use raft_testkit::script::{self, RunError};
 use raft_testkit::swarm::Swarm;
 use raft_testkit::trace::format::Format;
@@ -41,8 +41,9 @@ fn dispatch(command: Command) -> Result<ExitCode, CommandError> {
         Command::Replay(args) => replay::run(args),
         Command::Docs { traces, out } => docs(&traces, &out),
         Command::Diff { a, b } => compare(&a, &b),
-        Command::Swarm { seeds, cores: false } => swarm(seeds),
-        Command::Swarm { seeds, cores: true } => swarm_of_cores(seeds),
+        Command::Swarm { seeds, groups: true, .. } => swarm_of_groups(seeds),
+        Command::Swarm { seeds, cores: false, .. } => swarm(seeds),
+        Command::Swarm { seeds, cores: true, .. } => swarm_of_cores(seeds),
         Command::Repeat { plan, to, output } => repeat(&plan, to, output),
     }
 }
@@ -64,6 +65,19 @@ fn swarm(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
             Ok(ExitCode::FAILURE)
         }
     }
+}
+
+fn swarm_of_groups(seeds: Range<u64>) -> Result<ExitCode, CommandError> {
+    let (statistics, failure) = GroupSwarm::of_seeds(seeds).search();
+    let Some(failure) = failure else {
+        output::print(&statistics.to_string()).map_err(CommandError::Output)?;
+        return Ok(ExitCode::SUCCESS);
+    };
+    let paths =
+        failure.save().map_err(|source| CommandError::Io { path: files::directory(), source })?;
+    let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
+    output::print_error(&format!("{failure}traces:\n{}", paths.join("\n")));
+    Ok(ExitCode::FAILURE)
 }
 
 fn swarm_of_cores(seeds: Range<u64>) -> Result<ExitCode, CommandError> {

@@ -9,7 +9,7 @@ use raft_server_node::typed::{RequestTypes, TypedHandle};
 use raft_server_node::{Consistency, NodeHandle, ProposeError};
 use tokio::time::{sleep, timeout};
 
-use super::nodes::Nodes;
+use super::members::Members;
 use super::observed::digest_of;
 use super::shared::Shared;
 use super::workload::Reader;
@@ -23,7 +23,7 @@ const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub(super) struct Client {
     pub(super) shared: Arc<Shared>,
-    pub(super) nodes: Arc<Nodes>,
+    pub(super) nodes: Arc<dyn Members>,
     pub(super) history: Arc<History>,
     /// Its numbers begin with this; those of other clients do not.
     pub(super) number: u64,
@@ -54,16 +54,22 @@ impl Client {
         let mut numbers = self.numbers();
         while !self.shared.faults_ended() {
             self.pause().await;
-            // Mostly the leader, as a client that remembers it does.
-            let leader = if self.shared.one_in(4) { None } else { self.nodes.leader() };
-            let node = leader.unwrap_or_else(|| self.nodes.any());
-            match self.shared.below(8) {
-                0 => self.read_local(node).await,
-                1 | 2 => self.read(node).await,
-                _ => {
-                    if let Some(number) = numbers.next() {
-                        self.append(node, number).await;
-                    }
+            self.request(&mut numbers).await;
+        }
+    }
+
+    /// Reads, or appends the next of these numbers.
+    pub(super) async fn request(&self, numbers: &mut std::ops::RangeFrom<u64>) {
+        // Mostly the leader, as a client that remembers it does.
+        let leader = if self.shared.one_in(4) { None } else { self.nodes.leader() };
+        let any = || NodeId(1 + self.shared.below(self.nodes.ids().len() as u64));
+        let node = leader.unwrap_or_else(any);
+        match self.shared.below(8) {
+            0 => self.read_local(node).await,
+            1 | 2 => self.read(node).await,
+            _ => {
+                if let Some(number) = numbers.next() {
+                    self.append(node, number).await;
                 }
             }
         }
@@ -72,7 +78,7 @@ impl Client {
     /// Returns whether the number was appended.
     pub(super) async fn append(&self, node: NodeId, number: u64) -> bool {
         let Some(handle) = self.nodes.handle(node) else { return false };
-        let command = self.nodes.workload.write(number);
+        let command = self.nodes.workload().write(number);
         let term = self.choose_term(&handle, &command);
         let recorded = self.nodes.observer().on_request(node, || {
             format!("write {} of client {}", number & u64::from(u32::MAX), self.number)
@@ -127,11 +133,11 @@ impl Client {
         let Some(handle) = self.nodes.handle(node) else { return };
         let recorded = self.nodes.observer().on_request(node, || "read".to_owned());
         let id = self.history.begin(Operation::Length, self.shared.elapsed());
-        let reader = self.nodes.workload.reader(handle.identity());
+        let reader = self.nodes.workload().reader(handle.identity());
         let output = if let Some(reader) = reader.filter(|_| self.shared.one_in(2)) {
             read_beside(handle, reader).await
         } else {
-            let read = handle.read(self.nodes.workload.read(), Consistency::Linearizable);
+            let read = handle.read(self.nodes.workload().read(), Consistency::Linearizable);
             timeout(RESPONSE_TIME_MAX, read).await.ok().and_then(|read| Some(read.ok()?.output))
         };
         let length = output.and_then(|output| self.writes_in(&output));
@@ -142,7 +148,7 @@ impl Client {
     }
 
     fn writes_in(&self, output: &Bytes) -> Option<u64> {
-        let writes = self.nodes.workload.writes_in(output);
+        let writes = self.nodes.workload().writes_in(output);
         if writes.is_none() {
             self.shared.violate("outputs count the writes", &format!("{output:?}"));
         }

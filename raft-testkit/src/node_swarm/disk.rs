@@ -7,7 +7,7 @@ use raft_core::{LogId, NodeId, Persist, Recovered};
 use raft_storage::MemLogStore;
 
 use super::machine::Machine;
-use super::observer::Observer;
+use super::observers::Observers;
 use super::shared::{SIMULATED_FAULT, Shared};
 
 /// One write in so many crashes the process, or fails.
@@ -19,7 +19,7 @@ pub(super) struct FaultyLogStore {
     pub(super) store: MemLogStore,
     pub(super) machine: Arc<Machine>,
     pub(super) shared: Arc<Shared>,
-    pub(super) observer: Arc<Observer>,
+    pub(super) observers: Observers,
     /// Whether writes fail now and then.
     pub(super) fails: bool,
 }
@@ -27,7 +27,7 @@ pub(super) struct FaultyLogStore {
 impl FaultyLogStore {
     fn write(&mut self, changes: &[Persist]) -> Result<(), StoreError> {
         self.store.persist(changes)?;
-        self.observer.on_durable(self.node, changes);
+        self.observers.on_durable(self.node, changes);
         Ok(())
     }
 }
@@ -46,10 +46,17 @@ impl LogStore for FaultyLogStore {
             let durable = self.shared.below(changes.len() as u64 + 1);
             let durable = usize::try_from(durable).unwrap_or(0);
             self.write(&changes[..durable])?;
+            if matches!(self.observers, Observers::Groups(_))
+                && (1..changes.len()).contains(&durable)
+            {
+                let observed =
+                    format!("host {} keeps {durable} of {} parts", self.node, changes.len());
+                self.shared.violate("a crash keeps all or nothing of a shared batch", &observed);
+            }
             if self.shared.one_in(2) {
                 self.shared.count(|count| count.crashes_in_writes += 1);
                 self.machine.crash();
-                self.observer.on_crashed(self.node);
+                self.observers.with(self.node).for_each(|observer| observer.on_crashed(self.node));
             } else {
                 self.shared.count(|count| count.disk_failures += 1);
             }

@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use super::conditions::Conditions;
 use super::inputs::count_fault;
+use super::members::Members;
 use super::network::Network;
 use super::nodes::Nodes;
 use super::operator::Operator;

@@ -8,6 +8,7 @@ use tokio::time::timeout;
 
 use super::clients::Client;
 use super::faults::Faults;
+use super::members::Members;
 
 /// A write succeeds within this time: some election timeouts, whose longest is a second.
 const WRITE_TIME_MAX: Duration = Duration::from_secs(5);

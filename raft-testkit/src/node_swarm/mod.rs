@@ -71,6 +71,8 @@
 //! run that fails, for as long as a run still violates the same rule. It writes the short plan and its trace into files.
 //! `raft-testkit repeat FILE.plan` repeats the run, and renders it in every format of [`trace`](crate::trace).
 //!
+//! [`GroupSwarm`] does the same for hosts of many groups.
+//!
 //! # Runs of your own
 //!
 //! The parts of a run are public: [`Shared`] with the random numbers, the events and the first violation, and the
@@ -85,12 +87,14 @@ mod disk;
 mod disk_journal;
 mod embedder;
 mod faults;
+mod groups;
 mod handle_records;
 mod inputs;
 mod journal;
 #[cfg(feature = "quic")]
 mod lossy_udp;
 mod machine;
+mod members;
 mod membership_records;
 mod minority;
 mod network;
@@ -98,6 +102,7 @@ mod nodes;
 mod observed;
 mod observed_node;
 mod observer;
+mod observers;
 mod operator;
 mod plan;
 mod planned_change;
@@ -120,6 +125,7 @@ mod wire_records;
 mod workload;
 
 pub use self::conditions::Conditions;
+pub use self::groups::{GroupFailure, GroupStatistics, GroupSwarm};
 pub use self::inputs::NodeInputs;
 #[cfg(feature = "quic")]
 pub use self::lossy_udp::LossyUdp;

@@ -18,9 +18,11 @@ use tokio::sync::watch;
 use super::disk::FaultyLogStore;
 use super::embedder::Embedder;
 use super::machine::Machine;
+use super::members::Members;
 use super::network::Network;
 use super::observed::ObservedMachine;
 use super::observer::Observer;
+use super::observers::Observers;
 use super::plan::NodePlan;
 use super::replayed;
 use super::settings::{has_ample_space, queue_limits, random_settings};
@@ -115,17 +117,9 @@ impl Nodes {
         }
     }
 
-    pub(super) fn ids(&self) -> Vec<NodeId> {
-        self.places.keys().copied().collect()
-    }
-
     /// One of the nodes.
     pub(super) fn any(&self) -> NodeId {
         NodeId(1 + self.shared.below(self.places.len() as u64))
-    }
-
-    pub(super) fn machine(&self, node: NodeId) -> &Machine {
-        &self.places[&node].machine
     }
 
     /// The incarnation of the node that uses the disks of this place.
@@ -133,31 +127,9 @@ impl Nodes {
         self.places[&node].disks.lock().await.incarnation
     }
 
-    /// The handle of a node while its process runs.
-    pub(super) fn handle(&self, node: NodeId) -> Option<NodeHandle> {
-        self.process(node).running.clone()
-    }
-
     /// The snapshots of the latest process of a node, for as long as a part of that process has its store.
     pub(super) fn snapshots(&self, node: NodeId) -> Weak<OpenSnapshots> {
         Weak::clone(&self.process(node).snapshots)
-    }
-
-    /// The node that leads, as far as any of them knows.
-    pub(super) fn leader(&self) -> Option<NodeId> {
-        let leadership = |node| self.handle(node).map(|handle| (handle.leadership(), node));
-        let running = self.places.keys().copied().filter_map(leadership);
-        let leading = running.filter(|(leadership, _)| leadership.role == RoleKind::Leader);
-        leading.max_by_key(|(leadership, _)| leadership.term).map(|(_, node)| node)
-    }
-
-    /// The handle of [`leader`](Self::leader).
-    pub(super) fn leader_handle(&self) -> Option<NodeHandle> {
-        self.handle(self.leader()?)
-    }
-
-    pub(super) fn observer(&self) -> &Observer {
-        &self.observer
     }
 
     /// Starts the process of every node that does not run.
@@ -177,7 +149,7 @@ impl Nodes {
         place.machine.start().await;
         let store = FaultyLogStore {
             node,
-            observer: Arc::clone(&self.observer),
+            observers: Observers::One(Arc::clone(&self.observer)),
             fails: self.log_faults,
             store: disks.log.restarted(),
             machine: Arc::clone(&place.machine),
@@ -325,6 +297,28 @@ impl Nodes {
 
     fn process(&self, node: NodeId) -> MutexGuard<'_, Process> {
         self.places[&node].process.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Members for Nodes {
+    fn ids(&self) -> Vec<NodeId> {
+        self.places.keys().copied().collect()
+    }
+
+    fn handle(&self, node: NodeId) -> Option<NodeHandle> {
+        self.process(node).running.clone()
+    }
+
+    fn machine(&self, node: NodeId) -> &Machine {
+        &self.places[&node].machine
+    }
+
+    fn observer(&self) -> &Observer {
+        &self.observer
+    }
+
+    fn workload(&self) -> &dyn Workload {
+        &*self.workload
     }
 }
 

@@ -69,6 +69,10 @@ impl Observer {
         Self { shared: Arc::clone(shared), state: Mutex::new(state), recordings: Mutex::default() }
     }
 
+    pub(super) fn has(&self, node: NodeId) -> bool {
+        slot_of(node) < self.state().nodes.len()
+    }
+
     /// What the cores that have ended have recorded, as one file.
     pub(super) fn recordings(&self) -> MutexGuard<'_, Vec<u8>> {
         self.recordings.lock().unwrap_or_else(PoisonError::into_inner)

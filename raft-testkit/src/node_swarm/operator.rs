@@ -13,6 +13,7 @@ use tokio::sync::RwLock;
 use tokio::time::{sleep, timeout};
 
 use super::inputs::count_change;
+use super::members::Members;
 use super::nodes::Nodes;
 use super::shared::Shared;
 

@@ -8,6 +8,7 @@ use raft_core::{
 use raft_server_node::NodeHandle;
 use tokio::time::{sleep, timeout};
 
+use super::members::Members;
 use super::operator::Operator;
 
 /// A removed voter knows of its removal within this time after the next change.

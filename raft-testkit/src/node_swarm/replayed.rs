@@ -25,10 +25,7 @@ pub(super) fn add_file(files: &mut Vec<u8>, core: &raft_core::Node) {
 /// Replays all processes of a run, and returns the number of steps. For half of the seeds, an incident is rendered and the recording is
 /// continued too.
 pub(super) fn check(files: Bytes, seed: u64) -> Result<u64, String> {
-    let replay = Replay::of(files.clone()).map_err(|error| error.to_string())?;
-    if let Some(defect) = replay.defect() {
-        return Err(defect.answer.clone());
-    }
+    let replay = replay(files.clone())?;
     if seed.is_multiple_of(2) {
         let time = replay.length().mul_f64((seed / 2 % 97) as f64 / 97.0);
         let moment = replay.moment(time).map_err(|error| error.to_string())?;
@@ -39,6 +36,12 @@ pub(super) fn check(files: Bytes, seed: u64) -> Result<u64, String> {
         continue_at(&replay, time, is_whole)?;
     }
     Ok(replay.steps())
+}
+
+/// Replays all processes of one group. The error is how a replay differs.
+pub(super) fn replay(files: Bytes) -> Result<Replay, String> {
+    let replay = Replay::of(files).map_err(|error| error.to_string())?;
+    replay.defect().map(|defect| defect.answer.clone()).map_or(Ok(replay), Err)
 }
 
 fn continue_at(replay: &Replay, time: Duration, keeps_rules: bool) -> Result<(), String> {

@@ -11,6 +11,7 @@ use raft_core::{
 use tokio::time::sleep;
 
 use super::inputs::NodeInputs;
+use super::members::Members;
 use super::operator::{Operator, promotion};
 use super::plan::Admission;
 use super::planned_change::{PlannedChange, RequiredVersion};

@@ -9,6 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::clients::Client;
 use super::faults::Faults;
+use super::members::Members;
 use super::operator::{Operator, promotion};
 
 /// The numbers of the clients in such a fault begin here.
@@ -35,7 +36,7 @@ impl Faults {
         }
         let client = Client {
             shared: Arc::clone(&self.shared),
-            nodes: Arc::clone(&self.nodes),
+            nodes: self.nodes.clone(),
             history: Arc::clone(&self.history),
             number: FIRST_CLIENT + at_millis,
         };

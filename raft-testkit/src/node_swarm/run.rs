@@ -11,10 +11,12 @@ use tokio::time::{sleep, timeout};
 use super::clients::Client;
 use super::conditions::Conditions;
 use super::faults::Faults;
+use super::members::Members;
 use super::network::Network;
 use super::nodes::{Nodes, bootstrap_membership};
 use super::observed::digest_of;
 use super::observer::Observer;
+use super::observers::Observers;
 use super::operator::Operator;
 use super::plan::NodePlan;
 use super::replayed;
@@ -45,11 +47,7 @@ pub(super) struct Outcome {
 
 /// Carries out a plan on a runtime of its own.
 pub(super) fn run(plan: &NodePlan, workload: Arc<dyn Workload>, records: bool) -> Outcome {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .expect("a runtime without sockets needs nothing from the system");
+    let runtime = paused_runtime();
     let (mut outcome, observer) = runtime.block_on(async {
         let shared = Arc::new(Shared::new(plan.seed));
         shared.records(|all| {
@@ -88,13 +86,23 @@ pub(super) fn run(plan: &NodePlan, workload: Arc<dyn Workload>, records: bool) -
     outcome
 }
 
+/// A runtime in virtual time.
+pub(super) fn paused_runtime() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build()
+        .expect("a runtime without sockets needs nothing from the system")
+}
+
 async fn run_in(
     shared: &Arc<Shared>,
     observer: &Arc<Observer>,
     plan: &NodePlan,
     workload: Arc<dyn Workload>,
 ) {
-    let network = Arc::new(Network::new(observer, shared, plan.conditions));
+    let network =
+        Arc::new(Network::new(Observers::One(Arc::clone(observer)), shared, plan.conditions));
     let delivery = Arc::clone(&network);
     tokio::spawn(async move { delivery.run().await });
     let nodes = Arc::new(Nodes::new(shared, &network, observer, plan, workload));
@@ -103,7 +111,7 @@ async fn run_in(
     let history = Arc::new(History::default());
     let client = |number| Client {
         shared: Arc::clone(shared),
-        nodes: Arc::clone(&nodes),
+        nodes: Arc::<Nodes>::clone(&nodes),
         history: Arc::clone(&history),
         number,
     };
@@ -157,13 +165,13 @@ async fn recover(nodes: &Arc<Nodes>, client: &Client) {
             // A write that began before may still fail, and stop its node.
             nodes.start_all().await;
         }
-        while !agree(nodes).await {
+        while !agree(&**nodes).await {
             sleep(Duration::from_millis(50)).await;
             nodes.start_all().await;
         }
     };
     if timeout(RECOVERY_MAX, recovered).await.is_err() {
-        client.shared.violate("nodes agree soon after the faults", &states(nodes).await);
+        client.shared.violate("nodes agree soon after the faults", &states(&**nodes).await);
     }
 }
 
@@ -180,7 +188,7 @@ async fn notice_divergence(shared: &Shared, nodes: &Nodes) {
 }
 
 /// Whether all members have applied the same entries, and everything that is committed.
-async fn agree(nodes: &Nodes) -> bool {
+pub(super) async fn agree(nodes: &dyn Members) -> bool {
     let Some(leader) = nodes.leader_handle() else { return false };
     let mut applied: Vec<LogIndex> = Vec::new();
     for node in leader.status().await.raft.membership.members() {
@@ -191,7 +199,7 @@ async fn agree(nodes: &Nodes) -> bool {
     applied.windows(2).all(|pair| pair[0] == pair[1])
 }
 
-async fn states(nodes: &Nodes) -> String {
+pub(super) async fn states(nodes: &dyn Members) -> String {
     let mut states = Vec::new();
     for node in nodes.ids() {
         states.push(match nodes.handle(node) {

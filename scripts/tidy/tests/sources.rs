@@ -22,6 +22,10 @@ const WAITS: &[(&str, &str)] = &[
         "raft-server/node/tests/recordings.rs",
         "polls a directory, to which a thread of the node writes",
     ),
+    (
+        "raft-server/groups/tests/cluster.rs",
+        "polls the status of hosts; the pause only frees the core",
+    ),
     ("raft-server/node/src/sleepers.rs", "its time is virtual"),
     ("raft-transport-quic/src/port_watch.rs", "its time is virtual"),
     ("raft-server/service/src/etcd_port/http2.rs", "its time is virtual"),

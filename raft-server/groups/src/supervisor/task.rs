@@ -19,7 +19,7 @@ const TARGET: &str = "raft_server::groups::host";
 
 /// The least time between two host messages to a peer: each costs a stream of QUIC.
 const FLUSH_PAUSE: Duration = Duration::from_millis(2);
-/// How long the end waits for the log, and for the transport.
+/// How long the end waits for the transport.
 const END_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Reports that the host has stopped when it is dropped, which also happens when the runtime drops it.
@@ -66,7 +66,10 @@ impl Supervisor {
         parts.watcher.wires.flush();
         parts.log.close();
         let mut has_ended = parts.log.has_ended.subscribe();
-        if timeout(END_TIME_MAX, has_ended.wait_for(|&has_ended| has_ended)).await.is_err() {
+        if timeout(parts.limits.shutdown_time_max, has_ended.wait_for(|&has_ended| has_ended))
+            .await
+            .is_err()
+        {
             self.reason = StopReason::ShutdownTimedOut { port: "log store" };
         }
         if let Some(transport) = parts.watcher.wires.transport.get()

@@ -1,8 +1,10 @@
 //! The threads of a host, or the tasks that stand for them in a simulation.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::future::poll_fn;
 use std::panic::{self, AssertUnwindSafe};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::{GroupId, NodeId};
@@ -13,10 +15,15 @@ use tokio::sync::oneshot;
 
 use super::pool::Pool;
 use crate::limits::HostLimits;
+use crate::unpoisoned::lock;
 
 /// The threads that read entries, and those that write snapshots: usually, and with held ones.
 const READ_THREADS: (usize, usize) = (2, 16);
 const SNAPSHOT_THREADS: (usize, usize) = (2, 8);
+
+/// A worker ends a moment after its node has stopped.
+const END_CHECKS: u32 = 100;
+const END_CHECK_PAUSE: Duration = Duration::from_millis(5);
 
 /// The simulated machine as a group sees it, or the host itself.
 pub(crate) type Simulation = Box<dyn Fn(Option<GroupId>) -> Arc<dyn SimulatedHost> + Send + Sync>;
@@ -27,9 +34,12 @@ pub(crate) struct Machine {
     /// With the machine of the host itself.
     simulation: Option<(Simulation, Arc<dyn SimulatedHost>)>,
     pools: [(NodeThread, Arc<Pool>); 4],
+    /// How many workers each group has, if any.
+    workers: Mutex<BTreeMap<GroupId, usize>>,
 }
 
 /// The pools as one group uses them.
+#[derive(Clone)]
 struct GroupWorkers {
     machine: Arc<Machine>,
     group: GroupId,
@@ -46,6 +56,7 @@ impl Machine {
                 let own = of(None);
                 (of, own)
             }),
+            workers: Mutex::default(),
             pools: [
                 pool(NodeThread::Log, "log", (1, 1)),
                 pool(NodeThread::Read, "read", READ_THREADS),
@@ -61,6 +72,17 @@ impl Machine {
 
     pub(crate) fn workers_of(self: &Arc<Self>, group: GroupId) -> Arc<dyn WorkerPool> {
         Arc::new(GroupWorkers { machine: Arc::clone(self), group })
+    }
+
+    /// Waits a moment for the workers of the last node of a group. Returns false if one is left behind in a call.
+    pub(crate) async fn workers_have_ended(&self, group: GroupId) -> bool {
+        for _ in 0..END_CHECKS {
+            if !lock(&self.workers).contains_key(&group) {
+                return true;
+            }
+            tokio::time::sleep(END_CHECK_PAUSE).await;
+        }
+        false
     }
 
     /// Runs a task that never blocks.
@@ -143,7 +165,28 @@ impl Drop for Machine {
 
 impl WorkerPool for GroupWorkers {
     fn spawn(&self, thread: NodeThread, work: NodeTask) {
+        *lock(&self.machine.workers).entry(self.group).or_default() += 1;
+        let counted = Counted(self.clone());
+        let work = Box::pin(async move {
+            work.await;
+            drop(counted);
+        });
         self.machine.spawn_work(thread, Some(self.group), work);
+    }
+}
+
+/// A worker that has not ended.
+struct Counted(GroupWorkers);
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        let mut workers = lock(&self.0.machine.workers);
+        if let Entry::Occupied(mut count) = workers.entry(self.0.group) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
     }
 }
 

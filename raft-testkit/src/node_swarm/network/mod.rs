@@ -17,7 +17,7 @@ use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
 use super::conditions::{Conditions, random_delay};
-use super::observer::Observer;
+use super::observers::Observers;
 use super::shared::Shared;
 use crate::endpoints::{Endpoints, Notice};
 use crate::trace::record::{Loss, RecordKind};
@@ -30,7 +30,7 @@ const TRANSFERS_TO_SLOW: u64 = 4;
 /// Connects the nodes of a run.
 pub(super) struct Network {
     shared: Arc<Shared>,
-    observer: Arc<Observer>,
+    observers: Observers,
     state: Mutex<State>,
     /// Notified when an event is due before all others.
     earlier: Notify,
@@ -70,11 +70,7 @@ enum NetworkEvent {
 }
 
 impl Network {
-    pub(super) fn new(
-        observer: &Arc<Observer>,
-        shared: &Arc<Shared>,
-        conditions: Conditions,
-    ) -> Self {
+    pub(super) fn new(observers: Observers, shared: &Arc<Shared>, conditions: Conditions) -> Self {
         let state = State {
             conditions,
             endpoints: Endpoints::default(),
@@ -89,7 +85,7 @@ impl Network {
         };
         Self {
             shared: Arc::clone(shared),
-            observer: Arc::clone(observer),
+            observers,
             state: Mutex::new(state),
             earlier: Notify::new(),
         }
@@ -154,13 +150,17 @@ impl Network {
     /// Cuts the way from one node to another.
     pub(super) fn cut(&self, from: NodeId, to: NodeId) {
         self.state().cuts.insert((from, to));
-        self.observer.record(from, RecordKind::LinkCut { to });
+        self.observers
+            .with(from.max(to))
+            .for_each(|it| it.record(from, RecordKind::LinkCut { to }));
         self.report_unreachable(from, to);
     }
 
     pub(super) fn heal(&self, from: NodeId, to: NodeId) {
         self.state().cuts.remove(&(from, to));
-        self.observer.record(from, RecordKind::LinkHealed { to });
+        self.observers
+            .with(from.max(to))
+            .for_each(|it| it.record(from, RecordKind::LinkHealed { to }));
     }
 
     /// What is sent from one node to another during this time arrives after it.
@@ -235,7 +235,9 @@ impl Network {
 
     fn lose(&self, message: &Message, why: Loss) {
         self.shared.count(|count| count.losses += 1);
-        self.observer.on_lost(message, why);
+        if let Some(observer) = self.observers.of(message.group) {
+            observer.on_lost(message, why);
+        }
     }
 
     fn delay(&self, millis: u64) -> Duration {
@@ -327,7 +329,9 @@ impl Network {
             if !self.connected(from, to, start) {
                 return broken(offset);
             }
-            self.observer.on_chunk(from, transfer.offer.last);
+            if let Some(observer) = self.observers.of(transfer.offer.message.group) {
+                observer.on_chunk(from, transfer.offer.last);
+            }
             let left = usize::try_from(transfer.offer.size_bytes - offset).unwrap_or(usize::MAX);
             if left == 0 {
                 return match into.finish() {

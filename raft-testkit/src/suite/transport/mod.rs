@@ -6,6 +6,7 @@
 //! arrive. A rule fails when nothing arrives for [`TransportFactory::PATIENCE`].
 
 mod factory;
+pub mod group_rules;
 mod inbox;
 mod members;
 mod messages;
@@ -35,8 +36,9 @@ pub use self::wait::WAIT_MAX;
 /// | `admission` | compares incarnations, and tells a refused node why |
 /// | `priority` | lets votes overtake appends, also in a burst of 48 MiB |
 /// | `incoming_limit` | refuses snapshots beyond `SNAPSHOTS_INCOMING_MAX` at a time |
+/// | `many_groups` | carries the messages and snapshots of many Raft groups, and a steady flow of host messages. A `GroupHost` needs this and `snapshots` |
 ///
-/// Without a list, as in `transport_suite!(MyTransports::new())`, all groups run. The transport may then lack host
+/// Without a list, as in `transport_suite!(MyTransports::new())`, all groups but the last run. The transport may then lack host
 /// messages, and take its fingerprint from the factory alone.
 #[macro_export]
 macro_rules! transport_suite {
@@ -122,10 +124,17 @@ macro_rules! transport_suite {
             too_many_incoming_snapshots_are_refused
         );
     };
+    (@group many_groups, $factory:expr) => {
+        $crate::transport_suite!(@rules group_rules, $factory;
+            keeps_the_messages_of_many_groups_apart
+            sends_the_snapshots_of_many_groups_in_turn
+            carries_host_messages_without_an_end
+        );
+    };
     (@group $other:ident, $factory:expr) => {
         compile_error!(concat!(
             "`", stringify!($other), "` is no group of the suite; choose from messages, peers, ",
-            "host_messages, snapshots, bootstrap, admission, priority and incoming_limit"
+            "host_messages, snapshots, bootstrap, admission, priority, incoming_limit and many_groups"
         ));
     };
     (@rules $module:ident, $factory:expr; $($rule:ident)*) => {

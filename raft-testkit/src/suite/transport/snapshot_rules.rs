@@ -22,7 +22,7 @@ const LARGE: u64 = 96 * MIB;
 /// The most that a transport may read ahead of the receiving host, buffers of the network included.
 const AHEAD_BYTES_MAX: u64 = 32 * MIB;
 
-fn offer(cluster: ClusterId, to: NodeId, index: u64, size_bytes: u64) -> SnapshotOffer {
+pub(super) fn offer(cluster: ClusterId, to: NodeId, index: u64, size_bytes: u64) -> SnapshotOffer {
     SnapshotOffer {
         message: vote(cluster, ONE, to, 7),
         last: LogId::new(Term(3), LogIndex(index)),
@@ -32,7 +32,7 @@ fn offer(cluster: ClusterId, to: NodeId, index: u64, size_bytes: u64) -> Snapsho
 }
 
 /// Starts a transfer from node 1 without a limit of the rate.
-fn send<T: Transport>(from: &Member<T>, offer: SnapshotOffer) -> Sent {
+pub(super) fn send<T: Transport>(from: &Member<T>, offer: SnapshotOffer) -> Sent {
     let sent = Sent::new(from.inbox.patience);
     let data = sent.data();
     from.transport.send_snapshot(SnapshotTransfer { offer, data, bytes_per_second_max: None });

@@ -1,0 +1,168 @@
+//! Nodes whose host withholds their ticks. The test is that host: one of the testkit gives every tick.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use raft_core::{
+    ClusterId, Config, Effect, GroupId, Identity, Incarnation, Input, LeaderContact, LeaseSettings,
+    LogIndex, Membership, Node, NodeId, Outcome, Proposal, ReadConsistency, Recovered, RequestId,
+    RoleKind, Settings, Timestamp,
+};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// Three nodes whose disks, state machines and messages take no time.
+struct Hosts {
+    nodes: Vec<Node>,
+    now: Timestamp,
+    /// It gets no message.
+    cut_off: Option<usize>,
+    outcomes: Vec<Outcome>,
+}
+
+impl Hosts {
+    /// Node 0 leads, and all are idle.
+    fn new(lease: Option<LeaseSettings>) -> Self {
+        let node = |id| {
+            let (cluster, group, incarnation) = (ClusterId(1), GroupId(0), Incarnation(1));
+            let mut settings = Settings::default();
+            settings.lease = lease;
+            let config = Config::new(
+                Identity { cluster, group, node: NodeId(id), incarnation },
+                id,
+                settings,
+            );
+            let memberships = vec![(LogIndex::ZERO, Membership::of_voters((1..=3).map(NodeId)))];
+            Node::new(
+                config.unwrap(),
+                Recovered { memberships, ..Recovered::default() },
+                Timestamp(0),
+            )
+            .unwrap()
+        };
+        let mut hosts = Self {
+            nodes: (1..=3).map(node).collect(),
+            now: Timestamp(0),
+            cut_off: None,
+            outcomes: Vec::new(),
+        };
+        hosts.step(0, Input::Campaign);
+        (0..2).for_each(|_| hosts.tick(0));
+        assert_eq!(hosts.idle(), [true; 3]);
+        hosts
+    }
+
+    fn step(&mut self, at: usize, input: Input) {
+        let mut inputs = VecDeque::from([(at, input)]);
+        while let Some((at, input)) = inputs.pop_front() {
+            let mut effects = Vec::new();
+            self.nodes[at].step(self.now, input, &mut effects);
+            for effect in effects {
+                if let Effect::Send(message) = effect {
+                    let to = usize::try_from(message.to.get() - 1).unwrap();
+                    inputs.extend(
+                        (self.cut_off != Some(to)).then_some((to, Input::Message(message))),
+                    );
+                } else if let Effect::Persist(change) = effect {
+                    inputs.push_back((at, Input::Persisted(change.id)));
+                } else if let Effect::Apply(committed) = effect {
+                    inputs.push_back((
+                        at,
+                        Input::Applied(committed.entries().last().unwrap().index()),
+                    ));
+                } else if let Effect::Respond(response) = effect {
+                    self.outcomes.push(response.outcome);
+                }
+            }
+        }
+    }
+
+    fn tick(&mut self, at: usize) {
+        self.now = self.now.max(self.nodes[at].deadline());
+        self.step(at, Input::Tick);
+    }
+
+    fn propose(&mut self) {
+        self.step(0, Input::Propose(vec![Proposal { id: RequestId(1), command: "a".into() }]));
+    }
+
+    fn wake_after_an_hour(&mut self, contact: LeaderContact) {
+        self.now = self.now.after(HOUR);
+        self.nodes.iter_mut().for_each(|node| node.wake(self.now, contact));
+    }
+
+    fn idle(&self) -> Vec<bool> {
+        self.nodes.iter().map(|node| node.is_idle(|_| false)).collect()
+    }
+}
+
+#[test]
+fn leader_is_idle_once_every_member_that_is_not_away_knows_the_commit() {
+    let mut hosts = Hosts::new(None);
+    hosts.propose();
+    assert_eq!(hosts.idle(), [false; 3]);
+    hosts.cut_off = Some(2);
+    hosts.tick(0);
+    assert_eq!(hosts.idle(), [false, true, false]);
+    assert!(hosts.nodes[0].is_idle(|member| member == NodeId(3)));
+    hosts.cut_off = Some(0);
+    hosts.tick(0);
+    assert!(!hosts.nodes[0].is_idle(|_| true), "no quorum has responded");
+}
+
+#[test]
+fn follower_that_wakes_grants_a_vote_only_if_its_host_has_lost_the_leader() {
+    for (contact, role) in
+        [(LeaderContact::Kept, RoleKind::PreCandidate), (LeaderContact::Lost, RoleKind::Leader)]
+    {
+        let mut hosts = Hosts::new(None);
+        hosts.wake_after_an_hour(contact);
+        assert!(hosts.nodes[1].campaign_deadline() > Some(hosts.now));
+        hosts.cut_off = Some(0);
+        hosts.step(1, Input::Campaign);
+        assert_eq!(hosts.nodes[1].role(), role);
+    }
+}
+
+#[test]
+fn leader_that_wakes_waits_an_election_timeout_for_a_quorum() {
+    let mut hosts = Hosts::new(None);
+    hosts.wake_after_an_hour(LeaderContact::Kept);
+    let woken = hosts.now;
+    assert!(hosts.nodes[0].status().progress.values().all(|follower| follower.is_caught_up));
+    hosts.cut_off = Some(0);
+    while hosts.nodes[0].role() == RoleKind::Leader {
+        hosts.tick(0);
+    }
+    assert_eq!(hosts.now.since(woken), Settings::default().election_timeout_min);
+}
+
+/// Another node may have been elected meanwhile.
+#[test]
+fn lease_does_not_outlast_a_sleep() {
+    let mut hosts = Hosts::new(Some(LeaseSettings { clock_drift_max: Duration::from_millis(15) }));
+    let read =
+        || Input::Read { requests: vec![RequestId(1)], consistency: ReadConsistency::Leased };
+    hosts.cut_off = Some(0);
+    hosts.step(0, read());
+    assert!(matches!(hosts.outcomes.pop(), Some(Outcome::ReadReady { .. })));
+    hosts.wake_after_an_hour(LeaderContact::Kept);
+    hosts.step(0, read());
+    assert_eq!(hosts.outcomes, []);
+}
+
+#[test]
+fn entries_that_are_not_durable_are_not_released() {
+    let mut hosts = Hosts::new(None);
+    let leader = &mut hosts.nodes[0];
+    let durable = leader.tail_bytes();
+    leader.step(
+        hosts.now,
+        Input::Propose(vec![Proposal { id: RequestId(1), command: "a".into() }]),
+        &mut Vec::new(),
+    );
+    let all = leader.tail_bytes();
+    leader.release_entries();
+    assert!(0 < durable && durable < all);
+    assert_eq!(leader.tail_bytes(), all - durable);
+}

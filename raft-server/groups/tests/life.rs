@@ -1,0 +1,210 @@
+//! Groups are created, recovered and destroyed.
+
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use raft_core::{GroupId, MemberInfo, MembershipChange, NodeId};
+use raft_server_groups::{
+    Finding, GroupError, GroupHost, HostEvent, HostLimits, HostStartError, Start,
+};
+use raft_server_node::{Moment, StopReason};
+use raft_storage::shared_log::HOST_GROUP;
+use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStores, MemLogStore};
+use raft_transport_mem::Hub;
+use tokio::sync::mpsc;
+
+use crate::cluster::{
+    CLUSTER, PATIENCE, builder, create, member, read, three_hosts, until, voters, write,
+};
+use crate::machine::{Gate, GatedLog, Text};
+
+async fn on_disk(directory: &Path) -> GroupHost {
+    let options = FileLogOptions::default();
+    let (store, identity) =
+        FileLogStore::open_host(directory.join("log"), CLUSTER, NodeId(1), options).unwrap();
+    let snapshots = FileSnapshotStores::open(directory.join("snapshots"), identity).unwrap();
+    let builder = GroupHost::builder(identity).store(store).snapshots(snapshots);
+    builder.connect(move |inbox| Ok(Hub::new().join(identity, inbox))).start().await.unwrap()
+}
+
+fn with_text(founders: u64, text: &'static str) -> Start {
+    Start::from_state(voters(1..=founders), move |_| Ok(Box::new(Bytes::from(text))))
+}
+
+/// The handles of the first host still exist: they must not keep its directories locked.
+#[tokio::test]
+async fn each_group_is_recovered_with_its_own_state() {
+    let directory = tempfile::tempdir().unwrap();
+    let first = on_disk(directory.path()).await;
+    create(std::slice::from_ref(&first), 0..2).await;
+    let kept = first.create(GroupId(2), with_text(1, "first "), Text::default()).await.unwrap();
+    for (group, text) in [(0, "a"), (1, "b"), (2, "c")] {
+        write(&first, group, text).await;
+    }
+    first.shutdown().await;
+    assert!(matches!(kept.stopped().await, StopReason::Shutdown));
+
+    let host = on_disk(directory.path()).await;
+    assert_eq!(host.explain().findings, [Finding::NotRecovered(3)]);
+    let again = host.create(GroupId(0), Start::empty(voters([1])), Text::default()).await;
+    assert!(matches!(again, Err(GroupError::Exists(_))));
+    let recovery = host
+        .recover(
+            |it| if it.group == GroupId(1) { Err("no disk".into()) } else { Ok(Text::default()) },
+        )
+        .await;
+    assert_eq!(recovery.started, [GroupId(0), GroupId(2)]);
+    let explained = host.explain().to_string();
+    assert!(
+        explained.contains("group 1 does not run: the state machine could not be opened: no disk"),
+        "{explained}"
+    );
+    assert_eq!(host.recover(|_| Ok(Text::default())).await.started, [GroupId(1)]);
+    for (group, text) in [(0, "a"), (1, "b"), (2, "first c")] {
+        assert_eq!(read(&host, group).await, text);
+    }
+}
+
+#[tokio::test]
+async fn destroyed_group_leaves_nothing_and_returns_only_as_a_later_member() {
+    let (directory, group) = (tempfile::tempdir().unwrap(), GroupId(5));
+    let names = || std::fs::read_dir(directory.path().join("snapshots")).unwrap().count();
+    let host = on_disk(directory.path()).await;
+    let before = names();
+    let old = host.create(group, with_text(1, "old"), Text::default()).await.unwrap();
+    assert_eq!(names(), before + 1);
+    host.destroy(group).await.unwrap();
+    assert_eq!((names(), host.groups(), host.status().running), (before, vec![], 0));
+    assert!(old.propose("late".into()).await.is_err());
+    assert!(matches!(host.destroy(group).await, Err(GroupError::Unknown(_))));
+    host.shutdown().await;
+
+    let host = on_disk(directory.path()).await;
+    assert!(host.is_destroyed(group));
+    let again = host.create(group, Start::empty(voters([1])), Text::default()).await;
+    assert!(matches!(again, Err(GroupError::Destroyed(_))));
+    let new = host.create(group, Start::join(), Text::default()).await.unwrap();
+    assert!(new.identity().incarnation > old.identity().incarnation);
+    assert_eq!(new.status().await.raft.last_log.index.get(), 0);
+}
+
+/// All snapshots go to one host, over a transport that sends one at a time.
+#[tokio::test(flavor = "multi_thread")]
+async fn new_host_learns_of_its_groups_and_gets_the_state_of_each() {
+    const TEXTS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
+    let hub = Hub::new();
+    let hosts = three_hosts(&hub, |builder| builder).await;
+    let new = builder(&hub, 4).start().await.unwrap();
+    let (reports, mut reported) = mpsc::unbounded_channel();
+    new.on_unknown_group(move |unknown| reports.send(unknown).unwrap_or(()));
+    for (group, text) in (0..).zip(TEXTS) {
+        for host in &hosts {
+            host.create(GroupId(group), with_text(3, text), Text::default()).await.unwrap();
+        }
+        let change = MembershipChange::AddLearner { node: NodeId(4), info: MemberInfo::default() };
+        member(&hosts[0], group).change_membership_within(change, None, PATIENCE).await.unwrap();
+    }
+    while new.groups().len() < TEXTS.len() {
+        let unknown = tokio::time::timeout(PATIENCE, reported.recv()).await.unwrap().unwrap();
+        assert!(unknown.is_from_leader && !unknown.was_destroyed);
+        let created = new.create(unknown.group, Start::join(), Text::default()).await;
+        assert!(matches!(created, Ok(_) | Err(GroupError::Exists(_))));
+    }
+    for (group, text) in (0..).zip(TEXTS) {
+        assert_eq!(read(&new, group).await, text);
+    }
+}
+
+#[tokio::test]
+async fn group_whose_state_machine_fails_stops_alone_and_keeps_its_recording() {
+    let host = builder(&Hub::new(), 1).recording(1 << 20).start().await.unwrap();
+    let (gate, mut events) = (Gate::default(), host.events());
+    create(std::slice::from_ref(&host), 0..1).await;
+    let failing =
+        host.create(GroupId(1), Start::empty(voters([1])), Text::behind(&gate)).await.unwrap();
+    gate.fail();
+    failing.propose_within("x".into(), PATIENCE).await.unwrap_err();
+    while !matches!(
+        events.next().await.unwrap(),
+        HostEvent::GroupStopped(GroupId(1), StopReason::Halted(_))
+    ) {}
+    assert_eq!(write(&host, 0, "a").await, "a");
+    let file = failing.recording(Moment::Now).await.unwrap();
+    let parts = raft_core::recording::read(file.into()).unwrap().parts;
+    assert_eq!(parts.iter().map(|part| part.identity.group).collect::<Vec<_>>(), [GroupId(1)]);
+
+    assert_eq!(host.recover(|_| Ok(Text::default())).await.failed.len(), 1, "its log is marked");
+    assert!(host.mark_fixed(GroupId(1)).await.unwrap().is_some());
+    assert_eq!(host.recover(|_| Ok(Text::default())).await.started, [GroupId(1)]);
+    assert_eq!(read(&host, 1).await, "x");
+}
+
+#[tokio::test]
+async fn failure_of_the_log_stops_every_group() {
+    let gate = Gate::default();
+    let host = builder(&Hub::new(), 1)
+        .store(GatedLog(MemLogStore::new(), gate.clone()))
+        .start()
+        .await
+        .unwrap();
+    create(std::slice::from_ref(&host), 0..2).await;
+    write(&host, 1, "a").await;
+    let (writer, idle) = (member(&host, 0), member(&host, 1));
+    gate.fail();
+    writer.propose_within("x".into(), PATIENCE).await.unwrap_err();
+    assert!(matches!(idle.stopped().await, StopReason::Storage(_)));
+    assert!(matches!(host.stopped().await, StopReason::Storage(_)));
+    assert!(host.explain().to_string().contains("the gate fails"));
+    let late = host.create(GroupId(2), Start::join(), Text::default()).await;
+    assert!(matches!(late, Err(GroupError::HostStopped)));
+}
+
+#[tokio::test]
+async fn group_is_not_recovered_beside_a_state_machine_that_was_left_behind() {
+    let mut limits = HostLimits::default();
+    limits.shutdown_time_max = Duration::from_millis(10);
+    let (host, gate) =
+        (builder(&Hub::new(), 1).limits(limits).start().await.unwrap(), Gate::default());
+    let node =
+        host.create(GroupId(0), Start::empty(voters([1])), Text::behind(&gate)).await.unwrap();
+    gate.set_closed(true);
+    let proposed = node.propose_within("a".into(), PATIENCE);
+    let stopped = async {
+        until("the state machine hangs", || gate.waiting() == 1).await;
+        node.shutdown().await;
+    };
+    tokio::join!(proposed, stopped).0.unwrap_err();
+    let failed = host.recover(|_| Ok(Text::default())).await.failed;
+    assert!(matches!(failed[..], [(_, GroupError::StillInCall(_))]), "{failed:?}");
+    gate.set_closed(false);
+    assert_eq!(host.recover(|_| Ok(Text::default())).await.started, [GroupId(0)]);
+}
+
+#[tokio::test]
+async fn dropping_the_last_handle_stops_the_groups() {
+    let host = builder(&Hub::new(), 1).start().await.unwrap();
+    let node = host.create(GroupId(0), Start::join(), Text::default()).await.unwrap();
+    drop(host);
+    assert!(matches!(
+        tokio::time::timeout(PATIENCE, node.stopped()).await,
+        Ok(StopReason::Shutdown)
+    ));
+}
+
+#[tokio::test]
+async fn wrong_arguments_are_refused_and_leave_nothing() {
+    let (hub, mut limits, mut settings) =
+        (Hub::new(), HostLimits::default(), GroupHost::settings());
+    (limits.apply_threads, settings.pre_vote) = (0, false);
+    let zero = builder(&hub, 1).limits(limits).start().await;
+    assert!(matches!(zero, Err(HostStartError::ZeroLimit("apply_threads"))));
+    let deposing = builder(&hub, 1).settings(settings).sleep_after(Duration::ZERO).start().await;
+    assert!(matches!(deposing, Err(HostStartError::SleepWithoutPreVote)));
+    let host = builder(&hub, 1).start().await.unwrap();
+    let reserved = host.create(HOST_GROUP, Start::join(), Text::default()).await;
+    assert!(matches!(reserved, Err(GroupError::Reserved(_))));
+    let without_voters = host.create(GroupId(0), Start::empty(voters([])), Text::default()).await;
+    assert!(matches!(without_voters, Err(GroupError::Start(_))));
+    assert_eq!(host.groups(), []);
+}

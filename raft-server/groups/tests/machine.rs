@@ -1,0 +1,119 @@
+//! A state machine and a log store that a test can hold up.
+
+use std::sync::{Arc, Condvar, Mutex};
+
+use bytes::Bytes;
+use raft_core::ports::{
+    ApplyError, LogReader, LogStore, QueryError, SnapshotSource, StateMachine, StorageFailure,
+    StoreError,
+};
+use raft_core::{LogId, LogIndex, Persist, Recovered};
+use raft_storage::MemLogStore;
+
+/// Calls wait while it is closed.
+#[derive(Clone, Default)]
+pub(crate) struct Gate(Arc<(Mutex<GateState>, Condvar)>);
+
+#[derive(Default)]
+struct GateState {
+    is_closed: bool,
+    fails: bool,
+    waiting: usize,
+}
+
+impl Gate {
+    pub(crate) fn set_closed(&self, is_closed: bool) {
+        self.0.0.lock().unwrap().is_closed = is_closed;
+        self.0.1.notify_all();
+    }
+
+    pub(crate) fn fail(&self) {
+        self.0.0.lock().unwrap().fails = true;
+    }
+
+    pub(crate) fn waiting(&self) -> usize {
+        self.0.0.lock().unwrap().waiting
+    }
+
+    /// Returns false if the call is to fail.
+    fn pass(&self) -> bool {
+        let mut state = self.0.0.lock().unwrap();
+        state.waiting += 1;
+        state = self.0.1.wait_while(state, |state| state.is_closed).unwrap();
+        state.waiting -= 1;
+        !state.fails
+    }
+}
+
+/// Appends each command to a text, which a command and a query return.
+#[derive(Default)]
+pub(crate) struct Text {
+    text: Vec<u8>,
+    gate: Gate,
+}
+
+impl Text {
+    pub(crate) fn behind(gate: &Gate) -> Self {
+        Self { text: Vec::new(), gate: gate.clone() }
+    }
+}
+
+impl StateMachine for Text {
+    fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
+        Ok(LogIndex::ZERO)
+    }
+
+    fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
+        Ok(LogIndex::ZERO)
+    }
+
+    fn apply(&mut self, _: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
+        if !self.gate.pass() {
+            return Err(ApplyError::Command { reason: "the gate fails".to_owned() });
+        }
+        self.text.extend_from_slice(command);
+        Ok(self.text.clone().into())
+    }
+
+    fn flush(&mut self, _: LogId) -> Result<(), StorageFailure> {
+        Ok(())
+    }
+
+    fn query(&mut self, _: &Bytes) -> Result<Bytes, QueryError> {
+        Ok(self.text.clone().into())
+    }
+
+    fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
+        Ok(Box::new(Bytes::from(self.text.clone())))
+    }
+
+    fn restore(&mut self, _: LogId, source: &mut dyn SnapshotSource) -> Result<(), StorageFailure> {
+        self.text = source.read_to_end(usize::MAX)?;
+        Ok(())
+    }
+}
+
+/// A log in memory whose writes pass a gate.
+pub(crate) struct GatedLog(pub(crate) MemLogStore, pub(crate) Gate);
+
+impl LogStore for GatedLog {
+    fn recover(&mut self) -> Result<Recovered, StoreError> {
+        self.0.recover()
+    }
+
+    fn persist(&mut self, changes: &[Persist]) -> Result<(), StoreError> {
+        if self.1.pass() {
+            self.0.persist(changes)
+        } else {
+            Err(StoreError::Poisoned("the gate fails".to_owned()))
+        }
+    }
+
+    fn compact(&mut self, up_to: LogId) -> Result<(), StoreError> {
+        self.0.compact(up_to)
+    }
+
+    fn reader(&self) -> Box<dyn LogReader> {
+        self.0.reader()
+    }
+}

@@ -1,0 +1,307 @@
+//! The hosts of a run, and the program that runs on each.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use raft_core::ports::PeerAddress;
+use raft_core::{ClusterId, GroupId, Identity, Incarnation, NodeId};
+use raft_server_groups::{GroupError, GroupHost, GroupHostBuilder, HostEvent, HostEvents, Start};
+use raft_server_node::{NodeHandle, SimulatedHost, StopReason};
+use raft_storage::{MemLogStore, MemSnapshotStores};
+use tokio::time::sleep;
+
+use super::group::Group;
+use super::setup::Setup;
+use super::simulation::GroupMachine;
+use super::statistics::GroupStatistics;
+use crate::node_swarm::clients::Client;
+use crate::node_swarm::conditions::Conditions;
+use crate::node_swarm::disk::FaultyLogStore;
+use crate::node_swarm::machine::Machine;
+use crate::node_swarm::members::Members;
+use crate::node_swarm::network::Network;
+use crate::node_swarm::observer::Observer;
+use crate::node_swarm::observers::Observers;
+use crate::node_swarm::replayed;
+use crate::node_swarm::settings::has_ample_space;
+use crate::node_swarm::shared::{SIMULATED_FAULT, Shared};
+use crate::node_swarm::workload::Workload;
+
+const FIRST_INCARNATION: Incarnation = Incarnation(1);
+/// By how much that of a new disk is later: more than a group is created on one.
+const INCARNATIONS_OF_A_DISK: u64 = 1_000;
+
+/// Everything of one run.
+pub(super) struct Hosts {
+    pub(super) world: Arc<Shared>,
+    pub(super) setup: Setup,
+    pub(super) groups: Vec<Arc<Group>>,
+    pub(super) network: Arc<Network>,
+    observers: Observers,
+    places: BTreeMap<NodeId, Place>,
+    pub(super) statistics: Mutex<GroupStatistics>,
+}
+
+/// The place of a host, which outlives its processes.
+struct Place {
+    machine: Arc<Machine>,
+    state: Mutex<PlaceState>,
+}
+
+pub(super) struct PlaceState {
+    incarnation: Incarnation,
+    log: MemLogStore,
+    pub(super) snapshots: MemSnapshotStores,
+    running: Option<GroupHost>,
+    /// No process starts before this time.
+    pub(super) down_until: Duration,
+}
+
+/// One group as its clients reach it.
+pub(super) struct GroupMembers {
+    pub(super) hosts: Arc<Hosts>,
+    pub(super) group: Arc<Group>,
+}
+
+impl Hosts {
+    pub(super) fn new(world: &Arc<Shared>, setup: Setup, groups: Vec<Arc<Group>>) -> Self {
+        let observers =
+            Observers::Groups(groups.iter().map(|it| Arc::clone(&it.observer)).collect());
+        let conditions = world.random(Conditions::random);
+        let place = |id| {
+            let machine = Arc::new(Machine::new(Arc::clone(world)));
+            (NodeId(id), Place { machine, state: Mutex::new(PlaceState::empty(FIRST_INCARNATION)) })
+        };
+        Self {
+            world: Arc::clone(world),
+            setup,
+            groups,
+            network: Arc::new(Network::new(observers.clone(), world, conditions)),
+            observers,
+            places: (1..=setup.hosts).map(place).collect(),
+            statistics: Mutex::default(),
+        }
+    }
+
+    pub(super) fn ids(&self) -> Vec<NodeId> {
+        self.places.keys().copied().collect()
+    }
+
+    pub(super) fn machine(&self, node: NodeId) -> &Arc<Machine> {
+        &self.places[&node].machine
+    }
+
+    pub(super) fn host(&self, node: NodeId) -> Option<GroupHost> {
+        self.place(node).running.clone()
+    }
+
+    pub(super) fn members(self: &Arc<Self>, group: &Arc<Group>) -> GroupMembers {
+        GroupMembers { hosts: Arc::clone(self), group: Arc::clone(group) }
+    }
+
+    /// A new client, whose numbers no other client of any group has.
+    pub(super) fn client(self: &Arc<Self>, group: &Arc<Group>) -> Client {
+        let number = {
+            let mut state = group.state();
+            state.clients += 1;
+            (group.id.get() << 16) + state.clients
+        };
+        let (shared, history) = (Arc::clone(&group.shared), Arc::clone(&group.history));
+        Client { shared, nodes: Arc::new(self.members(group)), history, number }
+    }
+
+    pub(super) fn count(&self, kind: &'static str, count: u64) {
+        self.statistics.lock().unwrap_or_else(PoisonError::into_inner).add(kind, count);
+    }
+
+    /// Kills the process of a host.
+    pub(super) fn crash(&self, node: NodeId) {
+        self.machine(node).crash();
+        self.observers.with(node).for_each(|observer| observer.on_crashed(node));
+        self.network.leave(node);
+        let running = self.place(node).running.take();
+        drop(running);
+    }
+
+    /// The same, and the host loses all that it has stored.
+    pub(super) fn wipe(&self, node: NodeId) {
+        self.crash(node);
+        let mut place = self.place(node);
+        *place = PlaceState::empty(Incarnation(place.incarnation.get() + INCARNATIONS_OF_A_DISK));
+    }
+
+    pub(super) fn place(&self, node: NodeId) -> MutexGuard<'_, PlaceState> {
+        self.places[&node].state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Starts a process of this host whenever none runs, for as long as the run lasts.
+    pub(super) async fn keep_running(self: Arc<Self>, node: NodeId) {
+        let machine = Arc::clone(self.machine(node));
+        loop {
+            if machine.is_down() && self.world.elapsed() >= self.place(node).down_until {
+                self.crash(node);
+                machine.start().await;
+                self.world.log(format_args!("host {node} starts"));
+                machine.spawn(Box::pin(Arc::clone(&self).program(node)));
+            }
+            sleep(self.world.millis(10..300)).await;
+        }
+    }
+
+    /// What an embedder does: it recovers what has stopped, and creates what is missing.
+    async fn program(self: Arc<Self>, node: NodeId) {
+        let host = match self.builder(node).start().await {
+            Ok(host) => host,
+            Err(error) => return self.world.violate("hosts start again", &format!("{error:?}")),
+        };
+        let reported = Arc::new(Mutex::new(BTreeSet::new()));
+        let reports = Arc::clone(&reported);
+        host.on_unknown_group(move |unknown| {
+            let mut reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
+            reports.extend(unknown.is_from_leader.then_some(unknown.group));
+        });
+        self.place(node).running = Some(host.clone());
+        self.machine(node).spawn(Box::pin(Arc::clone(&self).watch(node, host.events())));
+        loop {
+            let groups = self.groups.clone();
+            let open = move |identity: Identity| groups[place_of(identity.group)].open(identity);
+            for (group, error) in host.recover(open).await.failed {
+                self.on_error(node, group, &error);
+            }
+            for group in self.groups.iter().filter(|group| group.has(node)) {
+                let is_reported = reported.lock().is_ok_and(|it| it.contains(&group.id));
+                self.create(&host, group, is_reported).await;
+            }
+            tokio::select! {
+                biased;
+                reason = host.stopped() => break self.world.log(format_args!("host {node} stops: {reason}")),
+                () = sleep(self.world.millis(50..1_000)) => {}
+            }
+        }
+        self.crash(node);
+    }
+
+    /// A host that has lost its disk learns of its groups from their leaders.
+    async fn create(&self, host: &GroupHost, group: &Group, is_reported: bool) {
+        let identity = host.identity_of(group.id);
+        let start = match (host.groups().contains(&group.id), host.is_destroyed(group.id)) {
+            (false, false) if identity.incarnation == FIRST_INCARNATION => {
+                Start::empty(group.founders())
+            }
+            (false, false) if is_reported => {
+                self.count("joins after a report", 1);
+                Start::join()
+            }
+            // Not at once: the tombstone has to last.
+            (false, true) if self.world.one_in(4) => Start::join(),
+            (true | false, _) => return,
+        };
+        let created = match group.open(identity) {
+            Ok(machine) => host.create(group.id, start, machine).await.map(drop),
+            Err(error) => Err(GroupError::Open(error)),
+        };
+        created.unwrap_or_else(|error| self.on_error(identity.node, group.id, &error));
+    }
+
+    pub(super) fn on_error(&self, node: NodeId, group: GroupId, error: &GroupError) {
+        let observed = format!("group {group} on host {node}: {error:?}");
+        let is_excused = matches!(
+            error,
+            GroupError::Busy(_) | GroupError::HostStopped | GroupError::StillInCall(_)
+        ) || [SIMULATED_FAULT, "the host has shut down"]
+            .iter()
+            .any(|cause| observed.contains(cause));
+        if !is_excused {
+            self.world.violate("only faults keep groups from starting", &observed);
+        }
+    }
+
+    async fn watch(self: Arc<Self>, node: NodeId, mut events: HostEvents) {
+        while let Some(event) = events.next().await {
+            self.world.log(format_args!("host {node}: {event}"));
+            if let HostEvent::GroupStopped(group, reason) = event
+                && !matches!(reason, StopReason::Shutdown | StopReason::ShutdownTimedOut { .. })
+                && !format!("{reason:?}").contains(SIMULATED_FAULT)
+            {
+                let observed = format!("group {group} on host {node}: {reason:?}");
+                self.world.violate("only faults stop nodes", &observed);
+            }
+        }
+    }
+
+    fn builder(&self, node: NodeId) -> GroupHostBuilder {
+        let (world, machine, place) = (&self.world, self.machine(node), self.place(node));
+        let store = FaultyLogStore {
+            node,
+            store: place.log.restarted(),
+            machine: Arc::clone(machine),
+            shared: Arc::clone(world),
+            observers: self.observers.clone(),
+            fails: true,
+        };
+        let incarnation = place.incarnation;
+        let (network, joining) = (Arc::clone(&self.network), Arc::clone(machine));
+        let (groups, machine) = (self.groups.clone(), Arc::clone(machine));
+        let simulation = move |group: Option<GroupId>| -> Arc<dyn SimulatedHost> {
+            let Some(group) = group else { return Arc::new(machine.host()) };
+            let group = Arc::clone(&groups[place_of(group)]);
+            Arc::new(GroupMachine { host: machine.observed_host(&group.observer), node, group })
+        };
+        let builder = GroupHost::builder(Identity {
+            cluster: ClusterId(1),
+            group: GroupId(0),
+            node,
+            incarnation,
+        })
+        .simulated(world.below(u64::MAX), simulation)
+        .settings(self.setup.settings(world))
+        .limits(self.setup.limits(world))
+        .spread_leaders(self.setup.spreads_leaders)
+        .recording(replayed::ring_bytes(self.setup.seed) * self.groups.len())
+        .peers(self.ids().into_iter().map(|id| PeerAddress::new(id, "")).collect())
+        .snapshot_options(
+            move |it| if has_ample_space(node) { it.disk(0, || Ok(1 << 40)) } else { it },
+        )
+        .store(store)
+        .snapshots(place.snapshots.restarted())
+        .connect(move |inbox| Ok(network.join((node, incarnation), joining, inbox)));
+        match self.setup.sleep_after {
+            Some(time) => builder.sleep_after(time),
+            None => builder,
+        }
+    }
+}
+
+impl PlaceState {
+    fn empty(incarnation: Incarnation) -> Self {
+        let (log, snapshots) = (MemLogStore::new(), MemSnapshotStores::new());
+        Self { incarnation, log, snapshots, running: None, down_until: Duration::ZERO }
+    }
+}
+
+impl Members for GroupMembers {
+    fn ids(&self) -> Vec<NodeId> {
+        (1..=self.group.size).map(NodeId).collect()
+    }
+
+    fn handle(&self, node: NodeId) -> Option<NodeHandle> {
+        self.hosts.host(node)?.group(self.group.id)
+    }
+
+    fn machine(&self, node: NodeId) -> &Machine {
+        self.hosts.machine(node)
+    }
+
+    fn observer(&self) -> &Observer {
+        &self.group.observer
+    }
+
+    fn workload(&self) -> &dyn Workload {
+        &*self.group.workload
+    }
+}
+
+fn place_of(group: GroupId) -> usize {
+    usize::try_from(group.get()).expect("a run has few groups")
+}

@@ -1,0 +1,14 @@
+//! Random runs of hosts of many groups.
+
+mod aftermath;
+mod faults;
+mod group;
+mod hosts;
+mod run;
+mod runner;
+mod setup;
+mod simulation;
+mod statistics;
+
+pub use runner::{GroupFailure, GroupSwarm};
+pub use statistics::GroupStatistics;
