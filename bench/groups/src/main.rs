@@ -1,3 +1,29 @@
-//! Measures hosts of many groups.
+//! Measures hosts of many groups: three processes on the loopback interface, with files and mutual TLS.
+//!
+//! The program starts itself three times with the subcommand `host`, and controls those processes by the lines of
+//! [`control`]. It prints a table in Markdown with a row for each goal, and its progress on the standard error.
 
-fn main() {}
+mod cluster;
+mod control;
+mod host;
+mod options;
+mod process;
+mod rows;
+mod statistics;
+mod table;
+mod usage;
+
+use clap::Parser;
+
+use crate::options::{Options, Role};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+fn main() -> anyhow::Result<()> {
+    let options = Options::parse();
+    match &options.role {
+        Some(Role::Host(host)) => host::run(host),
+        None => rows::measure(&options),
+    }
+}
