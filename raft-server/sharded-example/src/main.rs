@@ -1,3 +1,40 @@
-//! A key-value store of many shards, as an embedder writes it.
+//! A key-value store of many shards: one host of it, or a demo that runs four.
 
-fn main() {}
+mod demo;
+mod host;
+mod layout;
+mod output;
+mod protocol;
+mod shard;
+
+use std::process::ExitCode;
+
+use raft_core::NodeId;
+use raft_server_node::BoxError;
+
+use crate::layout::Layout;
+
+const USAGE: &str = "usage: sharded-example [SEED | host DIRECTORY IP_ADDRESS NODE]";
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let Err(error) = run(&arguments).await else { return ExitCode::SUCCESS };
+    eprintln!("error: {error}");
+    for cause in std::iter::successors(error.source(), |cause| cause.source()) {
+        eprintln!("  because {cause}");
+    }
+    ExitCode::FAILURE
+}
+
+async fn run(arguments: &[String]) -> Result<(), BoxError> {
+    match arguments {
+        [] => demo::run(fastrand::u64(..1_000_000)).await,
+        [seed] => demo::run(seed.parse().map_err(|_| USAGE)?).await,
+        [command, directory, ip, node] if command == "host" => {
+            let layout = Layout { directory: directory.into(), ip: ip.parse().map_err(|_| USAGE)? };
+            host::run(&layout, NodeId(node.parse().map_err(|_| USAGE)?)).await
+        }
+        _ => Err(USAGE.into()),
+    }
+}

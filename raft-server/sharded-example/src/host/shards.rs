@@ -1,0 +1,103 @@
+//! Starts the shards of a host, and creates the children of those that split.
+//!
+//! A split is one command in the log of the parent. It moves the upper records into a `Child`, which stays in the state of
+//! the parent. Each founder creates the child from that copy, and not from the command. So a founder that crashes first, or
+//! receives the parent as a snapshot, still finds the same state.
+//!
+//! The first election of a group needs all founders. So a child that has a leader is durable on all of them, and only then
+//! does the parent forget the copy. The alternative is that a late member joins the child. It needs no copy, but a
+//! child cannot begin if too few members have applied the command itself.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use raft_core::{GroupId, Membership, NodeId};
+use raft_server_groups::{GroupError, GroupHost, Start};
+use raft_server_node::typed::{InMemory, TypedHandle};
+use raft_server_node::{BoxError, Consistency, NodeHandle};
+use tokio::time::timeout;
+
+use crate::layout::{FOUNDERS, first_shards};
+use crate::shard::{Child, Command, Query, Reply, Shard};
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Recovers the shards in the log. A founder also creates those of the first shards that it has never had.
+pub(super) async fn start(host: &GroupHost, node: NodeId) -> Result<(), BoxError> {
+    let recovery = host.recover(|_| Ok(InMemory(Shard::default()))).await;
+    if let Some((_, error)) = recovery.failed.into_iter().next() {
+        return Err(error.into());
+    }
+    for member in recovery.started.into_iter().filter_map(|group| host.group(group)) {
+        spawn_follower(host.clone(), member);
+    }
+    if FOUNDERS.contains(&node) {
+        let found_empty = |keys| found(host, FOUNDERS.into(), Shard::empty(keys));
+        try_join_all(first_shards().map(found_empty)).await?;
+    }
+    Ok(())
+}
+
+/// Creates a member that receives its state from the leader.
+pub(super) async fn join(host: &GroupHost, group: GroupId) -> Result<(), GroupError> {
+    create(host, group, Start::join(), Shard::default()).await
+}
+
+async fn found(
+    host: &GroupHost,
+    founders: BTreeSet<NodeId>,
+    shard: Shard,
+) -> Result<(), GroupError> {
+    let start = Start::from_state(Membership::of_voters(founders), |machine| machine.capture());
+    create(host, shard.group(), start, shard).await
+}
+
+async fn create(
+    host: &GroupHost,
+    group: GroupId,
+    start: Start,
+    shard: Shard,
+) -> Result<(), GroupError> {
+    match host.create(group, start, InMemory(shard)).await {
+        Ok(member) => spawn_follower(host.clone(), member),
+        // A restart applies a split again, also one whose child has moved away.
+        Err(GroupError::Exists(_) | GroupError::Destroyed(_)) => {}
+        Err(error) => return Err(error),
+    }
+    Ok(())
+}
+
+/// Follows the splits of a member until it stops.
+fn spawn_follower(host: GroupHost, member: NodeHandle) {
+    tokio::spawn(async move {
+        let parent = TypedHandle::new(member);
+        loop {
+            // A snapshot from the leader is such an error: it ends the stream of commands.
+            if follow_to_next_split(&host, &parent).await.is_err()
+                && timeout(RETRY_INTERVAL, parent.node().stopped()).await.is_ok()
+            {
+                return;
+            }
+        }
+    });
+}
+
+/// Creates the children in the present state, and waits for the next split.
+async fn follow_to_next_split(
+    host: &GroupHost,
+    parent: &TypedHandle<Shard>,
+) -> Result<(), BoxError> {
+    // The stream is opened before the state is read, so that no split falls between them.
+    let mut commands = parent.commands(parent.node().status().await.raft.applied_index.next());
+    let (node, local) = (parent.node().identity().node, Consistency::Local { staleness_max: None });
+    if let Reply::Children(children) = parent.read_with(&Query::Children, local).await? {
+        for Child { founders, shard } in children {
+            if founders.contains(&node) {
+                found(host, founders, shard).await.inspect_err(|error| eprintln!("{error}"))?;
+            }
+        }
+    }
+    while !matches!(commands.next().await?, (_, Command::Split { .. })) {}
+    Ok(())
+}
