@@ -310,7 +310,6 @@ pub use prng::Prng;
 pub use quorum::{MEMBERS_MAX, majority_of};
 pub use readable_bytes::ReadableBytes;
 pub use recovery::RecoveryError;
-pub use role::LeaderContact;
 pub use state::Retention;
 pub use types::{
     ClusterId, FetchId, ForwardingId, GroupId, Identity, Incarnation, LogId, LogIndex, NodeId,

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use raft_core::{
-    ClusterId, Config, Effect, GroupId, Identity, Incarnation, Input, LeaderContact, LeaseSettings,
-    LogIndex, Membership, Node, NodeId, Outcome, Proposal, ReadConsistency, Recovered, RequestId,
-    RoleKind, Settings, Timestamp,
+    ClusterId, Config, Effect, GroupId, Identity, Incarnation, Input, LeaseSettings, LogIndex,
+    Membership, Node, NodeId, Outcome, Proposal, ReadConsistency, Recovered, RequestId, RoleKind,
+    Settings, Timestamp,
 };
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -86,9 +86,9 @@ impl Hosts {
         self.step(0, Input::Propose(vec![Proposal { id: RequestId(1), command: "a".into() }]));
     }
 
-    fn wake_after_an_hour(&mut self, contact: LeaderContact) {
+    fn wake_after_an_hour(&mut self, away: &[NodeId]) {
         self.now = self.now.after(HOUR);
-        self.nodes.iter_mut().for_each(|node| node.wake(self.now, contact));
+        self.nodes.iter_mut().for_each(|node| node.wake(self.now, away));
     }
 
     fn idle(&self) -> Vec<bool> {
@@ -112,11 +112,9 @@ fn leader_is_idle_once_every_member_that_is_not_away_knows_the_commit() {
 
 #[test]
 fn follower_that_wakes_grants_a_vote_only_if_its_host_has_lost_the_leader() {
-    for (contact, role) in
-        [(LeaderContact::Kept, RoleKind::PreCandidate), (LeaderContact::Lost, RoleKind::Leader)]
-    {
+    for (away, role) in [(3, RoleKind::PreCandidate), (1, RoleKind::Leader)] {
         let mut hosts = Hosts::new(None);
-        hosts.wake_after_an_hour(contact);
+        hosts.wake_after_an_hour(&[NodeId(away)]);
         assert!(hosts.nodes[1].campaign_deadline() > Some(hosts.now));
         hosts.cut_off = Some(0);
         hosts.step(1, Input::Campaign);
@@ -127,14 +125,24 @@ fn follower_that_wakes_grants_a_vote_only_if_its_host_has_lost_the_leader() {
 #[test]
 fn leader_that_wakes_waits_an_election_timeout_for_a_quorum() {
     let mut hosts = Hosts::new(None);
-    hosts.wake_after_an_hour(LeaderContact::Kept);
+    hosts.wake_after_an_hour(&[]);
     let woken = hosts.now;
-    assert!(hosts.nodes[0].status().progress.values().all(|follower| follower.is_caught_up));
+    assert_eq!(hosts.idle(), [false, true, true], "what has woken the leader may need a heartbeat");
     hosts.cut_off = Some(0);
     while hosts.nodes[0].role() == RoleKind::Leader {
         hosts.tick(0);
     }
-    assert_eq!(hosts.now.since(woken), Settings::default().election_timeout_min);
+    let timeout = Settings::default().election_timeout_min;
+    assert!((timeout..=2 * timeout).contains(&hosts.now.since(woken)));
+}
+
+/// A promotion or a transfer may be what wakes the leader.
+#[test]
+fn follower_whose_host_is_lost_during_a_sleep_is_not_caught_up() {
+    let mut hosts = Hosts::new(None);
+    hosts.wake_after_an_hour(&[NodeId(3)]);
+    let progress = hosts.nodes[0].status().progress;
+    assert_eq!(progress.values().map(|it| it.is_caught_up).collect::<Vec<_>>(), [true, false]);
 }
 
 /// Another node may have been elected meanwhile.
@@ -143,10 +151,12 @@ fn lease_does_not_outlast_a_sleep() {
     let mut hosts = Hosts::new(Some(LeaseSettings { clock_drift_max: Duration::from_millis(15) }));
     let read =
         || Input::Read { requests: vec![RequestId(1)], consistency: ReadConsistency::Leased };
+    // The rounds of the bootstrap configuration give no lease.
+    (0..100).for_each(|_| hosts.tick(0));
     hosts.cut_off = Some(0);
     hosts.step(0, read());
     assert!(matches!(hosts.outcomes.pop(), Some(Outcome::ReadReady { .. })));
-    hosts.wake_after_an_hour(LeaderContact::Kept);
+    hosts.wake_after_an_hour(&[]);
     hosts.step(0, read());
     assert_eq!(hosts.outcomes, []);
 }

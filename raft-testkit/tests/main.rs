@@ -5,6 +5,8 @@ mod control;
 mod explore;
 #[cfg(feature = "nodes")]
 mod group_swarm;
+#[cfg(feature = "nodes")]
+mod idle_groups;
 mod machine_disks;
 #[cfg(feature = "nodes")]
 mod node_swarm;

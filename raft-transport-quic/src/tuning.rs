@@ -25,7 +25,7 @@ pub(crate) fn transport_config(
         .max_idle_timeout(Some(idle))
         .keep_alive_interval(Some(config.keep_alive))
         .max_concurrent_bidi_streams(VarInt::from_u32(BIDI_STREAMS_MAX))
-        .max_concurrent_uni_streams(VarInt::from_u32(UNI_STREAMS_MAX))
+        .max_concurrent_uni_streams(VarInt::from_u32(UNI_STREAMS_MAX + HOST_MESSAGE_STREAMS_MAX))
         .datagram_receive_buffer_size(None)
         // One stream can fill its own window; all streams together cannot fill the window of the
         // connection. So a stream that is not read never blocks another one.
@@ -78,6 +78,9 @@ const INCOMING_BYTES_MAX: u64 = 16 * 1024;
 const INCOMING_BYTES_TOTAL_MAX: u64 = 1024 * 1024;
 /// The two streams of this version, and two that a later version may add.
 const UNI_STREAMS_MAX: u32 = 4;
+/// Further ones, so that hosts of many groups can send more than two host messages in a round trip. These are small and are
+/// read at once, so they need no part of the window.
+const HOST_MESSAGE_STREAMS_MAX: u32 = 28;
 /// The stream of a snapshot, and the one that replaces it.
 const BIDI_STREAMS_MAX: u32 = 2;
 const STREAMS_MAX: u32 = UNI_STREAMS_MAX + BIDI_STREAMS_MAX;

@@ -24,7 +24,7 @@ const WAIT_TIME_MAX: Duration = Duration::from_secs(90);
 /// What runs in the processes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum System {
-    /// A `GroupHost` with its defaults.
+    /// A `GroupHost` whose groups do not sleep. It does not spread the leaders: a transfer refuses writes.
     Awake,
     /// One whose idle groups sleep.
     Sleeping,
@@ -102,7 +102,7 @@ impl<'a> Cluster<'a> {
 
     fn start_host(&self, node: u64) -> anyhow::Result<HostProcess> {
         let mut command = match self.system {
-            System::Awake => self.group_host(&[]),
+            System::Awake => self.group_host(&["--keep-leaders"]),
             System::Sleeping => self.group_host(&["--sleep"]),
             System::SleepingWithoutSpreading => self.group_host(&["--sleep", "--keep-leaders"]),
             System::Dragonboat => self.dragonboat_host()?,

@@ -28,10 +28,13 @@ pub(crate) struct Options {
     /// The groups of the row `active`.
     #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u64).range(1..))]
     pub(crate) active_groups: u64,
+    /// The groups of the row `dragonboat`.
+    #[arg(long, default_value_t = 64, value_parser = value_parser!(u64).range(1..))]
+    pub(crate) dragonboat_groups: u64,
     /// The least number of failovers of a single group, the reference of the row `failover`.
     #[arg(long, default_value_t = 10, value_parser = value_parser!(u32).range(1..))]
     pub(crate) kills: u32,
-    /// The workers of each host's Tokio runtime. The default is a third of the cores.
+    /// The workers of each host's Tokio runtime, and its threads for state machines. The default is a third of the cores.
     #[arg(long, default_value_t = third_of_the_cores())]
     pub(crate) workers: NonZero<usize>,
     /// Where the temporary data is; on a disk. The default is the directory of this program.
@@ -52,7 +55,7 @@ pub(crate) struct Options {
 pub(crate) enum Row {
     /// Writes to many groups, beside those to one.
     Active,
-    /// Writes to 64 groups, beside dragonboat.
+    /// Writes to fewer groups, beside dragonboat.
     Dragonboat,
     /// CPU time and elections of groups that sleep.
     Idle,

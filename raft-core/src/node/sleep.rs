@@ -4,7 +4,7 @@ use alloc::sync::Arc;
 
 use super::Node;
 use crate::membership::Membership;
-use crate::role::{LeaderContact, Role};
+use crate::role::Role;
 use crate::types::{NodeId, Timestamp};
 
 impl Node {
@@ -33,16 +33,19 @@ impl Node {
             }
     }
 
-    /// Ends a [sleep](Self::is_idle). A follower waits for a whole election timeout, and a leader sends heartbeats with
-    /// the next tick and has an election timeout for the responses. Term, vote, log and leases do not change.
-    pub fn wake(&mut self, now: Timestamp, contact: LeaderContact) {
+    /// Ends a [sleep](Self::is_idle). `away` names the members whose hosts this host does not hear; the others count as if
+    /// they had just sent a message. Term, vote, log and leases do not change.
+    ///
+    /// A follower waits for a whole election timeout, and grants votes only if its leader is away. A leader sends
+    /// heartbeats with the next tick, is not idle before the responses, and has an election timeout for them.
+    pub fn wake(&mut self, now: Timestamp, away: &[NodeId]) {
         if let Some(recorder) = self.recorder() {
-            recorder.on_wake(now, contact);
+            recorder.on_wake(now, away);
         }
         self.state.advance_time(now);
         match &mut self.role {
-            Role::Follower(follower) => follower.wake(&mut self.state, contact),
-            Role::Leader(leader) => leader.wake(&self.state),
+            Role::Follower(follower) => follower.wake(&mut self.state, away),
+            Role::Leader(leader) => leader.wake(&self.state, away),
             Role::PreCandidate(_) | Role::Candidate(_) => {}
         }
     }
@@ -68,6 +71,11 @@ impl Node {
     #[must_use]
     pub const fn tail_bytes(&self) -> u64 {
         self.state.log().tail_bytes()
+    }
+
+    /// Frees the room of its queues that they do not use now. Its state does not change.
+    pub fn shrink_to_fit(&mut self) {
+        self.state.outbox.shrink_to_fit();
     }
 
     /// Frees the memory of all durable entries. They are fetched from the log store if they are needed again.

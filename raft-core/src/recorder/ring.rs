@@ -13,9 +13,8 @@ use super::label::Label;
 use crate::effect::Effect;
 use crate::input::Input;
 use crate::recorded::{Encoder, Recorded, checksum, recorded};
-use crate::role::LeaderContact;
 use crate::state::Retention;
-use crate::types::{Identity, LogIndex, Term, Timestamp};
+use crate::types::{Identity, LogIndex, NodeId, Term, Timestamp};
 
 /// So many segments fill the ring.
 const SEGMENTS: usize = 8;
@@ -136,9 +135,9 @@ impl Recorder {
         self.begin_call(Tag::Resume, now);
     }
 
-    pub(crate) fn on_wake(&mut self, now: Timestamp, contact: LeaderContact) {
+    pub(crate) fn on_wake(&mut self, now: Timestamp, away: &[NodeId]) {
         self.begin_call(Tag::Wake, now);
-        contact.put(&mut self.block);
+        away.to_vec().put(&mut self.block);
     }
 
     pub(crate) fn on_release_entries(&mut self) {

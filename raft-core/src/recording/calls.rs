@@ -12,9 +12,8 @@ use crate::input::Input;
 use crate::node::Node;
 use crate::recorded::{Decoder, Encoder, Malformed, Recorded, StandIns};
 use crate::recorder::{Block, BlockKind, EffectDigest, Tag};
-use crate::role::LeaderContact;
 use crate::state::Retention;
-use crate::types::Timestamp;
+use crate::types::{NodeId, Timestamp};
 
 /// The characters of an effect that a difference shows.
 const SHOWN_CHARACTERS_MAX: usize = 600;
@@ -52,7 +51,7 @@ pub enum CallKind {
     /// [`Node::limit_log_for_snapshots`] and [`Node::retain_log`].
     LimitLog(Option<u64>, Vec<Retention>),
     /// [`Node::wake`].
-    Wake(LeaderContact),
+    Wake(Vec<NodeId>),
     /// [`Node::release_entries`].
     ReleaseEntries,
     /// No call: the recorded state at this moment.
@@ -134,7 +133,7 @@ impl Call {
                 node.limit_log_for_snapshots(*bytes_max);
                 node.retain_log(readers.clone());
             }
-            CallKind::Wake(contact) => node.wake(self.now, *contact),
+            CallKind::Wake(away) => node.wake(self.now, away),
             CallKind::ReleaseEntries => node.release_entries(),
             CallKind::Checkpoint(recorded) => {
                 if node.checkpoint().bytes() != recorded.checkpoint().bytes() {

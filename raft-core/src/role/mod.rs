@@ -8,12 +8,10 @@ mod follower_proposals;
 mod follower_reads;
 mod insight;
 mod leader;
-mod leader_contact;
 mod transition;
 mod votes;
 
 pub(crate) use current::Role;
 pub(crate) use follower::{reject_stale_append, reject_stale_snapshot};
 pub(crate) use leader::Leader;
-pub use leader_contact::LeaderContact;
 pub(crate) use transition::Transition;

@@ -30,7 +30,8 @@ impl Memberships {
             membership.check()?;
         }
         let shared = |(index, membership)| (index, Arc::new(membership));
-        let by_index = by_index.into_iter().map(shared).collect();
+        let mut by_index: Vec<_> = by_index.into_iter().map(shared).collect();
+        by_index.shrink_to_fit();
         Ok(Self { by_index, no_members: Arc::default() })
     }
 

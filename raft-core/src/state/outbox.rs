@@ -126,6 +126,12 @@ impl Outbox {
         }
     }
 
+    pub(crate) fn shrink_to_fit(&mut self) {
+        self.unassigned.shrink_to_fit();
+        self.for_hard_state.shrink_to_fit();
+        self.for_log.shrink_to_fit();
+    }
+
     /// Drops held vote requests: the node is no longer a candidate.
     pub(crate) fn discard_vote_requests(&mut self) {
         self.retain_held(|message| !matches!(message.body(), Body::RequestVote(_)));

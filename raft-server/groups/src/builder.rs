@@ -212,8 +212,9 @@ impl GroupHostBuilder {
         let wires = Arc::new(Wires::new(identity.node, limits.snapshots_sending_max));
         wires.list_peers(self.peers);
         let watch = Mutex::new(Watch::new(identity.node, silent_ticks_max(&settings)));
+        let (slots, events, unled, has_other_connections) = Default::default();
         let watcher =
-            Arc::new(Watcher { watch, wires, slots: Arc::default(), events: Arc::default() });
+            Arc::new(Watcher { watch, wires, slots, events, unled, has_other_connections });
         let scheduler = Scheduler::new(
             Arc::clone(&watcher),
             &limits,

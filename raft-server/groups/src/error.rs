@@ -41,13 +41,15 @@ pub enum HostStartError {
 #[non_exhaustive]
 pub enum GroupError {
     /// The host has this group already, running or in its log.
-    #[error("group {0} exists on this host: recover it, or destroy it first")]
+    #[error("group {0} exists on this host: use it, or recover it if it does not run")]
     Exists(GroupId),
     /// The host does not have this group.
     #[error("group {0} does not exist on this host")]
     Unknown(GroupId),
     /// A second bootstrap could begin a second history.
-    #[error("group {0} was destroyed on this host: it can only join as a new member")]
+    #[error(
+        "group {0} was destroyed on this host: it can only join as a new member; found a new group under another id"
+    )]
     Destroyed(GroupId),
     /// Another call creates, recovers or destroys it.
     #[error("group {0} is being started or destroyed: try again when that has ended")]
@@ -75,4 +77,10 @@ pub enum GroupError {
     /// The snapshots of the group cannot be opened or removed.
     #[error("the snapshots of the group could not be opened or removed")]
     Snapshots(#[from] SnapshotError),
+}
+
+/// An error with all its causes.
+pub(crate) fn describe(error: &dyn std::error::Error) -> String {
+    let causes = std::iter::successors(Some(error), |error| error.source());
+    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }

@@ -75,7 +75,8 @@ impl GroupHost {
     }
 
     /// Starts all groups in the log that do not run: after a restart, or after some have stopped. `open` returns the state
-    /// machine of one, and may block. Each group serves as soon as it has started.
+    /// machine of one, and may block. Each group serves as soon as it has started; this returns when all have, however
+    /// long their state machines take.
     pub async fn recover<M: StateMachine>(
         &self,
         open: impl Fn(Identity) -> Result<M, BoxError> + Send + Sync + 'static,
@@ -101,7 +102,8 @@ impl GroupHost {
     /// a new member that [joins](Start::join), with a later incarnation.
     ///
     /// # Errors
-    /// When the host does not have the group, another call changes it, or a store fails.
+    /// When the host does not have the group, another call changes it, a call of its state machine does not return, or a
+    /// store fails.
     pub async fn destroy(&self, group: GroupId) -> Result<(), GroupError> {
         let parts = self.parts();
         let (identity, phase) = parts.registry.begin_change(group, |_| true)?;

@@ -1,6 +1,7 @@
 //! Starts and destroys groups. The registry has marked the group as changing, and each function ends that.
 
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 
 use futures_util::FutureExt;
 use raft_core::ports::{SnapshotError, StateMachine, Transport};
@@ -11,12 +12,13 @@ use raft_server_node::{
     StartError,
 };
 use raft_storage::SnapshotStores;
+use tokio::task::coop::unconstrained;
 
 use crate::connections::{Link, Note};
-use crate::error::GroupError;
+use crate::error::{GroupError, describe};
 use crate::log::LogOfGroup;
 use crate::observation::HostEvent;
-use crate::parts::{Parts, describe};
+use crate::parts::Parts;
 use crate::registry::Phase;
 use crate::scheduling::GroupSchedule;
 use crate::slots::Slot;
@@ -49,8 +51,10 @@ pub(crate) async fn create(
             let _ = parts.watcher.wires.send_note(founder, &Note::Founded(group));
         }
     } else if matches!(parts.log.recovered(group).await, Ok(None)) {
+        // Otherwise the next start of the host removes them.
+        let _ = with_snapshots(&parts, identity, move |it| it.remove(group, incarnation)).await;
         parts.registry.abandon(group);
-        return started;
+        return started.map(|(handle, _)| handle);
     }
     end_start(&parts, identity, started).await
 }
@@ -82,9 +86,14 @@ pub(crate) async fn destroy(
     if let Some(handle) = phase.handle() {
         handle.shutdown().await;
     }
-    if let Err(error) = parts.log.destroy(group).await {
+    let destroyed = async {
+        // A state machine that is still called would write its data again.
+        check_workers(&parts, group).await?;
+        Ok(parts.log.destroy(group).await?)
+    };
+    if let Err(error) = destroyed.await {
         parts.registry.end_change(identity, Phase::Stored(Some(describe(&error))));
-        return Err(error.into());
+        return Err(error);
     }
     let removed = with_snapshots(&parts, identity, move |it| it.remove(group, incarnation)).await;
     parts.registry.on_destroyed(identity);
@@ -98,7 +107,7 @@ async fn start_node(
     identity: Identity,
     recovered: Option<Recovered>,
     node: NodeBuilder,
-) -> Result<NodeHandle, GroupError> {
+) -> Result<(NodeHandle, Arc<Slot>), GroupError> {
     let Identity { group, incarnation, .. } = identity;
     let snapshots =
         with_snapshots(parts, identity, move |it| it.of_group(group, incarnation)).await?;
@@ -111,7 +120,10 @@ async fn start_node(
     let (scheduler, scheduled) = (Arc::clone(&parts.scheduler), Arc::clone(&slot));
     let hosting = Hosting {
         log: LogOpening { recovered: recovered.unwrap_or_default(), log },
-        pool: parts.machine.workers_of(group),
+        pool: parts.machine.workers_of(
+            Arc::clone(&slot),
+            Ending { parts: Arc::downgrade(parts), slot: Arc::clone(&slot) },
+        ),
         schedule: Box::new(|doorbell| Box::new(GroupSchedule::new(scheduler, scheduled, doorbell))),
     };
     let (watcher, linked) = (Arc::clone(&parts.watcher), Arc::clone(&slot));
@@ -134,33 +146,50 @@ async fn start_node(
         node = node.simulated(simulation);
     }
     let handle = node.start().await?;
-    handle.add_insight(slot);
-    Ok(handle)
+    handle.add_insight(Arc::clone(&slot) as _);
+    Ok((handle, slot))
 }
 
 async fn end_start(
     parts: &Arc<Parts>,
     identity: Identity,
-    started: Result<NodeHandle, GroupError>,
+    started: Result<(NodeHandle, Arc<Slot>), GroupError>,
 ) -> Result<NodeHandle, GroupError> {
-    let handle = started.inspect_err(|error| {
+    let (handle, slot) = started.inspect_err(|error| {
         parts.registry.end_change(identity, Phase::Stored(Some(describe(error))));
     })?;
     if !parts.registry.end_change(identity, Phase::Running(handle.clone())) {
         handle.shutdown().await;
         return Err(GroupError::HostStopped);
     }
-    let (group, watched) = (identity.group, handle.clone());
-    let (registry, events) = (Arc::clone(&parts.registry), Arc::clone(&parts.watcher.events));
-    events.send(HostEvent::GroupStarted(group));
-    parts.machine.spawn(async move {
-        let reason = watched.stopped().await;
-        let has_stopped = |known: &NodeHandle| known.stopped().now_or_never().is_some();
-        if registry.on_stopped(group, has_stopped, describe(&reason)) {
-            events.send(HostEvent::GroupStopped(group, reason));
-        }
-    });
+    parts.watcher.events.send(HostEvent::GroupStarted(identity.group));
+    if slot.has_one_end.swap(true, Ordering::SeqCst) {
+        notice_stop(parts, identity.group);
+    }
     Ok(handle)
+}
+
+/// Dropped when the driver of a group has ended. The later one of this and [`end_start`] reports the stop.
+struct Ending {
+    parts: Weak<Parts>,
+    slot: Arc<Slot>,
+}
+
+impl Drop for Ending {
+    fn drop(&mut self) {
+        if self.slot.has_one_end.swap(true, Ordering::SeqCst)
+            && let Some(parts) = self.parts.upgrade()
+        {
+            notice_stop(&parts, self.slot.identity.group);
+        }
+    }
+}
+
+fn notice_stop(parts: &Parts, group: GroupId) {
+    let reason_of = |handle: &NodeHandle| unconstrained(handle.stopped()).now_or_never();
+    if let Some(reason) = parts.registry.on_stopped(group, reason_of) {
+        parts.watcher.events.send(HostEvent::GroupStopped(group, reason));
+    }
 }
 
 async fn check_workers(parts: &Parts, group: GroupId) -> Result<(), GroupError> {

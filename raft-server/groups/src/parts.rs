@@ -10,6 +10,7 @@ use raft_storage::SnapshotStores;
 use tokio::sync::{Notify, watch};
 
 use crate::connections::{UnknownGroups, Watcher};
+use crate::error::describe;
 use crate::limits::HostLimits;
 use crate::log::LogQueue;
 use crate::observation::{Finding, HostExplanation, HostStatus};
@@ -91,8 +92,13 @@ impl Parts {
         let refusals = lock(&self.watcher.wires.refusals).clone();
         let unconnected = peers.into_iter().filter(|(_, leading)| leading.is_none());
         let mut findings: Vec<_> = unconnected
-            .map(|(peer, _)| Finding::PeerUnconnected(peer, refusals.get(&peer).cloned()))
+            .map(|(peer, _)| match refusals.get(&peer) {
+                None if self.watcher.wires.lacks_address(peer) => Finding::PeerWithoutAddress(peer),
+                refusal => Finding::PeerUnconnected(peer, refusal.cloned()),
+            })
             .collect();
+        let unknown = self.unknown.with_leaders();
+        findings.extend((unknown > 0).then_some(Finding::UnknownGroups(unknown)));
         let slow_write = self.log.progress().writing_for().filter(|&time| time >= SLOW_WRITE);
         findings.extend(slow_write.map(Finding::SlowLogWrite));
         let held = self.machine.held(NodeThread::Apply).into_iter().take(Finding::GROUPS_MAX);
@@ -110,9 +116,13 @@ fn findings_of_groups(groups: &[(GroupId, Phase)], status: &HostStatus) -> Vec<F
     });
     let lacks_leader =
         |phase: &Phase| phase.handle().is_some_and(|it| it.leadership().leader.is_none());
-    let leaderless =
-        groups.iter().filter(|(_, phase)| lacks_leader(phase)).map(|&(group, _)| group);
-    let leaderless = leaderless.take(Finding::GROUPS_MAX).collect();
+    let unled = groups.iter().filter(|(_, phase)| lacks_leader(phase)).take(Finding::GROUPS_MAX);
+    let leaderless = unled.clone().map(|&(group, _)| group).collect();
+    let refused = unled.filter_map(|(group, phase)| {
+        let refusals = phase.handle()?.refusals().borrow().clone();
+        let (peer, refused) = refusals.into_iter().next()?;
+        Some(Finding::GroupRefused(*group, peer, refused.reason))
+    });
     let stored = groups.iter().filter(|(_, phase)| matches!(phase, Phase::Stored(None))).count();
     let counted = [
         (stored, Finding::NotRecovered(stored)),
@@ -121,11 +131,5 @@ fn findings_of_groups(groups: &[(GroupId, Phase)], status: &HostStatus) -> Vec<F
         (status.snapshots_queued, Finding::SnapshotsQueued(status.snapshots_queued)),
     ];
     let counted = counted.into_iter().filter_map(|(count, finding)| (count > 0).then_some(finding));
-    stopped.take(Finding::GROUPS_MAX).chain(counted).collect()
-}
-
-/// An error with all its causes.
-pub(crate) fn describe(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(Some(error), |error| error.source());
-    causes.map(ToString::to_string).collect::<Vec<_>>().join(": ")
+    stopped.take(Finding::GROUPS_MAX).chain(counted).chain(refused).collect()
 }

@@ -5,10 +5,10 @@ use std::ops::Bound;
 use std::sync::Mutex;
 
 use raft_core::{GroupId, Identity, Incarnation};
-use raft_server_node::NodeHandle;
+use raft_server_node::{NodeHandle, StopReason};
 use raft_storage::shared_log::HOST_GROUP;
 
-use crate::error::GroupError;
+use crate::error::{GroupError, describe};
 use crate::unpoisoned::lock;
 
 /// One call at a time starts or destroys a group.
@@ -118,20 +118,19 @@ impl Registry {
         state.tombstones.insert(identity.group, identity.incarnation);
     }
 
-    /// Returns false if the node of this group that `has_stopped` is not the one that is known to run.
+    /// Returns the reason if the node that is known to run for this group has stopped.
     pub(crate) fn on_stopped(
         &self,
         group: GroupId,
-        has_stopped: impl FnOnce(&NodeHandle) -> bool,
-        reason: String,
-    ) -> bool {
+        reason_of: impl FnOnce(&NodeHandle) -> Option<StopReason>,
+    ) -> Option<StopReason> {
         let mut state = lock(&self.state);
-        let Some((_, phase)) = state.groups.get_mut(&group) else { return false };
-        let is_it = matches!(phase, Phase::Running(handle) if has_stopped(handle));
-        if is_it {
-            *phase = Phase::Stored(Some(reason));
-        }
-        is_it
+        let (_, phase) = state.groups.get_mut(&group)?;
+        let reason = reason_of(phase.handle()?)?;
+        // The last handle wakes receivers, which may call the host.
+        let _running = std::mem::replace(phase, Phase::Stored(Some(describe(&reason))));
+        drop(state);
+        Some(reason)
     }
 
     pub(crate) fn handle(&self, group: GroupId) -> Option<NodeHandle> {
@@ -160,6 +159,10 @@ impl Registry {
 
     pub(crate) fn len(&self) -> usize {
         lock(&self.state).groups.len()
+    }
+
+    pub(crate) fn has_changes(&self) -> bool {
+        lock(&self.state).groups.values().any(|(_, phase)| matches!(phase, Phase::Changing))
     }
 
     /// Refuses all further changes, and returns the groups that run.

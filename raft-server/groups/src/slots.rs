@@ -22,6 +22,10 @@ pub(crate) struct Slot {
     /// As the driver has published them.
     pub(crate) is_asleep: AtomicBool,
     pub(crate) is_queued: AtomicBool,
+    /// Whether the group has had a request lately, at any member.
+    pub(crate) is_wanted: AtomicBool,
+    /// Set when the start of the group has ended, or its driver.
+    pub(crate) has_one_end: AtomicBool,
     state: Mutex<SlotState>,
 }
 
@@ -67,6 +71,8 @@ impl Slot {
             signals: AtomicU8::new(0),
             is_asleep: AtomicBool::new(false),
             is_queued: AtomicBool::new(false),
+            is_wanted: AtomicBool::new(false),
+            has_one_end: AtomicBool::new(false),
             state: Mutex::default(),
         }
     }

@@ -121,7 +121,8 @@ async fn snapshot_is_received_only_after_group_and_sender_are_checked() {
     ] {
         assert!(!is_received(wrong.clone()), "{wrong:?}");
     }
-    assert!(is_received(right));
+    assert!(is_received(right.clone()));
+    assert!(is_received(Message { from_incarnation: Incarnation(6), ..right }));
 }
 
 /// Otherwise a late heartbeat would have the embedder create the group again.
@@ -162,5 +163,7 @@ async fn founders_that_differ_refuse_each_other() {
             .is_some_and(|it| it.refusal == PeerRefusal::OtherBootstrap)
     };
     until("the vote is refused", is_refused).await;
+    until("it is explained", || hosts[0].explain().to_string().contains("with other founders"))
+        .await;
     assert_eq!(member(&hosts[0], 0).leadership().term, Term(0));
 }

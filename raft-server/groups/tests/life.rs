@@ -4,11 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::try_join_all;
 use raft_core::{GroupId, MemberInfo, MembershipChange, NodeId};
 use raft_server_groups::{
     Finding, GroupError, GroupHost, HostEvent, HostLimits, HostStartError, Start,
 };
-use raft_server_node::{Moment, StopReason};
+use raft_server_node::{Moment, NodeHandle, StopReason};
 use raft_storage::shared_log::HOST_GROUP;
 use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStores, MemLogStore};
 use raft_transport_mem::Hub;
@@ -105,6 +107,8 @@ async fn new_host_learns_of_its_groups_and_gets_the_state_of_each() {
         let change = MembershipChange::AddLearner { node: NodeId(4), info: MemberInfo::default() };
         member(&hosts[0], group).change_membership_within(change, None, PATIENCE).await.unwrap();
     }
+    let lacks_all = || new.explain().findings.contains(&Finding::UnknownGroups(TEXTS.len()));
+    until("it is explained", lacks_all).await;
     while new.groups().len() < TEXTS.len() {
         let unknown = tokio::time::timeout(PATIENCE, reported.recv()).await.unwrap().unwrap();
         assert!(unknown.is_from_leader && !unknown.was_destroyed);
@@ -207,4 +211,25 @@ async fn wrong_arguments_are_refused_and_leave_nothing() {
     let without_voters = host.create(GroupId(0), Start::empty(voters([])), Text::default()).await;
     assert!(matches!(without_voters, Err(GroupError::Start(_))));
     assert_eq!(host.groups(), []);
+}
+
+/// Each group that is dropped passes its place among the elections to the next one.
+#[test]
+fn runtime_that_is_dropped_stops_thousands_of_groups_that_wait_to_campaign() {
+    const GROUPS: u64 = 3_000;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+    let (host, members) = runtime.block_on(async {
+        let mut limits = HostLimits::default();
+        limits.elections_max = 1;
+        let host = builder(&Hub::new(), 1).limits(limits).start().await.unwrap();
+        let create = |it| host.create(GroupId(it), Start::empty(voters(1..=3)), Text::default());
+        let members = try_join_all((0..GROUPS).map(create)).await.unwrap();
+        until("all wait", || host.status().elections_queued as u64 >= GROUPS - 1).await;
+        (host, members)
+    });
+    drop(runtime);
+    let has_stopped =
+        |it: &NodeHandle| matches!(it.stopped().now_or_never(), Some(StopReason::RuntimeEnded));
+    assert!(members.iter().all(has_stopped));
+    assert!(matches!(host.stopped().now_or_never(), Some(StopReason::RuntimeEnded)));
 }

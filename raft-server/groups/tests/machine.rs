@@ -7,7 +7,7 @@ use raft_core::ports::{
     ApplyError, LogReader, LogStore, QueryError, SnapshotSource, StateMachine, StorageFailure,
     StoreError,
 };
-use raft_core::{LogId, LogIndex, Persist, Recovered};
+use raft_core::{Entry, LogId, LogIndex, Persist, Recovered};
 use raft_storage::MemLogStore;
 
 /// Calls wait while it is closed.
@@ -19,6 +19,7 @@ struct GateState {
     is_closed: bool,
     fails: bool,
     waiting: usize,
+    batch_bytes_max: u64,
 }
 
 impl Gate {
@@ -33,6 +34,11 @@ impl Gate {
 
     pub(crate) fn waiting(&self) -> usize {
         self.0.0.lock().unwrap().waiting
+    }
+
+    /// The weight of the largest write of a log.
+    pub(crate) fn batch_bytes_max(&self) -> u64 {
+        self.0.0.lock().unwrap().batch_bytes_max
     }
 
     /// Returns false if the call is to fail.
@@ -102,6 +108,10 @@ impl LogStore for GatedLog {
     }
 
     fn persist(&mut self, changes: &[Persist]) -> Result<(), StoreError> {
+        let bytes = changes.iter().flat_map(|it| it.entries.iter()).map(Entry::weight_bytes).sum();
+        let mut state = self.1.0.0.lock().unwrap();
+        state.batch_bytes_max = state.batch_bytes_max.max(bytes);
+        drop(state);
         if self.1.pass() {
             self.0.persist(changes)
         } else {

@@ -1,12 +1,13 @@
 //! Groups share syncs, threads and memory, and none starves another.
 
 use std::slice;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
 use raft_core::{GroupId, Refusal};
-use raft_server_groups::{Finding, GroupHost, HostLimits, Start};
-use raft_server_node::ProposeError;
+use raft_server_groups::{Finding, GroupError, GroupHost, HostLimits, Start};
+use raft_server_node::{ProposeError, StopReason};
 use raft_storage::MemLogStore;
 use raft_transport_mem::Hub;
 
@@ -79,6 +80,8 @@ async fn flooded_group_is_refused_at_the_budget_and_others_are_not() {
         let is_over = |finding: &Finding| matches!(finding, Finding::OverBudget { .. });
         until("the budget is used up", || host.explain().findings.iter().any(is_over)).await;
         let small = member(&host, 1);
+        // A group compares its share at the end of a cycle.
+        small.status().await;
         let refused_then_opened = async {
             small.status().await;
             let refused = tokio::time::timeout(PATIENCE / 20, flooded.propose("y".into())).await;
@@ -93,4 +96,44 @@ async fn flooded_group_is_refused_at_the_budget_and_others_are_not() {
     assert_eq!(small.unwrap(), "ab");
     flood.unwrap();
     until("the memory is free", || host.status().entry_bytes <= 50_000).await;
+}
+
+/// A store in files refuses a batch of 4 GiB, and all groups would stop.
+#[tokio::test]
+async fn large_changes_of_many_groups_take_several_syncs() {
+    const GROUPS: u64 = 80;
+    let (mut settings, gate) = (GroupHost::settings(), Gate::default());
+    settings.storage_stall_timeout = Some(PATIENCE);
+    let builder = builder(&Hub::new(), 1).settings(settings);
+    let host = builder.store(GatedLog(MemLogStore::new(), gate.clone())).start().await.unwrap();
+    create(slice::from_ref(&host), 0..GROUPS).await;
+    join_all((0..GROUPS).map(|group| write(&host, group, "a"))).await;
+    gate.set_closed(true);
+    let (nodes, command) =
+        (Vec::from_iter((0..GROUPS).map(|it| member(&host, it))), Bytes::from(vec![0; 512 << 10]));
+    let written = join_all(nodes.iter().map(|node| node.propose_within(command.clone(), PATIENCE)));
+    let opened = async {
+        until("all wait for the log", || host.status().entry_bytes >= GROUPS << 19).await;
+        gate.set_closed(false);
+    };
+    assert!(tokio::join!(written, opened).0.iter().all(Result::is_ok));
+    assert!(gate.batch_bytes_max() < 17 << 20, "{}", gate.batch_bytes_max());
+}
+
+/// The caller of `destroy` removes the data of the state machine next, and that of `shutdown` opens it again.
+#[tokio::test]
+async fn state_machine_that_is_left_in_a_call_is_reported_by_destroy_and_shutdown() {
+    let (mut limits, gate) = (HostLimits::default(), Gate::default());
+    limits.shutdown_time_max = Duration::from_millis(200);
+    let host = builder(&Hub::new(), 1).limits(limits).start().await.unwrap();
+    let node =
+        host.create(GroupId(0), Start::empty(voters([1])), Text::behind(&gate)).await.unwrap();
+    gate.set_closed(true);
+    tokio::spawn(async move { node.propose_within("x".into(), PATIENCE).await });
+    until("it hangs", || gate.waiting() == 1).await;
+    assert!(matches!(host.destroy(GroupId(0)).await, Err(GroupError::StillInCall(_))));
+    assert!(!host.is_destroyed(GroupId(0)));
+    host.shutdown().await;
+    assert!(matches!(host.stopped().await, StopReason::ShutdownTimedOut { .. }));
+    gate.set_closed(false);
 }

@@ -407,7 +407,7 @@ impl NodeBuilder {
             self.recording.map(|options| Arc::new(Keeper::new(options, identity.cluster)));
         let shared = Arc::new(shared);
         let own = identity.node;
-        let membership = shared.membership.clone();
+        let membership = Arc::clone(&shared.membership);
         let status = core.status();
         let is_committed = status.membership_version <= status.commit_index;
         let peers = PeerSet::new(Arc::clone(&transport), own, self.peers, membership, is_committed);
@@ -416,7 +416,7 @@ impl NodeBuilder {
         let connections = Connections { transport, peers };
         let driver =
             Driver::new(shared, core, clock, connections, threads, requests, drain_time_max);
-        host.spawn(Box::new(driver.scheduled_by(self.schedule)).run().instrument(span));
+        host.drive(Box::new(driver.scheduled_by(self.schedule)).run().instrument(span));
         Ok(handle)
     }
 }

@@ -67,6 +67,10 @@ impl Timer {
         }
     }
 
+    pub(crate) fn is_elapsed(&self) -> bool {
+        self.0.is_elapsed()
+    }
+
     pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         self.0.as_mut().poll(context)
     }

@@ -1,7 +1,7 @@
 //! The machine that a node runs on: its threads, its clock, and the time that its disk takes.
 
 use std::fmt;
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -130,6 +130,22 @@ impl SimulatedHost for Arc<dyn SimulatedHost> {
 pub trait WorkerPool: Send + Sync {
     /// Runs the work of one thread of a node. Its polls may block.
     fn spawn(&self, thread: NodeThread, work: NodeTask);
+
+    /// Runs the driver of a node. It never blocks, and has no budget of the runtime.
+    fn drive(&self, driver: NodeTask);
+}
+
+/// Puts the task at the end of the queue of whatever runs it.
+pub(crate) async fn yield_turn() {
+    let mut has_yielded = false;
+    poll_fn(|context| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
 }
 
 /// The host of a node. By default this machine, with threads of their own for the ports.
@@ -172,6 +188,13 @@ impl Host {
     /// time that it takes.
     pub(crate) fn work_time(&self, thread: NodeThread) -> Option<Duration> {
         self.simulation.as_ref().map(|host| host.work_time(thread))
+    }
+
+    pub(crate) fn drive(&self, driver: impl Future<Output = ()> + Send + 'static) {
+        match &self.pool {
+            Some(pool) => pool.drive(Box::pin(driver)),
+            None => self.spawn(driver),
+        }
     }
 
     /// Runs a task on the runtime. It never blocks, so other threads may poll it.

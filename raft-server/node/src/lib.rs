@@ -91,6 +91,7 @@ mod observation;
 mod over_quic;
 mod panic_message;
 mod peers;
+mod published;
 mod recordings;
 mod running_clock;
 mod shared;

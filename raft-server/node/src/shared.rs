@@ -12,9 +12,9 @@ use std::time::Instant;
 
 use raft_core::ports::SnapshotMetadata;
 use raft_core::{
-    Contradiction, Explanation, Identity, LogIndex, NodeId, RoleKind, Round, Term, Timestamp,
+    Config, Contradiction, Explanation, Identity, LogIndex, NodeId, Recovered, RoleKind, Round,
+    Settings, Term, Timestamp,
 };
-use tokio::sync::watch;
 
 use crate::error::StopReason;
 use crate::host::Host;
@@ -28,7 +28,9 @@ use crate::observation::entry_times::EntryJournal;
 use crate::observation::event_stream::EventSource;
 use crate::observation::explanation::HostInsight;
 use crate::observation::peer_refusals::PeerRefusals;
-use crate::observation::status::{Leadership, MembershipInForce};
+use crate::observation::status::Leadership;
+use crate::peers::in_force::PublishedMembership;
+use crate::published::Published;
 use crate::recordings::Keeper;
 use crate::running_clock::RunningClock;
 use crate::sleepers::Sleepers;
@@ -56,26 +58,27 @@ pub(crate) struct Shared {
     /// What explains more than the core knows.
     pub(crate) insights: Mutex<Vec<Arc<dyn HostInsight>>>,
     /// As of the end of the driver's last cycle.
-    pub(crate) leadership: watch::Sender<Leadership>,
+    pub(crate) leadership: Published<Leadership>,
     /// The term in which this node leads, once it has applied an entry of it.
-    pub(crate) leading: watch::Sender<Option<Term>>,
+    pub(crate) leading: Published<Option<Term>>,
     /// The last entry that the state machine has applied and flushed.
-    applied: watch::Sender<LogIndex>,
+    applied: Published<LogIndex>,
     pub(crate) apply_waiters: ApplyWaiters,
     pub(crate) log_holds: Arc<LogHolds>,
     /// The peers whose states differ from that of this node.
-    pub(crate) divergences: watch::Sender<Vec<Divergence>>,
-    pub(crate) digests: watch::Sender<StateDigests>,
+    pub(crate) divergences: Published<Vec<Divergence>>,
+    pub(crate) digests: Published<StateDigests>,
     /// The leader whose log contradicts what is committed here.
-    pub(crate) contradiction: watch::Sender<Option<Contradiction>>,
+    pub(crate) contradiction: Published<Option<Contradiction>>,
     /// The configuration in force.
-    pub(crate) membership: watch::Sender<MembershipInForce>,
+    pub(crate) membership: Arc<PublishedMembership>,
     /// The peers that refuse this node.
     pub(crate) refusals: Arc<PeerRefusals>,
-    /// The last status that the driver has published.
-    pub(crate) status: watch::Sender<PublishedStatus>,
+    /// The last status that the driver has published. One of many groups has none before the first request.
+    status: Published<Option<Box<PublishedStatus>>>,
+    started: Instant,
     /// Why the node has stopped, once its threads have ended and its ports are closed.
-    pub(crate) stopped: watch::Sender<Option<StopReason>>,
+    pub(crate) stopped: Published<Option<StopReason>>,
 }
 
 /// The state of the core at one moment.
@@ -122,18 +125,19 @@ impl Shared {
             sleepers: Sleepers::default(),
             service_messages: Arc::default(),
             insights: Mutex::default(),
-            leadership: watch::Sender::new(Leadership::of(core)),
-            leading: watch::Sender::new(None),
-            applied: watch::Sender::new(LogIndex::ZERO),
+            leadership: Published::new(Leadership::of(core)),
+            leading: Published::new(None),
+            applied: Published::new(LogIndex::ZERO),
             apply_waiters: ApplyWaiters::default(),
             log_holds: Arc::new(log_holds),
-            divergences: watch::Sender::default(),
-            digests: watch::Sender::default(),
-            contradiction: watch::Sender::new(None),
-            membership: watch::Sender::new(MembershipInForce::of(core)),
+            divergences: Published::default(),
+            digests: Published::default(),
+            contradiction: Published::new(None),
+            membership: Arc::new(PublishedMembership::of(core)),
             refusals,
-            status: watch::Sender::new(PublishedStatus::of(core, Timestamp(0))),
-            stopped: watch::Sender::new(None),
+            status: Published::new(Some(Box::new(PublishedStatus::of(core, Timestamp(0))))),
+            started: Instant::now(),
+            stopped: Published::new(None),
         }
     }
 
@@ -141,6 +145,23 @@ impl Shared {
         self.is_simulated = host.is_simulated();
         // Thousands of groups would keep gigabytes of times.
         self.journal.is_off = host.pool.is_some();
+        if host.pool.is_some() {
+            self.status.send(None);
+        }
+    }
+
+    pub(crate) fn publish_status(&self, status: PublishedStatus) {
+        self.status.send(Some(Box::new(status)));
+    }
+
+    /// Reads the last status. Without one it is that of an empty node, as old as this one.
+    pub(crate) fn status<T>(&self, read: impl FnOnce(&PublishedStatus) -> T) -> T {
+        self.status.read(|status| match status {
+            Some(status) => read(status),
+            None => {
+                read(&PublishedStatus { at: self.started, ..PublishedStatus::empty(self.identity) })
+            }
+        })
     }
 
     /// Returns the contradiction if it is with a leader that was not published before.
@@ -197,17 +218,15 @@ impl Shared {
     }
 }
 
-fn publish<T: PartialEq>(sender: &watch::Sender<T>, value: T) {
-    if *sender.borrow() != value {
-        sender.send_replace(value);
+fn publish<T: PartialEq>(sender: &Published<T>, value: T) {
+    if sender.read(|known| *known != value) {
+        sender.send(value);
     }
 }
 
 impl fmt::Debug for Shared {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Shared")
-            .field("leadership", &*self.leadership.borrow())
-            .finish_non_exhaustive()
+        f.debug_struct("Shared").field("leadership", &self.leadership.get()).finish_non_exhaustive()
     }
 }
 
@@ -222,6 +241,13 @@ impl PublishedStatus {
             at: Instant::now(),
         }
     }
+
+    fn empty(identity: Identity) -> Self {
+        const INVARIANT: &str = "a node has run with this identity, and the defaults are valid";
+        let config = Config::new(identity, 0, Settings::default()).expect(INVARIANT);
+        let core = raft_core::Node::new(config, Recovered::default(), Timestamp(0));
+        Self::of(&core.expect(INVARIANT), Timestamp(0))
+    }
 }
 
 impl StopGuard {
@@ -233,9 +259,9 @@ impl StopGuard {
 impl Drop for StopGuard {
     fn drop(&mut self) {
         drop(self.shared.mailbox.close());
-        self.shared.leading.send_replace(None);
+        self.shared.leading.send(None);
         self.shared.close_snapshots();
         let reason = self.reason.take().unwrap_or(StopReason::RuntimeEnded);
-        self.shared.stopped.send_replace(Some(reason));
+        self.shared.stopped.send(Some(reason));
     }
 }

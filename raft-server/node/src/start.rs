@@ -25,6 +25,7 @@ use crate::threads::applier::{Applier, ApplierTask};
 use crate::threads::digests::DigestSchedule;
 use crate::threads::log_reader::ReadTask;
 use crate::threads::log_writer::LogWriter;
+use crate::threads::on_demand::OnDemand;
 use crate::threads::persister::Persister;
 use crate::threads::snapshot_writer;
 use crate::threads::work_queue::WorkQueue;
@@ -206,13 +207,13 @@ impl Starter {
                 let recovered = recovered.map(|recovered| (recovered, store.reader()));
                 // If the start was cancelled, the queue is closed and empty.
                 let _ = outcome.send(recovered);
-                let persister = Persister {
+                let mut persister = Persister {
                     store,
                     mailbox: Arc::clone(&mailbox),
                     counters,
                     persists: Vec::new(),
                 };
-                queue.run(persister, &mailbox).await;
+                queue.run(&mut persister, &mailbox).await;
             })?;
         Ok((LogWriter::Own(worker), Box::pin(async { opened(receiver.await) })))
     }
@@ -273,25 +274,45 @@ impl Starter {
                     if let Err(failure) = applier.digest(position.applied.index) {
                         return mailbox.fail(failure.into());
                     }
-                    queue.run(applier, &mailbox).await;
+                    queue.run(&mut applier, &mailbox).await;
                 }
             })?;
         Ok((worker, terms_sender, receiver))
     }
 
-    fn start_snapshot_writer(&self) -> Result<Option<Worker<SnapshotTask>>, StartError> {
+    fn start_snapshot_writer(&self) -> Result<Option<OnDemand<SnapshotTask>>, StartError> {
         let Some(snapshots) = self.snapshots.clone() else { return Ok(None) };
         let work = move |queue: Arc<WorkQueue<_>>| async move {
             snapshot_writer::run(&snapshots, &queue).await
         };
-        self.start_worker(NodeThread::Snapshot, work).map(Some)
+        self.start_on_demand(NodeThread::Snapshot, work).map(Some)
     }
 
-    fn start_log_reader(&self, reader: Box<dyn LogReader>) -> Result<Worker<ReadTask>, StartError> {
+    fn start_log_reader(
+        &self,
+        reader: Box<dyn LogReader>,
+    ) -> Result<OnDemand<ReadTask>, StartError> {
         let mailbox = Arc::clone(&self.mailbox);
-        self.start_worker(NodeThread::Read, move |queue: Arc<WorkQueue<_>>| async move {
+        self.start_on_demand(NodeThread::Read, move |queue: Arc<WorkQueue<_>>| async move {
             log_reader::run(reader, &mailbox, &queue).await;
         })
+    }
+
+    /// A thread is started at once, because that may fail.
+    fn start_on_demand<T: Send + 'static, F: Future<Output = ()> + Send>(
+        &self,
+        thread: NodeThread,
+        work: impl FnOnce(Arc<WorkQueue<T>>) -> F + Send + 'static,
+    ) -> Result<OnDemand<T>, StartError> {
+        if self.host.pool.is_none() {
+            return self.start_worker(thread, work).map(OnDemand::started);
+        }
+        let (host, end_time, mailbox) =
+            (self.host.clone(), Arc::clone(&self.end_time), Arc::clone(&self.mailbox));
+        Ok(OnDemand::new(move || {
+            Worker::start("", thread, &host, end_time, mailbox, work)
+                .expect("a pool takes every task")
+        }))
     }
 
     fn start_worker<T: Send + 'static, F: Future<Output = ()> + Send>(

@@ -129,6 +129,12 @@ impl SharedLog {
         !self.contents.batch.is_empty()
     }
 
+    /// The size of what it would write. Bound it: a store in files refuses 4 GiB.
+    #[must_use]
+    pub const fn staged_bytes(&self) -> u64 {
+        self.contents.batch.bytes()
+    }
+
     /// Makes all staged changes durable or none, with one persist of the store. Then readers see them. Does
     /// not call the store if nothing is staged.
     ///

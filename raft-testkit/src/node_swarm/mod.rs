@@ -102,6 +102,7 @@ mod nodes;
 mod observed;
 mod observed_node;
 mod observer;
+mod observer_state;
 mod observers;
 mod operator;
 mod plan;

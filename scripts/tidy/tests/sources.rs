@@ -18,6 +18,7 @@ const WAITS: &[(&str, &str)] = &[
         "polls other processes, which do not notify a test when their state changes",
     ),
     ("raft-server/daemon/tests/simulated/virtual_time.rs", "its time is virtual"),
+    ("raft-testkit/tests/idle_groups.rs", "its time is virtual"),
     (
         "raft-server/node/tests/recordings.rs",
         "polls a directory, to which a thread of the node writes",

@@ -6,7 +6,7 @@ use std::{fs, io, process, thread};
 use anyhow::{Context, anyhow};
 use raft_core::NodeId;
 use raft_core::ports::PeerAddress;
-use raft_server_groups::GroupHost;
+use raft_server_groups::{GroupHost, HostLimits};
 use raft_server_protocol::certificates::node_files;
 use serde_json::to_string as json;
 use tokio::sync::mpsc;
@@ -64,9 +64,12 @@ async fn start(options: &HostOptions) -> anyhow::Result<GroupHost> {
     let (_, listen) = hosts.clone().find(|&(it, _)| it == node).context("no address")?;
     fs::create_dir_all(&options.data)?;
     let tls = node_files(&options.certificates, node);
+    let mut limits = HostLimits::default();
+    limits.apply_threads = options.workers.get();
     let mut builder = GroupHost::over_quic(&options.data, &tls, *listen)
         .map_err(|error| anyhow!(error))?
         .peers(hosts.map(|(node, address)| PeerAddress::new(node, address.to_string())).collect())
+        .limits(limits)
         .spread_leaders(!options.keep_leaders);
     if options.sleep {
         builder = builder.sleep_after(SLEEP_AFTER);

@@ -13,6 +13,8 @@ use crate::table::{Goal, Table};
 
 const WRITERS_MAX: u64 = 64;
 const OLD_LEADER: u64 = 1;
+/// For so long after a transfer a group counts as one with requests, as those of the writers do.
+const REQUESTS_FORGOTTEN: Duration = Duration::from_secs(5);
 
 /// The seconds after one kill.
 struct Failover {
@@ -33,6 +35,7 @@ pub(super) fn measure(
     for _ in 0..options.turns {
         // Each cluster sleeps while the other one is measured.
         cluster.gather_leaders()?;
+        thread::sleep(REQUESTS_FORGOTTEN);
         for _ in 0..options.kills.div_ceil(options.turns) {
             single.gather_leaders()?;
             of_one.push(kill_leader(&mut single)?);

@@ -13,7 +13,6 @@ use crate::table::{Goal, Table};
 use crate::usage::growth;
 
 const CLIENTS: u64 = 256;
-const GROUPS_BESIDE_DRAGONBOAT: u64 = 64;
 const QUIET_TIME: Duration = Duration::from_millis(300);
 const WARM_UP: Duration = Duration::from_secs(1);
 
@@ -53,7 +52,7 @@ pub(super) fn beside_one_group(options: &Options, table: &mut Table) -> anyhow::
 }
 
 pub(super) fn beside_dragonboat(options: &Options, table: &mut Table) -> anyhow::Result<()> {
-    let groups = GROUPS_BESIDE_DRAGONBOAT;
+    let groups = options.dragonboat_groups;
     let [ours, theirs] =
         alternate(options, [(System::Awake, groups), (System::Dragonboat, groups)])?;
     let ratio = ours.per_second / theirs.per_second;

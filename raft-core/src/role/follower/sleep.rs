@@ -1,9 +1,8 @@
 //! A follower without ticks.
 
 use super::Follower;
-use crate::role::leader_contact::LeaderContact;
 use crate::state::NodeState;
-use crate::types::Timestamp;
+use crate::types::{NodeId, Timestamp};
 
 impl Follower {
     /// Whether it has a leader, and waits for no response.
@@ -15,8 +14,8 @@ impl Follower {
     }
 
     /// Votes are withheld for a lease only after a message: the host may be wrong.
-    pub(crate) fn wake(&mut self, state: &mut NodeState, contact: LeaderContact) {
-        self.last_contact = (contact == LeaderContact::Kept).then(|| state.now());
+    pub(crate) fn wake(&mut self, state: &mut NodeState, away: &[NodeId]) {
+        self.last_contact = state.leader().filter(|it| !away.contains(it)).map(|_| state.now());
         self.disconnected_at = None;
         self.restart_timer(state);
     }

@@ -89,8 +89,8 @@ impl Inbox for HostInbox {
         let is_admitted = {
             let state = slot.state();
             let pinned = state.peer(from).map(|peer| peer.incarnation);
-            let is_member =
-                pinned.is_some_and(|it| it.is_none_or(|it| it == message.from_incarnation));
+            // A later incarnation may lead by a configuration that this member lacks.
+            let is_member = pinned.is_some_and(|it| it <= Some(message.from_incarnation));
             is_member || state.accepts_outsiders
         };
         if is_admitted {

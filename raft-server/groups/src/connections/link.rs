@@ -6,12 +6,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::ports::{
-    Inbox, MembershipVersions, NotSent, PeerAddress, SnapshotTransfer, Transport,
+    Inbox, MembershipVersions, NotSent, PeerAddress, SnapshotOutcome, SnapshotTransfer, Transport,
 };
 use raft_core::{Body, LogId, LogIndex, Message, NodeId, wire};
 
 use super::notes::Note;
-use super::transfers::Need;
 use super::watcher::Watcher;
 use crate::slots::Slot;
 
@@ -60,18 +59,6 @@ impl Link {
             Note::FirstVote(fingerprint.0, encoded)
         })
     }
-
-    fn need_of(&self, to: NodeId) -> Need {
-        let membership = self.slot.state().membership.clone();
-        let Some(membership) = membership.filter(|it| it.is_voter(to)) else {
-            return Need::Learner;
-        };
-        let own = self.slot.identity.node;
-        let has_quorum = self.watcher.with(|watch| {
-            membership.is_quorum(|voter| voter == own || voter != to && watch.is_connected(voter))
-        });
-        if has_quorum { Need::Voter } else { Need::Quorum }
-    }
 }
 
 impl Transport for Link {
@@ -107,7 +94,12 @@ impl Transport for Link {
     }
 
     fn send_snapshot(&self, transfer: SnapshotTransfer) {
-        self.watcher.wires.queue_transfer(self.need_of(transfer.offer.message.to), transfer);
+        let (group, to) = (self.slot.identity.group, transfer.offer.message.to);
+        if !self.watcher.with(|watch| watch.is_connected(to)) {
+            let reason = "the host is not connected".to_owned();
+            return transfer.data.ended(SnapshotOutcome::Broken { offset: 0, reason });
+        }
+        self.watcher.wires.queue_transfer(self.watcher.need_of(group, to), transfer);
     }
 
     fn cancel_snapshot(&self, to: NodeId) {

@@ -116,7 +116,7 @@ mod tests {
         for _ in 0..10_000 {
             let mut altered = frame.clone();
             altered[10 + prng.index_below(frame.len() - 10)] = prng.next_u64().to_le_bytes()[0];
-            assert_eq!(decode(&altered).next(), Some(samples()[0].0.clone()));
+            assert_eq!(decode(&altered).collect::<Vec<_>>().first(), Some(&samples()[0].0));
         }
     }
 

@@ -16,22 +16,20 @@ pub(super) enum Need {
     Learner,
 }
 
+/// The need of a transfer, and the number of its arrival.
+type Place = (Need, u64);
+
 /// A transport sends one snapshot to a peer at a time.
 #[derive(Debug)]
 pub(super) struct TransferQueue<T> {
     sending_max: usize,
     /// For each peer, by need and by the order of arrival. None is empty.
-    waiting: BTreeMap<NodeId, BTreeMap<(Need, u64), (GroupId, T)>>,
-    sending: BTreeMap<NodeId, Sending>,
+    waiting: BTreeMap<NodeId, BTreeMap<Place, (GroupId, T)>>,
+    /// Where each of them waits.
+    places: BTreeMap<(GroupId, NodeId), Place>,
+    sending: BTreeMap<NodeId, GroupId>,
     arrivals: u64,
     turns: u64,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Sending {
-    group: GroupId,
-    /// Whether the transport has yet to learn that.
-    is_cancelled: bool,
 }
 
 impl<T> TransferQueue<T> {
@@ -39,39 +37,48 @@ impl<T> TransferQueue<T> {
         Self {
             sending_max,
             waiting: BTreeMap::new(),
+            places: BTreeMap::new(),
             sending: BTreeMap::new(),
             arrivals: 0,
             turns: 0,
         }
     }
 
+    /// The group has no other transfer to this peer that waits.
     pub(super) fn push(&mut self, group: GroupId, to: NodeId, need: Need, transfer: T) {
         self.arrivals += 1;
+        self.places.insert((group, to), (need, self.arrivals));
         self.waiting.entry(to).or_default().insert((need, self.arrivals), (group, transfer));
     }
 
-    /// Cancels the transfers of a group to one peer, or to all. Returns those that have not begun.
-    pub(super) fn cancel(&mut self, group: GroupId, to: Option<NodeId>) -> Vec<T> {
+    /// Cancels the transfers of a group to one peer, or to all. Returns those that have not begun, and the peers of the others.
+    pub(super) fn cancel(&mut self, group: GroupId, to: Option<NodeId>) -> (Vec<T>, Vec<NodeId>) {
         let is_meant = |peer: &NodeId| to.is_none_or(|to| to == *peer);
-        for (_, sending) in self.sending.iter_mut().filter(|(peer, _)| is_meant(peer)) {
-            sending.is_cancelled |= sending.group == group;
-        }
-        let mut cancelled = Vec::new();
-        for (_, waiting) in self.waiting.iter_mut().filter(|(peer, _)| is_meant(peer)) {
-            let place =
-                waiting.iter().find_map(|(&place, (of, _))| (*of == group).then_some(place));
-            cancelled.extend(place.and_then(|place| waiting.remove(&place)).map(|(_, it)| it));
-        }
-        self.waiting.retain(|_, waiting| !waiting.is_empty());
-        cancelled
+        let begun = self.sending.iter().filter(|&(peer, &of)| of == group && is_meant(peer));
+        let begun = begun.map(|(&peer, _)| peer).collect();
+        let peers: Vec<_> = self.waiting.keys().copied().filter(is_meant).collect();
+        (peers.into_iter().filter_map(|peer| self.remove(group, peer)).collect(), begun)
     }
 
-    /// The peers whose transfers the transport has to cancel.
-    pub(super) fn take_cancelled(&mut self) -> Vec<NodeId> {
-        let sending = self.sending.iter_mut();
-        sending
-            .filter_map(|(&peer, it)| std::mem::take(&mut it.is_cancelled).then_some(peer))
-            .collect()
+    /// The groups that send to this peer, or wait for that.
+    pub(super) fn groups_for(&self, to: NodeId) -> Vec<GroupId> {
+        let waiting = self.waiting.get(&to).into_iter().flatten().map(|(_, (group, _))| group);
+        waiting.chain(self.sending.get(&to)).copied().collect()
+    }
+
+    pub(super) fn waiting(&self) -> Vec<(GroupId, NodeId)> {
+        self.places.keys().copied().collect()
+    }
+
+    /// A transfer that waits has another need, and keeps its age.
+    pub(super) fn set_need(&mut self, group: GroupId, to: NodeId, need: Need) {
+        if let Some((place, waiting)) =
+            self.places.get_mut(&(group, to)).zip(self.waiting.get_mut(&to))
+            && let Some(transfer) = waiting.remove(place)
+        {
+            place.0 = need;
+            waiting.insert(*place, transfer);
+        }
     }
 
     /// The transfer that begins now, if one does.
@@ -80,15 +87,16 @@ impl<T> TransferQueue<T> {
             return None;
         }
         let free = self.waiting.iter().filter(|(peer, _)| !self.sending.contains_key(peer));
-        let (place, to) = if (self.turns + 1).is_multiple_of(TURNS_TO_OLDEST) {
-            let all = free.flat_map(|(&to, waiting)| waiting.keys().map(move |&place| (place, to)));
-            all.min_by_key(|&((_, arrival), _)| arrival)
-        } else {
-            free.filter_map(|(&to, waiting)| Some((*waiting.keys().next()?, to))).min()
-        }?;
-        let (group, transfer) = self.waiting.get_mut(&to)?.remove(&place)?;
-        self.waiting.retain(|_, waiting| !waiting.is_empty());
-        self.sending.insert(to, Sending { group, is_cancelled: false });
+        let firsts = free.flat_map(|(&to, waiting)| {
+            let first = move |need| waiting.range((need, 0)..).next();
+            let firsts = [Need::Quorum, Need::Voter, Need::Learner].into_iter().filter_map(first);
+            firsts.map(move |(&place, &(group, _))| (place, group, to))
+        });
+        let takes_oldest = (self.turns + 1).is_multiple_of(TURNS_TO_OLDEST);
+        let (_, group, to) = firsts
+            .min_by_key(|&((need, arrival), ..)| ((!takes_oldest).then_some(need), arrival))?;
+        let transfer = self.remove(group, to)?;
+        self.sending.insert(to, group);
         self.turns += 1;
         Some(transfer)
     }
@@ -99,7 +107,14 @@ impl<T> TransferQueue<T> {
 
     /// How many are sent, and how many wait.
     pub(super) fn counts(&self) -> (usize, usize) {
-        (self.sending.len(), self.waiting.values().map(BTreeMap::len).sum())
+        (self.sending.len(), self.places.len())
+    }
+
+    fn remove(&mut self, group: GroupId, to: NodeId) -> Option<T> {
+        let place = self.places.remove(&(group, to))?;
+        let (_, transfer) = self.waiting.get_mut(&to)?.remove(&place)?;
+        self.waiting.retain(|_, waiting| !waiting.is_empty());
+        Some(transfer)
     }
 }
 
@@ -114,7 +129,8 @@ mod tests {
         let mut queue = TransferQueue::new(4);
         queue.push(GroupId(0), PEER, Need::Learner, 0);
         (1..10).for_each(|group| queue.push(GroupId(group), PEER, Need::Voter, group));
-        queue.push(GroupId(10), PEER, Need::Quorum, 10);
+        queue.push(GroupId(10), PEER, Need::Voter, 10);
+        queue.set_need(GroupId(10), PEER, Need::Quorum);
         let order = std::iter::from_fn(|| {
             let next = queue.begin_next();
             assert_eq!(queue.begin_next(), None, "one to a peer at a time");
@@ -131,10 +147,8 @@ mod tests {
             queue.push(GroupId(group), NodeId(to), Need::Voter, (group, to));
         }
         assert_eq!([(); 3].map(|()| queue.begin_next()), [Some((1, 2)), Some((2, 3)), None]);
-        assert_eq!(queue.cancel(GroupId(2), Some(PEER)), [(2, 2)]);
-        assert_eq!(queue.take_cancelled(), []);
-        assert_eq!(queue.cancel(GroupId(2), None), []);
-        assert_eq!(queue.take_cancelled(), [NodeId(3)]);
+        assert_eq!(queue.cancel(GroupId(2), Some(PEER)), (vec![(2, 2)], vec![]));
+        assert_eq!(queue.cancel(GroupId(2), None), (vec![], vec![NodeId(3)]));
         assert_eq!(queue.counts(), (2, 1));
     }
 }

@@ -1,6 +1,7 @@
 //! Messages for groups that a host does not have.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use raft_core::{Body, GroupId, Message, NodeId};
@@ -36,15 +37,28 @@ pub(crate) struct UnknownGroups {
     registry: Arc<Registry>,
     pub(crate) callback: Mutex<Option<UnknownGroupCallback>>,
     reported: Mutex<BTreeSet<(GroupId, bool)>>,
+    /// For how many groups leaders have sent in the last election timeout.
+    with_leaders: AtomicUsize,
 }
 
 impl UnknownGroups {
     pub(crate) fn new(registry: Arc<Registry>) -> Self {
-        Self { registry, callback: Mutex::default(), reported: Mutex::default() }
+        Self {
+            registry,
+            callback: Mutex::default(),
+            reported: Mutex::default(),
+            with_leaders: AtomicUsize::new(0),
+        }
     }
 
     pub(crate) fn on_election_timeout(&self) {
-        lock(&self.reported).clear();
+        let reported = std::mem::take(&mut *lock(&self.reported));
+        let count = reported.into_iter().filter(|&(_, is_from_leader)| is_from_leader).count();
+        self.with_leaders.store(count, Ordering::Relaxed);
+    }
+
+    pub(crate) fn with_leaders(&self) -> usize {
+        self.with_leaders.load(Ordering::Relaxed)
     }
 
     pub(super) fn on_message(&self, message: &Message) {
@@ -55,13 +69,13 @@ impl UnknownGroups {
             Absence::Destroyed(_) => true,
             Absence::Unknown => false,
         };
-        let Some(callback) = lock(&self.callback).clone() else { return };
         let is_from_leader =
             matches!(message.body(), Body::AppendEntries(_) | Body::InstallSnapshot(_));
         let is_new = {
             let mut reported = lock(&self.reported);
             reported.len() < REPORTS_MAX && reported.insert((group, is_from_leader))
         };
+        let Some(callback) = lock(&self.callback).clone() else { return };
         let unknown = UnknownGroup { group, from, is_from_leader, was_destroyed };
         if is_new && let Err(panic) = catch_panic(|| callback(unknown)) {
             tracing::error!(target: TARGET, %group, panic, "the callback for unknown groups has panicked");

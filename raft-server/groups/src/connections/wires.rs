@@ -24,6 +24,8 @@ pub(crate) struct Wires {
     /// Notified when there is something to pass on.
     pub(crate) due: Notify,
     state: Mutex<State>,
+    /// Held while the transport begins or cancels transfers: it knows them only by their peers.
+    transfer_calls: Mutex<()>,
     /// The peers that refuse this host, with their reasons.
     pub(crate) refusals: Mutex<BTreeMap<NodeId, String>>,
 }
@@ -55,8 +57,8 @@ impl Wires {
             addresses: None,
             transfers: TransferQueue::new(snapshots_sending_max),
         };
-        let (transport, due, refusals) = Default::default();
-        Self { own, transport, due, state: Mutex::new(state), refusals }
+        let (transport, due, transfer_calls, refusals) = Default::default();
+        Self { own, transport, due, state: Mutex::new(state), transfer_calls, refusals }
     }
 
     /// It may be lost nevertheless.
@@ -71,6 +73,10 @@ impl Wires {
         state.peers.list(peers);
         state.may_have_other_peers = true;
         self.due.notify_one();
+    }
+
+    pub(crate) fn lacks_address(&self, peer: NodeId) -> bool {
+        self.state().addresses.iter().flatten().any(|it| it.node == peer && it.address.is_empty())
     }
 
     /// How many snapshots are sent, and how many wait.
@@ -93,8 +99,7 @@ impl Wires {
             // Beacons make up for what is lost.
             let _ = frames.into_iter().try_for_each(|it| transport.send_to_host(to, it.into()));
         }
-        let cancelled = self.state().transfers.take_cancelled();
-        cancelled.into_iter().for_each(|to| transport.cancel_snapshot(to));
+        let _alone = lock(&self.transfer_calls);
         let begun: Vec<_> = std::iter::from_fn(|| self.state().transfers.begin_next()).collect();
         for transfer in begun {
             let turn = Turn(Arc::downgrade(self), transfer.offer.message.to);
@@ -120,9 +125,25 @@ impl Wires {
     }
 
     pub(super) fn cancel_transfers(&self, group: GroupId, to: Option<NodeId>) {
-        let cancelled = self.state().transfers.cancel(group, to);
-        cancelled.into_iter().for_each(|transfer| transfer.data.ended(SnapshotOutcome::Cancelled));
-        self.due.notify_one();
+        let _alone = lock(&self.transfer_calls);
+        let (waiting, begun) = self.state().transfers.cancel(group, to);
+        waiting.into_iter().for_each(|transfer| transfer.data.ended(SnapshotOutcome::Cancelled));
+        if let Some(transport) = self.transport.get() {
+            begun.into_iter().for_each(|to| transport.cancel_snapshot(to));
+        }
+    }
+
+    pub(super) fn cancel_transfers_to(&self, to: NodeId) {
+        let groups = self.state().transfers.groups_for(to);
+        groups.into_iter().for_each(|group| self.cancel_transfers(group, Some(to)));
+    }
+
+    pub(super) fn rank_transfers(&self, need_of: impl Fn(GroupId, NodeId) -> Need) {
+        let waiting = self.state().transfers.waiting();
+        for (group, to) in waiting {
+            let need = need_of(group, to);
+            self.state().transfers.set_need(group, to, need);
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -15,6 +15,11 @@ use crate::threads::{Machine, catch_panic};
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::groups::log";
 
+/// A sync takes no further change beyond this. The log copies a batch twice, and its cleaning reads a multiple.
+const BATCH_BYTES_MAX: u64 = 16 << 20;
+
+type SendReply = Box<dyn FnOnce(&SharedLog) + Send>;
+
 struct Writer {
     log: SharedLog,
     /// The groups whose nodes use the log. The tasks of others are dropped.
@@ -22,7 +27,7 @@ struct Writer {
     /// The groups with changes in this batch.
     changed: Vec<GroupId>,
     /// What follows the sync of this batch.
-    replies: Vec<Box<dyn FnOnce(&SharedLog) + Send>>,
+    replies: Vec<SendReply>,
 }
 
 struct OpenGroup {
@@ -61,10 +66,22 @@ impl Writer {
         batch: &mut Vec<(GroupId, Request)>,
         queue: &LogQueue,
     ) -> Result<(), StoreError> {
-        let began = Instant::now();
-        for (group, request) in batch.drain(..) {
-            self.stage(group, request);
+        let mut requests = batch.drain(..).peekable();
+        loop {
+            let (began, copied_bytes) = (Instant::now(), self.log.staged_bytes());
+            while self.log.staged_bytes() - copied_bytes < BATCH_BYTES_MAX
+                && let Some((group, request)) = requests.next()
+            {
+                self.stage(group, request);
+            }
+            self.sync(began, queue)?;
+            if requests.peek().is_none() {
+                return Ok(());
+            }
         }
+    }
+
+    fn sync(&mut self, began: Instant, queue: &LogQueue) -> Result<(), StoreError> {
         let syncs = u64::from(self.log.has_staged());
         self.log.sync()?;
         let (took, mut changes) = (began.elapsed(), 0);

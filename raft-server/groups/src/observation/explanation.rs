@@ -30,6 +30,12 @@ pub enum Finding {
     Stopped(String),
     /// This host and a peer do not hear each other. With the reason, if the peer refuses this host.
     PeerUnconnected(NodeId, Option<String>),
+    /// There is no connection to this peer, and no address of it.
+    PeerWithoutAddress(NodeId),
+    /// Leaders have sent messages for about so many groups that this host does not have.
+    UnknownGroups(usize),
+    /// The member of this group at a peer refuses that of this host, for this reason.
+    GroupRefused(GroupId, NodeId, String),
     /// The write to the log that is in progress has taken this long.
     SlowLogWrite(Duration),
     /// A call of the state machine of this group has taken this long.
@@ -66,6 +72,17 @@ impl fmt::Display for Finding {
             Self::PeerUnconnected(peer, Some(reason)) => {
                 write!(f, "host {peer} refuses this host: {reason}")
             }
+            Self::PeerWithoutAddress(peer) => write!(
+                f,
+                "no connection to host {peer}, which has no address: list it in the peers"
+            ),
+            Self::UnknownGroups(count) => write!(
+                f,
+                "leaders send to {count} of their groups that this host does not have: join them"
+            ),
+            Self::GroupRefused(group, peer, reason) => {
+                write!(f, "host {peer} refuses group {group}: {reason}")
+            }
             Self::SlowLogWrite(time) => {
                 write!(f, "a write to the shared log has taken {} ms so far", time.as_millis())
             }
@@ -78,6 +95,9 @@ impl fmt::Display for Finding {
             }
             Self::NotRecovered(count) => write!(f, "{count} groups are in the log: recover them"),
             Self::GroupStopped(group, reason) => write!(f, "group {group} does not run: {reason}"),
+            Self::WithoutLeader(1, groups) if groups.len() == 1 => {
+                write!(f, "group {} knows no leader", groups[0])
+            }
             Self::WithoutLeader(count, groups) => {
                 let groups: Vec<_> = groups.iter().map(GroupId::to_string).collect();
                 write!(f, "{count} groups know no leader, such as {}", groups.join(", "))

@@ -4,6 +4,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use raft_core::{Node, RoleKind};
 
+/// Far more than a few flooded groups exceed the budget by.
+const EXCESS_BYTES_MAX: u64 = 256 << 20;
+
 /// The entries in memory, and the rings of the flight recorder.
 #[derive(Debug)]
 pub(crate) struct Budget {
@@ -43,6 +46,12 @@ impl Budget {
     /// An equal share. It changes only when the number of groups doubles or halves.
     pub(crate) fn ring_bytes(&self) -> Option<usize> {
         Some(self.recording_bytes_max? / self.groups.load(Ordering::Relaxed).next_power_of_two())
+    }
+
+    /// Whether no group takes further entries: each may exceed its share by one append, which thousands add up.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.entry_bytes.load(Ordering::Relaxed)
+            > self.entry_bytes_max.saturating_add(EXCESS_BYTES_MAX)
     }
 
     /// Counts what a core has after a cycle, and frees what the host or the group can do without.

@@ -91,6 +91,11 @@ impl Elections {
         (self.groups.len() - queued, queued)
     }
 
+    pub(super) fn hopeful_queued(&self) -> usize {
+        let [wanted, others, _hopeless] = &self.kinds;
+        wanted.queue.len() + others.queue.len()
+    }
+
     const fn places(&mut self, urgency: Urgency) -> &mut Places {
         match urgency {
             Urgency::Wanted => &mut self.kinds[0],

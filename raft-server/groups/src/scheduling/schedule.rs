@@ -4,7 +4,7 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use raft_core::{Body, GroupId, Input, LeaderContact, Node, NodeId, RoleKind, Timestamp};
+use raft_core::{Body, GroupId, Input, Node, NodeId, Payload, RoleKind, Timestamp};
 use raft_server_node::hosted::{Doorbell, Schedule, Turn};
 
 use super::budget::Share;
@@ -17,6 +17,9 @@ use crate::watch::{SleepPoint, first_voter};
 /// For so many election timeouts after a request a group counts as one with requests.
 const WANTED_ELECTION_TIMEOUTS: u32 = 5;
 
+/// A tick is late after such a part of the election timeout.
+const LATE_TICK_PARTS: u32 = 10;
+
 /// Decides about the ticks of one group, in its driver.
 pub(crate) struct GroupSchedule {
     scheduler: Arc<Scheduler>,
@@ -24,6 +27,8 @@ pub(crate) struct GroupSchedule {
     mode: Mode,
     /// Whether it campaigns before its election timeout, if this host is the first of its voters.
     is_early: bool,
+    /// Whether it has woken without a leader, and the core does not know that yet.
+    is_unled: bool,
     /// Whether this cycle has had its tick or campaign.
     has_ticked: bool,
     last_request: Option<Timestamp>,
@@ -51,6 +56,7 @@ impl GroupSchedule {
             slot,
             mode: Mode::Awake,
             is_early: true,
+            is_unled: false,
             has_ticked: false,
             last_request: None,
             leader: None,
@@ -63,10 +69,13 @@ impl GroupSchedule {
 impl Schedule for GroupSchedule {
     fn before_step(&mut self, core: &mut Node, now: Timestamp, input: &Input) {
         let origin = Origin::of(input, core);
-        if origin == Origin::Caller {
+        if origin == Origin::Caller || has_command(input) {
             self.last_request = Some(now);
         }
         if self.mode == Mode::Asleep && origin != Origin::Own {
+            // A caller does not wait for the turn of its group.
+            self.is_unled = origin == Origin::Caller
+                && self.scheduler.watcher.with(|it| it.unled(self.group()).is_some());
             self.wake(core, now, origin != Origin::Leader);
         }
     }
@@ -76,6 +85,7 @@ impl Schedule for GroupSchedule {
         if input.is_none() {
             self.has_ticked = false;
             self.publish(core);
+            self.slot.is_wanted.store(self.is_wanted(core, turn), Ordering::Relaxed);
             self.scheduler.budget.settle(&mut self.share, core, self.mode == Mode::Asleep);
         }
         input
@@ -85,8 +95,12 @@ impl Schedule for GroupSchedule {
         matches!(self.mode, Mode::Asleep | Mode::Queued)
     }
 
+    fn is_asleep(&self) -> bool {
+        self.mode == Mode::Asleep
+    }
+
     fn is_over_budget(&self) -> bool {
-        self.share.is_exceeded
+        self.share.is_exceeded || self.scheduler.budget.is_exhausted()
     }
 }
 
@@ -97,6 +111,9 @@ impl GroupSchedule {
         self.is_early |= signals.has(Signal::Founded);
         if self.mode == Mode::Asleep && signals.has(Signal::Elect) {
             self.wake(core, turn.now, false);
+            self.is_unled = true;
+        }
+        if mem::take(&mut self.is_unled) {
             self.is_early = true;
             return core.leader().map(Input::PeerUnreachable);
         }
@@ -119,7 +136,9 @@ impl GroupSchedule {
         };
         // A follower has to sleep when its leader does.
         let is_recent = self.last_request.is_some_and(|last| turn.now.since(last) < time);
-        if turn.has_requests || is_recent && core.role() == RoleKind::Leader {
+        if turn.has_requests
+            || is_recent && core.role() == RoleKind::Leader && !self.is_host_busy(core, turn)
+        {
             return false;
         }
         let falls_asleep = self.scheduler.watcher.with(|watch| {
@@ -132,17 +151,26 @@ impl GroupSchedule {
         falls_asleep
     }
 
+    /// Whether elections wait, or this tick is late. The heartbeats of idle groups would add to that.
+    fn is_host_busy(&self, core: &Node, turn: Turn) -> bool {
+        turn.now.since(core.deadline()) > core.election_timeout_min() / LATE_TICK_PARTS
+            || self.scheduler.hopeful_queued() > 0
+    }
+
     /// A follower that wakes by itself tells its leader, whose heartbeat then comes before the election timeout.
     fn wake(&mut self, core: &mut Node, now: Timestamp, tells_leader: bool) {
         self.set_mode(Mode::Awake);
         let leader = core.leader().filter(|&leader| leader != self.slot.identity.node);
-        let is_connected = self.scheduler.watcher.with(|watch| {
+        let mut away = Vec::from_iter(core.membership().members());
+        self.scheduler.watcher.with(|watch| {
             if let Some(leader) = leader.filter(|_| tells_leader) {
                 watch.refuse(self.group(), leader);
             }
-            leader.is_none_or(|leader| watch.is_connected(leader))
+            // A leader that removes itself is no member.
+            away.extend(leader.filter(|leader| !away.contains(leader)));
+            away.retain(|&member| member != self.slot.identity.node && !watch.is_connected(member));
         });
-        core.wake(now, if is_connected { LeaderContact::Kept } else { LeaderContact::Lost });
+        core.wake(now, &away);
     }
 }
 
@@ -173,7 +201,10 @@ impl GroupSchedule {
             return None;
         }
         self.has_ticked = true;
-        Some(Input::Tick)
+        // The core would notice the stall only with its next write.
+        let is_stalled =
+            core.role() == RoleKind::Leader && self.scheduler.watcher.with(|it| it.is_stalled());
+        Some(if is_stalled { Input::StepDown } else { Input::Tick })
     }
 
     /// It is decided once the host is connected to a quorum.
@@ -192,12 +223,16 @@ impl GroupSchedule {
         first == Some(Some(own))
     }
 
-    fn begin_election(&mut self, core: &Node, turn: Turn, is_timed_out: bool) -> Option<Input> {
+    fn is_wanted(&self, core: &Node, turn: Turn) -> bool {
         let wanted_for = core.election_timeout_min().saturating_mul(WANTED_ELECTION_TIMEOUTS);
         let had_request = self.last_request.is_some_and(|last| turn.now.since(last) < wanted_for);
+        turn.has_requests || had_request
+    }
+
+    fn begin_election(&mut self, core: &Node, turn: Turn, is_timed_out: bool) -> Option<Input> {
         let urgency = if !self.scheduler.watcher.with(|it| it.reaches_quorum(core.membership())) {
             Urgency::Hopeless
-        } else if turn.has_requests || had_request {
+        } else if self.is_wanted(core, turn) {
             Urgency::Wanted
         } else if self.is_early {
             Urgency::First
@@ -302,6 +337,13 @@ impl Origin {
             | Input::SnapshotSent(_) => Self::Own,
         }
     }
+}
+
+/// Whether the leader passes on what a caller has proposed at another member.
+fn has_command(input: &Input) -> bool {
+    let Input::Message(message) = input else { return false };
+    let Body::AppendEntries(append) = message.body() else { return false };
+    append.entries().last().is_some_and(|entry| matches!(entry.payload, Payload::Command(_)))
 }
 
 fn point_of(core: &Node) -> SleepPoint {

@@ -44,6 +44,11 @@ impl Scheduler {
         lock(&self.elections).counts()
     }
 
+    /// How many groups wait to campaign, and can reach a quorum.
+    pub(crate) fn hopeful_queued(&self) -> usize {
+        lock(&self.elections).hopeful_queued()
+    }
+
     /// Returns whether the group may campaign. Otherwise its driver runs a cycle when it may.
     pub(super) fn request_election(&self, group: GroupId, urgency: Urgency) -> bool {
         lock(&self.elections).request(group, urgency)

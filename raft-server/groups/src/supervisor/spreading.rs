@@ -47,7 +47,7 @@ impl Spreading {
         for (group, phase) in groups {
             let handle = phase.handle().filter(|it| it.leadership().role == RoleKind::Leader);
             if let Some(handle) = handle
-                && let Some(to) = self.successor(parts.identity.node, group, handle)
+                && let Some(to) = self.successor(parts, group)
                 && let Some(count) = wanted.get_mut(&to).filter(|count| **count > 0)
             {
                 let Ok(place) = Arc::clone(&self.transfers).try_acquire_owned() else { return };
@@ -80,9 +80,9 @@ impl Spreading {
     }
 
     /// The core itself gives way to a higher priority.
-    fn successor(&self, own: NodeId, group: GroupId, handle: &NodeHandle) -> Option<NodeId> {
-        let in_force = handle.membership();
-        let membership = &in_force.borrow().membership;
+    fn successor(&self, parts: &Parts, group: GroupId) -> Option<NodeId> {
+        let own = parts.identity.node;
+        let membership = &parts.watcher.slots.get(group)?.state().membership.clone()?;
         let first =
             first_voter(group, membership, |it| it == own || self.connected.contains_key(&it))?;
         (membership.priority(first) == membership.priority(own)).then_some(first)

@@ -1,14 +1,15 @@
 //! Runs a host until it stops.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
+use futures_util::future::join_all;
 use raft_core::Settings;
-use raft_server_node::StopReason;
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use raft_server_node::{NodeHandle, StopReason};
+use tokio::task::coop::unconstrained;
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::spreading::Spreading;
 use crate::parts::Parts;
@@ -17,8 +18,11 @@ use crate::unpoisoned::lock;
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::groups::host";
 
-/// The least time between two host messages to a peer: each costs a stream of QUIC.
-const FLUSH_PAUSE: Duration = Duration::from_millis(2);
+/// The least time between two host messages to a peer: each takes one of 30 streams of QUIC for a round trip.
+const FLUSH_PAUSE: Duration = Duration::from_millis(5);
+/// Followers wake for elections while fewer groups wait for a cycle or a campaign, and a few after each pause in any case.
+const BACKLOG_MAX: usize = 128;
+const UNLED_WOKEN_MIN: usize = 4;
 /// How long the end waits for the transport.
 const END_TIME_MAX: Duration = Duration::from_secs(5);
 
@@ -98,13 +102,15 @@ impl Supervisor {
             }
         };
         let running = parts.registry.close();
-        let mut stopping: FuturesUnordered<_> =
-            running.iter().map(|group| group.shutdown()).collect();
+        let mut stopping = pin!(stop_groups(&parts, &running));
         loop {
             tokio::select! {
                 biased;
                 _ = ticks.tick() => parts.machine.replace_held_threads(),
-                next = stopping.next() => if next.is_none() { return reason },
+                have_ended = &mut stopping => return match reason {
+                    StopReason::Shutdown if !have_ended => StopReason::ShutdownTimedOut { port: "state machine" },
+                    _ => reason,
+                },
             }
         }
     }
@@ -114,6 +120,7 @@ impl Supervisor {
         let parts = &self.parts;
         let leading = parts.scheduler.leading.load(Ordering::Relaxed);
         parts.watcher.with(|watch| watch.on_tick(leading, is_stalled));
+        parts.watcher.review_transfers();
         parts.machine.replace_held_threads();
         if parts.scheduler.budget.set_groups(parts.registry.len()) {
             parts.watcher.slots.all().iter().for_each(|slot| slot.ring());
@@ -137,12 +144,29 @@ impl Supervisor {
     }
 }
 
+/// Also waits for the groups that are started or destroyed. Returns false if a call of a port is left behind.
+async fn stop_groups(parts: &Parts, running: &[NodeHandle]) -> bool {
+    let began = Instant::now();
+    // With a budget, each poll would end a few of them and visit all others.
+    join_all(running.iter().map(|group| unconstrained(group.shutdown()))).await;
+    let is_busy = || parts.registry.has_changes() || parts.machine.has_workers();
+    while is_busy() {
+        if began.elapsed() > parts.limits.shutdown_time_max {
+            return false;
+        }
+        sleep(FLUSH_PAUSE).await;
+    }
+    true
+}
+
 async fn flush(parts: &Parts) {
     let wires = &parts.watcher.wires;
     loop {
         if let Some(peers) = wires.flush() {
             parts.watcher.with(|watch| watch.set_peers(peers.into_iter()));
         }
+        let backlog = parts.machine.ready_drivers() + parts.scheduler.hopeful_queued();
+        parts.watcher.wake_unled(BACKLOG_MAX.saturating_sub(backlog).max(UNLED_WOKEN_MIN));
         sleep(FLUSH_PAUSE).await;
         wires.due.notified().await;
     }

@@ -13,13 +13,18 @@ use raft_server_node::{NodeTask, NodeThread, SimulatedHost};
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
+use super::drivers::Drivers;
 use super::pool::Pool;
 use crate::limits::HostLimits;
+use crate::slots::Slot;
 use crate::unpoisoned::lock;
 
-/// The threads that read entries, and those that write snapshots: usually, and with held ones.
+/// The threads that read entries: usually, and with held ones.
 const READ_THREADS: (usize, usize) = (2, 16);
-const SNAPSHOT_THREADS: (usize, usize) = (2, 8);
+/// Those that usually write snapshots. State machines can hold them, so they have the bound of their threads.
+const SNAPSHOT_THREADS: usize = 2;
+/// The cycles between two turns of the other tasks: about a millisecond.
+const SLICE_MAX: usize = 128;
 
 /// A worker ends a moment after its node has stopped.
 const END_CHECKS: u32 = 100;
@@ -34,15 +39,17 @@ pub(crate) struct Machine {
     /// With the machine of the host itself.
     simulation: Option<(Simulation, Arc<dyn SimulatedHost>)>,
     pools: [(NodeThread, Arc<Pool>); 4],
+    drivers: Arc<Drivers>,
     /// How many workers each group has, if any.
     workers: Mutex<BTreeMap<GroupId, usize>>,
 }
 
 /// The pools as one group uses them.
-#[derive(Clone)]
 struct GroupWorkers {
     machine: Arc<Machine>,
-    group: GroupId,
+    slot: Arc<Slot>,
+    /// Dropped after the driver.
+    after_driver: Mutex<Option<Box<dyn Send>>>,
 }
 
 impl Machine {
@@ -50,28 +57,44 @@ impl Machine {
         let pool = |thread, name, (threads, threads_max)| {
             (thread, Pool::new(format!("raft-{node}-{name}"), threads, threads_max))
         };
-        Self {
+        let log = pool(NodeThread::Log, "log", (1, 1));
+        let read = pool(NodeThread::Read, "read", READ_THREADS);
+        let apply =
+            pool(NodeThread::Apply, "apply", (limits.apply_threads, limits.apply_threads_max));
+        let snapshot =
+            pool(NodeThread::Snapshot, "snapshot", (SNAPSHOT_THREADS, limits.apply_threads_max));
+        // A simulated machine may crash after any cycle.
+        let slice_max = if simulation.is_some() { 1 } else { SLICE_MAX };
+        let machine = Self {
             runtime: Handle::current(),
             simulation: simulation.map(|of| {
                 let own = of(None);
                 (of, own)
             }),
+            drivers: Drivers::new(
+                slice_max,
+                [&log, &read, &apply].map(|(_, pool)| Arc::clone(pool)),
+            ),
             workers: Mutex::default(),
-            pools: [
-                pool(NodeThread::Log, "log", (1, 1)),
-                pool(NodeThread::Read, "read", READ_THREADS),
-                pool(NodeThread::Apply, "apply", (limits.apply_threads, limits.apply_threads_max)),
-                pool(NodeThread::Snapshot, "snapshot", SNAPSHOT_THREADS),
-            ],
-        }
+            pools: [log, read, apply, snapshot],
+        };
+        (0..machine.runtime.metrics().num_workers())
+            .for_each(|_| machine.spawn(machine.drivers.runner()));
+        machine
     }
 
     pub(crate) fn simulation_of(&self, group: GroupId) -> Option<Arc<dyn SimulatedHost>> {
         self.simulation.as_ref().map(|(of, _)| of(Some(group)))
     }
 
-    pub(crate) fn workers_of(self: &Arc<Self>, group: GroupId) -> Arc<dyn WorkerPool> {
-        Arc::new(GroupWorkers { machine: Arc::clone(self), group })
+    /// `after_driver` is dropped when the node of the group has stopped, or has failed to start.
+    pub(crate) fn workers_of(
+        self: &Arc<Self>,
+        slot: Arc<Slot>,
+        after_driver: impl Send + 'static,
+    ) -> Arc<dyn WorkerPool> {
+        let after_driver = Mutex::new(Some(Box::new(after_driver) as Box<dyn Send>));
+        Arc::new(GroupWorkers { machine: Arc::clone(self), slot, after_driver })
     }
 
     /// Waits a moment for the workers of the last node of a group. Returns false if one is left behind in a call.
@@ -93,14 +116,14 @@ impl Machine {
         }
     }
 
-    /// Runs a task to its end, also if its result is dropped. `None` if the runtime drops it.
+    /// Runs a task among the drivers to its end, also if its result is dropped. `None` if the runtime drops it.
     pub(crate) fn complete<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
         &self,
         task: F,
     ) -> impl Future<Output = Option<T>> + use<T, F> {
         let (outcome, receiver) = oneshot::channel();
         let task = Box::pin(task);
-        self.spawn(async move { drop(outcome.send(task.await)) });
+        self.drivers.spawn(None, Box::pin(async move { drop(outcome.send(task.await)) }), ());
         async { receiver.await.ok() }
     }
 
@@ -147,7 +170,16 @@ impl Machine {
         self.pools.iter().map(|(_, pool)| pool.thread_count()).sum()
     }
 
+    pub(crate) fn ready_drivers(&self) -> usize {
+        self.drivers.ready_count()
+    }
+
+    pub(crate) fn has_workers(&self) -> bool {
+        !lock(&self.workers).is_empty()
+    }
+
     pub(crate) fn close(&self) {
+        self.drivers.close();
         self.pools.iter().for_each(|(_, pool)| pool.close());
     }
 
@@ -165,23 +197,32 @@ impl Drop for Machine {
 
 impl WorkerPool for GroupWorkers {
     fn spawn(&self, thread: NodeThread, work: NodeTask) {
-        *lock(&self.machine.workers).entry(self.group).or_default() += 1;
-        let counted = Counted(self.clone());
+        let group = self.slot.identity.group;
+        *lock(&self.machine.workers).entry(group).or_default() += 1;
+        let counted = Counted(Arc::clone(&self.machine), group);
         let work = Box::pin(async move {
             work.await;
             drop(counted);
         });
-        self.machine.spawn_work(thread, Some(self.group), work);
+        self.machine.spawn_work(thread, Some(group), work);
+    }
+
+    fn drive(&self, driver: NodeTask) {
+        self.machine.drivers.spawn(
+            Some(Arc::clone(&self.slot)),
+            driver,
+            lock(&self.after_driver).take(),
+        );
     }
 }
 
 /// A worker that has not ended.
-struct Counted(GroupWorkers);
+struct Counted(Arc<Machine>, GroupId);
 
 impl Drop for Counted {
     fn drop(&mut self) {
-        let mut workers = lock(&self.0.machine.workers);
-        if let Entry::Occupied(mut count) = workers.entry(self.0.group) {
+        let mut workers = lock(&self.0.workers);
+        if let Entry::Occupied(mut count) = workers.entry(self.1) {
             *count.get_mut() -= 1;
             if *count.get() == 0 {
                 count.remove();

@@ -1,5 +1,6 @@
 //! Where the work of all groups runs.
 
+mod drivers;
 mod machine;
 mod pool;
 

@@ -43,6 +43,8 @@ struct State {
     /// The threads that wait for work, and how many of them are notified.
     waiting: usize,
     notified: usize,
+    /// The callers that will wake threads for the jobs that arrive meanwhile.
+    deferring: usize,
     is_closed: bool,
 }
 
@@ -96,16 +98,34 @@ impl Pool {
         self.work.notify_all();
     }
 
+    /// No thread is woken until [`wake_deferred`](Self::wake_deferred): it would find one job of many.
+    pub(super) fn defer_wakes(&self) {
+        lock(&self.state).deferring += 1;
+    }
+
+    pub(super) fn wake_deferred(self: &Arc<Self>) {
+        let mut state = lock(&self.state);
+        state.deferring -= 1;
+        self.wake_threads(state);
+    }
+
     fn push(self: &Arc<Self>, job: Job) {
         let mut state = lock(&self.state);
         state.jobs.push_back(job);
-        if state.waiting > state.notified {
-            state.notified += 1;
-            drop(state);
-            self.work.notify_one();
-        } else if state.threads.len() < self.threads {
+        if state.deferring == 0 {
+            self.wake_threads(state);
+        }
+    }
+
+    fn wake_threads(self: &Arc<Self>, mut state: MutexGuard<'_, State>) {
+        let unserved = state.jobs.len().saturating_sub(state.notified);
+        let woken = unserved.min(state.waiting - state.notified);
+        state.notified += woken;
+        for _ in 0..(unserved - woken).min(self.threads.saturating_sub(state.threads.len())) {
             self.add_thread(&mut state);
         }
+        drop(state);
+        (0..woken).for_each(|_| self.work.notify_one());
     }
 
     fn add_thread(self: &Arc<Self>, state: &mut State) {

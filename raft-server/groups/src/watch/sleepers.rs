@@ -11,6 +11,7 @@ use raft_core::{GroupId, Membership, NodeId};
 use super::digests::{BUCKETS, Digests, bucket_of};
 use super::hosts::Hosts;
 use super::notes::{Beacon, SleepPoint, WatchNote};
+use super::rank::first_voter;
 
 /// A digest differs for a moment whenever a group falls asleep or wakes.
 const DIFFERENCES_MAX: u8 = 3;
@@ -58,7 +59,7 @@ pub enum Action {
     Offer(GroupId, NodeId, SleepPoint),
     /// Wake this group. It may still have its leader.
     Wake(GroupId),
-    /// Wake this follower for an election.
+    /// Wake this follower for an election: now, or later if it still is [unled](Watch::unled).
     Elect(GroupId),
     /// This peer is connected now.
     Connected(NodeId),
@@ -157,6 +158,22 @@ impl Watch {
         self.hosts.peers().map(move |peer| (peer, leading(peer)))
     }
 
+    /// Whether this follower sleeps and has lost its leader; if so, whether this host is the first to campaign.
+    #[must_use]
+    pub fn unled(&self, group: GroupId) -> Option<bool> {
+        let (Sleeper { leader, membership, .. }, own) =
+            (self.sleepers.get(&group)?, self.hosts.own);
+        let is_available = |voter| voter == own || self.is_connected(voter);
+        (*leader != own && self.hosts.has_lost(*leader, membership))
+            .then(|| first_voter(group, membership, is_available) == Some(own))
+    }
+
+    /// Whether the log of this host makes no progress.
+    #[must_use]
+    pub const fn is_stalled(&self) -> bool {
+        self.hosts.is_stalled
+    }
+
     /// How many groups sleep.
     #[must_use]
     pub fn asleep(&self) -> usize {
@@ -230,7 +247,9 @@ impl Watch {
     /// beacons.
     fn review(&mut self, has_news: bool) -> bool {
         let before = mem::replace(&mut self.connected, self.hosts.connected());
-        let has_changed = before != self.connected;
+        if before == self.connected && !has_news {
+            return false;
+        }
         let gained = self.connected.iter().filter(|peer| !before.contains(peer));
         self.actions.extend(gained.copied().map(Action::Connected));
         let mut has_lost = false;
@@ -239,8 +258,7 @@ impl Watch {
             has_lost = true;
         }
         // Only a follower of a host that is lost can need an election.
-        let misses_leader = || self.followed.peers().any(|peer| !self.hosts.is_connected(peer));
-        if (has_changed || has_news) && misses_leader() {
+        if self.followed.peers().any(|peer| !self.hosts.is_connected(peer)) {
             let is_unled = |(_, it): &(&GroupId, &Sleeper)| {
                 it.leader != self.hosts.own && self.hosts.has_lost(it.leader, &it.membership)
             };

@@ -1,7 +1,6 @@
 //! The loop that owns the core.
 
 use std::future::poll_fn;
-use std::mem;
 use std::ops::ControlFlow;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
@@ -9,10 +8,10 @@ use std::task::Poll;
 use std::time::Duration;
 
 use raft_core::ports::Transport;
-use raft_core::{Body, Effect, HaltReason, Input, Message, RoleKind, Timestamp};
+use raft_core::{Body, Effect, HaltReason, Input, Timestamp};
 use raft_inline_tasks::{end_turn, is_polled_inline, return_home};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::digests::DigestComparison;
 use super::forwarding::Forwarding;
@@ -24,7 +23,8 @@ use super::pending_requests::PendingRequests;
 use super::snapshots::SnapshotDispatch;
 use crate::clock::{Clock, Timer};
 use crate::error::StopReason;
-use crate::hosted::{Doorbell, Schedule, StartSchedule, Turn};
+use crate::host::yield_turn;
+use crate::hosted::Schedule;
 use crate::mailbox::arrivals::{ApplierReport, Arrivals};
 use crate::observation::counters::Counters;
 use crate::observation::event_log::EventLog;
@@ -38,9 +38,6 @@ use crate::threads::log_reader::ReadTask;
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::driver";
 
-/// How long a shutdown waits for the transport, whose transfers may wait for a disk that does not respond.
-const TRANSPORT_END_TIME_MAX: Duration = Duration::from_secs(2);
-
 /// With more pending requests the load is not low.
 const INLINE_REQUESTS_MAX: usize = 8;
 
@@ -49,19 +46,20 @@ const INLINE_REQUESTS_MAX: usize = 8;
 /// Fields are dropped in the order of declaration: the transport is closed and the threads have
 /// ended when the guard reports that the node has stopped.
 pub(crate) struct Driver {
-    pub(super) core: raft_core::Node,
-    clock: Clock,
+    /// With it the driver would be just above a size class of allocators.
+    pub(super) core: Box<raft_core::Node>,
+    pub(super) clock: Clock,
     /// The core's time in the current cycle.
     pub(super) now: Timestamp,
     timer: Timer,
     pauses: Pauses,
     /// `None` unless the node is one of the groups of a host.
     pub(super) schedule: Option<Box<dyn Schedule>>,
-    incidents: Incidents,
-    /// The content of the mailbox; empty between cycles.
-    arrivals: Arrivals,
+    pub(super) incidents: Incidents,
+    /// The content of the mailbox; empty between cycles, and `None` then in a host of many groups.
+    arrivals: Option<Box<Arrivals>>,
     /// Empty between steps.
-    effects: Vec<Effect>,
+    pub(super) effects: Vec<Effect>,
     /// Notified at the end of the cycle in which the core has taken their admin commands.
     pub(super) taken_commands: Vec<oneshot::Sender<()>>,
     pub(super) next_batch: NextBatch,
@@ -69,21 +67,21 @@ pub(crate) struct Driver {
     pub(super) requests: PendingRequests,
     forwarding: Forwarding,
     digests: DigestComparison,
-    transport: Arc<dyn Transport>,
+    pub(super) transport: Arc<dyn Transport>,
     peers: PeerSet,
     pub(super) threads: Threads,
-    snapshots: SnapshotDispatch,
+    pub(super) snapshots: SnapshotDispatch,
     events: EventLog,
     pub(super) counters: Arc<Counters>,
     /// The leadership at the end of the last cycle.
-    leadership: Leadership,
+    pub(super) leadership: Leadership,
     /// Set when the core has halted.
-    halt: Option<HaltReason>,
-    drain_time_max: Duration,
+    pub(super) halt: Option<HaltReason>,
+    pub(super) drain_time_max: Duration,
     /// When a shutdown no longer waits for pending requests; set once a shutdown was requested.
-    drain_deadline: Option<Instant>,
-    shared: Arc<Shared>,
-    stop: StopGuard,
+    pub(super) drain_deadline: Option<Instant>,
+    pub(super) shared: Arc<Shared>,
+    pub(super) stop: StopGuard,
 }
 
 impl Driver {
@@ -107,13 +105,13 @@ impl Driver {
         Self {
             leadership: Leadership::of(&core),
             incidents: Incidents::new(shared.recordings.clone(), &core),
-            core,
+            core: Box::new(core),
             now: clock.now(),
             pauses: Pauses::new(clock.now(), Arc::clone(&shared.running_clock)),
             clock,
             timer: Timer::new(),
             schedule: None,
-            arrivals: Arrivals::default(),
+            arrivals: None,
             effects: Vec::new(),
             taken_commands: Vec::new(),
             next_batch: NextBatch::new(shared.mailbox.limits()),
@@ -135,16 +133,6 @@ impl Driver {
         }
     }
 
-    /// Leaves the ticks to the host of the node, if it has one.
-    pub(crate) fn scheduled_by(mut self, start: Option<StartSchedule>) -> Self {
-        if let Some(start) = start {
-            let doorbell = Doorbell(Arc::clone(&self.shared.mailbox));
-            doorbell.ring();
-            self.schedule = Some(start(doorbell));
-        }
-        self
-    }
-
     /// Runs the node until it stops. A panic of the core or the transport stops this node only. The boxes keep the task
     /// small: it would have room for the driver several times.
     pub(crate) async fn run(mut self: Box<Self>) {
@@ -152,6 +140,7 @@ impl Driver {
         let reason = loop {
             self.receive().await;
             match panic::catch_unwind(AssertUnwindSafe(|| self.cycle())) {
+                Ok(ControlFlow::Continue(())) if self.schedule.is_some() => {}
                 Ok(ControlFlow::Continue(())) => self.yield_to_tasks().await,
                 Ok(ControlFlow::Break(reason)) => break reason,
                 Err(panic) => {
@@ -172,6 +161,11 @@ impl Driver {
             if self.is_resting() { Timestamp(u64::MAX) } else { self.pauses.deadline(&self.core) };
         let deadline = self.clock.instant(others.into_iter().flatten().fold(of_core, Ord::min));
         self.timer.set(self.drain_deadline.map_or(deadline, |drain| drain.min(deadline)));
+        if self.schedule.is_some() && (self.timer.is_elapsed() || self.shared.mailbox.has_content())
+        {
+            // The other groups come before the next cycle.
+            yield_turn().await;
+        }
         let Self { shared, arrivals, timer, .. } = self;
         poll_fn(|context| match shared.mailbox.poll_take(context, arrivals) {
             Poll::Ready(()) => Poll::Ready(()),
@@ -193,7 +187,7 @@ impl Driver {
     /// Steps the core with all arrivals, then passes the collected work to the threads. Completions
     /// and messages come before requests, so that one append carries the consequences of all.
     fn cycle(&mut self) -> ControlFlow<StopReason> {
-        let mut arrivals = mem::take(&mut self.arrivals);
+        let mut arrivals = self.arrivals.take().unwrap_or_default();
         self.now = self.clock.now();
         if self.is_resting() {
             self.pauses.excuse(self.now);
@@ -221,30 +215,12 @@ impl Driver {
         self.incidents.on_cycle(self.now, &self.core, has_paused, &mut arrivals);
         let outcome = self.check_stop(&mut arrivals);
         arrivals.reset_weights();
+        // Among thousands of groups it would have left the caches by the next cycle.
+        self.arrivals = self.schedule.is_none().then_some(arrivals);
         if self.is_resting() {
             self.shrink();
-        } else {
-            self.arrivals = arrivals;
         }
         outcome
-    }
-
-    /// Whether the host withholds the ticks.
-    fn is_resting(&self) -> bool {
-        self.schedule.as_ref().is_some_and(|schedule| schedule.withholds_ticks())
-    }
-
-    /// Whether the host has no memory for further entries of this group.
-    pub(super) fn is_over_budget(&self) -> bool {
-        self.schedule.as_ref().is_some_and(|schedule| schedule.is_over_budget())
-    }
-
-    /// Frees the room that the last load has needed.
-    fn shrink(&mut self) {
-        self.effects = Vec::new();
-        self.requests.shrink();
-        self.threads.shrink();
-        self.shared.mailbox.shrink();
     }
 
     /// Passes the collected work to the threads, except for entries that may wait for further ones.
@@ -311,7 +287,7 @@ impl Driver {
                     }
                 }
                 Effect::Event(event) => {
-                    self.peers.on_event(&event);
+                    self.peers.on_event(&event, &self.core);
                     self.events.record(event);
                 }
                 Effect::Halt(reason) => self.halt = Some(reason),
@@ -360,11 +336,7 @@ impl Driver {
 
     fn step_messages(&mut self, arrivals: &mut Arrivals) {
         self.counters.messages_received.add(arrivals.messages.len() as u64);
-        if self.is_over_budget() {
-            let count = arrivals.messages.len();
-            arrivals.messages.retain(|message| !has_entries(message));
-            self.counters.inbox_dropped.add((count - arrivals.messages.len()) as u64);
-        }
+        self.drop_entries_over_budget(arrivals);
         for message in arrivals.messages.drain(..) {
             // A snapshot is installed once this host holds its data: `SnapshotReport::Received`.
             if !matches!(message.body(), Body::InstallSnapshot(_)) {
@@ -387,11 +359,6 @@ impl Driver {
         if self.core.deadline() <= self.now && simulation.is_none_or(|host| host.may_tick()) {
             self.step_in_turn(Input::Tick);
         }
-    }
-
-    fn scheduled_input(&mut self) -> Option<Input> {
-        let has_requests = !self.requests.is_empty() || self.next_batch.deadline().is_some();
-        self.schedule.as_mut()?.next_input(&mut self.core, Turn { now: self.now, has_requests })
     }
 
     fn step_in_turn(&mut self, input: Input) {
@@ -421,109 +388,14 @@ impl Driver {
             tracing::error!(target: TARGET, "{found}");
         }
         self.snapshots.finish_cycle();
-        self.peers.observe(&self.core, self.now);
+        self.peers.observe(&self.core, self.leader_in_contact(), self.now);
         if !arrivals.status_requests.is_empty() {
             // The time of a sleep would look like a loss of contact.
             let now = if self.is_resting() { Timestamp(0) } else { self.now };
-            self.shared.status.send_replace(PublishedStatus::of(&self.core, now));
+            self.shared.publish_status(PublishedStatus::of(&self.core, now));
         }
         for waiting in arrivals.status_requests.drain(..).chain(self.taken_commands.drain(..)) {
             let _ = waiting.send(());
-        }
-    }
-
-    /// Whether the node stops: a part of it has failed, the core has halted, or a shutdown was
-    /// requested and no request is pending or the time for that is over.
-    fn check_stop(&mut self, arrivals: &mut Arrivals) -> ControlFlow<StopReason> {
-        if let Some(reason) = arrivals.failure.take() {
-            return ControlFlow::Break(reason);
-        }
-        if let Some(reason) = self.halt.take() {
-            return ControlFlow::Break(StopReason::Halted(reason));
-        }
-        if mem::take(&mut arrivals.shutdown) {
-            self.drain_deadline.get_or_insert_with(|| Instant::now() + self.drain_time_max);
-        }
-        match self.drain_deadline {
-            Some(deadline) if self.requests.is_empty() || deadline <= Instant::now() => {
-                ControlFlow::Break(StopReason::Shutdown)
-            }
-            Some(_) | None => ControlFlow::Continue(()),
-        }
-    }
-
-    /// Waits until the threads have finished their work, ends all requests, and frees the transport.
-    async fn shut_down(mut self: Box<Self>, reason: StopReason) {
-        self.incidents.on_stop(self.now, &self.core, &reason);
-        self.publish_last_status();
-        self.shared.leading.send_replace(None);
-        self.shared.mailbox.stop();
-        self.snapshots.on_role(RoleKind::Follower, &*self.transport);
-        if matches!(reason, StopReason::Shutdown) {
-            self.threads.submit_to_applier();
-        }
-        let left_behind = self.threads.finish().await;
-        let mut remaining = self.shared.mailbox.close();
-        for report in remaining.applier_reports.drain(..) {
-            // The core takes no further inputs.
-            drop(self.requests.complete(report));
-        }
-        self.requests.abandon_all(self.leadership.leader);
-        self.counters.pending.set(0);
-        self.counters.pending_proposals.set(0);
-        remaining.proposals.extend(self.next_batch.take());
-        remaining.refuse_requests();
-        let reason = match (reason, left_behind) {
-            (StopReason::Shutdown, Some(thread)) => {
-                StopReason::ShutdownTimedOut { port: thread.port() }
-            }
-            (reason, _) => reason,
-        };
-        if matches!(reason, StopReason::Shutdown) {
-            tracing::info!(target: TARGET, "the node has shut down");
-        } else {
-            let error: &dyn std::error::Error = &reason;
-            tracing::error!(target: TARGET, error, "the node has stopped");
-        }
-        self.stop.reason = Some(reason);
-        self.shared.close_snapshots();
-        let freed = async {
-            self.transport.free_resources().await;
-            if left_behind.is_none() {
-                self.snapshots.close().await;
-            }
-        };
-        if timeout(TRANSPORT_END_TIME_MAX, freed).await.is_err() {
-            tracing::warn!(target: TARGET, "the transport still has its port or the snapshot store");
-        }
-        self.incidents.last_saved().await;
-    }
-
-    fn publish_last_status(&self) {
-        // A core that has panicked in a step may panic again.
-        let status =
-            panic::catch_unwind(AssertUnwindSafe(|| PublishedStatus::of(&self.core, self.now)));
-        if let Ok(status) = status {
-            self.shared.status.send_replace(status);
-        }
-    }
-}
-
-fn has_entries(message: &Message) -> bool {
-    let body = message.body();
-    matches!(body, Body::Propose(_))
-        || matches!(body, Body::AppendEntries(append) if !append.entries().is_empty())
-}
-
-impl Drop for Driver {
-    fn drop(&mut self) {
-        // The runtime drops a driver that has not shut down.
-        if self.stop.reason.is_none() {
-            self.publish_last_status();
-        }
-        self.incidents.on_drop(self.now, &self.core);
-        if let Some(simulation) = self.clock.host().simulation() {
-            simulation.core_ended(&self.core);
         }
     }
 }

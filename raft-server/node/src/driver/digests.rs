@@ -84,7 +84,7 @@ impl DigestComparison {
         let complete_to = self.computing.map_or(applied, |it| applied.min(it.previous()));
         for (from, Digests { leader_applied, digests }) in arrivals.peer_digests.drain(..) {
             match leader_applied {
-                None if leads && self.shared.membership.borrow().membership.contains(from) => {
+                None if leads && self.shared.membership.known().membership.contains(from) => {
                     let digests = self.compare(from, &digests);
                     send(from, Digests { leader_applied: Some(complete_to), digests });
                 }
@@ -114,7 +114,7 @@ impl DigestComparison {
             }
             DeferredDigest::Ended(index, digest) if self.computing == Some(index) => {
                 self.computing = None;
-                let earlier = self.shared.digests.borrow().by_index.get(&index).cloned();
+                let earlier = self.shared.digests.read(|it| it.by_index.get(&index).cloned());
                 digest.into_iter().for_each(|digest| self.add(index, digest));
                 self.shared.digests.send_modify(|it| it.is_computing = false);
                 let request = |it| Digests { leader_applied: None, digests: vec![(index, it)] };
@@ -146,7 +146,7 @@ impl DigestComparison {
             self.computing = self.computing.filter(|&index| index >= core.log_base().index);
         }
         let leader = core.leader().or(self.leader);
-        let membership = self.shared.membership.borrow().version;
+        let membership = self.shared.membership.known().version;
         if is_restored || (leader, membership) != (self.leader, self.membership) {
             let (own, computing) = (std::mem::take(&mut self.own), self.computing);
             self.shared.digests.send_modify(|known| {

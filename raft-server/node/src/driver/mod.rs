@@ -5,6 +5,7 @@ mod cycle;
 mod digests;
 mod files_questions;
 mod forwarding;
+mod hosting;
 mod incidents;
 mod next_apply;
 mod next_batch;
@@ -12,5 +13,6 @@ mod pauses;
 pub(crate) mod pending_requests;
 mod requests;
 mod snapshots;
+mod stop;
 
 pub(crate) use cycle::Driver;

@@ -28,7 +28,7 @@ impl NodeHandle {
         } else if status.raft_age >= STATUS_TIME_MAX {
             host.push(HostFinding::DriverSilent { age: status.raft_age });
         }
-        host.extend(shared.divergences.borrow().iter().copied().map(HostFinding::Diverged));
+        host.extend(shared.divergences.get().into_iter().map(HostFinding::Diverged));
         host.extend(self.exclusion().map(HostFinding::Excluded));
         if let Some(write) = shared.counters.log_write() {
             let (elapsed, changes, bytes) = (write.began.elapsed(), write.changes, write.bytes);
@@ -52,7 +52,7 @@ impl NodeHandle {
         for insight in insights {
             insight.explain(&mut host);
         }
-        let raft = shared.status.borrow().explanation.clone();
+        let raft = shared.status(|it| it.explanation.clone());
         NodeExplanation { raft, host }
     }
 
@@ -60,7 +60,7 @@ impl NodeHandle {
     /// if it led. [`leadership`](Self::leadership) of a learner names a failed leader until there is another.
     #[must_use]
     pub fn leader_in_contact(&self) -> Option<NodeId> {
-        self.shared().status.borrow().leader_in_contact
+        self.shared().status(|it| it.leader_in_contact)
     }
 
     /// Why the node takes no part in its cluster, if it does not: it was removed, is not added yet, or has
@@ -68,7 +68,7 @@ impl NodeHandle {
     #[must_use]
     pub fn exclusion(&self) -> Option<Exclusion> {
         let shared = self.shared();
-        let participation = shared.membership.borrow().participation;
+        let participation = shared.membership.known().participation;
         let leader = self.leadership().leader;
         Exclusion::of(shared.identity, participation, leader, &shared.refusals.current())
     }

@@ -193,7 +193,7 @@ impl NodeHandle {
         shared.mailbox.request_status(published);
         // An error means that the node has stopped or that the driver does not respond.
         let _ = tokio::time::timeout(STATUS_TIME_MAX, receiver).await;
-        let status = shared.status.borrow().clone();
+        let status = shared.status(Clone::clone);
         let (inbox, proposals, reads) = shared.mailbox.depths();
         let counters = &shared.counters;
         let [pending, pending_proposals] = [&counters.pending, &counters.pending_proposals]
@@ -206,14 +206,14 @@ impl NodeHandle {
             refused_by: shared.refusals.current(),
             snapshots: shared.list_snapshots(),
             transfers: shared.snapshots().map(|own| own.transfers()).unwrap_or_default(),
-            stopped: shared.stopped.borrow().clone(),
+            stopped: shared.stopped.get(),
         }
     }
 
     /// The leader, as this node knows it. Cheap: no request to the driver.
     #[must_use]
     pub fn leadership(&self) -> Leadership {
-        *self.shared().leadership.borrow()
+        self.shared().leadership.get()
     }
 
     /// The leader whose log contradicts what is committed at this node, if there is one. The node refuses
@@ -221,7 +221,7 @@ impl NodeHandle {
     /// Cheap: no request to the driver.
     #[must_use]
     pub fn contradiction(&self) -> Option<Contradiction> {
-        *self.shared().contradiction.borrow()
+        self.shared().contradiction.get()
     }
 
     /// A receiver for the leader, now and after each change. It holds the latest value only.

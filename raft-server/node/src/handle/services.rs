@@ -64,8 +64,8 @@ impl NodeHandle {
             // A status that is older than the call would show an earlier round.
             let asked = std::time::Instant::now();
             self.status().await;
-            let status = self.shared().status.borrow();
-            status.heartbeat_rounds.filter(|_| status.raft.term == term && status.at >= asked)
+            self.shared()
+                .status(|it| it.heartbeat_rounds.filter(|_| it.raft.term == term && it.at >= asked))
         };
         let Some((begun, _)) = rounds().await else { return false };
         let (outcome, _receiver) = oneshot::channel();

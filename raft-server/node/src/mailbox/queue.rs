@@ -36,7 +36,7 @@ pub(crate) struct Mailbox {
 #[derive(Debug, Default)]
 struct State {
     phase: Phase,
-    arrivals: Arrivals,
+    arrivals: Option<Box<Arrivals>>,
     /// Whether `arrivals` has content that the driver has not taken.
     pending: bool,
     driver: Option<Waker>,
@@ -76,7 +76,7 @@ impl Mailbox {
         if state.phase > Phase::Open {
             return Err(ProposeError::Stopped);
         }
-        let queued = &mut state.arrivals;
+        let queued = state.arrivals();
         let bytes = queued.proposal_bytes.saturating_add(added_bytes);
         let full = queued.proposals.len() + proposals.as_ref().len() > self.limits.proposals_max
             || bytes > self.limits.proposals_bytes_max;
@@ -95,7 +95,7 @@ impl Mailbox {
         if state.phase > Phase::Open {
             return Err(ReadError::Stopped);
         }
-        let queued = &mut state.arrivals;
+        let queued = state.arrivals();
         let bytes = queued.read_bytes.saturating_add(read.query_bytes());
         let full =
             queued.reads.len() >= self.limits.reads_max || bytes > self.limits.reads_bytes_max;
@@ -114,10 +114,10 @@ impl Mailbox {
         if state.phase > Phase::Open {
             return Err(TransferError::Stopped);
         }
-        if state.arrivals.transfers.len() >= TRANSFERS_MAX {
+        if state.arrivals().transfers.len() >= TRANSFERS_MAX {
             return Err(busy(Budget::QueuedChanges).into());
         }
-        state.arrivals.transfers.push(transfer);
+        state.arrivals().transfers.push(transfer);
         wake(state);
         Ok(())
     }
@@ -128,10 +128,10 @@ impl Mailbox {
         if state.phase > Phase::Open {
             return Err(SnapshotRequestError::Stopped);
         }
-        if state.arrivals.snapshot_requests.len() >= SNAPSHOT_REQUESTS_MAX {
+        if state.arrivals().snapshot_requests.len() >= SNAPSHOT_REQUESTS_MAX {
             return Err(SnapshotRequestError::Busy);
         }
-        state.arrivals.snapshot_requests.push(request);
+        state.arrivals().snapshot_requests.push(request);
         wake(state);
         Ok(())
     }
@@ -145,10 +145,10 @@ impl Mailbox {
         if state.phase > Phase::Open {
             return Err(ChangeMembershipError::Stopped);
         }
-        if state.arrivals.membership_changes.len() >= TRANSFERS_MAX {
+        if state.arrivals().membership_changes.len() >= TRANSFERS_MAX {
             return Err(busy(Budget::QueuedChanges).into());
         }
-        state.arrivals.membership_changes.push(change);
+        state.arrivals().membership_changes.push(change);
         wake(state);
         Ok(())
     }
@@ -159,10 +159,10 @@ impl Mailbox {
         if state.phase > Phase::Open {
             return Err(Refusal::Stopped);
         }
-        if state.arrivals.leader_requests.len() >= TRANSFERS_MAX {
+        if state.arrivals().leader_requests.len() >= TRANSFERS_MAX {
             return Err(busy(Budget::QueuedChanges));
         }
-        state.arrivals.leader_requests.push(request);
+        state.arrivals().leader_requests.push(request);
         wake(state);
         Ok(())
     }
@@ -171,7 +171,7 @@ impl Mailbox {
     pub(crate) fn admin(&self, command: AdminCommand) {
         let mut state = self.state();
         if state.phase == Phase::Open {
-            state.arrivals.admin_commands.push(command);
+            state.arrivals().admin_commands.push(command);
             wake(state);
         }
     }
@@ -181,7 +181,7 @@ impl Mailbox {
     pub(crate) fn request_status(&self, published: oneshot::Sender<()>) {
         let mut state = self.state();
         if state.phase < Phase::Stopping {
-            state.arrivals.status_requests.push(published);
+            state.arrivals().status_requests.push(published);
             wake(state);
         }
     }
@@ -194,7 +194,7 @@ impl Mailbox {
             return 0;
         }
         for (message, bytes) in messages {
-            let queued = &mut state.arrivals;
+            let queued = state.arrivals();
             let total = queued.message_bytes.saturating_add(bytes);
             let full = queued.messages.len() >= self.limits.inbox_messages_max
                 || total > self.limits.inbox_bytes_max;
@@ -213,7 +213,7 @@ impl Mailbox {
     pub(crate) fn request_recording(&self, taken: oneshot::Sender<Recording>) {
         let mut state = self.state();
         if state.phase < Phase::Stopping {
-            state.arrivals.recording_requests.push(taken);
+            state.arrivals().recording_requests.push(taken);
             wake(state);
         }
     }
@@ -223,7 +223,7 @@ impl Mailbox {
     pub(crate) fn post(&self, add: impl FnOnce(&mut Arrivals)) {
         let mut state = self.state();
         if state.phase < Phase::Closed {
-            add(&mut state.arrivals);
+            add(state.arrivals());
             wake(state);
         }
     }
@@ -241,8 +241,16 @@ impl Mailbox {
         });
     }
 
+    pub(crate) fn has_content(&self) -> bool {
+        self.state().pending
+    }
+
     /// Exchanges the content for `empty`, or registers the driver's waker if there is none.
-    pub(crate) fn poll_take(&self, context: &Context<'_>, empty: &mut Arrivals) -> Poll<()> {
+    pub(crate) fn poll_take(
+        &self,
+        context: &Context<'_>,
+        empty: &mut Option<Box<Arrivals>>,
+    ) -> Poll<()> {
         let mut state = self.state();
         if state.pending {
             (state.pending, state.driver) = (false, None);
@@ -259,7 +267,7 @@ impl Mailbox {
     /// Accepts only completions from now on, and drops the status requests.
     pub(crate) fn stop(&self) {
         self.advance(Phase::Stopping);
-        self.state().arrivals.status_requests.clear();
+        self.state().arrivals().status_requests.clear();
     }
 
     /// Whether the driver runs no further cycle.
@@ -272,15 +280,10 @@ impl Mailbox {
         self.advance(Phase::Closed);
         let mut state = self.state();
         state.pending = false;
-        mem::take(&mut state.arrivals)
-    }
-
-    /// Frees the room of an empty queue.
-    pub(crate) fn shrink(&self) {
-        let mut state = self.state();
-        if !state.pending {
-            state.arrivals = Arrivals::default();
-        }
+        // The waker of a hosted driver refers to this mailbox.
+        let (arrivals, _driver) = (state.arrivals.take(), state.driver.take());
+        drop(state);
+        arrivals.map(|arrivals| *arrivals).unwrap_or_default()
     }
 
     /// The bounds of the queues.
@@ -291,8 +294,8 @@ impl Mailbox {
     /// The number of messages, proposals and reads in the mailbox.
     pub(crate) fn depths(&self) -> (usize, usize, usize) {
         let state = self.state();
-        let queued = &state.arrivals;
-        (queued.messages.len(), queued.proposals.len(), queued.reads.len())
+        let depths = |it: &Arrivals| (it.messages.len(), it.proposals.len(), it.reads.len());
+        state.arrivals.as_deref().map(depths).unwrap_or_default()
     }
 
     fn advance(&self, phase: Phase) {
@@ -304,6 +307,12 @@ impl Mailbox {
     /// content behind a poisoned lock is whole.
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn arrivals(&mut self) -> &mut Arrivals {
+        self.arrivals.get_or_insert_default()
     }
 }
 
@@ -322,9 +331,9 @@ fn wake(mut state: MutexGuard<'_, State>) {
 impl Mailbox {
     /// What the driver would take now.
     pub(crate) fn take_now(&self) -> Option<Arrivals> {
-        let mut arrivals = Arrivals::default();
+        let mut arrivals = None;
         let taken = self.poll_take(&Context::from_waker(Waker::noop()), &mut arrivals);
-        taken.is_ready().then_some(arrivals)
+        taken.is_ready().then(|| *arrivals.unwrap_or_default())
     }
 }
 
@@ -399,7 +408,7 @@ mod tests {
             arrivals.reset_weights();
             propose(&mailbox, 0).unwrap();
             let context = Context::from_waker(Waker::noop());
-            assert!(mailbox.poll_take(&context, &mut arrivals).is_ready());
+            assert!(mailbox.poll_take(&context, &mut Some(Box::new(arrivals))).is_ready());
             for _ in 0..2 {
                 propose(&mailbox, 5).unwrap();
                 read(&mailbox, 5).unwrap();
@@ -457,9 +466,7 @@ mod tests {
         let (mailbox, wakes) =
             (Mailbox::new(QueueLimits::default()), std::sync::Arc::new(Counts(0.into())));
         let waker = Waker::from(std::sync::Arc::clone(&wakes));
-        assert!(
-            mailbox.poll_take(&Context::from_waker(&waker), &mut Arrivals::default()).is_pending()
-        );
+        assert!(mailbox.poll_take(&Context::from_waker(&waker), &mut None).is_pending());
         raft_inline_tasks::then_poll_woken(|| mailbox.post(|_| {}));
         (0..3).for_each(|_| mailbox.post(|_| {}));
         assert_eq!(wakes.0.load(std::sync::atomic::Ordering::Relaxed), 2);

@@ -7,6 +7,8 @@ use raft_core::NodeId;
 use raft_core::ports::PeerRefusal;
 use tokio::sync::watch;
 
+use crate::published::Published;
+
 /// Why a peer refuses this node.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct RefusedBy {
@@ -19,7 +21,7 @@ pub struct RefusedBy {
 /// The peers that refuse this node and have sent no message since.
 #[derive(Debug, Default)]
 pub(crate) struct PeerRefusals {
-    by_peer: watch::Sender<BTreeMap<NodeId, RefusedBy>>,
+    by_peer: Published<BTreeMap<NodeId, RefusedBy>>,
     /// The number of entries, so that a message of a peer needs no lock while there are none.
     count: AtomicUsize,
 }
@@ -46,7 +48,7 @@ impl PeerRefusals {
     }
 
     pub(crate) fn current(&self) -> BTreeMap<NodeId, RefusedBy> {
-        self.by_peer.borrow().clone()
+        self.by_peer.get()
     }
 
     pub(crate) fn subscribe(&self) -> watch::Receiver<BTreeMap<NodeId, RefusedBy>> {

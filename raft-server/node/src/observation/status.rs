@@ -1,7 +1,6 @@
 //! The state of a node as metrics, status pages and tests see it.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::ports::SnapshotMetadata;
@@ -70,18 +69,6 @@ pub struct QueueDepths {
     pub pending: usize,
     /// The proposals among those.
     pub pending_proposals: usize,
-}
-
-impl MembershipInForce {
-    /// The configuration in force at `core`.
-    pub(crate) fn of(core: &raft_core::Node) -> Self {
-        let status = core.status();
-        Self {
-            version: status.membership_version,
-            membership: Arc::unwrap_or_clone(status.membership),
-            participation: status.participation,
-        }
-    }
 }
 
 impl Leadership {

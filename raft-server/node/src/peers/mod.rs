@@ -1,4 +1,5 @@
 //! Which nodes the transport connects to.
 
+pub(crate) mod in_force;
 mod outsiders;
 pub(crate) mod peer_set;

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use raft_core::ports::{MembershipVersions, PeerAddress, Transport};
 use raft_core::{Event, LogIndex, Membership, NodeId, Participation, Timestamp};
-use tokio::sync::watch;
 
+use super::in_force::{InForce, PublishedMembership};
 use super::outsiders::Outsiders;
-use crate::observation::status::MembershipInForce;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::peer_set";
@@ -31,14 +30,14 @@ pub(crate) struct PeerSet {
     /// The addresses that the host knows without a configuration.
     listed: BTreeMap<NodeId, PeerAddress>,
     own: NodeId,
-    current: Membership,
+    current: Arc<Membership>,
     /// The nodes that earlier configurations name and the current one does not, until their time is over.
     removed: BTreeMap<NodeId, Removed>,
     /// The index of the current configuration.
     version: LogIndex,
     /// The last configuration that is known to be committed, and its index.
-    committed: Option<(LogIndex, Membership)>,
-    published: watch::Sender<MembershipInForce>,
+    committed: Option<(LogIndex, Arc<Membership>)>,
+    published: Arc<PublishedMembership>,
     /// Whether this node's part in the configuration in force is published. It may change until the
     /// configuration is committed.
     is_settled: bool,
@@ -67,17 +66,14 @@ impl PeerSet {
         transport: Arc<dyn Transport>,
         own: NodeId,
         listed: Vec<PeerAddress>,
-        published: watch::Sender<MembershipInForce>,
+        published: Arc<PublishedMembership>,
         is_committed: bool,
     ) -> Self {
         let listed = listed.into_iter().map(|peer| (peer.node, peer)).collect();
-        let (version, current) = {
-            let in_force = published.borrow();
-            (in_force.version, in_force.membership.clone())
-        };
+        let InForce { version, membership: current, .. } = published.known().clone();
         let waits = current.members().is_empty();
         let is_committed = is_committed && !waits;
-        let committed = is_committed.then(|| (version, current.clone()));
+        let committed = is_committed.then(|| (version, Arc::clone(&current)));
         let set = Self {
             transport,
             listed,
@@ -96,15 +92,17 @@ impl PeerSet {
     }
 
     /// Notices that another configuration is in force.
-    pub(crate) fn on_event(&mut self, event: &Event) {
+    pub(crate) fn on_event(&mut self, event: &Event, core: &raft_core::Node) {
         if let Event::MembershipInForce { version, membership } = event {
-            self.on_membership(*version, membership);
+            // Otherwise the same step has put a later one in force.
+            let of_core = Some(core.membership()).filter(|it| ***it == *membership).cloned();
+            self.on_membership(*version, of_core.unwrap_or_else(|| Arc::new(membership.clone())));
         }
     }
 
-    fn on_membership(&mut self, version: LogIndex, membership: &Membership) {
-        let previous = std::mem::replace(&mut self.current, membership.clone());
-        for node in previous.members() {
+    fn on_membership(&mut self, version: LogIndex, membership: Arc<Membership>) {
+        let previous = std::mem::replace(&mut self.current, Arc::clone(&membership));
+        for node in previous.members().into_iter().filter(|&node| !membership.contains(node)) {
             self.removed.insert(node, Removed { peer: self.peer(&previous, node), until: None });
         }
         self.removed.retain(|&node, _| !membership.contains(node));
@@ -112,18 +110,20 @@ impl PeerSet {
         self.is_settled = false;
         self.leader = None;
         self.apply();
-        self.published.send_modify(|published| {
-            published.version = version;
-            published.membership.clone_from(membership);
-        });
+        self.published.change(|it| (it.version, it.membership) = (version, membership));
     }
 
     /// Follows the state of the core: whether the configuration in force is committed, and which leader is in
     /// contact.
-    pub(crate) fn observe(&mut self, core: &raft_core::Node, now: Timestamp) {
+    pub(crate) fn observe(
+        &mut self,
+        core: &raft_core::Node,
+        leader: Option<NodeId>,
+        now: Timestamp,
+    ) {
         self.settle(core);
         let patience = core.election_timeout_min().saturating_mul(PATIENCE_ELECTION_TIMEOUTS);
-        self.observe_leader(core.leader_in_contact(), now, patience);
+        self.observe_leader(leader, now, patience);
     }
 
     /// Publishes this node's part in the configuration, if it may have changed.
@@ -136,10 +136,8 @@ impl PeerSet {
             self.on_settled();
         }
         let participation = status.participation;
-        let is_changed = self.published.send_if_modified(|published| {
-            std::mem::replace(&mut published.participation, participation) != participation
-        });
-        if is_changed {
+        if self.published.known().participation != participation {
+            self.published.change(|it| it.participation = participation);
             log_participation(participation);
         }
     }
@@ -149,7 +147,7 @@ impl PeerSet {
         self.is_settled = true;
         let is_known = self.committed.as_ref().is_some_and(|&(known, _)| known == self.version);
         if !is_known && !self.current.members().is_empty() {
-            self.committed = Some((self.version, self.current.clone()));
+            self.committed = Some((self.version, Arc::clone(&self.current)));
             self.apply();
         }
     }
@@ -252,8 +250,10 @@ mod tests {
     use std::sync::Mutex;
 
     use raft_core::{Incarnation, MemberInfo, Message};
+    use tokio::sync::watch;
 
     use super::*;
+    use crate::observation::status::MembershipInForce;
 
     const PATIENCE: Duration = Duration::from_nanos(10);
 
@@ -311,10 +311,10 @@ mod tests {
     fn waiting() -> (Arc<Recorder>, PeerSet, watch::Receiver<MembershipInForce>) {
         let recorder = Arc::new(Recorder::default());
         let transport = Arc::clone(&recorder) as Arc<dyn Transport>;
-        let (version, membership) = (LogIndex::ZERO, Membership::default());
+        let (version, membership) = (LogIndex::ZERO, Arc::default());
         let participation = Participation::NotAMember;
-        let first = MembershipInForce { version, membership, participation };
-        let published = watch::Sender::new(first);
+        let first = InForce { version, membership, participation };
+        let published = Arc::new(PublishedMembership::new(first));
         let seen = published.subscribe();
         let listed =
             vec![PeerAddress::new(NodeId(2), "listed-2"), PeerAddress::new(NodeId(9), "listed-9")];
@@ -327,18 +327,18 @@ mod tests {
         assert_eq!(recorder.peers(), [peer(2, "listed-2", None), peer(9, "listed-9", None)]);
         assert_eq!(recorder.version(), None, "every node has a later configuration");
 
-        set.on_membership(LogIndex::ZERO, &Membership::of_voters([1, 2, 3].map(NodeId)));
+        set.on_membership(LogIndex::ZERO, Arc::new(Membership::of_voters([1, 2, 3].map(NodeId))));
         assert_eq!(recorder.peers(), [peer(2, "listed-2", None), peer(3, "", None)]);
         assert_eq!(recorder.version(), Some(0));
 
-        set.on_membership(LogIndex(2), &described(&[1, 2, 3], "a", 5));
+        set.on_membership(LogIndex(2), Arc::new(described(&[1, 2, 3], "a", 5)));
         set.on_settled();
-        set.on_membership(LogIndex(3), &described(&[1, 3, 4], "b", 5));
+        set.on_membership(LogIndex(3), Arc::new(described(&[1, 3, 4], "b", 5)));
         set.on_settled();
         let removed = peer(2, "a", Some(5));
         let peers = [removed, peer(3, "b", Some(5)), peer(4, "b", Some(5))];
         assert_eq!(recorder.peers(), peers);
-        set.on_membership(LogIndex(4), &described(&[1, 4], "b", 5));
+        set.on_membership(LogIndex(4), Arc::new(described(&[1, 4], "b", 5)));
         set.on_settled();
         assert_eq!(recorder.peers(), peers, "node 2 may not know of its removal yet");
         assert_eq!(recorder.version(), Some(4));
@@ -353,13 +353,13 @@ mod tests {
         let accepts =
             |recorder: &Recorder| recorder.versions().accepts_outsider(Some(LogIndex(u64::MAX)));
         assert!(accepts(&recorder), "a node without a configuration knows no leader");
-        set.on_membership(LogIndex(2), &described(&[1, 2, 3], "a", 5));
+        set.on_membership(LogIndex(2), Arc::new(described(&[1, 2, 3], "a", 5)));
         set.observe_leader(Some(NodeId(9)), Timestamp(1), PATIENCE);
         assert!(accepts(&recorder), "node 9 leads, and the log does not name it yet");
         set.observe_leader(Some(NodeId(2)), Timestamp(2), PATIENCE);
         assert!(!accepts(&recorder));
 
-        set.on_membership(LogIndex(3), &described(&[1, 2], "a", 5));
+        set.on_membership(LogIndex(3), Arc::new(described(&[1, 2], "a", 5)));
         set.observe_leader(Some(NodeId(2)), Timestamp(30), PATIENCE);
         assert_eq!((recorder.peers().len(), set.deadline()), (2, None), "not committed");
         set.on_settled();
@@ -378,11 +378,11 @@ mod tests {
     #[test]
     fn both_incarnations_are_accepted_until_a_replacement_is_committed() {
         let (recorder, mut set, _) = waiting();
-        set.on_membership(LogIndex(2), &described(&[1, 2], "a", 5));
+        set.on_membership(LogIndex(2), Arc::new(described(&[1, 2], "a", 5)));
         assert_eq!(recorder.peers(), [peer(2, "a", None)], "another one may be admitted instead");
         set.on_settled();
         assert_eq!(recorder.peers(), [peer(2, "a", Some(5))]);
-        set.on_membership(LogIndex(3), &described(&[1, 2], "a", 6));
+        set.on_membership(LogIndex(3), Arc::new(described(&[1, 2], "a", 6)));
         assert_eq!(recorder.peers(), [peer(2, "a", None)]);
         set.on_settled();
         assert_eq!(recorder.peers(), [peer(2, "a", Some(6))]);
@@ -392,9 +392,9 @@ mod tests {
     #[test]
     fn a_peer_may_lead_with_every_configuration_after_the_last_committed_one() {
         let (recorder, mut set, _) = waiting();
-        set.on_membership(LogIndex(2), &described(&[1, 2], "a", 5));
+        set.on_membership(LogIndex(2), Arc::new(described(&[1, 2], "a", 5)));
         set.on_settled();
-        set.on_membership(LogIndex(9), &described(&[1, 2, 3], "a", 5));
+        set.on_membership(LogIndex(9), Arc::new(described(&[1, 2, 3], "a", 5)));
         let may_lead = |version| recorder.versions().may_lack(Some(LogIndex(version)));
         assert_eq!([2, 3, 9, 10].map(may_lead), [false, true, true, true]);
         set.on_settled();

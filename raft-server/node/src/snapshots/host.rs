@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock};
 
 use raft_core::LogIndex;
 use raft_core::ports::{SnapshotMetadata, SnapshotStore, StateCheck};
-use tokio::sync::watch;
 
 use super::deliveries::Deliveries;
 use super::options::SnapshotOptions;
@@ -17,6 +16,7 @@ use crate::mailbox::Mailbox;
 use crate::mailbox::snapshot_report::SnapshotReport;
 use crate::observation::counters::Counters;
 use crate::observation::transfers::{TransferProgress, Transfers};
+use crate::published::Published;
 
 /// The snapshot store of a node, and what its parts share about it.
 pub(crate) struct Snapshots {
@@ -35,7 +35,7 @@ pub(crate) struct Snapshots {
     /// That of the state machine, if it has one.
     files_format: OnceLock<String>,
     /// The last field, so that its receivers are told after the store is dropped.
-    exists: watch::Sender<()>,
+    exists: Published<()>,
 }
 
 impl Snapshots {
@@ -58,7 +58,7 @@ impl Snapshots {
             applied,
             state_check: OnceLock::new(),
             files_format: OnceLock::new(),
-            exists: watch::Sender::new(()),
+            exists: Published::new(()),
         }
     }
 

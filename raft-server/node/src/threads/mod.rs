@@ -5,6 +5,7 @@ pub(crate) mod digests;
 pub(crate) mod executor;
 pub(crate) mod log_reader;
 pub(crate) mod log_writer;
+pub(crate) mod on_demand;
 pub(crate) mod persister;
 mod set;
 pub(crate) mod snapshot_writer;

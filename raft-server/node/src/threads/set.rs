@@ -6,6 +6,7 @@ use raft_core::{CommittedEntries, LogId, LogIndex, Persist, RequestId};
 use super::applier::ApplierTask;
 use super::log_reader::ReadTask;
 use super::log_writer::LogWriter;
+use super::on_demand::OnDemand;
 use super::worker::Worker;
 use crate::capture::CapturePurpose;
 use crate::host::NodeThread;
@@ -17,10 +18,10 @@ use crate::snapshots::writer::SnapshotTask;
 #[derive(Debug)]
 pub(crate) struct Threads {
     persister: LogWriter,
-    log_reader: Worker<ReadTask>,
+    log_reader: OnDemand<ReadTask>,
     applier: Worker<ApplierTask>,
     /// `None` in a node without a snapshot store.
-    snapshot_writer: Option<Worker<SnapshotTask>>,
+    snapshot_writer: Option<OnDemand<SnapshotTask>>,
     log_tasks: Vec<LogTask>,
     reads: Vec<ReadTask>,
     tasks: Vec<ApplierTask>,
@@ -30,9 +31,9 @@ pub(crate) struct Threads {
 impl Threads {
     pub(crate) const fn new(
         persister: LogWriter,
-        log_reader: Worker<ReadTask>,
+        log_reader: OnDemand<ReadTask>,
         applier: Worker<ApplierTask>,
-        snapshot_writer: Option<Worker<SnapshotTask>>,
+        snapshot_writer: Option<OnDemand<SnapshotTask>>,
     ) -> Self {
         Self {
             persister,
@@ -93,7 +94,7 @@ impl Threads {
     pub(crate) fn submit(&mut self) {
         self.persister.push_all(&mut self.log_tasks);
         self.log_reader.push_all(&mut self.reads);
-        match &self.snapshot_writer {
+        match &mut self.snapshot_writer {
             Some(writer) => writer.push_all(&mut self.snapshot_tasks),
             // Captured states that no caller reads.
             None => self.snapshot_tasks.clear(),

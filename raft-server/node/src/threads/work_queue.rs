@@ -8,7 +8,7 @@ use std::{fmt, mem};
 
 use super::executor::Executor;
 use crate::error::StopReason;
-use crate::host::{Host, NodeThread};
+use crate::host::{Host, NodeThread, yield_turn};
 use crate::mailbox::Mailbox;
 use crate::panic_message::panic_message;
 
@@ -41,8 +41,8 @@ impl<T> WorkQueue<T> {
     }
 
     /// Executes what is queued, until the queue is closed or the work fails: then the queue is closed, and
-    /// the node stops. The executor is dropped on the calling thread.
-    pub(crate) async fn run(&self, mut executor: impl Executor<T>, mailbox: &Mailbox) {
+    /// the node stops.
+    pub(crate) async fn run(&self, executor: &mut impl Executor<T>, mailbox: &Mailbox) {
         let mut batch = Vec::new();
         while self.take(&mut batch).await {
             let executed = panic::catch_unwind(AssertUnwindSafe(|| executor.execute(&mut batch)));
@@ -99,15 +99,9 @@ impl<T> WorkQueue<T> {
     /// In a pool the other groups come before the next batch, and an idle group keeps no room for one.
     async fn end_turn(&self, batch: &mut Vec<T>) {
         *batch = Vec::new();
-        let mut is_due = !self.state().items.is_empty();
-        poll_fn(|context| {
-            if !mem::take(&mut is_due) {
-                return Poll::Ready(());
-            }
-            context.waker().wake_by_ref();
-            Poll::Pending
-        })
-        .await;
+        if !self.state().items.is_empty() {
+            yield_turn().await;
+        }
     }
 
     fn poll_take(&self, context: &Context<'_>, batch: &mut Vec<T>) -> Poll<bool> {

@@ -76,6 +76,8 @@ impl<T: Send + 'static> Worker<T> {
     ) -> io::Result<Self> {
         let queue = Arc::new(WorkQueue::new(kind, host.clone()));
         let source = Arc::clone(&queue);
+        // The task would keep the room for what it captures.
+        let work = Box::new(work);
         let work = async move {
             // In a box of its own: an async block would have room for it twice.
             let mut work = Box::pin(work(Arc::clone(&source)));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::{NodeId, ReadConsistency};
+use raft_server_node::NodeThread;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -62,6 +63,15 @@ pub(super) async fn fall_asleep(hosts: &Arc<Hosts>) {
     }
 }
 
+/// Without a request every member learns who leads, whatever it has missed.
+pub(super) async fn find_leaders(hosts: &Arc<Hosts>) {
+    let all_know = || {
+        let mut statuses = hosts.ids().into_iter().map(|node| Some(hosts.host(node)?.status()));
+        statuses.all(|it| it.is_some_and(|it| it.without_leader == 0 && it.running == it.groups))
+    };
+    expect(hosts, "members find their leader without a request", all_know).await;
+}
+
 /// One link is cut, groups wake at any member, and followers restart: no group has an election.
 pub(super) async fn stay_calm(hosts: &Arc<Hosts>) {
     // A transfer over a link that is cut may end a leadership.
@@ -94,20 +104,31 @@ pub(super) async fn stay_calm(hosts: &Arc<Hosts>) {
     hosts.network.heal(from, to);
 }
 
-/// A host fails, or one of its leaders does. No request arrives, and each group gets a leader all the same.
+/// A host fails, its disk stalls, or one of its leaders stops. No request arrives, and each group gets a leader all the same.
 pub(super) async fn lose_host(hosts: &Arc<Hosts>) {
     let (world, group) = (&hosts.world, &hosts.groups[0]);
     let Some(lost) = hosts.members(group).leader() else { return };
     world.log(format_args!("host {lost} is lost"));
     hosts.count("lost hosts", 1);
     let term = hosts.members(group).handle(lost).map(|leader| leader.leadership().term);
-    let is_whole_host = match (world.below(3), hosts.members(group).handle(lost)) {
+    let is_whole_host = match (world.below(4), hosts.members(group).handle(lost)) {
         (0, Some(leader)) => {
+            // Its campaign after a restart would wake the others.
+            group.state().unopened = Some(lost);
             leader.shutdown().await;
             false
         }
         (1, _) => {
             hosts.ids().into_iter().for_each(|other| hosts.network.cut(other, lost));
+            true
+        }
+        (2, Some(leader)) => {
+            // One group writes. The others learn of the stall from their host.
+            hosts
+                .machine(lost)
+                .hang(NodeThread::Log, hosts.setup.election_timeout * 2 * TIMEOUTS_MAX);
+            let client = hosts.client(group);
+            client.append(leader.identity().node, client.numbers().next().unwrap_or(0)).await;
             true
         }
         _ => {
@@ -132,6 +153,10 @@ pub(super) async fn lose_host(hosts: &Arc<Hosts>) {
     })
     .await;
     hosts.place(lost).down_until = Duration::ZERO;
+    group.state().unopened = None;
+    while hosts.machine(lost).hangs() {
+        sleep(hosts.setup.election_timeout).await;
+    }
     hosts.ids().into_iter().for_each(|other| hosts.network.heal(other, lost));
 }
 

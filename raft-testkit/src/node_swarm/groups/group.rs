@@ -12,7 +12,7 @@ use crate::history::History;
 use crate::node_swarm::nodes::bootstrap_membership;
 use crate::node_swarm::observed::ObservedMachine;
 use crate::node_swarm::observer::Observer;
-use crate::node_swarm::shared::Shared;
+use crate::node_swarm::shared::{SIMULATED_FAULT, Shared};
 use crate::node_swarm::workload::Workload;
 
 /// One group. Its members are the hosts from 1 to `size`.
@@ -35,6 +35,8 @@ pub(super) struct GroupState {
     pub(super) destroyed: BTreeMap<NodeId, Incarnation>,
     /// Until when its state machine at a host does not return.
     pub(super) hangs: BTreeMap<NodeId, Duration>,
+    /// The host at which its state machine cannot be opened.
+    pub(super) unopened: Option<NodeId>,
     /// Whether a quorum hears its leader, and will.
     pub(super) is_calm: bool,
     /// The clients that it has had.
@@ -71,6 +73,9 @@ impl Group {
     }
 
     pub(super) fn open(&self, identity: Identity) -> Result<Box<dyn StateMachine>, BoxError> {
+        if self.state().unopened == Some(identity.node) {
+            return Err(SIMULATED_FAULT.into());
+        }
         self.on_identity(identity);
         Ok(Box::new(ObservedMachine {
             node: identity.node,

@@ -99,6 +99,7 @@ async fn run_on(hosts: &Arc<Hosts>) {
         1 => aftermath::lose_host(hosts).await,
         _ => aftermath::starve_none(hosts).await,
     }
+    aftermath::find_leaders(hosts).await;
     aftermath::recover(hosts).await;
     hosts.groups.iter().for_each(|group| aftermath::check_history(group));
     for group in &hosts.groups {

@@ -43,7 +43,7 @@ impl Setup {
     /// So small that groups wait for each other, and that the log is cleaned all the time.
     pub(super) fn limits(&self, world: &Shared) -> HostLimits {
         let mut limits = HostLimits::default();
-        limits.entry_bytes_max = world.random(|prng| *prng.pick(&[500, 4_000, 1 << 20]));
+        limits.entry_bytes_max = world.random(|prng| *prng.pick(&[100, 1_000, 1 << 20]));
         limits.elections_max = world.random(|prng| *prng.pick(&[1, 8, 512]));
         limits.snapshots_sending_max = world.random(|prng| *prng.pick(&[1, 4]));
         limits.queues = queue_limits(world.millis(150..500));

@@ -5,6 +5,7 @@ mod proposals;
 mod reads;
 mod sleep;
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -41,7 +42,7 @@ pub(crate) struct Leader {
     /// The transfer in progress. It ends with this leadership at the latest.
     transfer: LeadershipTransfer,
     preference: Preference,
-    /// The commit index in the last round that every follower got.
+    /// The commit index in the last round that every follower got; zero after a sleep.
     announced_commit: LogIndex,
     heartbeat_deadline: Timestamp,
     quorum_check_deadline: Timestamp,
@@ -92,7 +93,7 @@ impl Leader {
     }
 
     /// The progress of each other member.
-    pub(crate) const fn progress(&self) -> &BTreeMap<NodeId, Progress> {
+    pub(crate) const fn progress(&self) -> &BTreeMap<NodeId, Box<Progress>> {
         self.replication.progress()
     }
 

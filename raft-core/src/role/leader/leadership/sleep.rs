@@ -2,7 +2,7 @@
 
 use super::Leader;
 use crate::state::NodeState;
-use crate::types::NodeId;
+use crate::types::{LogIndex, NodeId};
 
 impl Leader {
     /// Whether the next heartbeat would only keep the followers from campaigning.
@@ -16,9 +16,11 @@ impl Leader {
             && state.incarnations.to_pin(state.config().identity, state.membership()).is_empty()
     }
 
-    pub(crate) fn wake(&mut self, state: &NodeState) {
+    /// It is not idle before another round: a member may have restarted, or may campaign.
+    pub(crate) fn wake(&mut self, state: &NodeState, away: &[NodeId]) {
+        self.announced_commit = LogIndex::ZERO;
         self.heartbeat_deadline = self.heartbeat_deadline.min(state.now());
         self.quorum_check_deadline = state.now().after(state.config().election_timeout_min);
-        self.replication.wake(state);
+        self.replication.wake(state, away);
     }
 }

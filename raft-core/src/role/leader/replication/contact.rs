@@ -38,12 +38,14 @@ impl Replication {
             })
     }
 
-    /// The time of a sleep does not count against the followers that had responded to the last round.
-    pub(in crate::role::leader) fn wake(&mut self, state: &NodeState) {
-        let round = self.round;
-        for progress in self.progress.values_mut().filter(|it| it.round_acknowledged == round) {
-            progress.last_contact = state.now();
-            progress.catch_up.restart_round(state.now());
+    /// The time of a sleep does not count against the followers that had responded to the last round, unless they are away:
+    /// a learner that has died meanwhile must not be promoted.
+    pub(in crate::role::leader) fn wake(&mut self, state: &NodeState, away: &[NodeId]) {
+        for (node, progress) in &mut self.progress {
+            if progress.round_acknowledged == self.round && !away.contains(node) {
+                progress.last_contact = state.now();
+                progress.catch_up.restart_round(state.now());
+            }
         }
     }
 

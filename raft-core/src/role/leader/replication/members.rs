@@ -32,7 +32,8 @@ impl Replication {
             .memberships
             .peers_of(state.id())
             .filter(|peer| {
-                superseded.contains(peer) || !self.progress.get(peer).is_some_and(keeps_session)
+                superseded.contains(peer)
+                    || !self.progress.get(peer).is_some_and(|it| keeps_session(it))
             })
             .collect();
         self.begin_sessions(state, &begins);
@@ -55,7 +56,7 @@ impl Replication {
         for &peer in peers {
             let next_index = state.log().last().index;
             let next_index = next_index.max(LogIndex::ZERO.next());
-            self.progress.insert(peer, Progress::new(next_index, self.round, state.now()));
+            self.progress.insert(peer, Progress::new(next_index, self.round, state.now()).into());
         }
     }
 

@@ -7,6 +7,7 @@ mod thrifty;
 mod urgent;
 mod withheld;
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
@@ -27,7 +28,8 @@ use crate::types::{LogId, LogIndex, NodeId, Round};
 /// The progress of each other member, and the round that every append carries.
 #[derive(Clone, Debug)]
 pub(super) struct Replication {
-    progress: BTreeMap<NodeId, Progress>,
+    /// In boxes, because a node of the tree has room for eleven.
+    progress: BTreeMap<NodeId, Box<Progress>>,
     /// Counts heartbeats and the beginnings of replication sessions, from 1.
     round: Round,
 }
@@ -42,13 +44,16 @@ impl Replication {
         let next_index = state.log().last().index.next();
         let (now, round) = (state.now(), Round(1));
         let new_progress = || Progress::new(next_index, round, now);
-        let mut progress: BTreeMap<_, _> =
-            state.memberships.peers_of(state.id()).map(|peer| (peer, new_progress())).collect();
+        let mut progress: BTreeMap<_, _> = state
+            .memberships
+            .peers_of(state.id())
+            .map(|peer| (peer, Box::new(new_progress())))
+            .collect();
         if let Some(previous) = state.memberships.previous() {
             for node in previous.members() {
                 if node != state.id() && !state.membership().contains(node) {
                     let departure = Some(Departure::new(state.memberships.version()));
-                    progress.insert(node, Progress { departure, ..new_progress() });
+                    progress.insert(node, Box::new(Progress { departure, ..new_progress() }));
                 }
             }
         }
@@ -57,7 +62,7 @@ impl Replication {
         replication
     }
 
-    pub(super) const fn progress(&self) -> &BTreeMap<NodeId, Progress> {
+    pub(super) const fn progress(&self) -> &BTreeMap<NodeId, Box<Progress>> {
         &self.progress
     }
 
@@ -104,7 +109,7 @@ impl Replication {
     /// Whether this node and the peers for which `agrees` holds are a quorum.
     fn is_quorum(&self, state: &NodeState, agrees: impl Fn(&Progress) -> bool) -> bool {
         state.membership().is_quorum(|voter| {
-            voter == state.id() || self.progress.get(&voter).is_some_and(&agrees)
+            voter == state.id() || self.progress.get(&voter).is_some_and(|it| agrees(it))
         })
     }
 }

@@ -49,7 +49,7 @@ impl Replication {
         let mut voters: Vec<_> = others
             .filter(|&peer| membership.is_voter(peer) && !requesters.contains(&peer))
             .collect();
-        voters.sort_by_key(|peer| (self.progress.get(peer).map(promise), Reverse(*peer)));
+        voters.sort_by_key(|peer| (self.progress.get(peer).map(|it| promise(it)), Reverse(*peer)));
         let mut spared = Vec::new();
         for voter in voters {
             if membership.is_quorum(|other| other != voter && !spared.contains(&other)) {

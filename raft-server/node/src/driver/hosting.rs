@@ -1,0 +1,64 @@
+//! What the driver does only in a host of many groups.
+
+use std::sync::Arc;
+
+use raft_core::{Body, Input, Message, NodeId};
+
+use super::cycle::Driver;
+use crate::hosted::{Doorbell, StartSchedule, Turn};
+use crate::mailbox::arrivals::Arrivals;
+
+impl Driver {
+    /// Leaves the ticks to the host of the node, if it has one.
+    pub(crate) fn scheduled_by(mut self, start: Option<StartSchedule>) -> Self {
+        if let Some(start) = start {
+            let doorbell = Doorbell(Arc::clone(&self.shared.mailbox));
+            doorbell.ring();
+            self.schedule = Some(start(doorbell));
+        }
+        self
+    }
+
+    /// Whether the host withholds the ticks.
+    pub(super) fn is_resting(&self) -> bool {
+        self.schedule.as_ref().is_some_and(|schedule| schedule.withholds_ticks())
+    }
+
+    /// A follower that sleeps has contact through its host.
+    pub(super) fn leader_in_contact(&self) -> Option<NodeId> {
+        let is_asleep = self.schedule.as_ref().is_some_and(|schedule| schedule.is_asleep());
+        if is_asleep { self.core.leader() } else { self.core.leader_in_contact() }
+    }
+
+    /// Whether the host has no memory for further entries of this group.
+    pub(super) fn is_over_budget(&self) -> bool {
+        self.schedule.as_ref().is_some_and(|schedule| schedule.is_over_budget())
+    }
+
+    /// Frees the room that the last load has needed.
+    pub(super) fn shrink(&mut self) {
+        self.effects = Vec::new();
+        self.requests.shrink();
+        self.threads.shrink();
+        self.core.shrink_to_fit();
+    }
+
+    pub(super) fn scheduled_input(&mut self) -> Option<Input> {
+        let has_requests = !self.requests.is_empty() || self.next_batch.deadline().is_some();
+        self.schedule.as_mut()?.next_input(&mut self.core, Turn { now: self.now, has_requests })
+    }
+
+    pub(super) fn drop_entries_over_budget(&self, arrivals: &mut Arrivals) {
+        if self.is_over_budget() {
+            let count = arrivals.messages.len();
+            arrivals.messages.retain(|message| !has_entries(message));
+            self.counters.inbox_dropped.add((count - arrivals.messages.len()) as u64);
+        }
+    }
+}
+
+fn has_entries(message: &Message) -> bool {
+    let body = message.body();
+    matches!(body, Body::Propose(_))
+        || matches!(body, Body::AppendEntries(append) if !append.entries().is_empty())
+}
