@@ -235,6 +235,7 @@ impl GroupHostBuilder {
             registry,
             watcher,
             scheduler: Arc::new(scheduler),
+            recoveries: Arc::default(),
             shutdown: tokio::sync::Notify::new(),
             stopped: tokio::sync::watch::Sender::new(None),
         }

@@ -81,6 +81,7 @@ impl GroupHost {
         &self,
         open: impl Fn(Identity) -> Result<M, BoxError> + Send + Sync + 'static,
     ) -> Recovery {
+        let _recovery = Arc::clone(&self.parts().recoveries);
         let open: Open = Arc::new(move |identity| Ok(Box::new(open(identity)?)));
         let stored = self.parts().registry.all().into_iter().filter(|(_, phase)| phase.is_stored());
         let groups: Vec<_> = stored.map(|(group, _)| group).collect();

@@ -22,6 +22,9 @@ use crate::unpoisoned::lock;
 /// A write to the log that takes longer is a finding.
 const SLOW_WRITE: Duration = Duration::from_millis(100);
 
+/// So is a queue of so many groups that wait for their turn.
+const LONG_QUEUE: usize = 1_024;
+
 pub(crate) type AdjustSnapshots = Box<dyn Fn(SnapshotOptions) -> SnapshotOptions + Send + Sync>;
 
 /// The parts of one host.
@@ -40,12 +43,25 @@ pub(crate) struct Parts {
     pub(crate) unknown: Arc<UnknownGroups>,
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) scheduler: Arc<Scheduler>,
+    /// Each call of `recover` holds a clone.
+    pub(crate) recoveries: Arc<()>,
     pub(crate) shutdown: Notify,
     /// Set once all groups have stopped, and the stores and the transport are closed.
     pub(crate) stopped: watch::Sender<Option<StopReason>>,
 }
 
 impl Parts {
+    /// Whether it has enough to do without groups that wake for a repair.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.is_recovering()
+            || self.scheduler.hopeful_queued() > 0
+            || self.machine.ready_drivers() >= LONG_QUEUE
+    }
+
+    fn is_recovering(&self) -> bool {
+        Arc::strong_count(&self.recoveries) > 1
+    }
+
     pub(crate) fn status(&self) -> HostStatus {
         self.status_of(&self.registry.all())
     }
@@ -57,7 +73,11 @@ impl Parts {
             self.stopped.borrow().as_ref().map(|reason| Finding::Stopped(describe(reason)));
         let findings = match stopped {
             Some(stopped) => vec![stopped],
-            None => [self.findings_of_host(&status), findings_of_groups(&groups, &status)].concat(),
+            None => [
+                self.findings_of_host(&status),
+                findings_of_groups(&groups, &status, self.is_recovering()),
+            ]
+            .concat(),
         };
         HostExplanation { node: self.identity.node, status, findings }
     }
@@ -97,6 +117,8 @@ impl Parts {
                 refusal => Finding::PeerUnconnected(peer, refusal.cloned()),
             })
             .collect();
+        let ready = self.machine.ready_drivers();
+        findings.extend((ready >= LONG_QUEUE).then_some(Finding::Overloaded(ready)));
         let unknown = self.unknown.with_leaders();
         findings.extend((unknown > 0).then_some(Finding::UnknownGroups(unknown)));
         let slow_write = self.log.progress().writing_for().filter(|&time| time >= SLOW_WRITE);
@@ -109,7 +131,11 @@ impl Parts {
     }
 }
 
-fn findings_of_groups(groups: &[(GroupId, Phase)], status: &HostStatus) -> Vec<Finding> {
+fn findings_of_groups(
+    groups: &[(GroupId, Phase)],
+    status: &HostStatus,
+    is_recovering: bool,
+) -> Vec<Finding> {
     let stopped = groups.iter().filter_map(|(group, phase)| match phase {
         Phase::Stored(reason) => Some(Finding::GroupStopped(*group, reason.clone()?)),
         Phase::Changing | Phase::Running(_) => None,
@@ -117,7 +143,7 @@ fn findings_of_groups(groups: &[(GroupId, Phase)], status: &HostStatus) -> Vec<F
     let lacks_leader =
         |phase: &Phase| phase.handle().is_some_and(|it| it.leadership().leader.is_none());
     let unled = groups.iter().filter(|(_, phase)| lacks_leader(phase)).take(Finding::GROUPS_MAX);
-    let leaderless = unled.clone().map(|&(group, _)| group).collect();
+    let leaderless: Vec<_> = unled.clone().map(|&(group, _)| group).collect();
     let refused = unled.filter_map(|(group, phase)| {
         let refusals = phase.handle()?.refusals().borrow().clone();
         let (peer, refused) = refusals.into_iter().next()?;
@@ -125,8 +151,14 @@ fn findings_of_groups(groups: &[(GroupId, Phase)], status: &HostStatus) -> Vec<F
     });
     let stored = groups.iter().filter(|(_, phase)| matches!(phase, Phase::Stored(None))).count();
     let counted = [
-        (stored, Finding::NotRecovered(stored)),
-        (status.without_leader, Finding::WithoutLeader(status.without_leader, leaderless)),
+        (
+            stored,
+            if is_recovering { Finding::Recovering(stored) } else { Finding::NotRecovered(stored) },
+        ),
+        (
+            leaderless.len(),
+            Finding::WithoutLeader(status.without_leader.max(leaderless.len()), leaderless),
+        ),
         (status.elections_queued, Finding::ElectionsQueued(status.elections_queued)),
         (status.snapshots_queued, Finding::SnapshotsQueued(status.snapshots_queued)),
     ];

@@ -42,6 +42,10 @@ pub enum Finding {
     StateMachineHeld(GroupId, Duration),
     /// So many groups are in the log, and were not recovered.
     NotRecovered(usize),
+    /// So many groups wait for a call of `recover` that is in progress.
+    Recovering(usize),
+    /// So many groups have work, and wait for the runtime.
+    Overloaded(usize),
     /// A group has stopped or has failed to start, for this reason.
     GroupStopped(GroupId, String),
     /// So many groups know no leader, these among them.
@@ -94,6 +98,10 @@ impl fmt::Display for Finding {
                 )
             }
             Self::NotRecovered(count) => write!(f, "{count} groups are in the log: recover them"),
+            Self::Recovering(count) => write!(f, "{count} groups are still being recovered"),
+            Self::Overloaded(count) => {
+                write!(f, "{count} groups wait for the runtime: too many are awake for its cores")
+            }
             Self::GroupStopped(group, reason) => write!(f, "group {group} does not run: {reason}"),
             Self::WithoutLeader(1, groups) if groups.len() == 1 => {
                 write!(f, "group {} knows no leader", groups[0])

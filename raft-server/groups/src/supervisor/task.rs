@@ -119,7 +119,11 @@ impl Supervisor {
         let is_stalled = self.is_log_stalled();
         let parts = &self.parts;
         let leading = parts.scheduler.leading.load(Ordering::Relaxed);
-        parts.watcher.with(|watch| watch.on_tick(leading, is_stalled));
+        let is_busy = parts.is_busy();
+        parts.watcher.with(|watch| {
+            watch.set_busy(is_busy);
+            watch.on_tick(leading, is_stalled);
+        });
         parts.watcher.review_transfers();
         parts.machine.replace_held_threads();
         if parts.scheduler.budget.set_groups(parts.registry.len()) {

@@ -18,6 +18,8 @@ const DIFFERENCES_MAX: u8 = 3;
 /// The lists in response to one beacon, and the leaders that one tick wakes: not all groups wake at once.
 const LISTS_MAX: usize = 2;
 const LEADERS_WOKEN_MAX: usize = 256;
+/// The groups that one list wakes. The next list of its bucket has the others.
+const LISTED_WOKEN_MAX: usize = 64;
 
 /// The view of one host.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -33,6 +35,7 @@ pub struct Watch {
     differences: BTreeMap<(NodeId, u8), u8>,
     /// Whether sleeping leaders may lack a quorum.
     checks_leaders: bool,
+    is_busy: bool,
     actions: Vec<Action>,
 }
 
@@ -81,6 +84,7 @@ impl Watch {
             followed: Digests::default(),
             differences: BTreeMap::new(),
             checks_leaders: false,
+            is_busy: false,
             actions: Vec::new(),
         }
     }
@@ -188,6 +192,12 @@ impl Watch {
         self.hosts.set_peers(peers);
         self.differences.clear();
         self.review(false);
+    }
+
+    /// While the host recovers groups or is behind, a list wakes only one. A leader stays awake until its member here runs, and
+    /// the heartbeats of thousands would make all hosts late.
+    pub const fn set_busy(&mut self, is_busy: bool) {
+        self.is_busy = is_busy;
     }
 
     /// The interval of the beacons has passed.
@@ -323,6 +333,8 @@ impl Watch {
     fn on_list(&mut self, leader: NodeId, bucket: u8, listed: &[(GroupId, SleepPoint)]) {
         let mut own: BTreeMap<_, _> =
             self.in_bucket(leader, bucket).map(|(group, it)| (group, it.point)).collect();
+        let (before, woken_max) =
+            (self.actions.len(), if self.is_busy { 1 } else { LISTED_WOKEN_MAX });
         for &(group, point) in listed {
             if own.get(&group) == Some(&point) {
                 own.remove(&group);
@@ -331,10 +343,31 @@ impl Watch {
             }
         }
         self.actions.extend(own.into_keys().map(Action::Wake));
+        self.actions.truncate(before + woken_max);
     }
 
     fn in_bucket(&self, leader: NodeId, bucket: u8) -> impl Iterator<Item = (GroupId, &Sleeper)> {
         let all = self.sleepers.iter().map(|(&group, sleeper)| (group, sleeper));
         all.filter(move |&(group, it)| it.leader == leader && bucket_of(group) == bucket)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use raft_core::{LogIndex, Term};
+
+    use super::*;
+
+    #[test]
+    fn list_wakes_few_groups_and_fewer_for_a_host_that_is_busy() {
+        let point = SleepPoint { term: Term(1), last: LogIndex(1) };
+        let woken = [false, true].map(|is_busy| {
+            let mut watch = Watch::new(NodeId(1), 10);
+            watch.set_busy(is_busy);
+            let list = (0..1_000).map(|group| (GroupId(group), point)).collect();
+            watch.on_note(NodeId(2), WatchNote::Sleepers(0, list));
+            watch.take_actions().len()
+        });
+        assert_eq!(woken, [LISTED_WOKEN_MAX, 1]);
     }
 }
