@@ -1,4 +1,5 @@
 //! Nodes whose host withholds their ticks. The test is that host: one of the testkit gives every tick.
+#![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
 use std::collections::VecDeque;
 use std::time::Duration;

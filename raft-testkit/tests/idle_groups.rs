@@ -1,4 +1,5 @@
 //! Groups that sleep on three hosts, in virtual time.
+#![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -107,10 +107,10 @@ impl Supervisor {
             tokio::select! {
                 biased;
                 _ = ticks.tick() => parts.machine.replace_held_threads(),
-                have_ended = &mut stopping => return match reason {
-                    StopReason::Shutdown if !have_ended => StopReason::ShutdownTimedOut { port: "state machine" },
-                    _ => reason,
-                },
+                have_ended = &mut stopping => {
+                    let has_timed_out = !have_ended && matches!(reason, StopReason::Shutdown);
+                    return if has_timed_out { StopReason::ShutdownTimedOut { port: "state machine" } } else { reason };
+                }
             }
         }
     }

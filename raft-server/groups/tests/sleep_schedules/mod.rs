@@ -170,9 +170,12 @@ fn no_group_sleeps_through_a_change_that_concerns_it() {
 #[test]
 fn no_election_is_requested_while_each_leader_is_connected_to_a_follower() {
     // A host that ticks alone takes the others for silent, rightly.
-    let permits = |event| match event {
-        Event::Cut(from, to) => (from, to) == (0, 2) || (from, to) == (2, 0),
-        other => !matches!(other, Event::Tick(_) | Event::Kill { .. } | Event::Isolate(_)),
+    let permits = |event| {
+        matches!(event, Event::Cut(0, 2) | Event::Cut(2, 0))
+            || !matches!(
+                event,
+                Event::Cut(..) | Event::Tick(_) | Event::Kill { .. } | Event::Isolate(_)
+            )
     };
     let check = |world: &World| {
         let mut settled = world.clone();
