@@ -32,7 +32,7 @@ use super::virtual_time::pass;
 pub(super) const NODES: u64 = 3;
 const PEER_PORT: u16 = 7_001;
 const CLIENT_PORT: u16 = 7_002;
-/// The state machine keeps its data in memory until it has much more than a run writes.
+/// Small, so that large values make the state machine write table files.
 const KV: KvOptions = KvOptions { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20 };
 
 /// The certificates of all runs.
@@ -212,7 +212,7 @@ impl Nodes {
         let (identity, directory) = (identity(node), place.store.lock().unwrap().clone());
         // The requests of an earlier process would hold its database open.
         let store = KvStateMachine::open(&directory, identity, &KV)?;
-        let reader = store.reader();
+        let reader = store.reader().simulated();
         let readers = self.ids().into_iter().filter_map(|node| self.reader(node));
         let revision_at_start = readers.map(|it| it.revision()).fold(reader.revision(), Ord::max);
         let (log, shared) = (Arc::clone(&self.log), Arc::clone(&self.shared));

@@ -42,9 +42,10 @@ impl KvReader {
     ) -> Result<Option<(Revision, T)>, ReadError> {
         let database = self.database();
         let revision = database.revision();
+        let options = if self.is_simulated { database.newest() } else { database.in_memory() };
         let record = match database.recent().get(key) {
             Some(record) => Some(Record::Copied(record)),
-            None => match cached_record(&database, key, database.in_memory())? {
+            None => match cached_record(&database, key, options)? {
                 Some(record) => record.map(Record::Disk),
                 None => return Ok(None),
             },

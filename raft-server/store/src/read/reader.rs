@@ -28,6 +28,7 @@ use crate::tables::table_set::Tables;
 pub struct KvReader {
     shared: SharedDatabase,
     rank: Rank,
+    pub(super) is_simulated: bool,
 }
 
 impl fmt::Debug for KvReader {
@@ -38,7 +39,15 @@ impl fmt::Debug for KvReader {
 
 impl KvReader {
     pub(crate) const fn new(shared: SharedDatabase, rank: Rank) -> Self {
-        Self { shared, rank }
+        Self { shared, rank, is_simulated: false }
+    }
+
+    /// A reader that takes the disk for memory. What is in memory depends on the threads of RocksDB, which run in real time.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn simulated(mut self) -> Self {
+        self.is_simulated = true;
+        self
     }
 
     /// Sets the place of this node among the members. They free space in turns, in that order.
