@@ -47,9 +47,10 @@ for release in "${releases[@]}"; do
     read -r version commit recording <<<"$release"
     add_release "$version" "$commit" "$recording"
 done
-# Warnings do not break a program.
+# Warnings do not break a program. Cargo would warn of the profiles of packages that no release has.
 sed -e "/^members = /,/^]/c members = [$(printf '"%s", ' "${members[@]}")]" -e "s|path = \"|&$PWD/|" \
-    -e '/^\[workspace.lints.rust\]/a warnings = "allow"' Cargo.toml >"$workspace/Cargo.toml"
+    -e '/^\[workspace.lints.rust\]/a warnings = "allow"' \
+    -e '/^\(bench-groups\|sharded-example\)\.opt-level/d' Cargo.toml >"$workspace/Cargo.toml"
 
 "${CARGO:-cargo}" check --target-dir "$target_dir" --manifest-path "$workspace/Cargo.toml" \
     --workspace --all-features --bins --examples --test '*'
