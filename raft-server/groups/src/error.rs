@@ -51,6 +51,9 @@ pub enum GroupError {
         "group {0} was destroyed on this host: it can only join as a new member; found a new group under another id"
     )]
     Destroyed(GroupId),
+    /// The founders are other hosts.
+    #[error("this host is not among the founders of group {0}: name it, or use `Start::join()`")]
+    NotAFounder(GroupId),
     /// Another call creates, recovers or destroys it.
     #[error("group {0} is being started or destroyed: try again when that has ended")]
     Busy(GroupId),

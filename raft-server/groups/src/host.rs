@@ -60,8 +60,8 @@ impl GroupHost {
     /// [recovered](Self::recover). Calls that overlap share their syncs.
     ///
     /// # Errors
-    /// When the group exists, when it was destroyed and does not [join](Start::join), or when its node does not start. If
-    /// [`groups`](Self::groups) has it after the last of these, recover or destroy it.
+    /// When the group exists, when it does not [join](Start::join) although it was destroyed or this host is no founder, or
+    /// when its node does not start. If [`groups`](Self::groups) has it after the last of these, recover or destroy it.
     pub async fn create(
         &self,
         group: GroupId,
@@ -69,6 +69,9 @@ impl GroupHost {
         machine: impl StateMachine,
     ) -> Result<NodeHandle, GroupError> {
         let parts = self.parts();
+        if start.founders().is_some_and(|founders| !founders.contains(parts.identity.node)) {
+            return Err(GroupError::NotAFounder(group));
+        }
         let identity = parts.registry.begin_create(group, start.founders().is_none())?;
         let created = life::create(Arc::clone(parts), identity, start, Box::new(machine));
         parts.machine.complete(created).await.unwrap_or(Err(GroupError::HostStopped))

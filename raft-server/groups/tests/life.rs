@@ -208,7 +208,11 @@ async fn wrong_arguments_are_refused_and_leave_nothing() {
     let host = builder(&hub, 1).start().await.unwrap();
     let reserved = host.create(HOST_GROUP, Start::join(), Text::default()).await;
     assert!(matches!(reserved, Err(GroupError::Reserved(_))));
-    let without_voters = host.create(GroupId(0), Start::empty(voters([])), Text::default()).await;
+    let of_others = host.create(GroupId(0), Start::empty(voters([2, 3])), Text::default()).await;
+    assert!(matches!(of_others, Err(GroupError::NotAFounder(GroupId(0)))));
+    let mut learner = voters([]);
+    learner.learners.insert(NodeId(1));
+    let without_voters = host.create(GroupId(0), Start::empty(learner), Text::default()).await;
     assert!(matches!(without_voters, Err(GroupError::Start(_))));
     assert_eq!(host.groups(), []);
 }
