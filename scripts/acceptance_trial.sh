@@ -190,7 +190,8 @@ build_release_0_1_0() (
     rm -rf "$directory/source"
     mkdir -p "$directory/source"
     git archive "$commit_0_1_0" | tar --extract --directory "$directory/source"
-    link_compiled_rocksdb "$target_dir"
+    # The program runs on other machines.
+    [ ! -e "$target_dir/release/build/rocksdb-objects" ] || link_compiled_rocksdb "$target_dir" release
     cd "$directory/source"
     CARGO_TARGET_DIR="$directory/target" CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 \
         "${CARGO:-cargo}" build --locked --package raft-server --bin raft-server

@@ -2,10 +2,11 @@
 
 # Later builds link the RocksDB of the tests in this target directory as it is: to compile it again takes minutes. They
 # need a target directory of their own, or the next build of the workspace would compile it again.
+# A second argument names another directory than `debug`, whose programs may need a library in the target directory.
 link_compiled_rocksdb() {
     local archives
     [ -z "${ROCKSDB_LIB_DIR:-}" ] || return 0
-    archives="$(ls -t "$1"/debug/build/librocksdb-sys-*/out/librocksdb.a)"
+    archives="$(ls -t "$1/${2:-debug}"/build/librocksdb-sys-*/out/librocksdb.a)"
     ROCKSDB_LIB_DIR="$(dirname "${archives%%$'\n'*}")"
     export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
 }
