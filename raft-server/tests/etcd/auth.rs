@@ -62,6 +62,50 @@ fn token_works_at_every_member_until_its_user_loses_the_right_or_the_password() 
 }
 
 #[test]
+fn emptied_password_locks_the_account_and_user_without_a_password_never_gets_one() {
+    let nodes = Nodes::started(2);
+    let [root, test] = enable(&nodes);
+    let as_root =
+        |node, path, body| assert_eq!(nodes.call(node, &root, path, &body).whole().0, 200);
+    let set = |name, password| {
+        as_root(2, "auth/user/changepw", json!({ "name": name, "password": password }));
+    };
+    let refusal = |name, password| {
+        let login = json!({ "name": name, "password": password });
+        nodes.post(1, "auth/authenticate", &login).1["message"].as_str().map(str::to_owned)
+    };
+    let failed = Some("etcdserver: authentication failed, invalid user ID or password".to_owned());
+    set("test", "");
+    for password in ["", "test", "!"] {
+        assert_eq!(refusal("test", password), failed, "{password:?}");
+    }
+    assert_eq!(nodes.call(2, &test, "kv/range", &json!({ "key": bytes("app/a") })).whole().0, 401);
+    set("test", "again");
+    assert_eq!(refusal("test", "again"), None);
+
+    as_root(1, "auth/user/add", json!({ "name": "web", "options": { "no_password": true } }));
+    for password in ["word", "", "word"] {
+        set("web", password);
+        assert!(refusal("web", password).unwrap().contains("no password user"), "{password:?}");
+    }
+}
+
+#[test]
+fn password_that_release_0_1_2_has_emptied_admits_nobody_unlike_one_that_was_added_empty() {
+    // In base64, the hash of the empty password as that release stores it.
+    const EMPTIED: &str =
+        "JDJhJDA0JGFiY2RlZmdoaWprbG1ub3BxcnN0dXVieUNHM3pZMUdJWE15eGZpdm0uQ2xEaUluSHp4amlx";
+    let nodes = Nodes::started(1);
+    nodes.ok(1, "auth/user/add", &json!({ "name": "emptied", "hashedPassword": EMPTIED }));
+    nodes.ok(1, "auth/user/add", &json!({ "name": "open", "password": "" }));
+    enable(&nodes);
+    let login = |(name, password)| {
+        nodes.post(1, "auth/authenticate", &json!({ "name": name, "password": password })).0
+    };
+    assert_eq!([("emptied", ""), ("emptied", "\0\0"), ("open", "")].map(login), [400, 400, 200]);
+}
+
+#[test]
 fn signed_token_outlasts_a_restart_but_not_the_password() {
     let mut nodes = Nodes::new(
         2,

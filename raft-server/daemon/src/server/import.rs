@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use raft_core::ports::SnapshotSource;
+use raft_server_store::access::LOCKED;
 use raft_server_store::{EtcdSnapshot, EtcdSnapshotError, ImportedSummary};
 use raft_storage::data_directory;
 
@@ -59,7 +60,11 @@ pub fn import(
             check_space(config, size_bytes)?;
             // Members that disagree about following would apply the same commands differently.
             let mark: &[u8] = if is_followed { b"followed" } else { b"" };
-            let origin = [&snapshot.hash()[..], mark].concat();
+            // Releases up to 0.1.2 import an emptied password as none, so that their state would differ.
+            let users = snapshot.users().map_err(failed)?.users;
+            let has_locked = users.iter().any(|user| user.password_hash == LOCKED);
+            let locked: &[u8] = if has_locked { b"locked" } else { b"" };
+            let origin = [&snapshot.hash()[..], mark, locked].concat();
             let fingerprint = imported_fingerprint(&config.members, skipped_revisions, &origin);
             let beginning =
                 Beginning { last: summary.applied, size_bytes, skipped_revisions, fingerprint };

@@ -3,11 +3,12 @@
 use std::fmt::Write;
 
 use bytes::Bytes;
-use raft_server_store::access::{ROOT, Users};
+use raft_server_store::access::{LOCKED, ROOT, Users};
 use raft_server_store::etcd_types::etcd::permission::Type;
 use raft_server_store::etcd_types::etcd::{
     AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty, HeaderResponse,
-    NameRequest, Permission, RoleGetResponse, RoleRequest, RolesResponse, UserListResponse,
+    NameRequest, Permission, RoleGetResponse, RoleRequest, RolesResponse,
+    UserChangePasswordRequest, UserListResponse,
 };
 use raft_server_store::etcd_types::store::auth_change::Change;
 use raft_server_store::etcd_types::store::command::Op;
@@ -83,8 +84,8 @@ impl Services {
                 false => self.hash(caller, password, &add.hashed_password).await?,
             };
         } else if let Change::ChangePassword(set) = &mut change {
-            let password = std::mem::take(&mut set.password);
-            set.hashed_password = self.hash(caller, password, &set.hashed_password).await?;
+            set.hashed_password = self.changed_hash(caller, set).await?;
+            set.password.clear();
         }
         let output = self.execute(caller, Op::Auth(AuthChange { change: Some(change) })).await?;
         Ok(HeaderResponse { header: self.header_at(output.revision) })
@@ -165,6 +166,25 @@ impl Services {
                 authorized.grants.permit_administration(PURPOSE)?;
             }
             read(&tables.users)
+        })
+    }
+
+    /// As in etcd, an empty password locks the account, and a user that was added without a password gets none. This
+    /// member decides that, because every release stores the hash that the command has.
+    async fn changed_hash(
+        &self,
+        caller: &Caller,
+        set: &UserChangePasswordRequest,
+    ) -> Result<String, Error> {
+        caller.check_confidential()?;
+        let hash = match set.password.is_empty() && set.hashed_password.is_empty() {
+            true => LOCKED.to_owned(),
+            false => self.hash(caller, set.password.clone(), &set.hashed_password).await?,
+        };
+        self.prepare_read(false).await?;
+        self.0.reader.tables(|tables| {
+            let user = tables.users.users.get(&set.name).ok_or(Error::USER_NOT_FOUND)?;
+            Ok(if user.password_hash.is_empty() { String::new() } else { hash })
         })
     }
 

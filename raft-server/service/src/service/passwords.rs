@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bcrypt::{HashParts, Version};
+use raft_server_store::access::LOCKED;
 use raft_server_store::etcd_types::{Code, Error};
 use tokio::sync::Semaphore;
 
@@ -31,20 +32,26 @@ impl Passwords {
     }
 
     pub(super) async fn hash(&self, identity: &str, password: String) -> Result<String, Error> {
+        let version = if is_blank(&password) { Version::TwoB } else { Version::TwoA };
         let hashed = self.run(identity, || bcrypt::hash_with_result(password, COST)).await?;
-        Ok(hashed.map_err(|error| Error::unavailable(&error))?.format_for_version(Version::TwoA))
+        Ok(hashed.map_err(|error| Error::unavailable(&error))?.format_for_version(version))
     }
 
-    /// No password matches an empty hash.
+    /// No password matches an empty hash, or that of a locked account.
+    ///
+    /// Releases up to 0.1.2 store an emptied password as its hash of version 2a, which looks like that of a user who
+    /// was added with an empty password. So only a hash of another version admits an empty password.
     pub(super) async fn verify(
         &self,
         identity: &str,
         password: String,
         hash: String,
     ) -> Result<bool, Error> {
+        let is_locked =
+            hash.is_empty() || hash == LOCKED || is_blank(&password) && hash.starts_with("$2a$");
         self.run(identity, move || {
-            let verified = bcrypt::verify(password, if hash.is_empty() { NO_HASH } else { &hash });
-            verified.unwrap_or(false) && !hash.is_empty()
+            let verified = bcrypt::verify(password, if is_locked { NO_HASH } else { &hash });
+            verified.unwrap_or(false) && !is_locked
         })
         .await
     }
@@ -59,6 +66,11 @@ impl Passwords {
         // The turn lasts as long as the work, even if the caller leaves.
         self.threads.block_on(move || (work(), turn).0).await.ok_or(Error::STOPPED)
     }
+}
+
+/// Whether bcrypt takes a password for the empty one: it repeats the password and a zero up to 72 bytes.
+fn is_blank(password: &str) -> bool {
+    password.bytes().take(72).all(|byte| byte == 0)
 }
 
 /// The hash that a client has computed and encoded in base64.

@@ -17,4 +17,4 @@ pub use denied::{Denied, Right};
 pub use grants::{Access, Grants};
 pub use role::Role;
 pub use user_rights::UserRights;
-pub use users::{Changed, ROOT, Users};
+pub use users::{Changed, LOCKED, ROOT, Users};

@@ -14,6 +14,10 @@ use crate::etcd_types::{Error, Interval, key_range};
 /// The user that must exist while authentication is enabled, and the role that has every right.
 #[doc(hidden)]
 pub const ROOT: &str = "root";
+/// In place of the hash of a password that was emptied. No password matches it, in any release. An empty hash is that
+/// of a user who was added without a password, and never gets one.
+#[doc(hidden)]
+pub const LOCKED: &str = "!";
 
 /// The users and roles of the store.
 #[derive(Clone, Default, Debug)]

@@ -14,6 +14,7 @@ use super::error::EtcdSnapshotError as Error;
 use super::schema::{self, Position};
 use super::scratch::ScratchFile;
 use super::sorter::Sorter;
+use crate::access::LOCKED;
 use crate::etcd_types::etcd::{KeyValue, UserAddOptions};
 use crate::etcd_types::store::change::Kind;
 use crate::etcd_types::store::{Lease, Role, Status, User};
@@ -113,6 +114,7 @@ impl Export<'_> {
         self.copy_table(ROLE, schema::ROLES, |role: Role| role.encode_to_vec())?;
         self.copy_table(USER, schema::USERS, |User { name, password_hash, roles, .. }| {
             let options = Some(UserAddOptions { no_password: password_hash.is_empty() });
+            let password_hash = if password_hash == LOCKED { String::new() } else { password_hash };
             schema::User { name, password_hash, roles, options }.encode_to_vec()
         })?;
         let record = self.snapshot.get(record_keys::table(STATUS, &[]));

@@ -17,6 +17,7 @@ use super::schema::{self, Position};
 use super::scratch::ScratchFile;
 use super::sorter::{Sorted, Sorter};
 use crate::ReadError;
+use crate::access::LOCKED;
 use crate::etcd_types::LeaseId;
 use crate::etcd_types::etcd::KeyValue;
 use crate::etcd_types::etcd::permission::Type;
@@ -259,6 +260,8 @@ impl EtcdSnapshot {
             // etcd may have a hash for such a user, and refuses its password all the same.
             if options.is_some_and(|options| options.no_password) {
                 password_hash.clear();
+            } else if password_hash.is_empty() {
+                LOCKED.clone_into(&mut password_hash);
             }
             roles.sort();
             roles.dedup();

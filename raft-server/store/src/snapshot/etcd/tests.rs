@@ -14,6 +14,7 @@ use super::bolt::BoltWriter;
 use super::schema::{self, Position};
 use super::scratch::ScratchFile;
 use super::{EtcdSnapshot, EtcdSnapshotError, ImportedState};
+use crate::access::LOCKED;
 use crate::etcd_types::Interval;
 use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::etcd::{
@@ -80,7 +81,7 @@ fn auth_change(rng: &mut Rng) -> Change {
     let [name, role] = [(); 2].map(|()| rng.u8(..3).to_string());
     match rng.u8(..4) {
         0 => {
-            let hashed_password = "h".repeat(rng.usize(..2));
+            let hashed_password = ["", "h", LOCKED][rng.usize(..3)].to_owned();
             Change::AddUser(UserAddRequest { name, hashed_password, ..Default::default() })
         }
         1 => Change::AddRole(NameRequest { name }),
@@ -269,6 +270,18 @@ fn users_get_neither_more_nor_fewer_rights() {
         assert_eq!(tables.users.users["u"].roles, ["r", "s"]);
         assert_eq!(tables.users.roles["r"].permissions, [(0, "a"), (2, "b")].map(permission));
     });
+}
+
+/// etcd lets such a user have a password again, and one that was added without a password never.
+#[test]
+fn emptied_password_is_imported_and_exported_as_etcd_stores_it() {
+    let options = Some(UserAddOptions { no_password: false });
+    let user = schema::User { name: "emptied".to_owned(), options, ..Default::default() };
+    let user = user.encode_to_vec();
+    let users = (schema::USERS, vec![("emptied".into(), user.clone())]);
+    let store = imported(&database(vec![(schema::KEYS, Vec::new()), users]));
+    store.reader().tables(|tables| assert_eq!(tables.users.users["emptied"].password_hash, LOCKED));
+    assert!(exported(&store.reader()).windows(user.len()).any(|bytes| bytes == user));
 }
 
 #[test]
