@@ -74,6 +74,7 @@ fn check_node(config: Config, warnings: Vec<Warning>) -> Result<String, Failure>
         let expiry = certificate.expiry_warning(SystemTime::now());
         let host = check_files::etcd_host_warning(&config);
         let of_one = [certificate.usage_warning(), expiry, host].into_iter().flatten();
+        let of_one = of_one.chain(certificate.revocation_warnings());
         let of_peers = identity::warnings(&config, certificate);
         for warning in of_one.chain(of_peers).chain(trust.read().dependent_authorities()) {
             lines(format_args!("warning: {warning}"));

@@ -5,19 +5,18 @@
 //! self-signed certificates of single clients, which must not be able to issue one for `root`.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::iter::once;
 use std::sync::Arc;
 
 use quinn::Side;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::{Error, RootCertStore};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
-use x509_parser::num_bigint::BigUint;
-use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate, X509Version};
+use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
 
 use super::files::is_der_list;
 use super::holder::Holder;
+use super::revocation::RevocationLists;
 use super::verify::refused;
 
 /// The checks of etcd around the verification of a chain. `side` is always this side of the connection.
@@ -27,47 +26,34 @@ pub(super) struct EtcdTrust {
     listed: Vec<CertificateDer<'static>>,
     /// Of `listed`, in the same order.
     roots: Arc<RootCertStore>,
-    /// The serial numbers in all revocation lists.
-    revoked: BTreeSet<BigUint>,
     /// Whether the list is in DER form. etcd reads only that, and compares no issuer.
     revokes_for_every_issuer: bool,
 }
 
 impl EtcdTrust {
-    /// `lists` are those in `file`.
+    /// `lists` is the file of the revocation lists.
     pub(super) fn new(
         listed: &[CertificateDer<'static>],
         roots: &Arc<RootCertStore>,
-        lists: &[CertificateRevocationListDer<'_>],
-        file: Option<&[u8]>,
+        lists: Option<&[u8]>,
     ) -> Self {
-        let mut revoked = BTreeSet::new();
-        for (_, list) in lists.iter().flat_map(|der| CertificateRevocationList::from_der(der)) {
-            revoked.extend(list.iter_revoked_certificates().map(|it| it.serial().clone()));
-        }
-        let revokes_for_every_issuer = file.is_some_and(is_der_list);
-        Self {
-            listed: listed.to_vec(),
-            roots: Arc::clone(roots),
-            revoked,
-            revokes_for_every_issuer,
-        }
+        let revokes_for_every_issuer = lists.is_some_and(is_der_list);
+        Self { listed: listed.to_vec(), roots: Arc::clone(roots), revokes_for_every_issuer }
     }
 
-    /// Verifies a chain. `by_webpki` does that with the same authorities and lists.
-    pub(super) fn verify(
+    /// Refuses a verified chain that is revoked, also if only etcd would take it for that.
+    pub(super) fn check_revocation(
         &self,
-        (certificate, intermediates): (&CertificateDer<'_>, &[CertificateDer<'_>]),
-        side: Side,
-        now: UnixTime,
-        by_webpki: impl FnOnce() -> Result<(), Error>,
+        lists: &RevocationLists,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
     ) -> Result<(), Error> {
-        self.verify_unless_revoked((certificate, intermediates), side, now, by_webpki)?;
+        lists.check(certificate, intermediates)?;
         if !self.revokes_for_every_issuer && !self.is_trusted_itself(certificate) {
             return Ok(());
         }
         let is_revoked = |der: &[u8]| {
-            X509Certificate::from_der(der).is_ok_and(|(_, it)| self.revoked.contains(&it.serial))
+            X509Certificate::from_der(der).is_ok_and(|(_, it)| lists.has_serial(&it.serial))
         };
         let mut chain = once(&certificate[..]).chain(intermediates.iter().map(|der| &der[..]));
         chain.find(|der| is_revoked(der)).map_or(Ok(()), |der| {
@@ -76,8 +62,8 @@ impl EtcdTrust {
         })
     }
 
-    /// The same without the lists.
-    pub(super) fn verify_unless_revoked(
+    /// Verifies a chain, without the lists. `by_webpki` does that with the same authorities.
+    pub(super) fn verify(
         &self,
         (certificate, intermediates): (&CertificateDer<'_>, &[CertificateDer<'_>]),
         side: Side,

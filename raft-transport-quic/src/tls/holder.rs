@@ -43,7 +43,7 @@ fn date(time: ASN1Time) -> String {
 
 /// Escapes a name, which the other side chooses: control characters must not reach a log or a
 /// terminal.
-fn printable(name: &str) -> String {
+pub(super) fn printable(name: &str) -> String {
     const SHOWN_CHARS_MAX: usize = 120;
     let shown = name.chars().take(SHOWN_CHARS_MAX);
     let shown: String = shown.map(|c| if c.is_control() { '?' } else { c }).collect();

@@ -1,24 +1,21 @@
 //! The content of the files of a certificate, checked.
 
-use std::cmp::Reverse;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use quinn::Side;
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{
-    CertificateDer, CertificateRevocationListDer, PrivateKeyDer, TrustAnchor, UnixTime,
-};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, TrustAnchor, UnixTime};
 use rustls::sign::CertifiedKey;
 use rustls::{Error, InconsistentKeys, RootCertStore};
-use x509_parser::prelude::{CertificateRevocationList, FromDer, X509Certificate};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::client_authorities::ClientAuthorities;
 use super::crypto::provider;
 use super::error::TlsError;
 use super::etcd_trust::EtcdTrust;
-use super::files::{Contents, Sources, TlsFiles, is_der_list};
+use super::files::{Contents, Sources, TlsFiles};
 use super::holder::Holder;
 use super::identity::{IdentityError, PeerIdentity};
 use super::revocation::RevocationLists;
@@ -36,6 +33,7 @@ pub(super) struct Loaded {
     of_clients: Option<ClientAuthorities>,
     /// For nodes, if their certificates need not name them.
     of_etcd: Option<EtcdTrust>,
+    pub(super) lists: RevocationLists,
     /// Why the trusted authorities do not accept the local certificate, if so. A revocation does not count.
     pub(super) own_refusal: Option<String>,
     /// The file of the certificate.
@@ -57,47 +55,37 @@ impl Loaded {
         let chain = &certified_key.cert;
         let (not_before, not_after) = check_dates(&files.certificate, &chain[0])?;
         let identity = holder(sources, &chain[0])?;
-        let unusable_lists = |detail: String| TlsError::NotPem {
-            what: "usable revocation list",
-            path: sources.revocation_lists.clone().unwrap_or_default(),
-            detail,
-        };
-        let lists =
-            revocation_lists(contents.revocation_lists.as_deref()).map_err(unusable_lists)?;
-        let revocation =
-            RevocationLists::parse(&lists).map_err(|e| unusable_lists(e.to_string()))?;
-        if !lists.is_empty() {
+        let has_lists = contents.revocation_lists.is_some();
+        if has_lists {
             check_names(&files.ca, &authorities, &roots, &roots)?;
         }
-        let of_etcd = sources.holder.is_some().then(|| {
-            EtcdTrust::new(&authorities, &roots, &lists, contents.revocation_lists.as_deref())
-        });
+        let of_etcd = sources
+            .holder
+            .is_some()
+            .then(|| EtcdTrust::new(&authorities, &roots, contents.revocation_lists.as_deref()));
         let mut of_clients = None;
         if let Some((path, pem)) = sources.client_ca.as_ref().zip(contents.client_ca.as_ref()) {
             let found = certificates("CA certificate", path, pem)?;
             let client_roots = trusted(path, &found)?;
-            if !lists.is_empty() {
+            if has_lists {
                 check_names(path, &found, &client_roots, &client_roots)?;
                 check_names(path, &found, &client_roots, &roots)?;
             }
-            let verifier =
-                ClientVerifier::new(Arc::clone(&client_roots), provider(), lists.clone())?;
+            let verifier = ClientVerifier::new(Arc::clone(&client_roots), provider())?;
             of_clients = Some(ClientAuthorities::new(verifier, &client_roots, &roots));
             authorities.extend(found);
         }
+        let file = sources.revocation_lists.as_ref().zip(contents.revocation_lists.as_ref());
+        let lists = file.map(|(path, file)| RevocationLists::new(path, file, &authorities, chain));
+        let lists = lists.transpose()?.unwrap_or_default();
         let ends = authorities.iter().chain(&chain[1..]).filter_map(self::not_after);
         let authority_not_after = ends.min().unwrap_or(not_after);
         let own_refusal = own_refusal(chain, &roots, of_clients.as_ref(), of_etcd.as_ref())?;
-        let of_dialling = ClientVerifier::new(Arc::clone(&roots), provider(), lists)?;
-        let own = of_dialling.verify(&chain[0], &chain[1..], UnixTime::now());
-        if let Err(Error::InvalidCertRevocationList(problem)) = own {
-            // Every certificate of the authority would be refused.
-            return Err(unusable_lists(format!("{problem:?}")));
-        }
         Ok(Self {
             identity,
-            of_dialled: ServerVerifier::new(roots, provider(), revocation),
-            of_dialling,
+            of_dialling: ClientVerifier::new(Arc::clone(&roots), provider())?,
+            of_dialled: ServerVerifier::new(roots, provider()),
+            lists,
             of_clients,
             of_etcd,
             own_refusal,
@@ -133,10 +121,7 @@ impl Loaded {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
-        let intermediates = ClientAuthorities::for_node(self.of_clients.as_ref(), intermediates);
-        let by_webpki = || self.of_dialled.verify(certificate, &intermediates, now);
-        let Some(trust) = &self.of_etcd else { return by_webpki() };
-        trust.verify((certificate, &intermediates), Side::Client, now, by_webpki)
+        self.verify_node(certificate, intermediates, Side::Client, now)
     }
 
     /// Verifies the chain of a node or client that dials this side, at any port. The identity that the
@@ -150,12 +135,30 @@ impl Loaded {
         if let Some(authorities) = &self.of_clients
             && let Ok(PeerIdentity::Client { .. }) = PeerIdentity::from_certificate(certificate)
         {
-            return authorities.verifier.verify(certificate, intermediates, now);
+            authorities.verifier.verify(certificate, intermediates, now)?;
+            return self.lists.check(certificate, intermediates);
         }
-        let intermediates = ClientAuthorities::for_node(self.of_clients.as_ref(), intermediates);
-        let by_webpki = || self.of_dialling.verify(certificate, &intermediates, now);
-        let Some(trust) = &self.of_etcd else { return by_webpki() };
-        trust.verify((certificate, &intermediates), Side::Server, now, by_webpki)
+        self.verify_node(certificate, intermediates, Side::Server, now)
+    }
+
+    /// Verifies a chain with the authorities of nodes.
+    fn verify_node(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        side: Side,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let permitted = ClientAuthorities::for_node(self.of_clients.as_ref(), intermediates);
+        let by_webpki = || match side {
+            Side::Client => self.of_dialled.verify(certificate, &permitted, now),
+            Side::Server => self.of_dialling.verify(certificate, &permitted, now),
+        };
+        let Some(trust) = &self.of_etcd else {
+            return by_webpki().and_then(|()| self.lists.check(certificate, intermediates));
+        };
+        trust.verify((certificate, &permitted), side, now, by_webpki)?;
+        trust.check_revocation(&self.lists, certificate, intermediates)
     }
 
     /// A warning for operators if the certificate does not permit what its holder does with it.
@@ -205,10 +208,10 @@ fn own_refusal(
 ) -> Result<Option<String>, TlsError> {
     let (intermediates, now) =
         (ClientAuthorities::for_node(of_clients, &chain[1..]), UnixTime::now());
-    let without_lists = ClientVerifier::new(Arc::clone(roots), provider(), Vec::new())?;
+    let without_lists = ClientVerifier::new(Arc::clone(roots), provider())?;
     let by_webpki = || without_lists.verify(&chain[0], &intermediates, now);
     let accepted = of_etcd.map_or_else(by_webpki, |trust| {
-        trust.verify_unless_revoked((&chain[0], &intermediates), Side::Server, now, by_webpki)
+        trust.verify((&chain[0], &intermediates), Side::Server, now, by_webpki)
     });
     Ok(accepted.err().map(|error| reason(&error)))
 }
@@ -281,8 +284,8 @@ pub(super) fn trusted(
     Ok(Arc::new(roots))
 }
 
-/// Refuses authorities with the same name and different keys. A certificate is looked up in the first list
-/// with the name of its authority, and refused if another key has signed that list.
+/// Refuses authorities with the same name and different keys. A certificate is looked up in the lists with the name of
+/// its authority.
 pub(super) fn check_names(
     path: &Path,
     authorities: &[CertificateDer<'_>],
@@ -300,25 +303,6 @@ pub(super) fn check_names(
         }
     }
     Ok(())
-}
-
-/// Parses revocation lists: at least one, if there is a file. The newest comes first, because only the
-/// first list of an authority counts.
-pub(super) fn revocation_lists(
-    file: Option<&[u8]>,
-) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
-    let Some(pem) = file else { return Ok(Vec::new()) };
-    if is_der_list(pem) {
-        return Ok(vec![pem.to_vec().into()]);
-    }
-    let mut found: Vec<_> = CertificateRevocationListDer::pem_slice_iter(pem)
-        .collect::<Result<_, _>>()
-        .map_err(|error| error.to_string())?;
-    found.sort_by_cached_key(|list| {
-        let parsed = CertificateRevocationList::from_der(list.as_ref()).ok();
-        Reverse(parsed.and_then(|(_, parsed)| parsed.crl_number().cloned()))
-    });
-    if found.is_empty() { Err("nothing found".to_owned()) } else { Ok(found) }
 }
 
 /// Checks that a certificate is valid now. Returns the beginning and the end of its validity.

@@ -33,6 +33,10 @@ mod peer_verifier;
 mod pem_text;
 mod protocol;
 mod revocation;
+mod revocation_list;
+#[cfg(test)]
+mod revocation_tests;
+mod signed;
 mod tcp;
 mod tcp_files;
 mod tcp_loader;
@@ -56,6 +60,7 @@ pub use own::TlsIdentity;
 pub use peer_rules::{AddressRules, AllowedNames, PeerRules, SERVER_NAME};
 pub use pem_text::read_pem;
 pub use protocol::Protocol;
+pub use revocation::RevocationLists;
 pub use tcp::{ClientCertificates, TcpCertificate, tcp_server_config};
 pub use tcp_files::{TcpFiles, common_name};
 pub use tcp_loader::TcpLoader;

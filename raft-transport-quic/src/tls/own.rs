@@ -160,6 +160,12 @@ impl TlsIdentity {
         self.current.loaded().usage_warning()
     }
 
+    /// The [warnings](super::RevocationLists::warnings) about the revocation lists in use. A loader logs them.
+    #[must_use]
+    pub fn revocation_warnings(&self) -> Vec<String> {
+        self.current.loaded().lists.warnings().to_vec()
+    }
+
     /// A warning for operators if the certificate has expired at this time or expires soon: if less than 30
     /// days and less than a quarter of its validity are left.
     #[must_use]
@@ -172,7 +178,8 @@ impl TlsIdentity {
     }
 
     pub(super) fn log_warnings(&self, files: &TlsFiles) {
-        for warning in [files.key_warning(), self.usage_warning()].into_iter().flatten() {
+        let of_own = [files.key_warning(), self.usage_warning()].into_iter().flatten();
+        for warning in of_own.chain(self.revocation_warnings()) {
             tracing::warn!("{warning}");
         }
     }

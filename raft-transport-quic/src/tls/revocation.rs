@@ -1,59 +1,197 @@
-//! Lists of revoked certificates (RFC 5280 §5).
+//! Decides whether a chain is revoked.
 
-use std::sync::Arc;
+use std::cell::Cell;
+use std::iter::once;
+use std::path::Path;
 
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
-use rustls::{CertificateError, Error, OtherError, RootCertStore};
-use webpki::{
-    CertRevocationList, EndEntityCert, KeyUsage, OwnedCertRevocationList, RevocationOptionsBuilder,
-    UnknownStatusPolicy,
-};
+use rustls::Error;
+use rustls::pki_types::CertificateDer;
+use x509_parser::num_bigint::BigUint;
 
-/// The revocation lists of the authorities, for the certificates of dialled nodes. rustls itself checks
-/// those only together with a host name, which nodes do not have.
+use super::error::TlsError;
+use super::holder::Holder;
+use super::revocation_list::{List, Signer};
+use super::signed::Signed;
+use super::verify::refused;
+
+/// The most signatures that are verified for one chain. After that a matching name suffices for a revocation.
+const SIGNATURES_MAX: usize = 100;
+
+/// The revocation lists of a file, checked against the trusted authorities. Every port and every dial decides with
+/// them, and a program that writes lists can ask them what a node will do.
 ///
-/// An authority without a list has revoked no certificate. A list whose next update is overdue counts.
-#[derive(Debug)]
-pub(super) struct RevocationLists(Vec<CertRevocationList<'static>>);
+/// A certificate is revoked if the list of its issuer has its serial number, or if that issuer is revoked.
+/// An authority without a list has revoked no certificate. A list
+/// whose next update is overdue counts.
+#[derive(Default, Debug)]
+pub struct RevocationLists {
+    /// Those that no other list replaces.
+    lists: Vec<List>,
+    trusted: Vec<Signed>,
+    warnings: Vec<String>,
+}
+
+/// A revoked certificate, and the one in a list that is the cause.
+type Revoked<'a> = (&'a Signed, &'a Signed);
 
 impl RevocationLists {
-    pub(super) fn parse(lists: &[CertificateRevocationListDer<'_>]) -> Result<Self, webpki::Error> {
-        let parse = |list: &CertificateRevocationListDer<'_>| {
-            OwnedCertRevocationList::from_der(list.as_ref()).map(CertRevocationList::from)
+    /// Checks the content of the file at `path`: lists as [`read_pem`](super::read_pem) returns them, or one list in
+    /// DER form. `own` is the local chain, if there is one; its intermediate certificates also verify lists.
+    ///
+    /// # Errors
+    /// When a list is malformed, has a form that is not supported, or is not signed by the authority that it names.
+    pub fn new(
+        path: &Path,
+        file: &[u8],
+        trusted: &[CertificateDer<'_>],
+        own: &[CertificateDer<'_>],
+    ) -> Result<Self, TlsError> {
+        let unusable = |detail: String| {
+            TlsError::Unusable(format!(
+                "{} contains no usable revocation list: {detail}",
+                path.display()
+            ))
         };
-        lists.iter().map(parse).collect::<Result<_, _>>().map(Self)
+        let (trusted, own) = Signed::all(trusted).zip(Signed::all(own)).ok_or_else(|| {
+            unusable("a certificate that has to verify it is malformed: replace that".to_owned())
+        })?;
+        let known: Vec<_> = trusted.iter().chain(own.iter().skip(1)).collect();
+        let all = List::all(file, &known).map_err(unusable)?;
+        if all.is_empty() {
+            let (what, detail) = ("usable revocation list", "nothing found".to_owned());
+            return Err(TlsError::NotPem { what, path: path.to_owned(), detail });
+        }
+        let mut warnings = list_warnings(&all, own.first());
+        if String::from_utf8_lossy(file).matches("BEGIN X509 CRL").count() > all.len() {
+            let text = "a list does not count, because its first line is not exactly -----BEGIN X509 CRL-----";
+            warnings.push(text.to_owned());
+        }
+        let counts: Vec<_> =
+            all.iter().map(|list| !all.iter().any(|it| it.replaces(list))).collect();
+        let lists = all.into_iter().zip(counts).filter_map(|(list, counts)| counts.then_some(list));
+        let checked = Self { lists: lists.collect(), trusted, warnings: Vec::new() };
+        let warnings = warnings.iter().map(|text| format!("{}: {text}", path.display())).collect();
+        Ok(Self { warnings, ..checked })
     }
 
-    /// Refuses a chain with a revoked certificate.
+    /// Why the holder of a certificate is refused, if it is revoked. Nothing else of the chain is verified.
+    #[must_use]
+    pub fn refusal(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+    ) -> Option<String> {
+        if self.lists.is_empty() {
+            return None;
+        }
+        let subject = || Holder::of(certificate).subject;
+        let Some(chain) = Signed::all(once(certificate).chain(intermediates)) else {
+            return Some(format!("the chain of {} has a malformed certificate", subject()));
+        };
+        let all: Vec<_> = chain.iter().chain(&self.trusted).collect();
+        let revoked = self.revoked_among(&all, Some(&chain[0]));
+        let (_, cause) = revoked.iter().find(|(it, _)| it.der == chain[0].der)?;
+        let Holder { subject: authority, issuer, .. } = Holder::of(&cause.der);
+        Some(if cause.der == chain[0].der {
+            format!("the certificate of {} is revoked by {issuer}", subject())
+        } else {
+            let subject = subject();
+            format!("the certificate of {subject} is revoked by {issuer}, with that of {authority}")
+        })
+    }
+
+    /// Warnings for operators: which lists do not count or cannot be verified.
+    #[must_use]
+    pub fn warnings(&self) -> &[String] {
+        &self.warnings
+    }
+
+    /// As [`RevocationLists::refusal`], for a handshake. It follows the verification of the chain.
     pub(super) fn check(
         &self,
         certificate: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        roots: &RootCertStore,
-        now: UnixTime,
     ) -> Result<(), Error> {
-        let lists: Vec<_> = self.0.iter().collect();
-        let Ok(options) = RevocationOptionsBuilder::new(&lists) else { return Ok(()) };
-        let options = options.with_status_policy(UnknownStatusPolicy::Allow).build();
-        let checked = EndEntityCert::try_from(certificate).and_then(|certificate| {
-            let verified = certificate.verify_for_usage(
-                webpki::ALL_VERIFICATION_ALGS,
-                &roots.roots,
-                intermediates,
-                now,
-                KeyUsage::server_auth(),
-                Some(options),
-                None,
-            );
-            verified.map(drop)
-        });
-        checked.map_err(|error| {
-            let problem = if error == webpki::Error::CertRevoked {
-                CertificateError::Revoked
-            } else {
-                CertificateError::Other(OtherError(Arc::new(error)))
-            };
-            problem.into()
-        })
+        self.refusal(certificate, intermediates).map_or(Ok(()), |reason| Err(refused(reason)))
     }
+
+    /// Whether any list has this serial number.
+    pub(super) fn has_serial(&self, serial: &BigUint) -> bool {
+        self.lists.iter().any(|list| list.serials.contains(serial))
+    }
+
+    /// Which of these certificates are revoked. `holder` is the one that is presented as its holder's own.
+    ///
+    /// webpki would check only the path that it finds, which ends at the first trusted certificate. So this goes the
+    /// other way: from the certificates in the lists to all that their keys have signed.
+    fn revoked_among<'a>(&self, all: &[&'a Signed], holder: Option<&Signed>) -> Vec<Revoked<'a>> {
+        let verified = Cell::new(0);
+        let has_signed = |authority: &Signed, der: &[u8]| {
+            verified.replace(verified.get() + 1) >= SIGNATURES_MAX || authority.has_signed(der)
+        };
+        let has_issued = |authority: &Signed, it: &Signed| {
+            authority.subject == it.issuer && has_signed(authority, &it.der)
+        };
+        let is_listed = |it: &Signed| {
+            let is_of_issuer = |list: &List| {
+                let mut issuers = all.iter().filter(|other| other.subject == it.issuer);
+                list.issuer == it.issuer
+                    || !matches!(list.signer, Signer::Named(_))
+                        && issuers.any(|issuer| has_signed(issuer, &list.der))
+            };
+            self.lists.iter().any(|list| list.serials.contains(&it.serial) && is_of_issuer(list))
+        };
+        // A root often shares its serial number with the first certificate that it has issued.
+        let can_be_listed = |it: &Signed| {
+            it.subject != it.issuer
+                || holder.is_some_and(|holder| holder.der == it.der)
+                || all.iter().any(|other| other.key != it.key && has_issued(other, it))
+        };
+        let (listed, mut rest): (Vec<&Signed>, Vec<_>) = all
+            .iter()
+            .take(all.len() - self.trusted.len())
+            .partition(|it| is_listed(it) && can_be_listed(it));
+        let mut revoked: Vec<_> = listed.into_iter().map(|it| (it, it)).collect();
+        let mut next = 0;
+        while let Some(&(above, cause)) = revoked.get(next) {
+            let falls = |it: &mut &Signed| it.key == above.key || has_issued(above, it);
+            revoked.extend(rest.extract_if(.., falls).map(|it| (it, cause)));
+            next += 1;
+        }
+        revoked
+    }
+}
+
+/// A warning for each list that does not count as it seems to. `own` is the local certificate.
+fn list_warnings(all: &[List], own: Option<&Signed>) -> Vec<String> {
+    let has_named = all.iter().any(|list| matches!(list.signer, Signer::Named(_)));
+    let warning = |list: &List| {
+        let later: Vec<_> = all.iter().filter(|it| it.replaces(list)).collect();
+        let is_kept = |serial| {
+            let mut latest = later.iter().filter(|it| !later.iter().any(|next| next.replaces(it)));
+            latest.any(|it| it.serials.contains(serial))
+        };
+        let problem = match list.signer {
+            _ if !later.is_empty() && list.serials.iter().all(is_kept) => return None,
+            _ if !later.is_empty() => {
+                "does not count, because another one has a higher CRL number. That one lacks some of its serial \
+                 numbers: revoke those again, or remove the earlier list"
+            }
+            Signer::Named(_) => return None,
+            // One file serves all holders, whichever of the two authorities of a cluster they trust.
+            Signer::Unknown(_) if has_named && own.is_some_and(|it| it.issuer == list.issuer) => {
+                return None;
+            }
+            Signer::Unknown(_) => {
+                "cannot be verified, because no trusted authority has that name. It does not count as the list of \
+                 a trusted authority: check that it is the right one"
+            }
+            Signer::Misnamed(_) => {
+                "is signed by a trusted authority with another name. It counts for that one here, but not in other \
+                 programs, and may lack earlier revocations: revoke all those certificates again"
+            }
+        };
+        Some(format!("the revocation list of {} {problem}", list.name))
+    };
+    all.iter().filter_map(warning).collect()
 }

@@ -122,6 +122,15 @@ impl TcpCertificate {
         }
     }
 
+    /// As [`TlsIdentity::revocation_warnings`].
+    #[must_use]
+    pub fn revocation_warnings(&self) -> Vec<String> {
+        match &self.0 {
+            Source::Node(identity) => identity.revocation_warnings(),
+            Source::Own(own) => own.loaded().lists.warnings().to_vec(),
+        }
+    }
+
     /// As [`TlsIdentity::expiry_warning`].
     #[must_use]
     pub fn expiry_warning(&self, now: SystemTime) -> Option<String> {

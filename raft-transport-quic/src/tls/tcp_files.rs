@@ -16,9 +16,8 @@ use super::error::TlsError;
 use super::etcd_trust::EtcdTrust;
 use super::files::{TlsFiles, read, read_lists};
 use super::holder::Holder;
-use super::loaded::{
-    certificates, certified_key, check_dates, check_names, not_after, revocation_lists, trusted,
-};
+use super::loaded::{certificates, certified_key, check_dates, check_names, not_after, trusted};
+use super::revocation::RevocationLists;
 use super::verify::{ClientVerifier, reason, refused};
 
 /// The files of a server over TCP, and whom it accepts.
@@ -53,6 +52,7 @@ pub(super) struct TcpLoaded {
     /// The earliest of the authorities and of the intermediate certificates.
     pub(super) authority_not_after: SystemTime,
     pub(super) files: TcpFiles,
+    pub(super) lists: RevocationLists,
     verifier: Option<(ClientVerifier, EtcdTrust)>,
 }
 
@@ -90,29 +90,25 @@ impl TcpLoaded {
         let validity = check_dates(&files.certificate, &chain[0])?;
         let certified_key = certified_key(&files.of_own_certificate(), chain, &contents.key)?;
         let (mut authorities, mut verifier) = (Vec::new(), None);
+        let mut lists = RevocationLists::default();
         if let Some((path, pem)) = files.ca.as_ref().zip(contents.ca.as_ref()) {
             authorities = certificates("CA certificate", path, pem)?;
             let roots = trusted(path, &authorities)?;
-            let unusable = |detail: String| {
-                let path = files.revocation_lists.clone().unwrap_or_default();
-                let (path, form) =
-                    (path.display(), "revocation list of version 2, in PEM or DER form");
-                TlsError::Unusable(format!("{path} contains no {form}: {detail}"))
-            };
-            let lists = revocation_lists(contents.revocation_lists.as_deref()).map_err(unusable)?;
-            if !lists.is_empty() {
+            if let Some((list_path, file)) =
+                files.revocation_lists.as_ref().zip(contents.revocation_lists.as_ref())
+            {
                 check_names(path, &authorities, &roots, &roots)?;
+                lists = RevocationLists::new(list_path, file, &authorities, &certified_key.cert)?;
             }
-            let file = contents.revocation_lists.as_deref();
-            let trust = EtcdTrust::new(&authorities, &roots, &lists, file);
-            let made = ClientVerifier::new(roots, provider(), lists);
-            verifier = Some((made.map_err(|error| unusable(error.to_string()))?, trust));
+            let trust = EtcdTrust::new(&authorities, &roots, contents.revocation_lists.as_deref());
+            verifier = Some((ClientVerifier::new(roots, provider())?, trust));
         }
         let ends = authorities.iter().chain(&certified_key.cert[1..]).filter_map(not_after);
         Ok(Self {
             authority_not_after: ends.min().unwrap_or(validity.1),
             certified_key: Arc::new(certified_key),
             files: files.clone(),
+            lists,
             validity,
             verifier,
         })
@@ -129,6 +125,7 @@ impl TcpLoaded {
         };
         let by_webpki = || verifier.verify(certificate, intermediates, now);
         trust.verify((certificate, intermediates), Side::Server, now, by_webpki)?;
+        trust.check_revocation(&self.lists, certificate, intermediates)?;
         let hosts = &self.files.client_hosts;
         if hosts.is_empty() || hosts.iter().any(|host| is_valid_for_host(certificate, host)) {
             return Ok(());

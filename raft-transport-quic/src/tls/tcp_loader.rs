@@ -4,7 +4,7 @@ use super::changes::Changes;
 use super::current::Current;
 use super::error::TlsError;
 use super::tcp::{Source, TcpCertificate};
-use super::tcp_files::{TcpFiles, TcpLoaded};
+use super::tcp_files::{TcpContents, TcpFiles, TcpLoaded};
 
 /// As [`TlsLoader`](super::TlsLoader), for a server over TCP with files of its own.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ impl TcpLoader {
     pub fn load(files: TcpFiles) -> Result<Self, TlsError> {
         let found = files.read();
         let changes = Changes::since(&found);
-        let current = Current::new(TcpLoaded::new(&files, &found?)?);
+        let current = Current::new(loaded(&files, &found?)?);
         Ok(Self { files, current, changes })
     }
 
@@ -35,8 +35,16 @@ impl TcpLoader {
     /// As [`TlsLoader::look`](super::TlsLoader::look).
     pub fn look(&mut self) -> Option<Result<(), TlsError>> {
         self.changes.look(self.files.read(), |contents| {
-            self.current.replace(TcpLoaded::new(&self.files, &contents)?.into());
+            self.current.replace(loaded(&self.files, &contents)?.into());
             Ok(())
         })
     }
+}
+
+fn loaded(files: &TcpFiles, contents: &TcpContents) -> Result<TcpLoaded, TlsError> {
+    let loaded = TcpLoaded::new(files, contents)?;
+    for warning in loaded.lists.warnings() {
+        tracing::warn!("{warning}");
+    }
+    Ok(loaded)
 }

@@ -1,7 +1,7 @@
 //! Verifies certificate chains and describes what is wrong with one.
 //!
-//! A chain must lead to one of the trusted authorities and be valid now. The server name of the
-//! handshake is not verified here. The identity of the holder is the
+//! A chain must lead to one of the trusted authorities and be valid now. Revocations and the server name of the
+//! handshake are not verified here. The identity of the holder is the
 //! certificate's `raft://` name, which [`super::peer_identity`] reads and the caller must check
 //! before it sends or reads application data.
 
@@ -11,21 +11,19 @@ use std::sync::Arc;
 
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, Error, OtherError, RootCertStore};
 
 use super::error::TlsError;
 use super::holder::Holder;
-use super::revocation::RevocationLists;
 
 /// Verifies the chain of a dialled node.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     roots: Arc<RootCertStore>,
     provider: Arc<CryptoProvider>,
-    revocation: RevocationLists,
 }
 
 /// Verifies the chain of a dialling node or client. A connection without a certificate is refused.
@@ -35,12 +33,8 @@ pub(super) struct ClientVerifier {
 }
 
 impl ServerVerifier {
-    pub(super) const fn new(
-        roots: Arc<RootCertStore>,
-        provider: Arc<CryptoProvider>,
-        revocation: RevocationLists,
-    ) -> Self {
-        Self { roots, provider, revocation }
+    pub(super) const fn new(roots: Arc<RootCertStore>, provider: Arc<CryptoProvider>) -> Self {
+        Self { roots, provider }
     }
 
     pub(super) fn verify(
@@ -58,8 +52,7 @@ impl ServerVerifier {
             now,
             self.provider.signature_verification_algorithms.all,
         )
-        .map_err(explained)?;
-        self.revocation.check(end_entity, intermediates, &self.roots, now).map_err(explained)
+        .map_err(explained)
     }
 }
 
@@ -67,11 +60,8 @@ impl ClientVerifier {
     pub(super) fn new(
         roots: Arc<RootCertStore>,
         provider: Arc<CryptoProvider>,
-        revocation_lists: Vec<CertificateRevocationListDer<'static>>,
     ) -> Result<Self, TlsError> {
         let webpki = WebPkiClientVerifier::builder_with_provider(roots, provider)
-            .with_crls(revocation_lists)
-            .allow_unknown_revocation_status()
             .build()
             .map_err(|error| TlsError::Unusable(error.to_string()))?;
         Ok(Self { webpki })
@@ -138,9 +128,6 @@ pub(super) fn describe(problem: &CertificateError, certificate: &CertificateDer<
         }
         CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
             format!("the certificate of {subject} is not valid before {}", holder.not_before)
-        }
-        CertificateError::Revoked => {
-            format!("the certificate of {subject} is revoked by {}", holder.issuer)
         }
         CertificateError::UnknownIssuer => format!(
             "the certificate of {subject} was issued by {}, which is not a trusted authority here",

@@ -13,6 +13,7 @@ use raft_server_daemon::certificates::trust::TrustFiles;
 use raft_server_daemon::config;
 use raft_server_daemon::config::{Config, Settings};
 use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::server;
 use raft_server_daemon::terminal::printable::one_line;
 use raft_transport_quic::tls::{TlsFiles, TlsIdentity, TlsLoader};
 
@@ -98,6 +99,14 @@ impl Files {
             findings.warn(identity::warnings(&config, loader.identity()));
             self.add_holder(path, loader, findings);
         }
+        // The files of that port may be on the machine of the node only.
+        let port = config.etcd.as_ref().and_then(|port| port.files.as_ref());
+        if port.is_some_and(|files| files.certificate.exists()) {
+            match server::check_etcd_certificate(&config) {
+                Ok(warnings) => findings.warn(warnings),
+                Err(failure) => findings.problems.push(failure.into_message()),
+            }
+        }
         self.nodes.push(Node { path: path.to_owned(), config, rights });
         loaded.map_err(|error| error.to_string())?;
         Ok(())
@@ -124,6 +133,7 @@ impl Files {
     fn add_holder(&mut self, path: &Path, loader: &TlsLoader, findings: &mut Findings) {
         let tls = loader.identity().clone();
         findings.warn(tls.usage_warning().into_iter().chain(tls.expiry_warning(SystemTime::now())));
+        findings.warn(tls.revocation_warnings());
         self.holders.push(Holder { path: path.to_owned(), tls });
     }
 }

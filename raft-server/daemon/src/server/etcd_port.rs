@@ -12,6 +12,8 @@ use raft_transport_quic::tls::{TcpCertificate, TcpFiles, TcpLoader};
 use rustix::net::sockopt::ipv6_v6only;
 use tokio::task::JoinSet;
 
+use crate::certificates::certificate::Certificate;
+use crate::certificates::lists::Lists;
 use crate::certificates::renewal;
 use crate::certificates::trust::TrustFiles;
 use crate::config::{Config, EtcdAddress, EtcdListener, EtcdPort};
@@ -34,7 +36,7 @@ impl EtcdFiles {
         let tokens = load_tokens(config)?.map(Arc::new);
         let Some(files) = own_files(config) else { return Ok(Self { certificate: None, tokens }) };
         let loader = load_certificate(files)?;
-        if let Some(warning) = files.key_warning() {
+        for warning in files.key_warning().into_iter().chain(unused_lists(config, files)) {
             tracing::warn!(target: TARGET, "{warning}");
         }
         let (ca, lists) = (files.ca.clone().unwrap_or_default(), files.revocation_lists.clone());
@@ -50,9 +52,19 @@ impl EtcdFiles {
 /// When a start would refuse these files.
 pub fn check(config: &Config) -> Result<Vec<String>, Failure> {
     load_tokens(config)?;
+    check_certificate(config)
+}
+
+/// As [`check`], without the keys of tokens.
+///
+/// # Errors
+/// When a start would refuse these files.
+pub fn check_certificate(config: &Config) -> Result<Vec<String>, Failure> {
     let Some(files) = own_files(config) else { return Ok(Vec::new()) };
-    let expiry = load_certificate(files)?.certificate().expiry_warning(SystemTime::now());
-    Ok(files.key_warning().into_iter().chain(expiry).collect())
+    let certificate = load_certificate(files)?.certificate();
+    let expiry = certificate.expiry_warning(SystemTime::now());
+    let found = [files.key_warning(), expiry, unused_lists(config, files)].into_iter().flatten();
+    Ok(found.chain(certificate.revocation_warnings()).collect())
 }
 
 /// Serves the port, if the configuration has one.
@@ -112,6 +124,19 @@ fn bind_tcp(address: SocketAddr, both_families: bool) -> io::Result<TcpListener>
 
 fn own_files(config: &Config) -> Option<&TcpFiles> {
     config.etcd.as_ref()?.files.as_ref()
+}
+
+/// A warning if the node has the list of an authority that the port trusts without any list.
+fn unused_lists(config: &Config, files: &TcpFiles) -> Option<String> {
+    let path = config.revocation_lists.as_ref().filter(|_| files.revocation_lists.is_none())?;
+    let (lists, trusted) =
+        (Lists::read(path).ok()?, Certificate::read_all(files.ca.as_ref()?).ok()?);
+    trusted.iter().any(|authority| lists.of(authority).is_some()).then(|| {
+        format!(
+            "{} does not count at the port for clients of etcd, which trusts the same authority: set etcd_tls_crl",
+            path.display()
+        )
+    })
 }
 
 fn load_certificate(files: &TcpFiles) -> Result<TcpLoader, Failure> {

@@ -23,7 +23,7 @@ pub mod start_conditions;
 mod tcp_fallback;
 
 pub use environment::{AdjustPort, Connect, Data, Environment};
-pub use etcd_port::check as check_etcd_files;
+pub use etcd_port::{check as check_etcd_files, check_certificate as check_etcd_certificate};
 pub use failure::{open_failure, store_failure};
 pub use import::import;
 pub use joining::ask_for_members;
