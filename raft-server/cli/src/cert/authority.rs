@@ -12,6 +12,7 @@ use raft_server_daemon::certificates::layout::{
     AUTHORITY_FILE, ISSUED_DIRECTORY, KEY_FILE, REVOKED_FILE,
 };
 use raft_server_daemon::certificates::lifetime::Lifetime;
+use raft_server_daemon::certificates::lists::Lists;
 use raft_server_daemon::certificates::revocations::Revocations;
 use raft_server_daemon::certificates::{lifetime, pem};
 use raft_server_daemon::process::exit::{Exit, Failure};
@@ -89,8 +90,11 @@ impl Authority {
             return Err(pem::unusable(&path, "has a malformed subject"));
         }
         drop(fields);
-        let issuer = Issuer::from_ca_cert_der(&certificate.der().into(), key)
-            .map_err(|error| pem::unusable(&path, format_args!("cannot be used: {error}")))?;
+        let issuer = match Issuer::from_ca_cert_der(&certificate.der().into(), key) {
+            Ok(issuer) => issuer,
+            // rcgen does not read every name. Lists need only the key, and `certify` refuses the wrong name.
+            Err(_) => Issuer::new(CertificateParams::default(), read_key(&key_path)?),
+        };
         Ok(Self { directory: directory.to_owned(), certificate, issuer })
     }
 
@@ -114,12 +118,12 @@ impl Authority {
 
     /// A list without certificates, in PEM form.
     pub(crate) fn empty_revocation_list(&self) -> Result<String, Failure> {
-        self.sign(&Revocations::default())
+        Ok(self.sign(&Revocations::default())?.pem())
     }
 
-    /// The text of the file with its next revocation list.
-    pub(super) fn sign(&self, revocations: &Revocations) -> Result<String, Failure> {
-        revocations.signed_by(&self.certificate, &self.issuer).map_err(not_made)
+    /// The lists of the file with its next revocation list.
+    pub(super) fn sign(&self, revocations: &Revocations) -> Result<Lists, Failure> {
+        revocations.signed_by(&self.certificate, self.issuer.key()).map_err(not_made)
     }
 
     pub(crate) fn revoked_path(&self) -> PathBuf {

@@ -1,18 +1,20 @@
 //! `cert revoke`.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, Args};
 use raft_server_daemon::certificates::certificate::Certificate;
 use raft_server_daemon::certificates::cluster_directory::ClusterDirectory;
+use raft_server_daemon::certificates::layout::AUTHORITY_FILE;
 use raft_server_daemon::certificates::lists::Lists;
 use raft_server_daemon::certificates::pem;
 use raft_server_daemon::certificates::revocations::Revocations;
 use raft_server_daemon::process::exit::Failure;
 use raft_server_daemon::terminal::printable::one_line;
 use raft_server_daemon::terminal::stderr::lines;
-use raft_transport_quic::tls::PeerIdentity;
+use raft_transport_quic::tls::{PeerIdentity, RevocationLists};
 
 use super::authority::{Authority, copies};
 use super::issue::AuthorityDirectory;
@@ -60,24 +62,59 @@ pub(super) fn run(args: &RevokeArgs) -> Result<(), Failure> {
         );
         revocations.add(certificate);
     }
-    new_files::replace(&path, &authority.sign(&revocations)?)?;
-    let mut current = Lists::read(&path)?;
+    let mut current = authority.sign(&revocations)?;
     current.add_all(&around.current_lists());
-    new_files::replace(&path, &current.pem())?;
+    let mut trusted = Certificate::read_all(&authority.directory().join(AUTHORITY_FILE))?;
+    trusted.extend(around.authorities.iter().map(|(_, it)| it.clone()));
+    replace_if_effective(&path, &current, &trusted, &selected)?;
     for (copy, earlier) in around.list_files() {
         let mut lists = earlier.clone();
         lists.add_all(&current);
         if lists != earlier
-            && let Err(failure) = new_files::replace(&copy, &lists.pem())
+            && let Err(failure) = replace_if_effective(&copy, &lists, &trusted, &selected)
         {
             warn(failure);
         }
+    }
+    if authority
+        .certificate()
+        .fields()
+        .key_usage()
+        .is_ok_and(|it| it.is_some_and(|it| !it.value.crl_sign()))
+    {
+        lines(format_args!(
+            "warning: the authority lacks the key usage cRLSign: other programs, and nodes before release 0.1.3, may \
+             refuse its list or all its certificates"
+        ));
     }
     warn_of_other_authorities(&authority, &around, &selected, &current);
     print_text(&format!(
         "{text}this takes effect when {} is the tls_crl file of every node",
         path.display()
     ))
+}
+
+/// Writes lists only if a node that trusts these authorities loads them, and then refuses each revoked certificate.
+fn replace_if_effective(
+    path: &Path,
+    lists: &Lists,
+    trusted: &[Certificate],
+    revoked: &[Certificate],
+) -> Result<(), Failure> {
+    let unchanged =
+        |fault: &dyn Display| pem::unusable(path, format_args!("is unchanged, because {fault}"));
+    let (text, trusted) = (lists.pem(), trusted.iter().map(|it| it.der().into()));
+    let loaded = RevocationLists::new(path, text.as_bytes(), &trusted.collect::<Vec<_>>(), &[])
+        .map_err(|error| unchanged(&format_args!("nodes would not load it: {error}")))?;
+    if let Some(accepted) =
+        revoked.iter().find(|it| loaded.refusal(&it.der().into(), &[]).is_none())
+    {
+        return Err(unchanged(&format_args!(
+            "nodes would still accept {}: revoke it with the authority's own tools",
+            accepted.name()
+        )));
+    }
+    new_files::replace(path, &text)
 }
 
 /// A fault in the files of others does not hold up a revocation.

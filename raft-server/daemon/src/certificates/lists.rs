@@ -3,13 +3,14 @@
 use std::path::Path;
 
 use x509_parser::num_bigint::BigUint;
+use x509_parser::oid_registry::OID_X509_EXT_ISSUER_DISTRIBUTION_POINT;
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
 use super::certificate::Certificate;
 use super::pem;
 use crate::process::exit::Failure;
 
-/// The list with the highest number of each authority, which is the one that counts.
+/// The lists that count: those that no other one replaces.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Lists(Vec<List>);
 
@@ -18,8 +19,11 @@ pub struct Lists(Vec<List>);
 pub struct List {
     /// The name of its authority, in DER form.
     issuer: Vec<u8>,
+    /// Zero if it has none.
     pub number: BigUint,
     pub serials: Vec<BigUint>,
+    /// Which part of the certificates of its authority it covers, if not all.
+    partition: Option<Vec<u8>>,
     der: Vec<u8>,
 }
 
@@ -28,34 +32,31 @@ impl Lists {
     pub fn read(path: &Path) -> Result<Self, Failure> {
         let mut found = Self::default();
         for block in pem::read(path)?.into_iter().filter(|it| it.label == pem::REVOCATION_LIST) {
-            let (_, list) = CertificateRevocationList::from_der(&block.contents)
-                .map_err(|_| pem::unusable(path, "has a malformed revocation list"))?;
-            found.add(&List {
-                issuer: list.issuer().as_raw().to_vec(),
-                number: list.crl_number().cloned().unwrap_or_default(),
-                serials: list.iter_revoked_certificates().map(|it| it.serial().clone()).collect(),
-                der: block.contents.clone(),
-            });
+            let list = List::parse(&block.contents);
+            found.add(&list.ok_or_else(|| pem::unusable(path, "has a malformed revocation list"))?);
         }
         Ok(found)
     }
 
-    /// Adds a list, unless its authority has a later one here.
+    /// Adds a list in place of its earlier issues, unless a later one is here.
     pub fn add(&mut self, list: &List) {
-        match self.0.iter_mut().find(|own| own.issuer == list.issuer) {
-            Some(own) if own.number < list.number => own.clone_from(list),
-            Some(_) => {}
-            None => self.0.push(list.clone()),
+        if self.0.iter().any(|own| own == list || own.replaces(list)) {
+            return;
         }
+        let place = self.0.iter().position(|own| list.replaces(own)).unwrap_or(self.0.len());
+        self.0.retain(|own| !list.replaces(own));
+        self.0.insert(place, list.clone());
     }
 
     pub fn add_all(&mut self, others: &Self) {
         others.0.iter().for_each(|list| self.add(list));
     }
 
+    /// The list of an authority with the highest number.
     pub fn of(&self, authority: &Certificate) -> Option<&List> {
         let fields = authority.fields();
-        self.0.iter().find(|list| list.issuer == fields.subject().as_raw())
+        let own = self.0.iter().filter(|list| list.issuer == fields.subject().as_raw());
+        own.max_by_key(|list| &list.number)
     }
 
     /// Whether the list of its authority has a certificate.
@@ -70,5 +71,26 @@ impl Lists {
     /// The text of the file.
     pub fn pem(&self) -> String {
         self.0.iter().map(|list| pem::encode(pem::REVOCATION_LIST, &list.der)).collect()
+    }
+}
+
+impl List {
+    /// `None` if it is malformed.
+    pub(super) fn parse(der: &[u8]) -> Option<Self> {
+        let (_, list) = CertificateRevocationList::from_der(der).ok()?;
+        let partition = list.tbs_cert_list.find_extension(&OID_X509_EXT_ISSUER_DISTRIBUTION_POINT);
+        Some(Self {
+            issuer: list.issuer().as_raw().to_vec(),
+            number: list.crl_number().cloned().unwrap_or_default(),
+            serials: list.iter_revoked_certificates().map(|it| it.serial().clone()).collect(),
+            partition: partition.map(|extension| extension.value.to_vec()),
+            der: der.to_vec(),
+        })
+    }
+
+    fn replaces(&self, other: &Self) -> bool {
+        (&self.issuer, &self.partition) == (&other.issuer, &other.partition)
+            && other.number != BigUint::default()
+            && other.number < self.number
     }
 }

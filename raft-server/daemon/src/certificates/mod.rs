@@ -6,6 +6,7 @@ pub mod host;
 pub mod identity;
 pub mod layout;
 pub mod lifetime;
+mod list_der;
 pub mod lists;
 pub mod pem;
 pub(crate) mod renewal;

@@ -3,25 +3,25 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rcgen::{CertificateRevocationListParams, Issuer, KeyIdMethod, KeyPair, RevokedCertParams};
+use rcgen::KeyPair;
 use time::OffsetDateTime;
 use x509_parser::num_bigint::BigUint;
-use x509_parser::prelude::{CertificateRevocationList, FromDer, ParsedExtension};
+use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
 use super::certificate::Certificate;
-use super::lifetime::Lifetime;
-use super::{lifetime, pem};
+use super::lists::{List, Lists};
+use super::{lifetime, list_der, pem};
 use crate::process::exit::Failure;
 
 /// What an authority has revoked.
 #[derive(Default, Debug)]
 pub struct Revocations {
-    /// The serial numbers, each with the time of its revocation.
-    revoked: BTreeMap<BigUint, OffsetDateTime>,
+    /// The serial numbers as the certificates encode them, each with the time of its revocation.
+    revoked: BTreeMap<Vec<u8>, OffsetDateTime>,
     /// The highest number of its lists.
     number: BigUint,
-    /// The rest of the file, in PEM form.
-    others: String,
+    /// The rest of the file.
+    others: Lists,
 }
 
 impl Revocations {
@@ -50,68 +50,51 @@ impl Revocations {
 
     fn include(&mut self, path: &Path, authority: &Certificate) -> Result<(), Failure> {
         let own = authority.fields();
+        let no_list = || pem::unusable(path, "contains something else than revocation lists");
         for block in pem::read(path)? {
-            let (_, list) = CertificateRevocationList::from_der(&block.contents).map_err(|_| {
-                pem::unusable(path, "contains something else than revocation lists")
-            })?;
-            if list.issuer().as_raw() != own.subject().as_raw() {
-                self.others += &pem::encode(&block.label, &block.contents);
-                continue;
-            }
-            if list.verify_signature(own.public_key()).is_err() {
+            let (_, list) =
+                CertificateRevocationList::from_der(&block.contents).map_err(|_| no_list())?;
+            let is_signed = list.verify_signature(own.public_key()).is_ok();
+            if !is_signed && list.issuer().as_raw() == own.subject().as_raw() {
                 return Err(pem::unusable(
                     path,
-                    "has a list in the name of this authority that it has not signed",
+                    "has a list in the name of this authority that it has not signed: restore the file from a \
+                     backup, or remove that list",
                 ));
+            }
+            // Release 0.1.2 leaves repeated attributes out of the name.
+            let mut parts = list.issuer().iter_attributes();
+            if !is_signed || !parts.all(|part| own.subject().iter_attributes().any(|it| it == part))
+            {
+                self.others.add(&List::parse(&block.contents).ok_or_else(no_list)?);
+                continue;
             }
             self.number = self.number.clone().max(list.crl_number().cloned().unwrap_or_default());
             for entry in list.iter_revoked_certificates() {
-                self.revoked.insert(entry.serial().clone(), entry.revocation_date.to_datetime());
+                self.revoked
+                    .insert(entry.raw_serial().to_vec(), entry.revocation_date.to_datetime());
             }
         }
         Ok(())
     }
 
     pub fn contains(&self, certificate: &Certificate) -> bool {
-        self.revoked.contains_key(&certificate.fields().serial)
+        let serial = certificate.fields().serial.clone();
+        self.revoked.keys().any(|bytes| BigUint::from_bytes_be(bytes) == serial)
     }
 
     pub fn add(&mut self, certificate: &Certificate) {
-        self.revoked.entry(certificate.fields().serial.clone()).or_insert_with(lifetime::now);
+        self.revoked
+            .entry(certificate.fields().raw_serial().to_vec())
+            .or_insert_with(lifetime::now);
     }
 
-    /// The text of the file, with the next list of the authority in place of its earlier ones.
-    pub fn signed_by(
-        &self,
-        authority: &Certificate,
-        issuer: &Issuer<'_, KeyPair>,
-    ) -> Result<String, rcgen::Error> {
-        let entry = |(serial, time): (&BigUint, &OffsetDateTime)| RevokedCertParams {
-            serial_number: serial.to_bytes_be().into(),
-            revocation_time: *time,
-            reason_code: None,
-            invalidity_date: None,
-        };
-        let (this_update, next_update) = Lifetime::OF_AUTHORITY.validity();
-        let params = CertificateRevocationListParams {
-            this_update,
-            next_update,
-            crl_number: (&self.number + 1_u8).to_bytes_be().into(),
-            issuing_distribution_point: None,
-            revoked_certs: self.revoked.iter().map(entry).collect(),
-            key_identifier_method: key_identifier(authority),
-        };
-        let list = params.signed_by(issuer)?;
-        Ok(pem::encode(pem::REVOCATION_LIST, list.der()) + &self.others)
+    /// The lists of the file, with the next list of the authority in place of its earlier ones.
+    pub fn signed_by(&self, authority: &Certificate, key: &KeyPair) -> Result<Lists, rcgen::Error> {
+        let der = list_der::signed(&self.revoked, &self.number + 1_u8, authority, key)?;
+        let mut lists = Lists::default();
+        lists.add(&List::parse(&der).ok_or(rcgen::Error::CouldNotParseCertificate)?);
+        lists.add_all(&self.others);
+        Ok(lists)
     }
-}
-
-/// Other programs find the authority of a list by the identifier in its certificate.
-fn key_identifier(authority: &Certificate) -> KeyIdMethod {
-    for extension in authority.fields().extensions() {
-        if let ParsedExtension::SubjectKeyIdentifier(identifier) = extension.parsed_extension() {
-            return KeyIdMethod::PreSpecified(identifier.0.to_vec());
-        }
-    }
-    KeyIdMethod::Sha256
 }

@@ -5,4 +5,5 @@ mod cert;
 mod directory;
 mod init;
 mod install_script;
+mod own_pki;
 mod revocations;

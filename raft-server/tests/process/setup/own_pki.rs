@@ -1,0 +1,184 @@
+//! Revocations with authorities that OpenSSL has made.
+
+use std::process::Command;
+
+use raft_transport_quic::tls::{TlsFiles, TlsLoader};
+
+use super::directory::Directory;
+
+const P256: &str = "ec -pkeyopt ec_paramgen_curve:P-256";
+const AUTHORITY: &str = "-addext basicConstraints=critical,CA:TRUE";
+
+/// A directory of `init` with one node, in which authorities are added.
+struct Pki(Directory);
+
+impl Pki {
+    fn new() -> Option<Self> {
+        if Command::new("openssl").arg("version").output().is_err() {
+            tidy::skip("openssl is not installed");
+            return None;
+        }
+        Some(Self(Directory::init("--nodes 127.0.0.1")))
+    }
+
+    /// Whether the command succeeds, and what it prints.
+    fn try_openssl(&self, line: &str) -> (bool, String) {
+        let mut command = Command::new("openssl");
+        let output = command.args(line.split_whitespace()).current_dir(self.0.path("")).output();
+        let output = output.unwrap();
+        (
+            output.status.success(),
+            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+        )
+    }
+
+    fn openssl(&self, line: &str) {
+        let (has_succeeded, output) = self.try_openssl(line);
+        assert!(has_succeeded, "{line}: {output}");
+    }
+
+    /// Writes `STEM.pem` and `STEM.key`, without the extensions that the machine configures.
+    fn issue(&self, stem: &str, key: &str, by: Option<&str>, flags: &str) {
+        std::fs::create_dir_all(self.0.path(stem).parent().unwrap()).unwrap();
+        self.0.write("req.cnf", "[req]\ndistinguished_name=n\nstring_mask=default\n[n]\n");
+        let by = by.map(|by| format!("-CA {by}/ca.pem -CAkey {by}/ca.key")).unwrap_or_default();
+        self.openssl(&format!(
+            "req -x509 -config req.cnf -nodes -newkey {key} -keyout {stem}.key -out {stem}.pem {by} {flags}"
+        ));
+    }
+
+    /// Issues the certificate of `client/NAME` or `node/ID`, as `STEM.pem`.
+    fn issue_to(&self, stem: &str, holder: &str, by: &str, serial: &str) {
+        let admin = &self.0.json("cert show admin/client.pem")[0]["holder"];
+        let uri = admin.as_str().unwrap().replace("client/admin", holder);
+        let flags =
+            format!("-subj /CN=holder -set_serial {serial} -addext subjectAltName=URI:{uri}");
+        self.issue(stem, P256, Some(by), &flags);
+    }
+
+    /// The list of an authority with these certificates, as its own tools write it. `settings` are those of `openssl ca`.
+    fn list(&self, by: &str, revoked: &[&str], settings: &str) -> String {
+        self.0.write("index", "");
+        self.0.write("number", "1000\n");
+        let fixed =
+            "[ca]\ndefault_ca=c\n[c]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=9";
+        self.0.write("ca.cnf", &format!("{fixed}\n{settings}\n"));
+        let ca = format!("ca -config ca.cnf -cert {by}/ca.pem -keyfile {by}/ca.key");
+        revoked.iter().for_each(|stem| self.openssl(&format!("{ca} -revoke {stem}.pem")));
+        self.openssl(&format!("{ca} -gencrl -out list.pem"));
+        self.0.read("list.pem")
+    }
+
+    /// Whether a node that trusts an authority, and has the lists in its directory, refuses each of these as revoked.
+    fn refuses<const N: usize>(&self, by: &str, stems: [&str; N]) -> [bool; N] {
+        let load = |stem: &str, lists: Option<&str>| {
+            let [ca, certificate, key] =
+                [format!("{by}/ca.pem"), format!("{stem}.pem"), format!("{stem}.key")]
+                    .map(|name| self.0.path(&name));
+            let lists = lists.map(|name| self.0.path(name));
+            TlsLoader::load(TlsFiles { ca, certificate, key }, lists).unwrap().identity().clone()
+        };
+        let node = load("node-1/node", Some(&format!("{by}/revoked.pem")));
+        stems.map(|stem| {
+            let refusal = node.refusal_of(&load(stem, None));
+            refusal.inspect(|reason| assert!(reason.contains("is revoked"), "{reason}")).is_some()
+        })
+    }
+}
+
+#[test]
+fn revocation_takes_effect_with_every_kind_of_name_key_and_serial_number() {
+    let Some(pki) = Pki::new() else { return };
+    pki.issue("root/ca", P256, None, &format!("-subj /CN=root {AUTHORITY}"));
+    let kinds = [
+        (P256, None, "-subj /DC=com/DC=example/CN=ca", "77"),
+        ("rsa:2048", None, "-multivalue-rdn -subj /O=example+OU=unit/CN=ca", "0x80"),
+        ("ed25519", None, "-utf8 -subj /O=M\u{fc}ller/OU=\u{3a9}/CN=ca", "-5"),
+        ("ec -pkeyopt ec_paramgen_curve:P-384", Some("root"), "-subj /OU=a/OU=b/CN=ca", "0"),
+        (P256, None, "-subj /CN=ca -addext subjectKeyIdentifier=0102", "0xff00000000000000000000"),
+    ];
+    for (position, (key, by, flags, serial)) in kinds.into_iter().enumerate() {
+        let ca = format!("own-{position}");
+        pki.issue(&format!("{ca}/ca"), key, by, &format!("{flags} {AUTHORITY}"));
+        for (stem, serial) in [("web", serial), ("next", "8"), ("kept", "9")] {
+            pki.issue_to(stem, "client/web", &ca, serial);
+        }
+        for stem in ["web", "next"] {
+            pki.0.succeed(&format!("cert revoke {stem}.pem --authority {ca}"));
+        }
+        assert_eq!(pki.refuses(&ca, ["web", "next", "kept"]), [true, true, false], "{flags}");
+        let (_, output) = pki.try_openssl(&format!(
+            "verify -partial_chain -crl_check -CAfile {ca}/ca.pem -CRLfile {ca}/revoked.pem web.pem"
+        ));
+        assert!(output.contains("certificate revoked"), "{flags}: {output}");
+    }
+}
+
+#[test]
+fn authority_that_may_not_sign_lists_revokes_with_a_warning() {
+    let Some(pki) = Pki::new() else { return };
+    pki.issue(
+        "own/ca",
+        P256,
+        None,
+        &format!("-subj /CN=ca {AUTHORITY} -addext keyUsage=keyCertSign"),
+    );
+    pki.issue_to("web", "client/web", "own", "7");
+    assert!(
+        pki.0.run("cert revoke web.pem --authority own").2.contains("lacks the key usage cRLSign")
+    );
+    assert_eq!(pki.refuses("own", ["web"]), [true]);
+}
+
+#[test]
+fn revocation_keeps_the_entries_of_every_list_in_the_file() {
+    let Some(pki) = Pki::new() else { return };
+    pki.issue("own/ca", P256, None, &format!("-subj /DC=com/DC=example/CN=ca {AUTHORITY}"));
+    pki.issue("other/ca", P256, None, &format!("-subj /CN=other {AUTHORITY}"));
+    // The name as release 0.1.2 writes it into a list.
+    std::fs::create_dir(pki.0.path("misnamed")).unwrap();
+    pki.0.write("misnamed/ca.key", &pki.0.read("own/ca.key"));
+    pki.openssl(
+        "req -x509 -config req.cnf -key own/ca.key -subj /DC=example/CN=ca -out misnamed/ca.pem",
+    );
+    for (stem, by, serial) in [
+        ("a", "own", "1"),
+        ("b", "own", "2"),
+        ("c", "own", "3"),
+        ("d", "other", "4"),
+        ("e", "other", "5"),
+    ] {
+        pki.issue_to(stem, "client/web", by, serial);
+    }
+    let numbered = "crlnumber=number";
+    let lists = [
+        ("own", "a", ""),
+        ("misnamed", "b", numbered),
+        ("other", "d", numbered),
+        ("other", "e", numbered),
+    ];
+    let lists = lists.map(|(by, stem, settings)| pki.list(by, &[stem], settings));
+    pki.0.write("own/revoked.pem", &lists.concat());
+    pki.0.write("own/ca.pem", &(pki.0.read("own/ca.pem") + &pki.0.read("other/ca.pem")));
+    pki.0.succeed("cert revoke c.pem --authority own");
+    assert_eq!(pki.refuses("own", ["a", "b", "c", "d", "e"]), [true; 5]);
+    assert_eq!(pki.0.json("cert show own/revoked.pem").as_array().unwrap().len(), 3);
+}
+
+#[test]
+fn file_that_nodes_would_not_load_is_not_replaced() {
+    let Some(pki) = Pki::new() else { return };
+    for (directory, name) in [("own", "ca"), ("other", "other"), ("wrong", "other")] {
+        pki.issue(&format!("{directory}/ca"), P256, None, &format!("-subj /CN={name} {AUTHORITY}"));
+    }
+    pki.issue_to("web", "client/web", "own", "7");
+    pki.0.write("own/ca.pem", &(pki.0.read("own/ca.pem") + &pki.0.read("other/ca.pem")));
+    for (by, settings, fault) in
+        [("other", "", "is of version 1"), ("wrong", "crlnumber=number", "is not signed by")]
+    {
+        let list = pki.list(by, &[], settings);
+        pki.0.write("own/revoked.pem", &list);
+        pki.0.fail("cert revoke web.pem --authority own", fault);
+        assert_eq!(pki.0.read("own/revoked.pem"), list);
+    }
+}
