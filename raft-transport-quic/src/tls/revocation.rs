@@ -7,6 +7,7 @@ use std::path::Path;
 use rustls::Error;
 use rustls::pki_types::CertificateDer;
 use x509_parser::num_bigint::BigUint;
+use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::error::TlsError;
 use super::holder::Holder;
@@ -20,8 +21,8 @@ const SIGNATURES_MAX: usize = 100;
 /// The revocation lists of a file, checked against the trusted authorities. Every port and every dial decides with
 /// them, and a program that writes lists can ask them what a node will do.
 ///
-/// A certificate is revoked if the list of its issuer has its serial number, or if that issuer is revoked.
-/// An authority without a list has revoked no certificate. A list
+/// A certificate is revoked if the list of its issuer has its serial number, or if that issuer is revoked. This holds
+/// for trusted authorities too, unless they are roots. An authority without a list has revoked no certificate. A list
 /// whose next update is overdue counts.
 #[derive(Default, Debug)]
 pub struct RevocationLists {
@@ -70,6 +71,7 @@ impl RevocationLists {
             all.iter().map(|list| !all.iter().any(|it| it.replaces(list))).collect();
         let lists = all.into_iter().zip(counts).filter_map(|(list, counts)| counts.then_some(list));
         let checked = Self { lists: lists.collect(), trusted, warnings: Vec::new() };
+        warnings.extend(checked.authority_warnings());
         let warnings = warnings.iter().map(|text| format!("{}: {text}", path.display())).collect();
         Ok(Self { warnings, ..checked })
     }
@@ -100,7 +102,7 @@ impl RevocationLists {
         })
     }
 
-    /// Warnings for operators: which lists do not count or cannot be verified.
+    /// Warnings for operators: which lists do not count or cannot be verified, and which trusted authorities are revoked.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
         &self.warnings
@@ -147,10 +149,8 @@ impl RevocationLists {
                 || holder.is_some_and(|holder| holder.der == it.der)
                 || all.iter().any(|other| other.key != it.key && has_issued(other, it))
         };
-        let (listed, mut rest): (Vec<&Signed>, Vec<_>) = all
-            .iter()
-            .take(all.len() - self.trusted.len())
-            .partition(|it| is_listed(it) && can_be_listed(it));
+        let (listed, mut rest): (Vec<&Signed>, Vec<_>) =
+            all.iter().partition(|it| is_listed(it) && can_be_listed(it));
         let mut revoked: Vec<_> = listed.into_iter().map(|it| (it, it)).collect();
         let mut next = 0;
         while let Some(&(above, cause)) = revoked.get(next) {
@@ -159,6 +159,41 @@ impl RevocationLists {
             next += 1;
         }
         revoked
+    }
+
+    /// Warnings about the trusted certificates that the lists concern.
+    fn authority_warnings(&self) -> Vec<String> {
+        let trusted: Vec<_> = self.trusted.iter().collect();
+        let revoked = self.revoked_among(&trusted, None);
+        let warning = |it: &Signed| {
+            let Holder { subject, issuer, .. } = Holder::of(&it.der);
+            let list = self.lists.iter().find(|list| list.issuer == it.issuer);
+            if revoked.iter().any(|(other, _)| other.der == it.der) {
+                Some(format!(
+                    "{subject} in the CA file is revoked, and so is all that its key has signed: remove it from \
+                     that file"
+                ))
+            } else if it.subject == it.issuer {
+                let is_authority = X509Certificate::from_der(&it.der).is_ok_and(|it| it.1.is_ca());
+                (is_authority && list?.serials.contains(&it.serial)).then(|| {
+                    format!(
+                        "the serial number of the root {subject} does not count for what that has issued: to \
+                         withdraw a root, remove it from the CA file"
+                    )
+                })
+            } else {
+                let has_issuer = trusted.iter().any(|other| other.subject == it.issuer);
+                let has_root = trusted.iter().any(|other| other.subject == other.issuer);
+                let has_entries = self.lists.iter().any(|list| !list.serials.is_empty());
+                (has_root && has_entries && !has_issuer).then(|| {
+                    format!(
+                        "{subject} in the CA file is trusted even if its issuer {issuer} is revoked, because that is \
+                         not in the file: add the issuer, or remove {subject}"
+                    )
+                })
+            }
+        };
+        self.trusted.iter().filter_map(warning).collect()
     }
 }
 

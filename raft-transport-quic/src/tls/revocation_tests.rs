@@ -251,6 +251,57 @@ fn every_list_of_an_authority_counts_unless_a_later_one_replaces_it() {
     }
 }
 
+#[test]
+fn revoked_intermediate_authority_is_refused_whatever_is_trusted_and_presented() {
+    let ca = root("ca");
+    let (team, other) = (authority("team", 5, &ca), authority("other", 6, &ca));
+    let below = authority("below", 9, &team);
+    let lists = list(&ca, 1, &[5]);
+    // Each of the two is in the CA file, in the chain, or in both.
+    for (in_file, in_chain) in (0..4).flat_map(|file| (0..4).map(move |chain| (file, chain))) {
+        let some =
+            |bits: u8| [(1, &below), (2, &team)].into_iter().filter(move |it| bits & it.0 > 0);
+        if in_file | in_chain == 3 {
+            let trusted: Vec<_> = some(in_file).map(|it| it.1).chain([&ca, &other]).collect();
+            let presented: Vec<_> = some(in_chain).map(|it| it.1).collect();
+            let places = Places::load(&trusted, &lists);
+            assert!(places.refuse(7, &below, &presented), "{in_file} {in_chain}");
+            assert!(!places.refuse(5, &other, &[]) && !places.refuse(7, &ca, &[]));
+        }
+    }
+    Places::load(&[&ca, &team, &below], &lists).assert_warn(&[
+        "\"CN=team\" in the CA file is revoked",
+        "\"CN=below\" in the CA file is revoked",
+    ]);
+    Places::load(&[&ca, &below], &lists)
+        .assert_warn(&["even if its issuer \"CN=team\" is revoked"]);
+    assert!(Places::load(&[&team], &lists).refuse(7, &team, &[]), "the root need not be trusted");
+}
+
+#[test]
+fn other_certificate_for_the_key_of_a_revoked_authority_admits_nobody() {
+    let (ca, partner) = (root("ca"), root("partner"));
+    let team = authority("team", 5, &ca);
+    let again = |name, by| CertifiedIssuer::signed_by(params(name, 6), key_of(&team), by).unwrap();
+    let itself = CertifiedIssuer::self_signed(params("team", 6), key_of(&team)).unwrap();
+    for form in [again("team", &ca), again("team", &partner), again("renamed", &ca), itself] {
+        let lists = list(&ca, 1, &[5]);
+        assert!(Places::load(&[&ca, &partner, &team], &lists).refuse(7, &form, &[&form]));
+        assert!(Places::load(&[&ca, &form, &team], &lists).refuse(7, &form, &[]));
+        assert!(!Places::load(&[&ca, &form], &lists).refuse(7, &form, &[]), "it was replaced");
+    }
+}
+
+#[test]
+fn serial_number_of_a_root_revokes_only_what_that_has_issued_with_it() {
+    let ca = root("ca");
+    let places = Places::load(&[&ca], &list(&ca, 1, &[1]));
+    assert_eq!([1, 2].map(|serial| places.refuse(serial, &ca, &[&ca])), [true, false]);
+    places.assert_warn(&["to withdraw a root, remove it from the CA file"]);
+    let next_key = authority("ca", 1, &ca);
+    assert!(places.refuse(2, &next_key, &[&next_key]));
+}
+
 /// The other side chooses the chain.
 #[test]
 fn chain_that_takes_too_many_signatures_to_check_is_refused() {

@@ -5,6 +5,7 @@ use std::process::Command;
 use raft_transport_quic::tls::{TlsFiles, TlsLoader};
 
 use super::directory::Directory;
+use crate::process::poll::until_blocking;
 
 const P256: &str = "ec -pkeyopt ec_paramgen_curve:P-256";
 const AUTHORITY: &str = "-addext basicConstraints=critical,CA:TRUE";
@@ -181,4 +182,46 @@ fn file_that_nodes_would_not_load_is_not_replaced() {
         pki.0.fail("cert revoke web.pem --authority own", fault);
         assert_eq!(pki.0.read("own/revoked.pem"), list);
     }
+}
+
+#[test]
+fn running_node_keeps_its_lists_instead_of_a_wrong_one_and_refuses_a_revoked_authority_in_its_file()
+{
+    let Some(mut pki) = Pki::new() else { return };
+    for directory in ["own", "wrong"] {
+        pki.issue(&format!("{directory}/ca"), P256, None, &format!("-subj /CN=ca {AUTHORITY}"));
+    }
+    pki.issue("team/ca", P256, Some("own"), &format!("-subj /CN=team {AUTHORITY}"));
+    pki.issue_to("web", "client/web", "team", "7");
+    pki.issue_to("kept", "client/kept", "own", "8");
+    let trusted = ["authority", "own", "team"].map(|it| pki.0.read(&format!("{it}/ca.pem")));
+    pki.0.write("node-1/ca.pem", &trusted.concat());
+    let flags = "--etcd-tls-certificate node-1/node.pem --etcd-tls-key node-1/node.key --etcd-tls-ca node-1/ca.pem";
+    let check = format!("check --config node-1/node.toml {flags}");
+    assert!(pki.0.run(&check).2.contains("set etcd_tls_crl"));
+    let with_list = format!("{flags} --etcd-tls-crl node-1/revoked.pem");
+    pki.0.serve(1, &format!("--bootstrap {with_list}"));
+    let put = |stem| format!("put a 1 --cert {stem}.pem --key {stem}.key");
+    pki.0.succeed(&format!("{} --timeout 20", put("web")));
+
+    pki.0.write("node-1/revoked.pem", &pki.list("wrong", &[], "crlnumber=number"));
+    let log = || pki.0.read("node-1.log");
+    let until_both_log =
+        |text| until_blocking(|| (log().matches(text).count() >= 2).then_some(()), log);
+    until_both_log("is not signed by the trusted authority");
+    assert!(pki.0.metrics_for("web").contains("raft_tls_"));
+    pki.0.succeed(&put("web"));
+    for files in ["--config node-1/node.toml", "node-1 admin"] {
+        let check = format!("check {files} {with_list} --tls-crl authority/revoked.pem");
+        pki.0.fail(&check, "is not signed by the trusted authority");
+    }
+
+    pki.0.succeed("cert revoke team/ca.pem --authority own");
+    pki.0.write("node-1/revoked.pem", &pki.0.read("own/revoked.pem"));
+    until_both_log("loaded the renewed certificates");
+    pki.0.fail(&put("web"), "is revoked");
+    assert_eq!(pki.0.metrics_for("web"), "");
+    assert!(pki.0.metrics_for("kept").contains("raft_tls_"));
+    assert!(log().contains("in the CA file is revoked"), "{}", log());
+    assert!(pki.0.run(&check).2.contains("in the CA file is revoked"));
 }
