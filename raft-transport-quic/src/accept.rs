@@ -1,5 +1,6 @@
 //! Accepts connections of peers and refuses all others.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use quinn::{Connecting, Connection, Incoming};
@@ -57,7 +58,12 @@ fn start_handshake(
     let shared = Arc::clone(shared);
     tokio::spawn(async move {
         let deadline = Instant::now() + shared.config.handshake_timeout;
-        match timeout_at(deadline, authenticate(&shared, handshake, connecting)).await {
+        match timeout_at(
+            deadline,
+            authenticate(&shared, handshake, connecting, remote.address.ip()),
+        )
+        .await
+        {
             Ok(Ok(None)) => {}
             Ok(Ok(Some((connection, peer)))) => {
                 // The runtime of established connections runs the rest.
@@ -95,14 +101,15 @@ async fn authenticate(
     shared: &Shared,
     handshake: Handshake,
     connecting: Connecting,
+    source: IpAddr,
 ) -> Result<Option<(Connection, Arc<Peer>)>, Option<String>> {
     let connection = connecting
         .await
         .map_err(|close| (!is_withdrawn(&close)).then(|| describe_close(&close)))?;
-    match introduction::accepted(shared, &connection).await {
+    match introduction::accepted(shared, &connection, source).await {
         Ok(Caller::Node(node)) => {
             let peer = shared.peer_or_new(node);
-            peer.authenticated_at(connection.remote_address().ip());
+            peer.authenticated_at(source);
             handshake.complete();
             Ok(Some((connection, peer)))
         }

@@ -4,6 +4,8 @@
 //! identity on it and finishes it. The same checks follow in both cases. In place of that statement, the dialling side
 //! may ask for the members of the cluster.
 
+use std::net::IpAddr;
+
 use bytes::{Buf, BufMut};
 use quinn::{Connection, ConnectionError};
 use raft_core::{ClusterId, NodeId};
@@ -39,10 +41,11 @@ pub(crate) enum Caller {
     Joining,
 }
 
-/// Identifies the other side of an accepted connection.
+/// Identifies the other side of an accepted connection, whose handshake came from `source`.
 pub(crate) async fn accepted(
     shared: &Shared,
     connection: &Connection,
+    source: IpAddr,
 ) -> Result<Caller, Unidentified> {
     let config = &shared.config;
     if !config.peer_rules.has_introductions() {
@@ -50,7 +53,7 @@ pub(crate) async fn accepted(
         return Ok(Caller::Node(other_node(config, found)?));
     }
     tls::check_protocol(connection, Protocol::Peer)?;
-    source_check::check(shared, connection).await?;
+    source_check::check(shared, connection, source).await?;
     let (tag, content) = receive(connection, BYTES_MAX).await?;
     if tag == MEMBERS {
         if let Some(found) = certified(&config.peer_rules, connection)? {

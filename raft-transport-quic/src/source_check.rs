@@ -17,13 +17,20 @@ const HOSTS_MAX: usize = 64;
 static REVERSE_LOOKUPS: Semaphore = Semaphore::const_new(8);
 
 /// Checks the source of an accepted connection whose certificate is genuine, if the rules require it.
-pub(crate) async fn check(shared: &Shared, connection: &Connection) -> Result<(), Refusal> {
+///
+/// `source` is the address of the handshake, at which the other side has received. The present address of the
+/// connection proves nothing: it follows the latest packet, before that address is validated (RFC 9000 §9.3).
+pub(crate) async fn check(
+    shared: &Shared,
+    connection: &Connection,
+    source: IpAddr,
+) -> Result<(), Refusal> {
     if !matches!(&shared.config.peer_rules, PeerRules::Address(rules) if rules.checks_source) {
         return Ok(());
     }
     let names = tls::peer_names(connection)
         .ok_or_else(|| IdentityError::Unreadable("its names are malformed".to_owned()))?;
-    let address = connection.remote_address().ip().to_canonical();
+    let address = source.to_canonical();
     if names.has_no_host() || names.addresses.contains(&address) {
         return Ok(());
     }

@@ -247,6 +247,50 @@ async fn identity_in_a_certificate_counts_although_none_is_required() {
     assert!(reason.contains("/client/web states that it is"), "{reason}");
 }
 
+/// A connection follows its latest packet, also to an address at which nobody has received anything.
+#[tokio::test]
+async fn source_is_the_address_of_the_handshake_although_the_connection_has_moved() {
+    let ca = Authority::new("ours");
+    let two = QuicTransport::start(usual(&ca, TWO), Arc::new(Counting::default())).unwrap();
+    let bind = async |host| tokio::net::UdpSocket::bind((ip(NodeId(host)), 0)).await.unwrap();
+    let (outer, first, named) = (bind(1).await, bind(9).await, bind(1).await);
+    let relay = async {
+        let [mut up, mut down, mut moved] = [[0; 2048]; 3];
+        let (mut dialling, mut has_response, mut held) = (None, false, Vec::new());
+        loop {
+            let response = tokio::select! {
+                Ok(bytes) = first.recv(&mut down) => &down[..bytes],
+                Ok(bytes) = named.recv(&mut moved) => &moved[..bytes],
+                Ok((bytes, from)) = outer.recv_from(&mut up) => {
+                    let is_of_handshake = up[0] & 0x80 != 0;
+                    dialling = Some(from);
+                    held.push((if is_of_handshake { &first } else { &named }, up[..bytes].to_vec()));
+                    // The end of the handshake arrives together with the first packet from the other address.
+                    if !has_response || !is_of_handshake {
+                        for (socket, datagram) in held.drain(..) {
+                            socket.send_to(&datagram, two.local_addr()).await.unwrap();
+                        }
+                    }
+                    continue;
+                }
+            };
+            has_response = true;
+            outer.send_to(response, dialling.unwrap()).await.unwrap();
+        }
+    };
+    let dial = async {
+        let issued = ca.issue_for_hosts("node-1", &["127.0.0.1"]);
+        let connection = raw_dial(Some(&issued), &ca, Protocol::Peer, outer.local_addr().unwrap());
+        let connection = connection.await.unwrap();
+        connection.open_uni().await.unwrap().write_all(&[0]).await.unwrap();
+        close_reason(Ok(connection)).await
+    };
+    tokio::select! {
+        () = relay => {}
+        reason = dial => assert!(reason.contains("from 127.0.0.9 is not valid"), "{reason}"),
+    }
+}
+
 #[test]
 fn certificate_without_an_identity_is_renewed_and_revoked_by_a_list_in_der() {
     let ca = Authority::new("ours");
