@@ -1,7 +1,7 @@
 //! The bootstrap fingerprint that a node gives its transport.
 
 use std::path::Path;
-use std::sync::{Arc, mpsc};
+use std::sync::mpsc;
 
 use raft_core::ports::{BootstrapFingerprint, PeerRefusal};
 use raft_core::{ClusterId, Membership, NodeId};
@@ -9,8 +9,9 @@ use raft_server_node::{Node, NodeHandle};
 use raft_storage::{FileLogOptions, FileLogStore};
 use raft_transport_mem::Hub;
 
-use super::cluster::{WAIT_MAX, bytes, within};
-use super::machine::MachinePort;
+use super::cluster::{WAIT_MAX, bytes};
+use super::machine::Machine;
+use super::threaded::within;
 
 fn voters(count: u64) -> Membership {
     Membership::of_voters((1..=count).map(NodeId))
@@ -30,7 +31,7 @@ async fn start(
     let builder = Node::builder()
         .identity(identity, Node::settings())
         .bootstrap(founders)
-        .state_machine(MachinePort(Arc::default()))
+        .state_machine(Machine::default())
         .store(store)
         .connect(move |inbox| {
             stated.send(inbox.bootstrap_fingerprint())?;

@@ -1,81 +1,74 @@
 //! The committed commands as a stream.
 
-use raft_core::LogIndex;
+use raft_core::{LogIndex, NodeId};
 use raft_server_node::{CommandStream, StreamError};
 
-use super::cluster::{Cluster, Member, Setup, builder, within};
+use super::cluster::{Nodes, begin, led, nodes, shut_down, write, write_all};
 
-async fn next(stream: &mut CommandStream) -> Result<(u64, String), StreamError> {
-    let (id, command) = within(stream.next()).await?;
+fn next(c: &mut Nodes, stream: &mut CommandStream) -> Result<(u64, String), StreamError> {
+    let (id, command) = c.block_on(stream.next())?;
     Ok((id.index.get(), String::from_utf8_lossy(&command).into()))
 }
 
 /// Proposes commands and compacts the log. Returns its first entry.
-async fn write_and_compact(member: &Member, commands: &[&str]) -> u64 {
-    for command in commands {
-        member.propose(command).await.expect("it is applied");
-    }
-    within(member.handle.compact()).await.expect("it is compacted").get()
+fn write_and_compact(c: &mut Nodes, commands: &[&str]) -> u64 {
+    write_all(c, commands);
+    let node = c.node_handle(1);
+    c.block_on(node.compact()).expect("it is compacted").get()
 }
 
-#[tokio::test]
-async fn every_member_returns_the_commands_in_order_across_leaders() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    cluster.leader().propose("one").await.unwrap();
-    let mut streams: Vec<_> =
-        (0..).zip(&cluster.members).map(|(from, it)| it.handle.commands(LogIndex(from))).collect();
-    let second = &cluster.members[1];
-    within(cluster.leader().handle.transfer_leadership(Some(second.id))).await.unwrap();
-    second.propose("two").await.unwrap();
+#[test]
+fn every_member_returns_the_commands_in_order_across_leaders() {
+    let (mut c, leader) = led(nodes(3));
+    write_all(&mut c, ["one"]);
+    let mut streams = [1, 2, 3].map(|node| c.node_handle(node).commands(LogIndex(node - 1)));
+    c.block_on(leader.transfer_leadership(Some(NodeId(2)))).unwrap();
+    write(&mut c, 2, "two").unwrap();
     for stream in &mut streams {
-        assert_eq!(next(stream).await, Ok((2, "one".into())));
-        assert_eq!(next(stream).await, Ok((4, "two".into())));
+        assert_eq!(next(&mut c, stream), Ok((2, "one".into())));
+        assert_eq!(next(&mut c, stream), Ok((4, "two".into())));
     }
-    let (last, ()) = tokio::join!(next(&mut streams[1]), second.handle.shutdown());
-    assert_eq!(last, Err(StreamError::Stopped));
+    let last = begin(&mut c, streams[1].next());
+    shut_down(&mut c, 2);
+    assert_eq!(c.block_on(last), Err(StreamError::Stopped));
 }
 
-#[tokio::test]
-async fn stream_keeps_the_log_until_it_is_dropped_or_exceeds_its_budget() {
-    let cluster = Cluster::with_leader(Setup::single_member().nothing_kept()).await;
-    let member = cluster.leader();
-    let mut stream = member.handle.commands(LogIndex(2));
-    assert_eq!(write_and_compact(member, &["one", "two"]).await, 2);
-    let explanation = member.handle.explain().await.to_string();
+#[test]
+fn stream_keeps_the_log_until_it_is_dropped_or_exceeds_its_budget() {
+    let (mut c, node) = led(nodes(1).keep(0));
+    let mut stream = node.commands(LogIndex(2));
+    assert_eq!(write_and_compact(&mut c, &["one", "two"]), 2);
+    let explanation = c.block_on(node.explain()).to_string();
     assert!(explanation.contains("a stream of commands needs those after 1"), "{explanation}");
-    assert_eq!(next(&mut stream).await, Ok((2, "one".into())));
+    assert_eq!(next(&mut c, &mut stream), Ok((2, "one".into())));
     drop(stream);
-    assert_eq!(write_and_compact(member, &["three"]).await, 5);
+    assert_eq!(write_and_compact(&mut c, &["three"]), 5);
 
-    let mut slow = member.handle.commands(LogIndex(5)).kept_bytes_max(1_000);
-    assert_eq!(write_and_compact(member, &["small"]).await, 5);
-    assert_eq!(write_and_compact(member, &[&"large".repeat(200)]).await, 7);
+    let mut slow = node.commands(LogIndex(5)).kept_bytes_max(1_000);
+    assert_eq!(write_and_compact(&mut c, &["small"]), 5);
+    assert_eq!(write_and_compact(&mut c, &[&"large".repeat(200)]), 7);
     let lost = StreamError::Compacted { next: LogIndex(5), first: LogIndex(7) };
-    assert_eq!(next(&mut slow).await, Err(lost));
-    assert_eq!(write_and_compact(member, &["last"]).await, 8, "a stream with a gap keeps nothing");
+    assert_eq!(next(&mut c, &mut slow), Err(lost));
+    assert_eq!(write_and_compact(&mut c, &["last"]), 8, "a stream with a gap keeps nothing");
 }
 
-#[tokio::test]
-async fn node_keeps_the_log_after_a_restart_until_its_consumer_is_back() {
-    let cluster = Cluster::with_leader(Setup::single_member().nothing_kept()).await;
-    let Member { id, handle, disk, .. } = cluster.leader();
-    let stream = handle.commands(LogIndex(2));
-    write_and_compact(cluster.leader(), &["one"]).await;
-    handle.shutdown().await;
+#[test]
+fn node_keeps_the_log_after_a_restart_until_its_consumer_is_back() {
+    let keeping = nodes(1).keep(0).node_builder(|_, it| it.keep_commands(LogIndex(2), u64::MAX));
+    let (mut c, node) = led(keeping);
+    let stream = node.commands(LogIndex(2));
+    write_and_compact(&mut c, &["one"]);
+    shut_down(&mut c, 1);
     drop(stream);
 
-    let machine = Default::default();
-    let restart = builder(&cluster.setup, &cluster.hub, 1, &machine, disk);
-    let handle = restart.keep_commands(LogIndex(2), u64::MAX).start().await.unwrap();
-    let member = Member { id: *id, handle, machine, disk: disk.clone() };
-    member.handle.campaign().await;
-    within(member.handle.leading()).await.unwrap();
-    assert_eq!(write_and_compact(&member, &["two"]).await, 2);
-    let mut stream = member.handle.commands(LogIndex(2));
-    assert_eq!(next(&mut stream).await, Ok((2, "one".into())));
-    assert_eq!(next(&mut stream).await, Ok((4, "two".into())));
-    member.propose("three").await.unwrap();
-    assert_eq!(next(&mut stream).await, Ok((5, "three".into())));
+    c.restart(1);
+    c.elect(1);
+    assert_eq!(write_and_compact(&mut c, &["two"]), 2);
+    let mut stream = c.node_handle(1).commands(LogIndex(2));
+    assert_eq!(next(&mut c, &mut stream), Ok((2, "one".into())));
+    assert_eq!(next(&mut c, &mut stream), Ok((4, "two".into())));
+    write_all(&mut c, ["three"]);
+    assert_eq!(next(&mut c, &mut stream), Ok((5, "three".into())));
     drop(stream);
-    assert_eq!(write_and_compact(&member, &[]).await, 6);
+    assert_eq!(write_and_compact(&mut c, &[]), 6);
 }

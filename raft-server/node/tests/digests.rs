@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::num::NonZeroU64;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::ports::{
@@ -10,11 +10,10 @@ use raft_core::ports::{
 };
 use raft_core::{LogId, LogIndex, MembershipChange, NodeId};
 use raft_server_node::typed::{InMemory, TypedHandle, TypedMachine};
-use raft_server_node::{Divergence, NodeHandle, StateDigests};
-use raft_transport_mem::Hub;
+use raft_server_node::{Divergence, NodeHandle};
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{Setup, builder, within};
+use super::cluster::{A_WHILE, Nodes, led, nodes_with, status};
 
 /// A sum, which is wrong from the command `wrong_at` on.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -57,8 +56,8 @@ impl TypedMachine for Table {
 }
 
 /// Begins a digest with each command. The test ends it.
-#[derive(Clone, Default)]
-struct Deferring(Arc<OnceLock<Arc<dyn DigestSink>>>);
+#[derive(Default)]
+struct Deferring(Option<Arc<dyn DigestSink>>);
 
 impl StateMachine for Deferring {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
@@ -70,11 +69,11 @@ impl StateMachine for Deferring {
     }
 
     fn defer_digests(&mut self, sink: Arc<dyn DigestSink>) {
-        self.0.get_or_init(|| sink);
+        self.0 = Some(sink);
     }
 
     fn apply(&mut self, id: LogId, _: &Bytes) -> Result<Bytes, ApplyError> {
-        self.0.get().expect("the node has given it").begin(id.index);
+        self.0.as_ref().expect("the node has given it").begin(id.index);
         Ok(Bytes::new())
     }
 
@@ -95,91 +94,82 @@ impl StateMachine for Deferring {
     }
 }
 
-/// The first node leads.
-async fn start(machines: [impl StateMachine; 3]) -> Vec<NodeHandle> {
-    let (hub, mut nodes) = (Hub::new(), Vec::new());
-    for (id, machine) in (1..).zip(machines) {
-        let node = builder(&Setup::default(), &hub, id, &Default::default(), &Default::default());
-        let node = node.state_machine(machine).digest_interval(NonZeroU64::MIN.saturating_add(3));
-        nodes.push(node.start().await.expect("it starts"));
-    }
-    nodes[0].campaign().await;
-    within(nodes[0].leading()).await.expect("it leads");
-    nodes
+/// Three nodes with a digest after every fourth entry. The first one leads.
+fn start<M: StateMachine>(
+    machine: impl Fn(u64) -> M + Send + Sync + 'static,
+) -> (Nodes<M>, NodeHandle) {
+    let interval = NonZeroU64::MIN.saturating_add(3);
+    led(nodes_with(3, machine).node_builder(move |_, builder| builder.digest_interval(interval)))
 }
 
-async fn divergences(node: &NodeHandle) -> Vec<(NodeId, LogIndex, Option<LogIndex>)> {
+fn divergences<M: StateMachine>(
+    c: &mut Nodes<M>,
+    node: u64,
+) -> Vec<(NodeId, LogIndex, Option<LogIndex>)> {
+    c.run_for(A_WHILE);
     let parts = |found: &Divergence| (found.peer, found.index, found.equal_at);
-    within(node.divergences().wait_for(|known| !known.is_empty()))
-        .await
-        .expect("the node runs")
-        .iter()
-        .map(parts)
-        .collect()
+    c.node_handle(node).divergences().borrow().iter().map(parts).collect()
 }
 
 /// The digests are those of the same index, although all commands are one batch.
-#[tokio::test]
-async fn machine_that_is_not_deterministic_is_noticed_with_the_index() {
-    let other_release = Sum { sum: 7, digest_version: 2, ..Sum::default() };
-    let machines = [Sum::default(), other_release, Sum { wrong_at: Some(10), ..Sum::default() }];
-    let nodes = start(machines.map(InMemory)).await;
+#[test]
+fn machine_that_is_not_deterministic_is_noticed_with_the_index() {
+    let (mut c, leader) = start(|node| match node {
+        1 => InMemory(Sum::default()),
+        2 => InMemory(Sum { sum: 7, digest_version: 2, ..Sum::default() }),
+        _ => InMemory(Sum { wrong_at: Some(10), ..Sum::default() }),
+    });
     let commands: Vec<u64> = (2..=18).collect();
-    TypedHandle::<Sum>::new(nodes[0].clone()).propose_all(&commands).await;
+    c.block_on(TypedHandle::<Sum>::new(leader.clone()).propose_all(&commands));
     let (index, equal_at) = (LogIndex(12), Some(LogIndex(8)));
-    assert_eq!(divergences(&nodes[2]).await, [(NodeId(1), index, equal_at)]);
-    assert_eq!(divergences(&nodes[0]).await, [(NodeId(3), index, equal_at)]);
-    let explanation = nodes[0].explain().await.to_string();
+    assert_eq!(divergences(&mut c, 3), [(NodeId(1), index, equal_at)]);
+    assert_eq!(divergences(&mut c, 1), [(NodeId(3), index, equal_at)]);
+    let explanation = c.block_on(leader.explain()).to_string();
     assert!(
         explanation.contains("differ after entry 12, and were equal after entry 8"),
         "{explanation}"
     );
-    assert_eq!(nodes[1].status().await.counters.digests_compared, 0);
+    assert_eq!(status(&mut c, 2).counters.digests_compared, 0, "it has another version");
 }
 
-#[tokio::test]
-async fn member_that_lacks_the_initial_state_of_the_founders_is_noticed() {
+#[test]
+fn member_that_lacks_the_initial_state_of_the_founders_is_noticed() {
     let table = |rows| InMemory(Table((0..rows).map(|row| (row, row)).collect()));
-    let nodes = start([table(50), table(50), table(0)]).await;
-    assert_eq!(divergences(&nodes[2]).await, [(NodeId(1), LogIndex(1), None)]);
+    let (mut c, leader) = start(move |node| table(if node == 3 { 0 } else { 50 }));
+    assert_eq!(divergences(&mut c, 3), [(NodeId(1), LogIndex(1), None)]);
     #[cfg(feature = "metrics")]
     {
-        let mut status = nodes[2].status().await;
+        let mut status = status(&mut c, 3);
         assert!(status.counters.digests_differing > 0);
         (status.counters.digests_compared, status.counters.digests_differing) = (7, 5);
         let page = raft_server_node::metrics::text(&status);
         assert!(page.contains("\nraft_digests_compared_total 7\n"), "{page}");
         assert!(page.contains("\nraft_digests_differing_total 5\n"), "{page}");
     }
-    assert!(nodes[2].explain().await.to_string().contains("bootstrap_from"));
-    within(async {
-        while nodes[1].status().await.counters.digests_compared == 0 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
-    assert_eq!(*nodes[1].divergences().borrow(), []);
+    let third = c.node_handle(3);
+    assert!(c.block_on(third.explain()).to_string().contains("bootstrap_from"));
+    assert!(status(&mut c, 2).counters.digests_compared > 0);
+    assert_eq!(divergences(&mut c, 2), []);
 
-    assert_eq!(divergences(&nodes[0]).await, [(NodeId(3), LogIndex(1), None)]);
+    assert_eq!(divergences(&mut c, 1), [(NodeId(3), LogIndex(1), None)]);
     let removal = MembershipChange::Remove { node: NodeId(3) };
-    within(nodes[0].change_membership(removal, None)).await.unwrap();
-    within(nodes[0].divergences().wait_for(Vec::is_empty)).await.unwrap();
+    c.block_on(leader.change_membership(removal, None)).unwrap();
+    assert_eq!(divergences(&mut c, 1), []);
 }
 
-#[tokio::test]
-async fn followers_learn_the_result_of_a_deferred_digest_that_their_leader_ends_last() {
-    let machines: [Deferring; 3] = Default::default();
-    let nodes = start(machines.clone()).await;
-    let index = nodes[0].propose_entry(Bytes::new()).await.expect("it leads").index;
-    let until = async |node: usize, holds: &dyn Fn(&StateDigests) -> bool| {
-        drop(within(nodes[node].digests().wait_for(holds)).await.expect("the node runs"));
-    };
-    for (ended, (node, value)) in (1..).zip([(2, 8), (1, 7), (0, 7)]) {
-        until(node, &|it| it.requested == index && it.is_computing).await;
-        let sink = machines[node].0.get().expect("it has begun");
+#[test]
+fn followers_learn_the_result_of_a_deferred_digest_that_their_leader_ends_last() {
+    let (mut c, leader) = start(|_| Deferring::default());
+    let index = c.block_on(leader.propose_entry(Bytes::new())).expect("it leads").index;
+    c.run_for(A_WHILE);
+    for (ended, (node, value)) in (1..).zip([(3, 8), (2, 7), (1, 7)]) {
+        let digests = c.node_handle(node).digests();
+        assert!(digests.borrow().requested == index && digests.borrow().is_computing);
+        let sink = c.machine(node).0.as_ref().expect("it has begun");
         sink.end(index, Some(StateDigest { version: 0, value }));
-        until(0, &|it| it.by_index.get(&index).is_some_and(|round| round.len() == ended)).await;
+        c.deliver_all();
+        assert_eq!(leader.digests().borrow().by_index[&index].len(), ended);
     }
-    assert_eq!(divergences(&nodes[2]).await, [(NodeId(1), index, None)]);
-    assert_eq!(divergences(&nodes[0]).await, [(NodeId(3), index, None)]);
+    assert_eq!(divergences(&mut c, 3), [(NodeId(1), index, None)]);
+    assert_eq!(divergences(&mut c, 1), [(NodeId(3), index, None)]);
 }

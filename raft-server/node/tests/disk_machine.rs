@@ -5,17 +5,16 @@ use std::sync::{Arc, Mutex, mpsc};
 
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, StateDigest, StateMachine};
-use raft_core::{ClusterId, LogId, LogIndex, Membership, NodeId, Term};
+use raft_core::{LogId, LogIndex, Term};
 use raft_server_node::typed::{
     AsyncDiskMachine, Blocking, Capture, DiskMachine, IncomingState, OnDisk, RequestTypes, Scratch,
     TypedError, TypedHandle, decode, encode,
 };
-use raft_server_node::{BoxError, Node, ReadError};
-use raft_storage::{MemLogStore, new_identity};
-use raft_transport_mem::Hub;
+use raft_server_node::{BoxError, ReadError};
 use tokio::runtime::Handle;
 
-use super::cluster::{LOCAL, WAIT_MAX, within};
+use super::cluster::{A_WHILE, LOCAL, WAIT_MAX, nodes};
+use super::threaded::{Ports, config, leader, within};
 
 /// What an engine has stored.
 #[derive(Default)]
@@ -126,16 +125,8 @@ fn texts(machine: &mut impl StateMachine) -> Vec<String> {
 }
 
 async fn start<M: RequestTypes>(machine: impl StateMachine) -> TypedHandle<M> {
-    let identity = new_identity(ClusterId(1), NodeId(1));
-    let node = Node::builder()
-        .identity(identity, Node::settings())
-        .bootstrap(Membership::of_voters([identity.node]))
-        .state_machine(machine)
-        .store(MemLogStore::new())
-        .connect(move |inbox| Ok(Hub::new().join(identity, inbox)));
-    let node = node.start().await.expect("it succeeds");
-    assert_eq!(node.identity(), identity);
-    node.campaign().await;
+    let node = leader(Ports::default().single().state_machine(machine)).await;
+    assert_eq!(node.identity(), config(1, |_| {}).identity());
     TypedHandle::new(node).time_max(WAIT_MAX)
 }
 
@@ -247,14 +238,13 @@ async fn command_is_applied_while_a_query_runs_beside_it() {
 }
 
 /// Without a leader the state may be old.
-#[tokio::test]
-async fn query_beside_the_machine_waits_for_its_consistency() {
-    let cluster = super::cluster::Cluster::start(super::cluster::Setup::default()).await;
-    let list = TypedHandle::<List>::new(cluster.members[0].handle.clone());
+#[test]
+fn query_beside_the_machine_waits_for_its_consistency() {
+    let mut c = nodes(3);
+    let list = TypedHandle::<List>::new(c.node_handle(1)).time_max(A_WHILE);
     let list = list.queries_beside(1, |()| Ok(Vec::new()));
-    assert_eq!(list.clone().time_max(WAIT_MAX).read_with(&(), LOCAL).await, Ok(Vec::new()));
-    let hurried = list.time_max(std::time::Duration::from_millis(100));
-    assert!(matches!(hurried.read(&()).await, Err(TypedError::Node(_))));
+    assert_eq!(c.block_on(list.read_with(&(), LOCAL)), Ok(Vec::new()));
+    assert!(matches!(c.block_on(list.read(&())), Err(TypedError::Node(_))));
 }
 
 /// A list that waits for a task of the runtime in each command.

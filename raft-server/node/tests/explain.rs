@@ -3,34 +3,35 @@
 use std::sync::Arc;
 
 use raft_core::{Event, NodeId, RoleKind};
-use raft_server_node::{HostFinding, HostInsight, QueueLimits, StreamedEvent};
+use raft_server_node::{HostFinding, HostInsight, StreamedEvent};
+use raft_transport_mem::Hub;
 
-use super::cluster::{Cluster, Setup, within};
+use super::cluster::{
+    WAIT_MAX, led, nodes, nodes_with_short_timeout, shut_down, with_queues, write_all,
+};
+use super::threaded::{propose, three, within};
 
-#[tokio::test]
-async fn a_leader_without_followers_names_them() {
-    let cluster = Cluster::with_leader(Setup::short_election_timeout()).await;
-    let leader = cluster.leader();
-    leader.propose("a").await.expect("acknowledged");
-    for follower in &cluster.members[1..] {
-        within(follower.handle.shutdown()).await;
-    }
-    let explained = async {
-        // Until the last messages of the others are not recent any more.
-        while !leader.handle.explain().await.to_string().contains("contact with 1 only") {}
-    };
-    within(explained).await;
+#[test]
+fn a_leader_without_followers_names_them() {
+    let (mut c, leader) = led(nodes_with_short_timeout(3));
+    write_all(&mut c, ["a"]);
+    shut_down(&mut c, 2);
+    shut_down(&mut c, 3);
+    // Until the last messages of the others are not recent any more.
+    c.run_until(WAIT_MAX, |c| !c.explain(1).findings.is_empty());
+    let explanation = c.block_on(leader.explain()).to_string();
+    assert!(explanation.contains("contact with 1 only"), "{explanation}");
 }
 
+/// A simulated disk waits before the call, so the host would know of no write.
 #[tokio::test]
 async fn a_write_that_hangs_is_explained_by_the_core_and_by_the_host() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let leader = cluster.leader();
-    let hang = leader.disk.hang();
-    let proposed = leader.propose("a");
+    let [(leader, ports), _second, _third] = three(&Hub::new(), |_| {}).await;
+    within(leader.leading()).await.unwrap();
+    let _hang = ports.disk.hang.lock().await;
     let explained = async {
         loop {
-            let explanation = leader.handle.explain().await;
+            let explanation = leader.explain().await;
             if !explanation.host.is_empty() {
                 return explanation.to_string();
             }
@@ -38,46 +39,29 @@ async fn a_write_that_hangs_is_explained_by_the_core_and_by_the_host() {
     };
     let explanation = tokio::select! {
         explanation = within(explained) => explanation,
-        _ = proposed => panic!("the command is not durable here"),
+        _ = propose(&leader, "a") => panic!("the command is not durable here"),
     };
     assert!(explanation.contains("disk: the disk of this node has been writing"), "{explanation}");
     assert!(explanation.contains("disk: a write of 1 changes with "), "{explanation}");
-    drop(hang);
 }
 
-#[tokio::test]
-async fn a_stopped_node_explains_why_it_has_stopped() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    within(node.handle.shutdown()).await;
-    let explanation = within(node.handle.explain()).await;
+#[test]
+fn a_stopped_node_explains_why_it_has_stopped() {
+    let (mut c, node) = led(nodes(1));
+    shut_down(&mut c, 1);
+    let explanation = c.block_on(node.explain());
     assert!(matches!(explanation.host[..], [HostFinding::Stopped { .. }]), "{explanation}");
 }
 
-#[tokio::test]
-async fn a_queue_that_is_more_than_half_full_is_explained() {
-    let mut queues = QueueLimits::default();
-    queues.pending_max = 2;
-    let cluster = Cluster::with_leader(Setup { queues, ..Setup::single_member() }).await;
-    let node = cluster.leader();
-    node.machine.hold_at("slow");
-    let explained = async {
-        within(node.machine.is_holding()).await;
-        let half = node.handle.explain().await;
-        let full = async {
-            node.has_taken_requests().await;
-            let full = node.handle.explain().await;
-            node.machine.release();
-            full
-        };
-        let (_, full) = tokio::join!(node.propose("next"), full);
-        (half, full)
-    };
-    let (_, (half, full)) = tokio::join!(node.propose("slow"), explained);
-    assert_eq!(half.host, []);
+#[test]
+fn a_queue_that_is_more_than_half_full_is_explained() {
+    let (mut c, node) = led(with_queues(nodes(1), |queues| queues.pending_max = 2));
+    c.apply_by_hand(1);
+    c.propose(1, "slow");
+    assert_eq!(c.block_on(node.explain()).host, []);
+    c.propose(1, "next");
     let filled = HostFinding::QueueFills { queue: "requests", length: 2, length_max: 2 };
-    // The second command may be on its way to the disk.
-    assert!(full.host.contains(&filled), "{full}");
+    assert_eq!(c.block_on(node.explain()).host, [filled]);
 }
 
 /// A part of a host that has lost its connection to node 2.
@@ -90,12 +74,11 @@ impl HostInsight for Unconnected {
     }
 }
 
-#[tokio::test]
-async fn parts_of_the_host_add_what_they_find() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    node.handle.add_insight(Arc::new(Unconnected));
-    let explanation = within(node.handle.explain()).await;
+#[test]
+fn parts_of_the_host_add_what_they_find() {
+    let (mut c, node) = led(nodes(1));
+    node.add_insight(Arc::new(Unconnected));
+    let explanation = c.block_on(node.explain());
     let text = explanation.to_string();
     assert!(text.ends_with("\n  peers: no connection to node 2: refused"), "{text}");
     let core = explanation.raft.findings.len();
@@ -103,32 +86,27 @@ async fn parts_of_the_host_add_what_they_find() {
     assert_eq!(of_host, [("peers", "no connection to node 2: refused".to_owned())]);
 }
 
-#[tokio::test]
-async fn a_silent_follower_is_an_event() {
-    let cluster = Cluster::with_leader(Setup::short_election_timeout()).await;
-    let leader = cluster.leader();
-    leader.propose("a").await.expect("acknowledged");
-    let mut events = leader.handle.events();
-    let follower = &cluster.members[2];
-    within(follower.handle.shutdown()).await;
-    loop {
-        let event = within(events.next()).await.expect("the node runs");
-        if let StreamedEvent::Event(Event::FollowerSilent { follower: silent, .. }) = event {
-            assert_eq!(silent, follower.id);
-            break;
-        }
-    }
+#[test]
+fn a_silent_follower_is_an_event() {
+    let (mut c, leader) = led(nodes_with_short_timeout(3));
+    write_all(&mut c, ["a"]);
+    let mut events = leader.events();
+    shut_down(&mut c, 3);
+    let event = c.block_on(events.next()).expect("the node runs");
+    let StreamedEvent::Event(Event::FollowerSilent { follower, .. }) = event else {
+        panic!("{event:?}")
+    };
+    assert_eq!(follower, NodeId(3));
 }
 
-#[tokio::test]
-async fn events_are_a_stream_until_the_node_stops() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    let mut events = node.handle.events();
-    node.handle.step_down().await;
-    let event = within(events.next()).await.expect("the node runs");
+#[test]
+fn events_are_a_stream_until_the_node_stops() {
+    let (mut c, node) = led(nodes(1));
+    let mut events = node.events();
+    c.step_down(1);
+    let event = c.block_on(events.next()).expect("the node runs");
     let StreamedEvent::Event(Event::RoleChanged { role, .. }) = event else { panic!("{event:?}") };
     assert_eq!(role, RoleKind::Follower);
-    within(node.handle.shutdown()).await;
-    while within(events.next()).await.is_some() {}
+    shut_down(&mut c, 1);
+    while c.block_on(events.next()).is_some() {}
 }

@@ -3,256 +3,221 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use raft_core::ports::{PeerAddress, StorageFailure, StoreError, Transport};
-use raft_core::{ApplyFailurePolicy, ConfigError, HaltReason, LogIndex, Message, RecoveryError};
+use raft_core::ports::{ApplyError, PeerAddress, StorageFailure, StoreError, Transport};
+use raft_core::{
+    ApplyFailurePolicy, ConfigError, HaltReason, LogIndex, Message, NodeId, RecoveryError,
+};
 use raft_server_node::{ProposeError, ReadError, StartError, StopReason};
+use raft_testkit::PortCall;
 use raft_transport_mem::Hub;
 
-use super::cluster::{Cluster, LINEARIZABLE, Setup, builder, bytes, within};
-use super::disk::Disk;
-use super::machine::Machine;
+use super::cluster::{
+    A_WHILE, INJECTED, LINEARIZABLE, SHORT_TIMEOUT, WAIT_MAX, bytes, count, led, nodes,
+    nodes_with_short_timeout, status, write, write_all,
+};
+use super::threaded::{Ports, leader, propose, within};
 
-#[tokio::test]
-async fn a_node_stops_when_its_log_store_fails() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    node.propose("durable").await.expect("acknowledged");
-    node.disk.fails.store(true, Ordering::SeqCst);
-    assert_eq!(node.propose("lost").await, Err(ProposeError::Unknown { leader: Some(node.id) }));
-    let reason = within(node.handle.stopped()).await;
+/// The outcome of a command at node 1, if the node stops as the leader.
+const UNKNOWN: ProposeError = ProposeError::Unknown { leader: Some(NodeId(1)) };
+
+#[test]
+fn a_node_stops_when_its_log_store_fails() {
+    let (mut c, node) = led(nodes(1));
+    write_all(&mut c, ["durable"]);
+    c.fail_next(1, PortCall::Persist);
+    assert_eq!(write(&mut c, 1, "lost"), Err(UNKNOWN));
+    let reason = c.block_on(node.stopped());
     assert!(
         matches!(&reason, StopReason::Storage(error) if matches!(**error, StoreError::Io { .. })),
         "{reason:?}"
     );
-    assert_eq!(node.machine.commands(), ["durable"]);
+    assert_eq!(c.machine(1).commands(), ["durable"]);
 
-    // The node stays stopped when the disk works again: the content of the disk is unknown.
-    node.disk.fails.store(false, Ordering::SeqCst);
-    assert_eq!(node.propose("late").await, Err(ProposeError::Stopped));
-    let read = within(node.handle.read(bytes("count"), LINEARIZABLE)).await;
-    assert_eq!(read, Err(ReadError::Stopped));
-    assert_eq!(node.disk.log.last().index, LogIndex(2));
+    // The node stays stopped although the disk works again: the content of the disk is unknown.
+    assert_eq!(write(&mut c, 1, "late"), Err(ProposeError::Stopped));
+    assert_eq!(count(&mut c, 1, LINEARIZABLE), Err(ReadError::Stopped));
+    assert_eq!(c.store(1).last().index, LogIndex(2));
 }
 
-#[tokio::test]
-async fn a_cluster_continues_when_the_log_store_of_a_follower_fails() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let follower = &cluster.members[1];
-    follower.disk.fails.store(true, Ordering::SeqCst);
-    assert_eq!(cluster.leader().propose("add").await, Ok("1".to_owned()));
-    let reason = within(follower.handle.stopped()).await;
-    assert!(matches!(reason, StopReason::Storage(_)), "{reason:?}");
-    assert_eq!(cluster.leader().propose("add").await, Ok("2".to_owned()));
-    assert_eq!(follower.machine.commands(), [""; 0]);
+#[test]
+fn a_cluster_continues_when_the_log_store_of_a_follower_fails() {
+    let (mut c, _) = led(nodes(3));
+    c.fail_next(2, PortCall::Persist);
+    assert_eq!(write(&mut c, 1, "add"), Ok(bytes("1")));
+    assert!(matches!(c.stop_reason(2), Some(StopReason::Storage(_))), "{:?}", c.stop_reason(2));
+    assert_eq!(write(&mut c, 1, "add"), Ok(bytes("2")));
+    assert_eq!(c.machine(2).commands(), [""; 0]);
 }
 
 /// The followers commit without the leader's disk, so that only the leader itself can detect a
 /// write that neither succeeds nor fails.
-#[tokio::test]
-async fn a_leader_whose_disk_hangs_steps_down_and_counts_the_stall() {
-    let cluster = Cluster::with_leader(Setup::short_election_timeout()).await;
-    let old = cluster.leader();
-    let hang = old.disk.hang();
-    let failed = within(old.handle.propose(bytes("first"))).await;
-    assert_eq!(failed, Err(ProposeError::Unknown { leader: None }));
-    let status = old.handle.status().await;
-    assert_eq!(status.counters.storage_stalls, 1);
-    assert!(
-        status.raft.storage_waiting >= Setup::short_election_timeout().election_timeout_min * 5
-    );
-    let new = within(cluster.members[1].another_leader(old.id)).await;
-    let new = cluster.members.iter().find(|member| member.id == new).expect("a member");
-    within(new.machine.has_flushed(LogIndex(2))).await;
-    assert_eq!(new.propose("second").await, Ok("2".to_owned()), "the first is committed");
-    drop(hang);
-    within(old.machine.has_flushed(LogIndex(4))).await;
-    assert_eq!(old.machine.commands(), ["first", "second"]);
-    assert_eq!(old.handle.status().await.counters.storage_stalls, 1);
+#[test]
+fn a_leader_whose_disk_hangs_steps_down_and_counts_the_stall() {
+    let (mut c, _) = led(nodes_with_short_timeout(3));
+    c.disk_by_hand(1);
+    assert_eq!(write(&mut c, 1, "first"), Err(ProposeError::Unknown { leader: None }));
+    let stalled = status(&mut c, 1);
+    assert_eq!(stalled.counters.storage_stalls, 1);
+    assert!(stalled.raft.storage_waiting >= SHORT_TIMEOUT * 5);
+    c.run_until(WAIT_MAX, |c| c.leading_node().is_some());
+    let new = c.leading_node().unwrap();
+    assert_eq!(write(&mut c, new, "second"), Ok(bytes("2")), "the first is committed");
+    c.disk_at_once(1);
+    c.run_for(A_WHILE);
+    assert_eq!(c.machine(1).commands(), ["first", "second"]);
+    assert_eq!(status(&mut c, 1).counters.storage_stalls, 1);
 }
 
-#[tokio::test]
-async fn with_retry_the_caller_of_a_failed_command_gets_an_error_and_the_command_is_applied_later()
-{
-    let setup = Setup { apply_failure: ApplyFailurePolicy::Retry, ..Setup::default() };
-    let cluster = Cluster::with_leader(setup).await;
-    let leader = cluster.leader();
-    leader.propose("before").await.expect("acknowledged");
-    leader.machine.fail_at("hard");
-    let failed = leader.propose("hard").await;
-    let reason = "injected failure".to_owned();
-    assert_eq!(failed, Err(ProposeError::ApplyFailed { index: LogIndex(3), reason }));
-    leader.machine.repair();
+#[test]
+fn with_retry_the_caller_of_a_failed_command_gets_an_error_and_the_command_is_applied_later() {
+    let (mut c, _) = led(nodes(3).apply_failure(ApplyFailurePolicy::Retry));
+    write_all(&mut c, ["before"]);
+    c.fail_command(1, "hard");
+    let failed = ProposeError::ApplyFailed { index: LogIndex(3), reason: INJECTED.to_owned() };
+    assert_eq!(write(&mut c, 1, "hard"), Err(failed));
+    c.clear_command_failures(1);
     // The other members applied it at once, and the leader applies it once.
-    assert_eq!(leader.propose("after").await, Ok("3".to_owned()));
-    for member in &cluster.members {
-        within(member.machine.has_flushed(LogIndex(4))).await;
-        assert_eq!(member.machine.commands(), ["before", "hard", "after"]);
+    assert_eq!(write(&mut c, 1, "after"), Ok(bytes("3")));
+    c.run_for(A_WHILE);
+    for node in 1..=3 {
+        assert_eq!(c.machine(node).commands(), ["before", "hard", "after"]);
     }
-    assert!(leader.handle.status().await.counters.apply_failures >= 1);
+    assert!(status(&mut c, 1).counters.apply_failures >= 1);
 }
 
-#[tokio::test]
-async fn commands_after_a_failed_one_are_applied_after_its_retry() {
-    let setup = Setup { apply_failure: ApplyFailurePolicy::Retry, ..Setup::default() };
-    let cluster = Cluster::with_leader(setup).await;
-    let leader = cluster.leader();
-    leader.machine.hold_at("first");
-    leader.machine.fail_at("hard");
-    let (first, hard, after, ()) = tokio::join!(
-        leader.propose("first"),
-        async {
-            let failed = leader.propose("hard").await;
-            leader.machine.repair();
-            failed
-        },
-        leader.propose("after"),
-        async {
-            within(leader.machine.is_holding()).await;
-            leader.machine.release();
-        }
-    );
-    assert_eq!(first, Ok("1".to_owned()));
-    assert!(matches!(hard, Err(ProposeError::ApplyFailed { .. })), "{hard:?}");
-    assert_eq!(after, Ok("3".to_owned()));
-    assert_eq!(leader.machine.commands(), ["first", "hard", "after"]);
+#[test]
+fn commands_after_a_failed_one_are_applied_after_its_retry() {
+    let (mut c, _) = led(nodes(3).apply_failure(ApplyFailurePolicy::Retry));
+    c.apply_by_hand(1);
+    c.fail_command(1, "hard");
+    let [first, hard, after] = ["first", "hard", "after"].map(|command| c.propose(1, command));
+    c.deliver_all();
+    c.apply_at_once(1);
+    c.expect(first).is_applied_with("1");
+    c.expect(hard).has_failed_to_apply();
+    c.clear_command_failures(1);
+    c.run_until(WAIT_MAX, |c| c.outcome(after).is_some());
+    c.expect(after).is_applied_with("3");
+    assert_eq!(c.machine(1).commands(), ["first", "hard", "after"]);
 }
 
 /// No command is at fault when the state machine cannot write. The node stops under every policy
 /// for failed commands, its log gets no broken mark, and a restart applies the missing entries.
-#[tokio::test]
-async fn a_failed_flush_stops_the_node_and_a_restart_applies_the_missing_entries() {
-    for apply_failure in [ApplyFailurePolicy::Halt, ApplyFailurePolicy::Retry] {
-        let cluster = Cluster::with_leader(Setup { apply_failure, ..Setup::single_member() }).await;
-        let node = cluster.leader();
-        node.propose("before").await.expect("acknowledged");
-        node.machine.fail_to_flush();
-        let outcome = node.propose("lost").await;
-        assert_eq!(outcome, Err(ProposeError::Unknown { leader: Some(node.id) }));
-        let stopped = within(node.handle.stopped()).await;
-        let expected = StorageFailure { reason: "injected flush failure".to_owned() };
+#[test]
+fn a_failed_flush_stops_the_node_and_a_restart_applies_the_missing_entries() {
+    for policy in [ApplyFailurePolicy::Halt, ApplyFailurePolicy::Retry] {
+        let (mut c, node) = led(nodes(1).apply_failure(policy));
+        write_all(&mut c, ["before"]);
+        c.fail_next(1, PortCall::Flush);
+        assert_eq!(write(&mut c, 1, "lost"), Err(UNKNOWN));
+        let stopped = c.block_on(node.stopped());
         assert!(
-            matches!(&stopped, StopReason::StateMachineStorage(failure) if *failure == expected),
+            matches!(&stopped, StopReason::StateMachineStorage(it) if it.reason == INJECTED),
             "{stopped:?}"
         );
-        assert_eq!(node.machine.commands(), ["before"]);
-        within(node.disk.is_closed()).await;
+        assert_eq!(c.machine(1).commands(), ["before"]);
 
-        let machine = Arc::new(Machine::default());
-        let again =
-            cluster.start_member(1, machine, Arc::clone(&node.disk)).await.expect("it starts");
-        again.handle.campaign().await;
-        within(again.known_leader(again.id)).await;
-        assert_eq!(again.propose("after").await, Ok("3".to_owned()));
-        assert_eq!(again.machine.commands(), ["before", "lost", "after"]);
+        c.restart(1);
+        c.elect(1);
+        assert_eq!(write(&mut c, 1, "after"), Ok(bytes("3")));
+        assert_eq!(c.machine(1).commands(), ["before", "lost", "after"]);
     }
 }
 
 /// The node neither skips a command of an unsupported version nor marks its log as broken.
-#[tokio::test]
-async fn an_unsupported_command_stops_the_node_until_a_release_supports_it() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    node.propose("before").await.expect("acknowledged");
-    node.machine.not_support("new");
-    let outcome = node.propose("new").await;
-    assert!(matches!(outcome, Err(ProposeError::Unknown { .. })), "{outcome:?}");
-    let stopped = within(node.handle.stopped()).await;
+#[test]
+fn an_unsupported_command_stops_the_node_until_a_release_supports_it() {
+    let (mut c, node) = led(nodes(1));
+    write_all(&mut c, ["before"]);
+    c.machine(1).state().next_error = Some(ApplyError::Unsupported { reason: "version 9".into() });
+    assert_eq!(write(&mut c, 1, "new"), Err(UNKNOWN));
+    let stopped = c.block_on(node.stopped());
     assert!(
         matches!(&stopped, StopReason::UnsupportedCommand { index: LogIndex(3), .. }),
         "{stopped:?}"
     );
-    within(node.disk.is_closed()).await;
 
-    let machine = Arc::new(Machine::default());
-    let again = cluster.start_member(1, machine, Arc::clone(&node.disk)).await.expect("it starts");
-    again.handle.campaign().await;
-    within(again.known_leader(again.id)).await;
-    assert_eq!(again.propose("after").await, Ok("3".to_owned()));
+    c.restart(1);
+    c.elect(1);
+    assert_eq!(write(&mut c, 1, "after"), Ok(bytes("3")));
 }
 
 /// Staged effects and outputs have a bound, independent of the number of commands in the queue.
-#[tokio::test]
-async fn a_batch_that_exceeds_the_bound_on_staged_bytes_is_flushed_in_parts() {
-    const COMMANDS: usize = 20;
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    node.machine.stage_per_command(10 << 20);
-    node.machine.hold_at("first");
-    let mut calls = tokio::task::JoinSet::new();
-    let propose = |command: &str| {
-        let (handle, command) = (node.handle.clone(), bytes(command));
-        async move { handle.propose(command).await }
-    };
-    calls.spawn(propose("first"));
-    within(node.machine.is_holding()).await;
-    for _ in 1..COMMANDS {
-        calls.spawn(propose("further"));
-    }
-    let all_committed = LogIndex(COMMANDS as u64 + 1);
-    while node.handle.status().await.raft.commit_index < all_committed {
-        tokio::task::yield_now().await;
-    }
-    node.machine.release();
-    within(calls.join_all()).await.into_iter().for_each(|done| drop(done.expect("applied")));
-    assert_eq!(node.machine.commands().len(), COMMANDS);
-    assert_eq!(node.machine.flush_len_max(), 2, "20 MiB exceed the bound of 16 MiB");
+#[test]
+fn a_batch_that_exceeds_the_bound_on_staged_bytes_is_flushed_in_parts() {
+    let (mut c, _) = led(nodes(1));
+    c.machine(1).state().staged_bytes_per_command = 10 << 20;
+    c.apply_by_hand(1);
+    let writes = [(); 20].map(|()| c.propose(1, "large"));
+    c.run_for(A_WHILE);
+    c.expect_commit(1, 21);
+    c.apply_at_once(1);
+    writes.into_iter().for_each(|write| c.expect(write).is_applied());
+    assert_eq!(c.machine(1).commands().len(), writes.len());
+    assert_eq!(c.machine(1).state().flush_len_max, 2, "20 MiB exceed the bound of 16 MiB");
 }
 
-#[tokio::test]
-async fn with_halt_a_failed_command_stops_the_node_until_an_operator_marks_the_log_as_fixed() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    node.machine.fail_at("hard");
-    let reason = "injected failure".to_owned();
-    let index = LogIndex(2);
-    let failed = node.propose("hard").await;
-    assert_eq!(failed, Err(ProposeError::ApplyFailed { index, reason: reason.clone() }));
-    let stopped = within(node.handle.stopped()).await;
-    let expected = HaltReason::ApplyFailed { index, reason: reason.clone() };
+#[test]
+fn with_halt_a_failed_command_stops_the_node_until_an_operator_marks_the_log_as_fixed() {
+    let (mut c, node) = led(nodes(1));
+    c.fail_command(1, "hard");
+    let (index, reason) = (LogIndex(2), || INJECTED.to_owned());
+    assert_eq!(
+        write(&mut c, 1, "hard"),
+        Err(ProposeError::ApplyFailed { index, reason: reason() })
+    );
+    let stopped = c.block_on(node.stopped());
+    let expected = HaltReason::ApplyFailed { index, reason: reason() };
     assert!(matches!(&stopped, StopReason::Halted(halt) if *halt == expected), "{stopped:?}");
 
     // The broken mark is durable: the node does not start.
-    let machine = Arc::new(Machine::default());
-    let refused =
-        cluster.start_member(1, Arc::clone(&machine), Arc::clone(&node.disk)).await.map(drop);
-    let Err(StartError::Recovery(RecoveryError::Broken { index: at, reason: cause })) = refused
-    else {
-        panic!("a broken log must not be started from: {refused:?}");
-    };
-    assert_eq!((at, cause), (index, reason));
-    within(node.disk.is_closed()).await;
+    c.clear_command_failures(1);
+    assert_eq!(c.try_restart(1), Err(RecoveryError::Broken { index, reason: reason() }));
+    assert!(c.mark_fixed(1));
+    c.restart(1);
+    c.elect(1);
+    assert_eq!(write(&mut c, 1, "after"), Ok(bytes("2")));
+    assert_eq!(c.machine(1).commands(), ["hard", "after"]);
+}
 
-    node.disk.log.restarted().mark_fixed().expect("the mark");
-    let again = cluster.start_member(1, machine, Arc::clone(&node.disk)).await.expect("it starts");
-    again.handle.campaign().await;
-    within(again.known_leader(again.id)).await;
-    assert_eq!(again.propose("after").await, Ok("2".to_owned()));
-    assert_eq!(again.machine.commands(), ["hard", "after"]);
+/// The next start could not lock it. A simulated cluster keeps the stores of its nodes.
+#[tokio::test]
+async fn a_node_that_its_state_machine_stops_closes_its_store() {
+    let reason = || "injected failure".to_owned();
+    for (error, is_broken) in [
+        (ApplyError::Storage(StorageFailure { reason: reason() }), false),
+        (ApplyError::Unsupported { reason: reason() }, false),
+        (ApplyError::Command { reason: reason() }, true),
+    ] {
+        let ports = Ports::default();
+        let node = leader(ports.single()).await;
+        ports.machine.state().next_error = Some(error);
+        propose(&node, "fails").await.unwrap_err();
+        within(ports.disk.is_closed()).await;
+        assert_eq!(ports.single().start().await.is_err(), is_broken);
+        within(ports.disk.is_closed()).await;
+    }
 }
 
 #[tokio::test]
 async fn a_panic_of_the_state_machine_stops_the_node_and_names_the_entry() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    node.machine.panic_at("bomb");
-    let outcome = node.propose("bomb").await;
-    assert!(matches!(outcome, Err(ProposeError::Unknown { .. })), "{outcome:?}");
-    let reason = within(node.handle.stopped()).await;
+    let ports = Ports::default();
+    let node = leader(ports.single()).await;
+    assert_eq!(propose(&node, "panic").await, Err(UNKNOWN));
+    let reason = within(node.stopped()).await;
     let StopReason::StateMachinePanicked { index, message } = reason else {
         panic!("{reason:?}");
     };
     assert_eq!((index, message.as_str()), (LogIndex(2), "injected panic"));
-    assert_eq!(node.machine.commands(), [""; 0]);
-    within(node.disk.is_closed()).await;
+    assert_eq!(ports.machine.commands(), [""; 0]);
+    within(ports.disk.is_closed()).await;
 }
 
 #[tokio::test]
 async fn a_panic_in_a_query_stops_the_node() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    let read = within(node.handle.read(bytes("panic"), LINEARIZABLE)).await;
-    assert_eq!(read, Err(ReadError::Stopped));
-    let reason = within(node.handle.stopped()).await;
+    let node = leader(Ports::default().single()).await;
+    assert_eq!(within(node.read(bytes("panic"), LINEARIZABLE)).await, Err(ReadError::Stopped));
+    let reason = within(node.stopped()).await;
     assert!(
         matches!(&reason, StopReason::Panicked { part: "state machine", message } if message == "injected panic"),
         "{reason:?}"
@@ -261,12 +226,11 @@ async fn a_panic_in_a_query_stops_the_node() {
 
 #[tokio::test]
 async fn a_panic_of_the_log_store_stops_the_node() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    node.disk.panics.store(true, Ordering::SeqCst);
-    let outcome = node.propose("lost").await;
-    assert!(matches!(outcome, Err(ProposeError::Unknown { .. })), "{outcome:?}");
-    let reason = within(node.handle.stopped()).await;
+    let ports = Ports::default();
+    let node = leader(ports.single()).await;
+    ports.disk.panics.store(true, Ordering::SeqCst);
+    assert_eq!(propose(&node, "lost").await, Err(UNKNOWN));
+    let reason = within(node.stopped()).await;
     assert!(matches!(&reason, StopReason::Panicked { part: "log store", .. }), "{reason:?}");
 }
 
@@ -283,8 +247,9 @@ impl Transport for PanickingTransport {
 
 #[tokio::test]
 async fn a_panic_of_the_transport_stops_the_node_and_closes_its_ports() {
-    let (machine, disk) = (Arc::default(), Arc::<Disk>::default());
-    let handle = builder(&Setup::default(), &Hub::new(), 1, &machine, &disk)
+    let ports = Ports::default();
+    let handle = ports
+        .builder(&Hub::new(), 1, 3)
         .transport(|_inbox| Ok(Arc::new(PanickingTransport)))
         .start()
         .await
@@ -295,7 +260,7 @@ async fn a_panic_of_the_transport_stops_the_node_and_closes_its_ports() {
         matches!(&reason, StopReason::Panicked { message, .. } if message == "injected panic"),
         "{reason:?}"
     );
-    within(disk.is_closed()).await;
+    within(ports.disk.is_closed()).await;
     let status = handle.status().await;
     assert!(status.stopped.is_some());
     assert_eq!(handle.propose(bytes("late")).await, Err(ProposeError::Stopped));
@@ -317,8 +282,9 @@ impl Transport for ShortMessages {
 /// The leader would send appends again and again that the transport drops.
 #[tokio::test]
 async fn a_node_does_not_start_if_its_transport_would_drop_the_longest_append() {
-    let (machine, disk) = (Arc::default(), Arc::<Disk>::default());
-    let refused = builder(&Setup::default(), &Hub::new(), 1, &machine, &disk)
+    let ports = Ports::default();
+    let refused = ports
+        .builder(&Hub::new(), 1, 3)
         .transport(|_inbox| Ok(Arc::new(ShortMessages)))
         .start()
         .await
@@ -327,5 +293,5 @@ async fn a_node_does_not_start_if_its_transport_would_drop_the_longest_append() 
         panic!("{refused:?}")
     };
     assert_eq!(transport, 1024);
-    within(disk.is_closed()).await;
+    within(ports.disk.is_closed()).await;
 }

@@ -2,63 +2,60 @@
 
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use raft_core::{FollowerProposals, LogIndex, NodeId, Term};
 use raft_server_node::{ProposeError, WaitError};
 
-use super::cluster::{Cluster, Setup, WAIT_MAX, bytes, within};
+use super::cluster::{A_WHILE, WAIT_MAX, begin, bytes, led, nodes, shut_down, write_all};
 
 /// Without the term, the former leader would forward the command to the next one.
-#[tokio::test]
-async fn command_of_a_deposed_leader_has_no_effect() {
-    let setup = Setup { follower_proposals: FollowerProposals::Forward, ..Setup::default() };
-    let cluster = Cluster::with_leader(setup).await;
-    let [first, second, third] = &cluster.members[..] else { panic!("three members") };
-    let leading = within(first.handle.leading()).await.unwrap();
-    within(third.known_leader(first.id)).await;
-    within(third.handle.propose_in_term(leading.term(), bytes("forwarded"))).await.unwrap();
+#[test]
+fn command_of_a_deposed_leader_has_no_effect() {
+    let (mut c, first) = led(nodes(3).follower_proposals(FollowerProposals::Forward));
+    let (leading, third) = (c.block_on(first.leading()).unwrap(), c.node_handle(3));
+    c.block_on(third.propose_in_term(leading.term(), bytes("forwarded"))).unwrap();
     assert!(!leading.has_ended());
 
-    within(first.handle.transfer_leadership(Some(second.id))).await.unwrap();
-    within(leading.ended()).await;
-    let late = first.handle.propose_entry_within(bytes("late"), Some(leading.term()), WAIT_MAX);
-    assert_eq!(late.await, Err(ProposeError::OtherTerm { required: Term(1), current: Term(2) }));
-    within(first.handle.propose_in_term(Term(2), bytes("current"))).await.unwrap();
-    assert_eq!(first.machine.commands(), ["forwarded", "current"]);
+    c.block_on(first.transfer_leadership(Some(NodeId(2)))).unwrap();
+    c.block_on(leading.ended());
+    let late = first.propose_entry_within(bytes("late"), Some(leading.term()), WAIT_MAX);
+    let other_term = ProposeError::OtherTerm { required: Term(1), current: Term(2) };
+    assert_eq!(c.block_on(late), Err(other_term));
+    c.block_on(first.propose_in_term(Term(2), bytes("current"))).unwrap();
+    assert_eq!(c.machine(1).commands(), ["forwarded", "current"]);
 }
 
-#[tokio::test]
-async fn work_of_a_leader_begins_when_it_has_applied_the_earlier_entries() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let next = &cluster.members[1];
-    next.machine.hold_at("earlier");
-    cluster.leader().propose("earlier").await.unwrap();
-    within(next.machine.is_holding()).await;
-    within(cluster.leader().handle.transfer_leadership(Some(next.id))).await.unwrap();
-    next.status_with(|status| status.raft.commit_index == LogIndex(3)).await;
-    let was_early = next.handle.leading().now_or_never().is_some();
-    next.machine.release();
-    assert!(!was_early);
-    let leading = within(next.handle.leading()).await.unwrap();
-    assert_eq!((leading.term(), next.machine.commands()), (Term(2), vec!["earlier".to_owned()]));
+#[test]
+fn work_of_a_leader_begins_when_it_has_applied_the_earlier_entries() {
+    let (mut c, first) = led(nodes(3));
+    let next = c.node_handle(2);
+    c.apply_by_hand(2);
+    write_all(&mut c, ["earlier"]);
+    c.block_on(first.transfer_leadership(Some(NodeId(2)))).unwrap();
+    c.run_for(A_WHILE);
+    c.expect_commit(2, 3);
+    let leading = begin(&mut c, next.leading());
+    c.apply_at_once(2);
+    let leading = c.block_on(leading).unwrap();
+    assert_eq!((leading.term(), c.machine(2).commands()), (Term(2), vec!["earlier".to_owned()]));
 
-    next.handle.shutdown().await;
+    shut_down(&mut c, 2);
     assert!(leading.has_ended());
-    assert_eq!(next.handle.leading().await.err(), Some(WaitError::Stopped));
+    assert_eq!(c.block_on(next.leading()).err(), Some(WaitError::Stopped));
 }
 
-#[tokio::test]
-async fn client_reads_its_write_at_another_node_after_a_wait_for_the_index() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let follower = &cluster.members[2];
-    cluster.hub.isolate(NodeId(3));
-    let index = within(cluster.leader().handle.propose_entry(bytes("own"))).await.unwrap().index;
-    let early = follower.handle.wait_for_applied(index, Duration::ZERO).await;
+#[test]
+fn client_reads_its_write_at_another_node_after_a_wait_for_the_index() {
+    let (mut c, leader) = led(nodes(3));
+    let follower = c.node_handle(3);
+    c.cut_off(3);
+    let index = c.block_on(leader.propose_entry(bytes("own"))).unwrap().index;
+    let early = c.block_on(follower.wait_for_applied(index, Duration::ZERO));
     assert!(matches!(early, Err(WaitError::NotApplied { index: LogIndex(2), .. })), "{early:?}");
-    cluster.hub.heal_all();
-    follower.handle.wait_for_applied(index, WAIT_MAX).await.unwrap();
-    assert_eq!(follower.machine.commands(), ["own"]);
+    c.heal();
+    c.block_on(follower.wait_for_applied(index, WAIT_MAX)).unwrap();
+    assert_eq!(c.machine(3).commands(), ["own"]);
 
-    let never = follower.handle.wait_for_applied(LogIndex(u64::MAX), Duration::MAX);
-    assert_eq!(tokio::join!(never, follower.handle.shutdown()).0, Err(WaitError::Stopped));
+    let never = begin(&mut c, follower.wait_for_applied(LogIndex(u64::MAX), Duration::MAX));
+    shut_down(&mut c, 3);
+    assert_eq!(c.block_on(never), Err(WaitError::Stopped));
 }

@@ -8,50 +8,48 @@ use raft_core::ports::{Inbox, PeerAddress, Transport};
 use raft_core::{LogIndex, MembershipChange, MembershipRefusal, Message, NodeId, Refusal};
 use raft_server_node::ChangeMembershipError;
 use raft_server_node::typed::{decode, encode};
-use raft_transport_mem::MemTransport;
+use raft_transport_mem::{Hub, MemTransport};
 use tokio::sync::mpsc;
 
-use super::cluster::{Cluster, Setup, WAIT_MAX, builder, within};
+use super::cluster::{WAIT_MAX, begin, led, nodes, shut_down};
+use super::threaded::{three, within};
 
+const FIRST: NodeId = NodeId(1);
+const SECOND: NodeId = NodeId(2);
 const THIRD: NodeId = NodeId(3);
 const DEMOTION: MembershipChange = MembershipChange::Demote { node: THIRD };
 
-#[tokio::test]
-async fn follower_changes_the_membership_and_transfers_the_leadership() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let [first, second, third] = &cluster.members[..] else { panic!("three members") };
-    let change = |change, version| third.handle.change_membership_within(change, version, WAIT_MAX);
-    let version = change(DEMOTION, None).await.unwrap();
-    assert!(first.handle.status().await.raft.membership.learners.contains(&THIRD));
+#[test]
+fn follower_changes_the_membership_and_transfers_the_leadership() {
+    let (mut c, _) = led(nodes(3));
+    let third = c.node_handle(3);
+    let change = |change, version| third.change_membership_within(change, version, WAIT_MAX);
+    let version = c.block_on(change(DEMOTION, None)).unwrap();
+    assert!(c.status(1).membership.learners.contains(&THIRD));
     // The second time the target leads already.
     for _ in 0..2 {
-        assert_eq!(
-            third.handle.transfer_leadership_within(Some(second.id), WAIT_MAX).await,
-            Ok(second.id)
-        );
+        let transfer = third.transfer_leadership_within(Some(SECOND), WAIT_MAX);
+        assert_eq!(c.block_on(transfer), Ok(SECOND));
     }
     let (leaving, expected) = (MembershipChange::Remove { node: THIRD }, LogIndex(77));
     let differs = Refusal::Membership(MembershipRefusal::VersionDiffers { expected, version });
-    assert_eq!(change(leaving.clone(), Some(expected)).await, Err(differs.into()));
-    change(leaving, Some(version)).await.unwrap();
-    assert!(!second.handle.status().await.raft.membership.contains(THIRD));
-    third.handle.shutdown().await;
-    assert_eq!(change(DEMOTION, None).await, Err(ChangeMembershipError::Stopped));
+    assert_eq!(c.block_on(change(leaving.clone(), Some(expected))), Err(differs.into()));
+    c.block_on(change(leaving, Some(version))).unwrap();
+    assert!(!c.status(2).membership.contains(THIRD));
+    shut_down(&mut c, 3);
+    assert_eq!(c.block_on(change(DEMOTION, None)), Err(ChangeMembershipError::Stopped));
 }
 
-#[tokio::test]
-async fn lost_response_is_an_unknown_outcome_once_another_node_leads() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let [first, second, third] = &cluster.members[..] else { panic!("three members") };
-    within(third.known_leader(first.id)).await;
-    cluster.hub.cut_one_way(first.id, third.id);
-    let transfer = async {
-        first.status_with(|status| status.raft.commit_index >= LogIndex(2)).await;
-        first.handle.transfer_leadership_within(Some(second.id), WAIT_MAX).await.unwrap();
-    };
-    let change = within(third.handle.change_membership_within(DEMOTION, None, Duration::MAX));
-    let (outcome, ()) = tokio::join!(change, transfer);
-    assert_eq!(outcome, Err(ChangeMembershipError::Unknown { leader: Some(second.id) }));
+#[test]
+fn lost_response_is_an_unknown_outcome_once_another_node_leads() {
+    let (mut c, first) = led(nodes(3));
+    let third = c.node_handle(3);
+    c.cut(1, 3);
+    let outcome = begin(&mut c, third.change_membership_within(DEMOTION, None, Duration::MAX));
+    c.deliver_all();
+    c.expect_commit(1, 2);
+    c.block_on(first.transfer_leadership_within(Some(SECOND), WAIT_MAX)).unwrap();
+    assert_eq!(c.block_on(outcome), Err(ChangeMembershipError::Unknown { leader: Some(SECOND) }));
 }
 
 /// A transport as it was written for release 0.1.0.
@@ -69,14 +67,15 @@ impl Transport for WithoutHostMessages {
 
 #[tokio::test]
 async fn node_that_cannot_forward_names_the_leader() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let (third, hub) = (&cluster.members[2], cluster.hub.clone());
-    third.handle.shutdown().await;
-    let node = builder(&cluster.setup, &hub, 3, &third.machine, &third.disk)
+    let hub = Hub::new();
+    let [_first, _second, (third, ports)] = three(&hub, |_| {}).await;
+    third.shutdown().await;
+    let node = ports
+        .builder(&hub, 3, 3)
         .connect(move |inbox| Ok(WithoutHostMessages(hub.join(THIRD, inbox))));
     let node = node.start().await.unwrap();
     let refused = within(node.change_membership_within(DEMOTION, None, Duration::MAX)).await;
-    assert_eq!(refused, Err(Refusal::NotLeader { leader: cluster.leader().id }.into()));
+    assert_eq!(refused, Err(Refusal::NotLeader { leader: FIRST }.into()));
 }
 
 struct Responses(mpsc::UnboundedSender<Bytes>);
@@ -93,14 +92,15 @@ impl Inbox for Responses {
 
 #[tokio::test]
 async fn leader_refuses_requests_of_other_terms_other_incarnations_and_removed_nodes() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let leader = cluster.leader();
+    let hub = Hub::new();
+    let [(leader, _), _second, _third] = three(&hub, |_| {}).await;
+    within(leader.leading()).await.unwrap();
     let (sender, mut responses) = mpsc::unbounded_channel();
-    let third = cluster.hub.join(THIRD, Arc::new(Responses(sender)));
-    third.set_peers(&[PeerAddress::new(leader.id, "")], None);
+    let third = hub.join(THIRD, Arc::new(Responses(sender)));
+    third.set_peers(&[PeerAddress::new(FIRST, "")], None);
     let mut refusal = async |term: u64, incarnation: u64| {
-        let transfer = (0_u8, [7_u8; 8], term, incarnation, 0_u8, Some(NodeId(2)));
-        third.send_to_host(leader.id, encode(&transfer).unwrap()).unwrap();
+        let transfer = (0_u8, [7_u8; 8], term, incarnation, 0_u8, Some(SECOND));
+        third.send_to_host(FIRST, encode(&transfer).unwrap()).unwrap();
         let response = within(responses.recv()).await.unwrap();
         decode::<(u8, [u8; 8], u8, Refusal)>(&response).unwrap().3
     };
@@ -108,7 +108,7 @@ async fn leader_refuses_requests_of_other_terms_other_incarnations_and_removed_n
     assert_eq!(refusal(0, 1).await, Refusal::NoLeader);
     assert_eq!(refusal(1, 2).await, outsider);
     let removal = MembershipChange::Remove { node: THIRD };
-    leader.handle.change_membership_within(removal, None, WAIT_MAX).await.unwrap();
+    leader.change_membership_within(removal, None, WAIT_MAX).await.unwrap();
     assert_eq!(refusal(1, 1).await, outsider);
-    assert_eq!(leader.handle.leadership().leader, Some(leader.id));
+    assert_eq!(leader.leadership().leader, Some(FIRST));
 }

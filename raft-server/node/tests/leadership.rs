@@ -7,7 +7,7 @@ use std::task::{Context, Wake, Waker};
 use raft_core::{FollowerProposals, NodeId, Term};
 use raft_server_node::{NodeHandle, ProposeError};
 
-use super::cluster::{Cluster, Setup, bytes, within};
+use super::cluster::{bytes, led, nodes};
 
 /// A caller on another thread that runs as soon as it is woken, while the driver is still in its cycle.
 struct QuickCaller {
@@ -22,22 +22,19 @@ impl Wake for QuickCaller {
 }
 
 /// The services tell by the term whether the leader was replaced, and the command should go to the next one.
-#[tokio::test]
-async fn later_term_is_published_before_the_outcomes_that_it_causes() {
-    let setup = Setup { follower_proposals: FollowerProposals::Forward, ..Setup::default() };
-    let cluster = Cluster::with_leader(setup).await;
-    let (leader, follower) = (cluster.leader(), &cluster.members[2]);
-    within(follower.known_leader(leader.id)).await;
-    cluster.hub.cut_one_way(follower.id, leader.id);
+#[test]
+fn later_term_is_published_before_the_outcomes_that_it_causes() {
+    let (mut c, leader) = led(nodes(3).follower_proposals(FollowerProposals::Forward));
+    let follower = c.node_handle(3);
+    c.cut(3, 1);
 
-    let caller = Arc::new(QuickCaller { node: follower.handle.clone(), found: OnceLock::new() });
+    let caller = Arc::new(QuickCaller { node: follower.clone(), found: OnceLock::new() });
     let waker = Waker::from(Arc::clone(&caller));
-    let mut outcome = pin!(follower.handle.propose(bytes("lost")));
+    let mut outcome = pin!(follower.propose(bytes("lost")));
     assert!(outcome.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
-    follower.handle.status().await;
-    within(leader.handle.transfer_leadership(Some(NodeId(2)))).await.unwrap();
-    within(follower.known_leader(NodeId(2))).await;
+    c.block_on(leader.transfer_leadership(Some(NodeId(2)))).unwrap();
+    c.deliver_all();
 
     assert_eq!(caller.found.get(), Some(&Term(2)));
-    assert!(matches!(within(outcome).await, Err(ProposeError::Unknown { .. })));
+    assert!(matches!(c.block_on(outcome), Err(ProposeError::Unknown { .. })));
 }

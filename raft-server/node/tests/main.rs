@@ -1,4 +1,4 @@
-//! `Node` and `NodeHandle`, over in-memory ports.
+//! `Node` and `NodeHandle`: in a simulated cluster, and on real threads where a test needs them.
 
 mod batches;
 mod bootstrap;
@@ -22,11 +22,11 @@ mod requests;
 mod retries;
 mod settings;
 mod snapshot_life;
-mod snapshot_store;
 mod snapshots;
 mod snapshots_under_load;
 mod status;
 mod superseded_leader;
+mod threaded;
 mod threads;
 mod transfer;
 mod typed;

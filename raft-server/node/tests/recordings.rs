@@ -4,41 +4,16 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use raft_core::Term;
 use raft_core::recording::{self, Cause};
-use raft_core::{ClusterId, Membership, NodeId, Term};
-use raft_server_node::typed::{InMemory, TypedMachine};
-use raft_server_node::{Moment, Node, NodeBuilder, NodeHandle, RecordingError, RecordingOptions};
-use raft_storage::{MemLogStore, new_identity};
-use raft_transport_mem::Hub;
+use raft_server_node::{Moment, Node, NodeHandle, RecordingError, RecordingOptions};
 
-use super::cluster::within;
-
-#[derive(serde::Serialize, serde::Deserialize)]
-struct Nothing;
-
-impl TypedMachine for Nothing {
-    type Command = ();
-    type Output = ();
-    type Query = ();
-    type Answer = ();
-
-    fn execute(&mut self, (): ()) {}
-
-    fn answer(&self, (): ()) {}
-}
-
-fn builder() -> NodeBuilder {
-    let identity = new_identity(ClusterId(1), NodeId(1));
-    Node::builder()
-        .identity(identity, Node::settings())
-        .bootstrap(Membership::of_voters([NodeId(1)]))
-        .state_machine(InMemory(Nothing))
-        .store(MemLogStore::new())
-        .connect(move |inbox| Ok(Hub::new().join(identity, inbox)))
-}
+use super::cluster::nodes;
+use super::threaded::{Ports, config, within};
 
 async fn start(options: RecordingOptions) -> NodeHandle {
-    builder().recording(options).start().await.expect("it starts")
+    let builder = Ports::default().single().config(config(1, |it| *it = Node::settings()));
+    builder.recording(options).start().await.expect("it starts")
 }
 
 fn names(directory: &Path) -> Vec<String> {
@@ -132,10 +107,13 @@ async fn directory_that_cannot_be_read_does_not_withhold_the_ring() {
     assert!(recording::read(node.recording(Moment::Now).await.unwrap().into()).is_ok());
 }
 
-#[tokio::test]
-async fn node_records_only_if_it_is_told_to() {
-    let node = builder().start().await.unwrap();
-    assert!(matches!(node.recording(Moment::Now).await, Err(RecordingError::Off)));
-    let node = start(RecordingOptions::in_memory()).await;
-    assert!(recording::read(node.recording(Moment::Now).await.unwrap().into()).is_ok());
+#[test]
+fn node_records_only_if_it_is_told_to() {
+    let mut c = nodes(2).node_builder(|node, builder| match node {
+        1 => builder,
+        _ => builder.recording(RecordingOptions::in_memory()),
+    });
+    let (plain, recording) = (c.node_handle(1), c.node_handle(2));
+    assert!(matches!(c.block_on(plain.recording(Moment::Now)), Err(RecordingError::Off)));
+    assert!(recording::read(c.block_on(recording.recording(Moment::Now)).unwrap().into()).is_ok());
 }

@@ -2,102 +2,93 @@
 
 use std::time::Duration;
 
-use raft_core::{FollowerProposals, FollowerReads, Refusal};
+use raft_core::{FollowerProposals, FollowerReads, MembershipChange, NodeId, Refusal};
 use raft_server_node::{ProposeError, WaitError};
 
-use super::cluster::{Cluster, LINEARIZABLE, Setup, WAIT_MAX, bytes, within};
+use super::cluster::{
+    A_WHILE, LINEARIZABLE, Nodes, WAIT_MAX, begin, bytes, led, nodes, shut_down, status,
+    with_queues,
+};
 
-fn serving_followers() -> Setup {
-    Setup {
-        follower_proposals: FollowerProposals::Forward,
-        follower_reads: FollowerReads::ReadIndex,
-        ..Setup::default()
-    }
+fn serving_followers() -> Nodes {
+    nodes(3).follower_proposals(FollowerProposals::Forward).follower_reads(FollowerReads::ReadIndex)
 }
 
-#[tokio::test]
-async fn requests_wait_for_an_election_and_take_effect_once() {
-    let cluster = Cluster::start(serving_followers()).await;
-    let (leader, follower) = (cluster.leader(), &cluster.members[1]);
-    let election = async {
-        follower
-            .status_with(|status| status.counters.proposals >= 2 && status.counters.reads >= 2)
-            .await;
-        leader.handle.campaign().await;
-    };
-    let (known, proposed, read, ()) = tokio::join!(
-        follower.handle.wait_for_leader(WAIT_MAX),
-        within(follower.handle.propose_within(bytes("a"), Duration::MAX)),
-        follower.handle.read_within(bytes("count"), LINEARIZABLE, WAIT_MAX),
-        election,
-    );
-    assert_eq!(known, Ok(leader.id));
+#[test]
+fn requests_wait_for_an_election_and_take_effect_once() {
+    let mut c = serving_followers();
+    let follower = c.node_handle(2);
+    let requests = c.spawn(async move {
+        tokio::join!(
+            follower.wait_for_leader(WAIT_MAX),
+            follower.propose_within(bytes("a"), Duration::MAX),
+            follower.read_within(bytes("count"), LINEARIZABLE, WAIT_MAX),
+        )
+    });
+    c.run_for(A_WHILE);
+    let attempts = status(&mut c, 2).counters;
+    assert!(attempts.proposals >= 2 && attempts.reads >= 2, "{attempts:?}");
+    c.campaign(1);
+    let (known, proposed, read) = c.block_on(requests);
+    assert_eq!(known, Ok(NodeId(1)));
     assert!(proposed.is_ok() && read.is_ok(), "{proposed:?}, {read:?}");
-    assert_eq!(follower.machine.commands(), ["a"]);
+    assert_eq!(c.machine(2).commands(), ["a"]);
 }
 
 /// The command is in the log of the leader, which commits it when it is elected again.
-#[tokio::test]
-async fn command_with_an_unknown_outcome_is_not_repeated() {
-    let cluster = Cluster::with_leader(serving_followers()).await;
-    let leader = cluster.leader();
-    cluster.hub.isolate(leader.id);
-    let deposed = async {
-        leader.status_with(|status| status.queues.pending == 1).await;
-        leader.handle.step_down().await;
-    };
-    let (outcome, ()) = tokio::join!(leader.handle.propose_within(bytes("a"), WAIT_MAX), deposed);
-    assert_eq!(outcome, Err(ProposeError::Unknown { leader: None }));
-    assert_eq!(leader.handle.status().await.counters.proposals, 1);
+#[test]
+fn command_with_an_unknown_outcome_is_not_repeated() {
+    let (mut c, leader) = led(serving_followers());
+    c.cut_off(1);
+    let outcome = begin(&mut c, leader.propose_within(bytes("a"), WAIT_MAX));
+    c.step_down(1);
+    assert_eq!(c.block_on(outcome), Err(ProposeError::Unknown { leader: None }));
+    assert_eq!(status(&mut c, 1).counters.proposals, 1);
 }
 
-#[tokio::test]
-async fn follower_that_does_not_forward_names_the_leader_at_once() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let follower = &cluster.members[1].handle;
-    let leader = follower.wait_for_leader(WAIT_MAX).await.unwrap();
-    let refused = within(follower.propose_within(bytes("a"), Duration::MAX)).await;
+#[test]
+fn follower_that_does_not_forward_names_the_leader_at_once() {
+    let (mut c, _) = led(nodes(3));
+    let follower = c.node_handle(2);
+    let leader = c.block_on(follower.wait_for_leader(WAIT_MAX)).unwrap();
+    let refused = c.block_on(follower.propose_within(bytes("a"), Duration::MAX));
     assert_eq!(refused, Err(Refusal::NotLeader { leader }.into()));
 }
 
-#[tokio::test(start_paused = true)]
-async fn waits_end_with_their_time_or_their_node() {
-    let cluster = Cluster::start(Setup::default()).await;
-    let (node, time_max) = (&cluster.leader().handle, Duration::from_secs(1));
-    assert_eq!(node.propose_within(bytes("a"), time_max).await, Err(Refusal::NoLeader.into()));
-    assert!(matches!(node.wait_for_leader(time_max).await, Err(WaitError::TimedOut { .. })));
-    tokio::time::resume();
-    let (waited, ()) = tokio::join!(node.wait_for_leader(WAIT_MAX), node.shutdown());
-    assert_eq!(waited, Err(WaitError::Stopped));
+#[test]
+fn waits_end_with_their_time_or_their_node() {
+    let mut c = nodes(3);
+    let node = c.node_handle(1);
+    assert_eq!(c.block_on(node.propose_within(bytes("a"), A_WHILE)), Err(Refusal::NoLeader.into()));
+    assert!(matches!(c.block_on(node.wait_for_leader(A_WHILE)), Err(WaitError::TimedOut { .. })));
+    let waited = begin(&mut c, node.wait_for_leader(WAIT_MAX));
+    shut_down(&mut c, 1);
+    assert_eq!(c.block_on(waited), Err(WaitError::Stopped));
 }
 
-#[tokio::test]
-async fn commands_of_a_batch_are_applied_in_order_and_have_outcomes_of_their_own() {
-    let mut setup = serving_followers();
-    setup.queues.pending_max = 3;
-    let cluster = Cluster::with_leader(setup).await;
-    let follower = &cluster.members[1];
-    follower.handle.wait_for_leader(WAIT_MAX).await.unwrap();
-    let outcomes = within(follower.handle.propose_all(["a", "b", "c", "d"].map(bytes))).await;
+#[test]
+fn commands_of_a_batch_are_applied_in_order_and_have_outcomes_of_their_own() {
+    let (mut c, _) = led(with_queues(serving_followers(), |queues| queues.pending_max = 3));
+    let follower = c.node_handle(2);
+    let outcomes = c.block_on(follower.propose_all(["a", "b", "c", "d"].map(bytes)));
     assert!(
         matches!(outcomes[..], [Ok(_), Ok(_), Ok(_), Err(ProposeError::Refused(_))]),
         "{outcomes:?}"
     );
-    assert_eq!(follower.machine.commands(), ["a", "b", "c"]);
+    assert_eq!(c.machine(2).commands(), ["a", "b", "c"]);
 }
 
-#[tokio::test]
-async fn events_are_lines_of_text() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let leader = &cluster.leader().handle;
+#[test]
+fn events_are_lines_of_text() {
+    let (mut c, leader) = led(nodes(3));
     let mut events = leader.events();
-    let change = raft_core::MembershipChange::Demote { node: cluster.members[2].id };
-    leader.change_membership_within(change, None, WAIT_MAX).await.unwrap();
-    leader.step_down().await;
+    let change = MembershipChange::Demote { node: NodeId(3) };
+    c.block_on(leader.change_membership_within(change, None, WAIT_MAX)).unwrap();
+    c.step_down(1);
     for line in [
         "membership 2 is in force: voters 1 and 2; learners 3",
         "follower in term 1: the host requested it",
     ] {
-        assert_eq!(within(events.next()).await.unwrap().to_string(), line);
+        assert_eq!(c.block_on(events.next()).unwrap().to_string(), line);
     }
 }

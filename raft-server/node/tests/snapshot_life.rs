@@ -7,14 +7,16 @@ use raft_core::{
     Body, ClusterId, GroupId, Incarnation, InstallSnapshot, LogId, LogIndex, Message, NodeId,
     Round, Rpc, Term,
 };
+use raft_server_node::SnapshotOptions;
+use raft_storage::MemSnapshotStore;
 use raft_transport_mem::Hub;
 
-use super::cluster::{Setup, builder, within};
+use super::threaded::{Ports, membership, within};
 
 /// An offer of node 1 for node 3.
 fn offer() -> SnapshotOffer {
     let last = LogId::new(Term(1), LogIndex(100));
-    let membership = Setup::default().membership();
+    let membership = membership(3);
     let install =
         InstallSnapshot { last, membership_index: LogIndex::ZERO, membership, round: Round(1) };
     let message = Message {
@@ -32,14 +34,16 @@ fn offer() -> SnapshotOffer {
 /// The next start could not lock it.
 #[tokio::test]
 async fn transport_that_outlives_its_node_does_not_keep_the_snapshot_store() {
-    let (machine, disk, hub) = (Arc::default(), Arc::default(), Hub::new());
+    let (store, hub) = (Arc::new(MemSnapshotStore::new()), Hub::new());
     let inbox = Arc::new(OnceLock::new());
     let slot = Arc::clone(&inbox);
-    let builder = builder(&Setup::default().nothing_kept(), &hub, 3, &machine, &disk)
+    let builder = Ports::default()
+        .builder(&hub, 3, 3)
+        .snapshots(SnapshotOptions::shared(store.clone()))
         .connect(move |inbox| Ok(hub.join(NodeId(3), Arc::clone(slot.get_or_init(|| inbox)))));
     let handle = builder.start().await.expect("it starts");
     within(handle.shutdown()).await;
-    assert_eq!(Arc::strong_count(&disk.receptions), 1, "the store is dropped");
+    assert_eq!(Arc::strong_count(&store), 1, "the store is dropped");
     let inbox = inbox.get().expect("the transport has started");
     assert!(matches!(inbox.snapshot_offered(NodeId(1), &offer()), SnapshotResponse::Refuse(_)));
 }

@@ -1,6 +1,7 @@
 //! Compaction, and snapshots from one node to another.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use raft_core::ports::SnapshotStore;
 use raft_core::{
@@ -8,190 +9,160 @@ use raft_core::{
     ReadConsistency, SendOutcome, SnapshotStage, Term,
 };
 use raft_server_node::{
-    EventStream, NodeStatus, ProposeError, ReadError, SnapshotRequestError, StartError, StopReason,
+    EventStream, NodeHandle, ProposeError, ReadError, SnapshotRequestError, StartError, StopReason,
     StreamedEvent,
 };
 use raft_storage::MemSnapshotStore;
+use raft_testkit::{PortCall, install_snapshot, sent};
 
-use super::cluster::{Cluster, LINEARIZABLE, LOCAL, Member, Setup, bytes, of_any_age, within};
-use super::disk::Disk;
-use super::machine::Machine;
+use super::cluster::{
+    A_WHILE, INJECTED, LINEARIZABLE, LOCAL, Nodes, WAIT_MAX, begin, converges, count, led, nodes,
+    of_any_age, shut_down, status, write, write_all,
+};
+use super::threaded::{Ports, leader, propose, within};
 
-/// A cluster whose third member has stopped and lacks entries that the leader has compacted.
-pub(crate) async fn with_member_that_needs_a_snapshot() -> (Cluster, Arc<Disk>) {
-    let mut cluster = Cluster::with_leader(Setup::default().nothing_kept()).await;
-    let away = cluster.members.pop().expect("three members");
-    within(away.handle.shutdown()).await;
-    let leader = cluster.leader();
-    propose(leader, 20).await;
-    let first = within(leader.handle.compact()).await.expect("the log is compacted");
+/// Node 3 stops, and misses entries that the leader compacts. Then it starts again.
+pub(crate) fn with_member_that_needs_a_snapshot(c: Nodes) -> (Nodes, NodeHandle) {
+    let (mut c, leader) = led(c.keep(0));
+    shut_down(&mut c, 3);
+    write_all(&mut c, 0..20);
+    let first = c.block_on(leader.compact()).expect("the log is compacted");
     assert!(first > LogIndex(20), "{first}");
-    leader.propose("after the snapshot").await.expect("applied");
-    (cluster, away.disk)
+    write_all(&mut c, ["after the snapshot"]);
+    c.restart(3);
+    (c, leader)
 }
 
-async fn propose(leader: &Member, count: usize) {
-    for number in 0..count {
-        leader.propose(&number.to_string()).await.expect("applied");
-    }
+/// Moves messages until the offer of a snapshot is on the wire.
+pub(crate) fn offer_snapshot(c: &mut Nodes) {
+    c.heartbeat(1);
+    c.deliver_until(sent(install_snapshot()));
 }
 
-/// Waits until a member has the same state as the leader.
-pub(crate) async fn converges(member: &Member, leader: &Member) {
-    let last = leader.handle.status().await.raft.last_log.index;
-    within(member.machine.has_flushed(last)).await;
-    assert_eq!(member.machine.commands(), leader.machine.commands());
+/// The only voter, with five commands. Compaction keeps no entries.
+fn with_five_commands(c: Nodes) -> (Nodes, NodeHandle) {
+    let (mut c, node) = led(c.keep(0));
+    write_all(&mut c, 0..5);
+    (c, node)
 }
 
 /// The log would grow forever if such a member had to get its entries.
-#[tokio::test]
-async fn member_that_was_away_gets_a_snapshot_and_the_entries_after_it() {
-    let (cluster, disk) = with_member_that_needs_a_snapshot().await;
-    let returned = cluster.start_member(3, Arc::default(), disk).await.expect("it starts");
-    converges(&returned, cluster.leader()).await;
-    let counters = returned.handle.status().await.counters;
+#[test]
+fn member_that_was_away_gets_a_snapshot_and_the_entries_after_it() {
+    let (mut c, _) = with_member_that_needs_a_snapshot(nodes(3));
+    converges(&mut c, 3);
+    let counters = status(&mut c, 3).counters;
     assert_eq!((counters.snapshots_received, counters.snapshots_restored), (1, 1));
-    cluster.leader().propose("later").await.expect("applied");
-    converges(&returned, cluster.leader()).await;
+    write_all(&mut c, ["later"]);
+    converges(&mut c, 3);
 }
 
 /// The first failure is over with the restore. What follows the second one waits for its retry.
-#[tokio::test]
-async fn failures_before_and_after_a_restore_are_independent() {
-    let setup = Setup { apply_failure: ApplyFailurePolicy::Retry, ..Setup::default() };
-    let mut cluster = Cluster::with_leader(setup.nothing_kept()).await;
-    cluster.leader().propose("first").await.expect("applied");
-    cluster.leader().propose("next").await.expect("applied");
-    let away = cluster.members.pop().expect("three members");
-    converges(&away, cluster.leader()).await;
-    within(away.handle.shutdown()).await;
-    let leader = cluster.leader();
-    propose(leader, 20).await;
-    within(leader.handle.compact()).await.expect("the log is compacted");
-    leader.propose("second").await.expect("applied");
+#[test]
+fn failures_before_and_after_a_restore_are_independent() {
+    let (mut c, leader) = led(nodes(3).keep(0).apply_failure(ApplyFailurePolicy::Retry));
+    c.run_for(A_WHILE);
+    c.apply_by_hand(3);
+    write_all(&mut c, ["first"]);
+    c.run_for(A_WHILE);
+    c.cut_off(3);
+    write_all(&mut c, 0..20);
+    c.block_on(leader.compact()).expect("the log is compacted");
+    write_all(&mut c, ["second"]);
+    c.heal();
+    c.run_for(A_WHILE);
 
     // The snapshot and the second command wait behind the first one, at which the state machine fails.
-    let machine = Arc::new(Machine::default());
-    machine.hold_at("first");
-    machine.fail_at("first");
-    let returned = cluster.start_member(3, machine, away.disk).await.expect("it starts");
-    let has_all = async || {
-        let last = leader.handle.status().await.raft.last_log.index;
-        let is_dispatched = |raft: &raft_core::Status| raft.commit_index.min(raft.persisted_index);
-        returned.status_with(|status| is_dispatched(&status.raft) == last).await;
-    };
-    has_all().await;
-    returned.machine.hold_at("second");
-    within(returned.machine.is_holding()).await;
-    leader.propose("last").await.expect("applied");
-    has_all().await;
-    returned.machine.fail_at("second");
-    returned.machine.release();
-    returned.status_with(|status| status.counters.apply_failures >= 2).await;
-    returned.machine.repair();
-    converges(&returned, leader).await;
+    c.fail_command(3, "first");
+    c.complete_apply(3);
+    write_all(&mut c, ["last"]);
+    c.run_for(A_WHILE);
+    c.fail_command(3, "second");
+    c.apply_at_once(3);
+    assert!(status(&mut c, 3).counters.apply_failures >= 2);
+    c.clear_command_failures(3);
+    converges(&mut c, 3);
 }
 
 /// The log no longer holds what the snapshot covers, so the node must not continue without it.
-#[tokio::test]
-async fn failed_restore_stops_the_node_and_a_restart_restores_again() {
-    let (cluster, disk) = with_member_that_needs_a_snapshot().await;
-    let machine = Arc::<Machine>::default();
-    machine.fail_to_restore();
-    let start = || cluster.start_member(3, Arc::clone(&machine), Arc::clone(&disk));
-    let stopped = within(start().await.expect("it starts").handle.stopped()).await;
-    assert!(matches!(stopped, StopReason::Restore { .. }), "{stopped}");
+#[test]
+fn failed_restore_stops_the_node_and_a_restart_restores_again() {
+    let (mut c, _) = with_member_that_needs_a_snapshot(nodes(3));
+    c.fail_next(3, PortCall::Restore);
+    c.run_for(A_WHILE);
+    assert!(matches!(c.stop_reason(3), Some(StopReason::Restore { .. })), "{:?}", c.stop_reason(3));
 
-    let refused = within(start()).await.map(drop);
+    c.fail_next(3, PortCall::Restore);
+    let refused = c.try_restart_whole(3);
     let Err(error @ StartError::Restore { .. }) = refused else { panic!("{refused:?}") };
-    assert!(error.to_string().contains("injected restore failure"), "{error}");
-    machine.repair();
-    let returned = within(start()).await.expect("it starts");
-    converges(&returned, cluster.leader()).await;
+    assert!(error.to_string().contains(INJECTED), "{error}");
+    c.restart(3);
+    converges(&mut c, 3);
 }
 
 /// The state machine of the test is in memory: only the snapshot holds the compacted commands.
-#[tokio::test]
-async fn restart_after_a_compaction_begins_with_the_snapshot() {
-    let cluster = Cluster::with_leader(Setup::single_member().nothing_kept()).await;
-    let member = cluster.leader();
-    propose(member, 5).await;
-    within(member.handle.compact()).await.expect("the log is compacted");
-    member.propose("after the snapshot").await.expect("applied");
-    let commands = member.machine.commands();
-    within(member.handle.shutdown()).await;
+#[test]
+fn restart_after_a_compaction_begins_with_the_snapshot() {
+    let (mut c, node) = with_five_commands(nodes(1));
+    c.block_on(node.compact()).expect("the log is compacted");
+    write_all(&mut c, ["after the snapshot"]);
+    let commands = c.machine(1).commands();
+    shut_down(&mut c, 1);
 
-    let disk = Arc::clone(&member.disk);
-    let restarted = cluster.start_member(1, Arc::default(), disk).await.expect("it starts");
-    assert!(restarted.handle.status().await.raft.first_index > LogIndex(5));
-    restarted.handle.campaign().await;
-    let status = restarted.status_with(|status| status.raft.applied_index > LogIndex(7)).await;
-    assert_eq!(status.counters.snapshots_restored, 1);
-    assert_eq!(restarted.machine.commands(), commands);
+    c.restart(1);
+    assert!(status(&mut c, 1).raft.first_index > LogIndex(5));
+    c.elect(1);
+    let status = status(&mut c, 1);
+    assert_eq!((status.raft.applied_index, status.counters.snapshots_restored), (LogIndex(8), 1));
+    assert_eq!(c.machine(1).commands(), commands);
 }
 
 /// Without the snapshot the compacted commands are lost.
-#[tokio::test]
-async fn log_without_its_snapshot_is_refused() {
-    let cluster = Cluster::with_leader(Setup::single_member().nothing_kept()).await;
-    let member = cluster.leader();
-    propose(member, 5).await;
-    within(member.handle.compact()).await.expect("the log is compacted");
-    within(member.handle.shutdown()).await;
-    let disk = Arc::new(member.disk.without_snapshots());
-    let refused = cluster.start_member(1, Arc::default(), disk).await.map(drop);
+#[test]
+fn log_without_its_snapshot_is_refused() {
+    let (mut c, node) = with_five_commands(nodes(1));
+    c.block_on(node.compact()).expect("the log is compacted");
+    shut_down(&mut c, 1);
+    c.delete_snapshot(1);
+    let refused = c.try_restart_whole(1);
     let Err(error @ StartError::Diverged { .. }) = refused else { panic!("{refused:?}") };
     assert!(error.to_string().contains("replace the member"), "{error}");
 }
 
 /// Its log was not reset, so the snapshot was received and never installed.
-#[tokio::test]
-async fn snapshot_that_the_log_does_not_continue_is_removed_at_the_start() {
-    let cluster = Cluster::with_leader(Setup::single_member().nothing_kept()).await;
-    let member = cluster.leader();
-    propose(member, 5).await;
-    within(member.handle.shutdown()).await;
-    let store = &member.disk.snapshots;
-    write_snapshot(store, LogId::new(Term(1), LogIndex(3)));
-    write_snapshot(store, LogId::new(Term(9), LogIndex(4)));
-    write_snapshot(store, LogId::new(Term(9), LogIndex(900)));
-    let disk = Arc::clone(&member.disk);
-    let restarted = cluster.start_member(1, Arc::default(), disk).await.expect("it starts");
-    let held = restarted.handle.status().await.snapshots;
-    let held: Vec<_> = held.iter().map(|snapshot| snapshot.last).collect();
+#[test]
+fn snapshot_that_the_log_does_not_continue_is_removed_at_the_start() {
+    let disk = MemSnapshotStore::new();
+    let store = disk.restarted();
+    let (mut c, _) = with_five_commands(nodes(1).snapshot_store(move |_| disk.restarted()));
+    shut_down(&mut c, 1);
+    for (term, index) in [(1, 3), (9, 4), (9, 900)] {
+        let membership = (LogIndex::ZERO, Membership::of_voters([NodeId(1)]));
+        let mut writer = store.create(LogId::new(Term(term), LogIndex(index)), membership).unwrap();
+        writer.write(b"0\n1\n").unwrap();
+        writer.finish().unwrap();
+    }
+    c.restart(1);
+    let held: Vec<_> = status(&mut c, 1).snapshots.iter().map(|snapshot| snapshot.last).collect();
     assert_eq!(held, [LogId::new(Term(1), LogIndex(3))]);
 }
 
-fn write_snapshot(store: &MemSnapshotStore, last: LogId) {
-    let membership = (LogIndex::ZERO, Membership::of_voters([NodeId(1)]));
-    let mut writer = store.create(last, membership).expect("no other writer");
-    writer.write(b"0\n").expect("a store in memory");
-    writer.finish().expect("a store in memory");
-}
-
 /// A state machine in memory never reports its state as durable.
-#[tokio::test]
-async fn state_machine_in_memory_is_captured_when_the_log_has_grown() {
-    let cluster = Cluster::with_leader(Setup::single_member().nothing_kept()).await;
-    let member = cluster.leader();
-    propose(member, 1_005).await;
-    let is_compacted = |status: &NodeStatus| status.raft.first_index > LogIndex(1_000);
-    let status = member.status_with(is_compacted).await;
-    assert_eq!(status.counters.snapshots_taken, 1);
-    assert_eq!(status.snapshots.len(), 1);
-    propose(member, 1_005).await;
-    let status = member.status_with(|status| status.counters.snapshots_taken == 2).await;
-    assert_eq!(status.snapshots.len(), 1, "the older snapshot is removed");
-}
-
-/// Whether the last attempt to send a snapshot to this follower has failed.
-fn transfer_has_failed(leader: &NodeStatus, follower: NodeId) -> bool {
-    let progress = leader.raft.progress.get(&follower).and_then(|progress| progress.snapshot);
-    progress.is_some_and(|progress| progress.stage == SnapshotStage::Failed)
+#[test]
+fn state_machine_in_memory_is_captured_when_the_log_has_grown() {
+    let (mut c, _) = led(nodes(1).keep(0).untraced());
+    for taken in 1..=2 {
+        write_all(&mut c, 0..1_005);
+        c.run_for(A_WHILE);
+        let status = status(&mut c, 1);
+        assert!(status.raft.first_index > LogIndex(taken * 1_000));
+        assert_eq!(status.counters.snapshots_taken, taken);
+        assert_eq!(status.snapshots.len(), 1, "an older snapshot is removed");
+    }
 }
 
 /// Waits until an attempt to send a snapshot fails.
-async fn next_transfer_failure(events: &mut EventStream) {
+async fn next_transfer_failure(mut events: EventStream) {
     loop {
         let event = events.next().await.expect("the leader runs");
         if let StreamedEvent::Event(Event::SnapshotSent { outcome: SendOutcome::Failed, .. }) =
@@ -203,200 +174,167 @@ async fn next_transfer_failure(events: &mut EventStream) {
 }
 
 /// The transport verifies each chunk, and the store the whole.
-#[tokio::test]
-async fn snapshot_that_was_altered_on_the_way_is_not_installed() {
-    let (cluster, disk) = with_member_that_needs_a_snapshot().await;
-    let leader = cluster.leader();
-    cluster.hub.corrupt_snapshots(leader.id, NodeId(3));
-    let mut events = leader.handle.events();
-    let returned = cluster.start_member(3, Arc::default(), disk).await.expect("it starts");
-    // The first attempt may be made before the nodes are connected.
-    for _ in 0..2 {
-        within(next_transfer_failure(&mut events)).await;
-    }
-    assert_eq!(returned.handle.status().await.counters.snapshots_received, 0);
-    assert_eq!(returned.machine.commands(), [""; 0]);
+#[test]
+fn snapshot_that_was_altered_on_the_way_is_not_installed() {
+    let (mut c, leader) = with_member_that_needs_a_snapshot(nodes(3));
+    offer_snapshot(&mut c);
+    c.corrupt(install_snapshot());
+    c.block_on(next_transfer_failure(leader.events()));
+    assert_eq!(status(&mut c, 3).counters.snapshots_received, 0);
+    assert_eq!(c.machine(3).commands(), [""; 0]);
 }
 
 /// Its log would begin after a snapshot that only another release can restore: it could not start again.
-#[tokio::test]
-async fn member_that_cannot_restore_a_snapshot_keeps_its_log() {
-    let (cluster, disk) = with_member_that_needs_a_snapshot().await;
-    let leader = cluster.leader();
-    let mut events = leader.handle.events();
-    let machine = Arc::<Machine>::default();
-    machine.refuse_states();
-    let older = cluster.start_member(3, machine, Arc::clone(&disk)).await.expect("it starts");
-    // The first attempt may be made before the nodes are connected.
-    for _ in 0..2 {
-        within(next_transfer_failure(&mut events)).await;
-    }
-    let status = older.handle.status().await;
+#[test]
+fn member_that_cannot_restore_a_snapshot_keeps_its_log() {
+    let (mut c, leader) = with_member_that_needs_a_snapshot(nodes(3));
+    c.machine(3).state().refuses_states = true;
+    c.block_on(next_transfer_failure(leader.events()));
+    let status = status(&mut c, 3);
     assert_eq!((status.raft.first_index, status.snapshots.len()), (LogIndex(1), 0));
-    within(older.handle.shutdown()).await;
-    let upgraded = cluster.start_member(3, Arc::default(), disk).await.expect("it starts");
-    converges(&upgraded, leader).await;
+    shut_down(&mut c, 3);
+    c.restart(3);
+    converges(&mut c, 3);
+}
+
+/// While the flag is set, the disk of this node has only its reserve: one more byte could not be written.
+fn with_full_disk(c: Nodes, node: u64) -> (Nodes, Arc<AtomicBool>) {
+    const RESERVE_BYTES: u64 = 1 << 20;
+    let is_full = Arc::new(AtomicBool::new(true));
+    let flag = Arc::clone(&is_full);
+    let c = c.snapshot_options(move |id, options| {
+        let flag = Arc::clone(&flag);
+        let is_full = move || id == node && flag.load(Ordering::SeqCst);
+        options.disk(RESERVE_BYTES, move || Ok(if is_full() { RESERVE_BYTES } else { u64::MAX }))
+    });
+    (c, is_full)
 }
 
 /// The log stays as it is, and the caller learns why.
-#[tokio::test]
-async fn snapshot_is_taken_only_if_there_is_space_for_it() {
-    let cluster = Cluster::with_leader(Setup::single_member().nothing_kept()).await;
-    let member = cluster.leader();
-    propose(member, 5).await;
-    member.disk.fill(true);
-    let refused = within(member.handle.compact()).await;
+#[test]
+fn snapshot_is_taken_only_if_there_is_space_for_it() {
+    let (c, is_full) = with_full_disk(nodes(1), 1);
+    let (mut c, node) = with_five_commands(c);
+    let refused = c.block_on(node.compact());
     let Err(SnapshotRequestError::Failed(reason)) = refused else { panic!("{refused:?}") };
     assert!(reason.contains("free some space"), "{reason}");
-    let status = member.handle.status().await;
-    assert_eq!((status.raft.first_index, status.snapshots.len()), (LogIndex(1), 0));
-    assert_eq!(status.counters.snapshots_failed, 1);
-    member.disk.fill(false);
-    within(member.handle.compact()).await.expect("the log is compacted");
-    assert!(member.handle.status().await.raft.first_index > LogIndex(5));
+    let full = status(&mut c, 1);
+    assert_eq!((full.raft.first_index, full.snapshots.len()), (LogIndex(1), 0));
+    assert_eq!(full.counters.snapshots_failed, 1);
+    is_full.store(false, Ordering::SeqCst);
+    c.block_on(node.compact()).expect("the log is compacted");
+    assert!(status(&mut c, 1).raft.first_index > LogIndex(5));
 }
 
 /// A follower without space keeps its state, and gets the snapshot once there is space.
-#[tokio::test]
-async fn snapshot_is_received_only_if_there_is_space_for_it() {
-    let (cluster, disk) = with_member_that_needs_a_snapshot().await;
-    disk.fill(true);
-    let returned = cluster.start_member(3, Arc::default(), Arc::clone(&disk)).await;
-    let returned = returned.expect("it starts");
-    cluster.leader().status_with(|status| transfer_has_failed(status, returned.id)).await;
-    assert_eq!(returned.handle.status().await.counters.snapshots_received, 0);
-    assert!(disk.snapshots.list().is_empty(), "{:?}", disk.snapshots.list());
-    assert_eq!(returned.machine.commands(), [""; 0]);
-    disk.fill(false);
-    converges(&returned, cluster.leader()).await;
+#[test]
+fn snapshot_is_received_only_if_there_is_space_for_it() {
+    let (c, is_full) = with_full_disk(nodes(3), 3);
+    let (mut c, _) = with_member_that_needs_a_snapshot(c);
+    let stage = |c: &Nodes| c.status(1).progress[&NodeId(3)].snapshot.map(|it| it.stage);
+    c.run_until(WAIT_MAX, |c| stage(c) == Some(SnapshotStage::Failed));
+    assert_eq!(status(&mut c, 3).counters.snapshots_received, 0);
+    assert_eq!(c.held_snapshots(3), []);
+    assert_eq!(c.machine(3).commands(), [""; 0]);
+    is_full.store(false, Ordering::SeqCst);
+    converges(&mut c, 3);
 }
 
 /// For a backup.
-#[tokio::test]
-async fn caller_gets_the_state_after_the_last_applied_entry() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let member = cluster.leader();
-    propose(member, 3).await;
-    let mut captured = within(member.handle.capture()).await.expect("captured");
-    member.propose("later").await.expect("applied");
-    assert_eq!(captured.last.index, member.handle.status().await.raft.applied_index.previous());
-    assert_eq!(captured.membership.1.voters, Setup::single_member().membership().voters);
+#[test]
+fn caller_gets_the_state_after_the_last_applied_entry() {
+    let (mut c, node) = led(nodes(1));
+    write_all(&mut c, 0..3);
+    let mut captured = c.block_on(node.capture()).expect("captured");
+    write_all(&mut c, ["later"]);
+    assert_eq!(captured.last.index, c.status(1).applied_index.previous());
+    assert_eq!(captured.membership.1.voters, c.status(1).membership.voters);
     assert_eq!(captured.source.read_to_end(100).expect("readable"), b"0\n1\n2\n");
 }
 
 /// Otherwise a backup would lack a write that was acknowledged before it was requested.
-#[tokio::test]
-async fn capture_includes_every_entry_that_is_committed_before_it() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let member = cluster.leader();
-    member.machine.hold_at("held");
-    let handle = &member.handle;
-    let held = handle.propose(bytes("held"));
-    let next = async {
-        member.machine.is_holding().await;
-        handle.propose(bytes("next")).await
-    };
-    let captured = async {
-        member.status_with(|status| status.raft.commit_index >= LogIndex(3)).await;
-        let release = async {
-            // The capture is queued behind the second command.
-            member.has_taken_requests().await;
-            member.machine.release();
-        };
-        tokio::join!(biased; handle.capture(), release).0
-    };
-    let (_, _, captured) = within(async { tokio::join!(held, next, captured) }).await;
-    let mut captured = captured.expect("captured");
+#[test]
+fn capture_includes_every_entry_that_is_committed_before_it() {
+    let (mut c, node) = led(nodes(1));
+    c.apply_by_hand(1);
+    c.propose(1, "held");
+    c.propose(1, "next");
+    let captured = begin(&mut c, node.capture());
+    c.apply_at_once(1);
+    let mut captured = c.block_on(captured).expect("captured");
     assert_eq!(captured.source.read_to_end(100).expect("readable"), b"held\nnext\n");
 }
 
 /// With a later membership, a restored node would count votes by one that is perhaps rolled back.
-#[tokio::test]
-async fn captured_state_has_the_membership_of_its_last_entry() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let member = cluster.leader();
-    let hanging = member.disk.hang();
-    let handle = &member.handle;
+#[test]
+fn captured_state_has_the_membership_of_its_last_entry() {
+    let (mut c, node) = led(nodes(1));
+    let first = Membership::clone(&c.status(1).membership);
+    c.disk_by_hand(1);
     let add = MembershipChange::AddLearner { node: NodeId(2), info: MemberInfo::default() };
-    let captured = async {
-        member.status_with(|status| status.raft.membership_version > LogIndex::ZERO).await;
-        let captured = handle.capture().await;
-        drop(hanging);
-        captured.expect("captured")
-    };
-    let (added, captured) =
-        within(async { tokio::join!(handle.change_membership(add, None), captured) }).await;
-    assert!(captured.last.index < added.expect("a learner is added"));
-    assert_eq!(captured.membership, (LogIndex::ZERO, Setup::single_member().membership()));
+    let added = begin(&mut c, node.change_membership(add, None));
+    assert!(c.status(1).membership_version > LogIndex::ZERO);
+    let captured = c.block_on(node.capture()).expect("captured");
+    c.disk_at_once(1);
+    assert!(captured.last.index < c.block_on(added).expect("a learner is added"));
+    assert_eq!(captured.membership, (LogIndex::ZERO, first));
 }
 
 /// A snapshot that ends before the log can neither be sent nor restored.
-#[tokio::test]
-async fn state_machine_that_is_durable_by_itself_needs_no_snapshot() {
-    let cluster = Cluster::with_leader(Setup::single_member().nothing_kept()).await;
-    let member = cluster.leader();
-    propose(member, 5).await;
-    within(member.handle.compact()).await.expect("the log is compacted");
-    assert_eq!(member.handle.status().await.snapshots.len(), 1);
-    propose(member, 5).await;
-    member.machine.secure_to(LogIndex(10));
-    propose(member, 1).await;
-    let is_compacted = |status: &NodeStatus| {
-        status.raft.first_index == LogIndex(11) && status.snapshots.is_empty()
-    };
-    assert_eq!(member.status_with(is_compacted).await.counters.snapshots_taken, 1);
+#[test]
+fn state_machine_that_is_durable_by_itself_needs_no_snapshot() {
+    let (mut c, node) = with_five_commands(nodes(1));
+    c.block_on(node.compact()).expect("the log is compacted");
+    assert_eq!(status(&mut c, 1).snapshots.len(), 1);
+    write_all(&mut c, 0..5);
+    c.machine(1).state().durable = LogIndex(10);
+    write_all(&mut c, 0..1);
+    c.run_for(A_WHILE);
+    let status = status(&mut c, 1);
+    assert_eq!((status.raft.first_index, status.snapshots.len()), (LogIndex(11), 0));
+    assert_eq!(status.counters.snapshots_taken, 1);
 }
 
-#[tokio::test]
-async fn caller_learns_why_the_state_machine_cannot_be_captured() {
-    let cluster = Cluster::with_leader(Setup::single_member().nothing_kept()).await;
-    let member = cluster.leader();
-    propose(member, 5).await;
-    member.machine.fail_to_capture();
-    let refusals = [
-        within(member.handle.capture()).await.map(drop).unwrap_err(),
-        within(member.handle.compact()).await.unwrap_err(),
-    ];
-    for refusal in refusals {
-        assert!(refusal.to_string().contains("injected capture failure"), "{refusal}");
+#[test]
+fn caller_learns_why_the_state_machine_cannot_be_captured() {
+    let (mut c, node) = with_five_commands(nodes(1));
+    c.fail_next(1, PortCall::Capture);
+    c.fail_next(1, PortCall::Capture);
+    for refused in [c.block_on(node.capture()).map(drop), c.block_on(node.compact()).map(drop)] {
+        let refusal = refused.unwrap_err();
+        assert!(refusal.to_string().contains(INJECTED), "{refusal}");
     }
-    assert_eq!(member.handle.status().await.counters.snapshots_failed, 2);
-    member.machine.repair();
-    within(member.handle.compact()).await.expect("the log is compacted");
+    assert_eq!(status(&mut c, 1).counters.snapshots_failed, 2);
+    c.block_on(node.compact()).expect("the log is compacted");
 }
 
-/// A follower could not be replicated any more.
+/// A follower could not be replicated any more. Simulated nodes always have a snapshot store.
 #[tokio::test]
 async fn node_without_a_snapshot_store_keeps_its_log() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let member = cluster.leader();
-    propose(member, 3).await;
-    member.machine.secure_to(LogIndex(2));
-    propose(member, 1).await;
-    let refused = within(member.handle.compact()).await;
-    assert_eq!(refused, Err(SnapshotRequestError::NoStore));
-    let status = member.handle.status().await.raft;
+    let ports = Ports::default();
+    let node = leader(ports.single()).await;
+    propose(&node, "durable").await.expect("applied");
+    ports.machine.state().durable = LogIndex(2);
+    propose(&node, "later").await.expect("applied");
+    assert_eq!(within(node.compact()).await, Err(SnapshotRequestError::NoStore));
+    let status = node.status().await.raft;
     assert_eq!((status.first_index, status.durably_applied_index), (LogIndex(1), LogIndex(0)));
 }
 
 /// A restore may take minutes, and other nodes can serve the callers. The state machine of the node waits.
-#[tokio::test]
-async fn restoring_member_refuses_requests_at_once_and_names_the_entry() {
-    let (cluster, disk) = with_member_that_needs_a_snapshot().await;
-    let machine = Arc::<Machine>::default();
-    machine.hold_restore();
-    let returned = cluster.start_member(3, Arc::clone(&machine), disk).await.expect("it starts");
-    within(machine.is_holding()).await;
-    let up_to = returned.handle.status().await.raft.first_index.previous();
-    assert_eq!(returned.propose("add").await, Err(ProposeError::Restoring { up_to }));
+#[test]
+fn restoring_member_refuses_requests_at_once_and_names_the_entry() {
+    let (mut c, _) = with_member_that_needs_a_snapshot(nodes(3));
+    c.apply_by_hand(3);
+    c.run_for(A_WHILE);
+    let (returned, up_to) = (c.node_handle(3), c.status(3).first_index.previous());
+    assert_eq!(write(&mut c, 3, "add"), Err(ProposeError::Restoring { up_to }));
     for consistency in [LINEARIZABLE, LOCAL] {
-        let read = within(returned.handle.read(bytes("count"), consistency)).await;
-        assert_eq!(read, Err(ReadError::Restoring { up_to }));
+        assert_eq!(count(&mut c, 3, consistency), Err(ReadError::Restoring { up_to }));
     }
-    let barrier = within(returned.handle.read_barrier(ReadConsistency::Linearizable)).await;
-    assert_eq!(barrier.map(drop), Err(ReadError::Restoring { up_to }));
-    machine.release();
-    converges(&returned, cluster.leader()).await;
-    let read = within(returned.handle.read(bytes("count"), LOCAL)).await;
-    assert_eq!(read, Ok(of_any_age("21")));
+    let barrier = c.block_on(returned.read_barrier(ReadConsistency::Linearizable));
+    assert_eq!(barrier, Err(ReadError::Restoring { up_to }));
+    c.apply_at_once(3);
+    converges(&mut c, 3);
+    assert_eq!(count(&mut c, 3, LOCAL), Ok(of_any_age("21")));
 }

@@ -10,16 +10,15 @@ use raft_server_node::StopReason;
 use raft_transport_mem::Hub;
 use tokio::sync::watch;
 
-use super::cluster::{Cluster, Setup, builder, within};
-use super::disk::Disk;
+use super::cluster::{Nodes, WAIT_MAX, led, nodes, shut_down, status, write_all};
+use super::threaded::{Ports, leader, propose, within};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_status_covers_every_response_before_it() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
+    let node = leader(Ports::default().single()).await;
     for count in 1..=100 {
-        node.propose("add").await.expect("acknowledged");
-        let status = node.handle.status().await;
+        propose(&node, "add").await.expect("acknowledged");
+        let status = node.status().await;
         // Entry 1 is the empty one with which the leader began its term.
         assert_eq!(status.raft.commit_index, LogIndex(count + 1));
         assert_eq!(status.raft.applied_index, LogIndex(count + 1));
@@ -29,72 +28,63 @@ async fn a_status_covers_every_response_before_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_command_returns_when_the_leadership_that_it_causes_is_published() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
+    let node = leader(Ports::default().single()).await;
     for _ in 0..500 {
-        node.handle.step_down().await;
-        assert_eq!(node.handle.leadership().role, RoleKind::Follower);
-        node.handle.campaign().await;
-        within(node.known_leader(node.id)).await;
+        node.step_down().await;
+        assert_eq!(node.leadership().role, RoleKind::Follower);
+        node.campaign().await;
+        node.wait_for_leader(WAIT_MAX).await.expect("it leads");
     }
 }
 
-#[tokio::test]
-async fn a_status_counts_messages_elections_and_pending_requests() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let leader = cluster.leader();
-    let status = leader.handle.status().await;
-    assert_eq!(status.counters.leader_changes, 1);
+#[test]
+fn a_status_counts_messages_elections_and_pending_requests() {
+    let (mut c, _) = led(nodes(3));
+    let elected = status(&mut c, 1);
+    assert_eq!(elected.counters.leader_changes, 1);
     // To each of the two others: a pre-vote, a vote, and an append at least.
-    assert!(status.counters.messages_sent >= 6, "{}", status.counters.messages_sent);
-    assert_eq!(status.queues.pending, 0);
-    let hang = leader.disk.hang();
-    let followers = cluster.members[1..].iter().map(|member| member.disk.hang());
-    let followers: Vec<_> = followers.collect();
-    let (output, ()) = tokio::join!(leader.propose("a"), async {
-        leader.status_with(|status| status.queues.pending == 1).await;
-        drop((hang, followers));
-    });
-    output.expect("acknowledged");
+    assert!(elected.counters.messages_sent >= 6, "{}", elected.counters.messages_sent);
+    assert_eq!(elected.queues.pending, 0);
+    let write = c.propose(1, "a");
+    assert_eq!(status(&mut c, 1).queues.pending, 1);
+    c.deliver_all();
+    c.expect(write).is_applied();
 }
 
 /// As etcd counts: a node that has lost its leader has seen no other one.
-#[tokio::test]
-async fn a_status_counts_leaders_and_losses_of_leaders() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    let seen = async || {
-        let counters = node.handle.status().await.counters;
+#[test]
+fn a_status_counts_leaders_and_losses_of_leaders() {
+    let (mut c, _) = led(nodes(1));
+    let seen = |c: &mut Nodes| {
+        let counters = status(c, 1).counters;
         (counters.leader_changes, counters.leaders_seen)
     };
-    assert_eq!(seen().await, (1, 1));
-    node.handle.step_down().await;
-    assert_eq!(seen().await, (2, 1));
-    node.handle.campaign().await;
-    within(node.known_leader(node.id)).await;
-    assert_eq!(seen().await, (3, 2));
+    assert_eq!(seen(&mut c), (1, 1));
+    c.step_down(1);
+    assert_eq!(seen(&mut c), (2, 1));
+    c.elect(1);
+    assert_eq!(seen(&mut c), (3, 2));
 }
 
-#[tokio::test]
-async fn a_stopped_node_reports_its_last_state() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
-    node.propose("add").await.expect("acknowledged");
-    within(node.handle.shutdown()).await;
-    let status = within(node.handle.status()).await;
+#[test]
+fn a_stopped_node_reports_its_last_state() {
+    let (mut c, _) = led(nodes(1));
+    write_all(&mut c, ["add"]);
+    shut_down(&mut c, 1);
+    let status = status(&mut c, 1);
     assert_eq!(status.raft.applied_index, LogIndex(2));
     assert!(matches!(status.stopped, Some(StopReason::Shutdown)));
 }
 
 #[tokio::test]
 async fn a_status_is_available_while_a_shutdown_waits_for_the_disk() {
-    let cluster = Cluster::start(Setup::single_member()).await;
-    let node = cluster.leader();
-    let hang = node.disk.hang();
+    let ports = Ports::default();
+    let node = ports.single().start().await.expect("it starts");
+    let hang = ports.disk.hang.lock().await;
     // The vote that the candidate must persist.
-    node.handle.campaign().await;
-    let ((), ()) = tokio::join!(within(node.handle.shutdown()), async {
-        let status = within(node.handle.status()).await;
+    node.campaign().await;
+    let ((), ()) = tokio::join!(within(node.shutdown()), async {
+        let status = within(node.status()).await;
         assert_eq!(status.raft.role, RoleKind::Candidate);
         assert!(status.stopped.is_none());
         drop(hang);
@@ -119,12 +109,12 @@ impl Transport for BlockingTransport {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_status_is_available_while_the_driver_is_blocked() {
-    let (machine, disk) = (Arc::default(), Arc::<Disk>::default());
     let (release, released) = channel();
     let blocks = watch::Sender::new(false);
     let mut is_blocked = blocks.subscribe();
     let transport = BlockingTransport { blocks, release: Mutex::new(released) };
-    let handle = builder(&Setup::default(), &Hub::new(), 1, &machine, &disk)
+    let handle = Ports::default()
+        .builder(&Hub::new(), 1, 3)
         .transport(|_inbox| Ok(Arc::new(transport)))
         .start()
         .await

@@ -2,22 +2,24 @@
 
 use std::thread;
 
-use raft_core::{NodeId, RoleKind};
-use raft_server_node::ProposeError;
+use raft_core::RoleKind;
+use raft_server_node::{Leadership, ProposeError};
+use raft_transport_mem::Hub;
 
-use super::cluster::{Cluster, Setup, within};
+use super::cluster::{SHORT_TIMEOUT, WAIT_MAX};
+use super::threaded::{Ports, leader, propose, three, within};
 
 /// A call that was quick a thousand times may still never return. The test, its runtime and the driver share
 /// one thread.
 #[tokio::test]
 async fn driver_never_calls_a_port_however_quick_that_is() {
-    let cluster = Cluster::with_leader(Setup::single_member()).await;
-    let node = cluster.leader();
+    let ports = Ports::default();
+    let node = leader(ports.single()).await;
     let here = Some(thread::current().id());
     for _ in 0..200 {
-        node.propose("a").await.expect("acknowledged");
-        assert_ne!(*node.disk.written_on.lock().expect("no panic under this lock"), here);
-        assert_ne!(node.machine.applied_on(), here);
+        propose(&node, "a").await.expect("acknowledged");
+        assert_ne!(*ports.disk.written_on.lock().expect("no panic under this lock"), here);
+        assert_ne!(ports.machine.state().applied_on, here);
     }
 }
 
@@ -25,18 +27,19 @@ async fn driver_never_calls_a_port_however_quick_that_is() {
 /// another one leads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_whose_disk_hangs_steps_down() {
-    let cluster = Cluster::with_leader(Setup::short_election_timeout()).await;
-    let id = cluster.leader().another_leader(NodeId(0)).await;
+    let nodes = three(&Hub::new(), |settings| settings.election_timeout_min = SHORT_TIMEOUT).await;
+    let id = nodes[0].0.wait_for_leader(WAIT_MAX).await.expect("a node is elected");
     let position = usize::try_from(id.get() - 1).expect("a small number");
-    let (leader, other) = (&cluster.members[position], &cluster.members[(position + 1) % 3]);
+    let ((leader, ports), (other, _)) = (&nodes[position], &nodes[(position + 1) % 3]);
     for _ in 0..100 {
-        leader.propose("a").await.expect("acknowledged");
+        propose(leader, "a").await.expect("acknowledged");
     }
-    let _hang = leader.disk.hang();
-    let pending = leader.propose("b").await;
+    let _hang = ports.disk.hang.lock().await;
+    let pending = propose(leader, "b").await;
     assert!(matches!(pending, Err(ProposeError::Unknown { .. })), "{pending:?}");
-    within(other.another_leader(id)).await;
-    let status = leader.handle.status().await;
+    let is_replaced = |known: &Leadership| known.leader.is_some_and(|leader| leader != id);
+    within(other.subscribe().wait_for(is_replaced)).await.expect("the node runs");
+    let status = leader.status().await;
     assert_eq!(status.raft.role, RoleKind::Follower);
     assert!(status.counters.storage_stalls > 0);
 }
@@ -45,7 +48,8 @@ async fn leader_whose_disk_hangs_steps_down() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn threads_are_named_after_the_node_and_their_work() {
-    let _cluster = Cluster::with_leader(Setup::single_member().nothing_kept()).await;
+    let snapshots = raft_server_node::SnapshotOptions::new(raft_storage::MemSnapshotStore::new());
+    let _node = leader(Ports::default().single().snapshots(snapshots)).await;
     let has_thread = |name: &str| {
         let threads = std::fs::read_dir("/proc/self/task").expect("the threads of this process");
         let mut names = threads

@@ -3,42 +3,35 @@
 use raft_core::{NodeId, Refusal, RoleKind};
 use raft_server_node::TransferError;
 
-use super::cluster::{Cluster, Setup, within};
+use super::cluster::{led, nodes, shut_down, write, write_all};
 
-#[tokio::test]
-async fn another_node_leads_after_a_transfer() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let [old, target, _] = &cluster.members[..] else { panic!("three members") };
-    old.propose("a").await.expect("acknowledged");
-    let leader = within(old.handle.transfer_leadership(Some(target.id))).await;
-    assert_eq!(leader, Ok(target.id));
-    assert_eq!(target.handle.leadership().role, RoleKind::Leader);
-    assert_eq!(old.handle.leadership().leader, Some(target.id));
-    target.propose("b").await.expect("the new leader accepts commands");
-    assert_eq!(target.machine.commands(), ["a", "b"]);
+#[test]
+fn another_node_leads_after_a_transfer() {
+    let (mut c, old) = led(nodes(3));
+    write_all(&mut c, ["a"]);
+    assert_eq!(c.block_on(old.transfer_leadership(Some(NodeId(2)))), Ok(NodeId(2)));
+    assert_eq!(c.node_handle(2).leadership().role, RoleKind::Leader);
+    assert_eq!(old.leadership().leader, Some(NodeId(2)));
+    write(&mut c, 2, "b").expect("the new leader accepts commands");
+    assert_eq!(c.machine(2).commands(), ["a", "b"]);
 }
 
-#[tokio::test]
-async fn a_transfer_without_a_target_goes_to_another_voter() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let leader = within(cluster.leader().handle.transfer_leadership(None)).await.expect("it ends");
-    assert_ne!(leader, cluster.leader().id);
+#[test]
+fn a_transfer_without_a_target_goes_to_another_voter() {
+    let (mut c, old) = led(nodes(3));
+    assert_ne!(c.block_on(old.transfer_leadership(None)).expect("it ends"), NodeId(1));
 }
 
-#[tokio::test]
-async fn transfers_that_cannot_begin_are_refused() {
-    let cluster = Cluster::with_leader(Setup::default()).await;
-    let leader = cluster.leader();
-    for node in [leader.id, NodeId(9)] {
-        let refused = within(leader.handle.transfer_leadership(Some(node))).await;
+#[test]
+fn transfers_that_cannot_begin_are_refused() {
+    let (mut c, leader) = led(nodes(3));
+    for node in [NodeId(1), NodeId(9)] {
+        let refused = c.block_on(leader.transfer_leadership(Some(node)));
         assert_eq!(refused, Err(TransferError::Refused(Refusal::InvalidTarget { node })));
     }
-    let follower = &cluster.members[1];
-    within(follower.known_leader(leader.id)).await;
-    let refused = within(follower.handle.transfer_leadership(None)).await;
-    let not_leader = Refusal::NotLeader { leader: leader.id };
-    assert_eq!(refused, Err(TransferError::Refused(not_leader)));
-    within(leader.handle.shutdown()).await;
-    let stopped = within(leader.handle.transfer_leadership(None)).await;
-    assert_eq!(stopped, Err(TransferError::Stopped));
+    let follower = c.node_handle(2);
+    let refused = c.block_on(follower.transfer_leadership(None));
+    assert_eq!(refused, Err(TransferError::Refused(Refusal::NotLeader { leader: NodeId(1) })));
+    shut_down(&mut c, 1);
+    assert_eq!(c.block_on(leader.transfer_leadership(None)), Err(TransferError::Stopped));
 }

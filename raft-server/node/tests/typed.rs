@@ -10,7 +10,7 @@ use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStore};
 use raft_transport_mem::Hub;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::WAIT_MAX;
+use super::cluster::{WAIT_MAX, led, nodes_with};
 
 /// Without a number it is encoded, and cannot be decoded.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
@@ -97,18 +97,17 @@ fn snapshot_is_restored_and_one_of_an_earlier_version_is_migrated() {
 }
 
 /// In the log it would stop every node, at every start.
-#[tokio::test]
-async fn command_that_cannot_be_decoded_is_not_proposed() {
-    let directory = tempfile::tempdir().unwrap();
-    let list = start::<1>(directory.path()).await.unwrap();
+#[test]
+fn command_that_cannot_be_decoded_is_not_proposed() {
+    let (mut c, node) = led(nodes_with(1, |_| InMemory(List::<1>::default())));
+    let list = TypedHandle::<List<1>>::new(node);
     // Requests are made on other tasks as well.
-    let requests = tokio::spawn(async move {
+    let requests = c.spawn(async move {
         assert!(matches!(list.propose(&UNREADABLE).await, Err(TypedError::Request(_))));
         assert!(list.propose_all(&[item(1), UNREADABLE]).await.iter().all(Result::is_err));
         assert_eq!(list.read(&()).await, Ok(Vec::new()));
-        list.node().shutdown().await;
     });
-    requests.await.unwrap();
+    c.block_on(requests);
 }
 
 /// The log would be compacted, and the state lost at the next start.
