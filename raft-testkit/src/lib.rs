@@ -153,10 +153,9 @@ mod condition_tracker;
 mod core_records;
 mod counter;
 mod difference;
-#[cfg(feature = "nodes")]
-mod endpoints;
 pub mod explore;
 pub mod features;
+mod feed;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz_targets;
 pub mod history;
@@ -179,6 +178,8 @@ pub mod script;
 pub mod seeds;
 mod selector;
 mod sim_node;
+#[cfg(feature = "nodes")]
+mod simulation;
 mod situations;
 mod snapshot;
 pub mod suite;

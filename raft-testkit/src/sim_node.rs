@@ -15,7 +15,7 @@ use raft_core::{
 use crate::node_clock::NodeClock;
 use crate::reception::Receptions;
 use crate::snapshot::{Snapshot, SnapshotStore};
-use crate::trace::record::{Liveness, NodeState, Side};
+use crate::trace::record::{Liveness, Side};
 
 /// When the work that a host does beside the core is completed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -25,6 +25,9 @@ pub(crate) enum Completion {
     Immediate,
     /// When the test completes it.
     Manual,
+    /// After this time. For the threads of whole nodes.
+    #[cfg(feature = "nodes")]
+    Takes(Duration),
 }
 
 /// Work of a state machine, in its order.
@@ -118,10 +121,6 @@ pub(crate) struct AppliedEntry {
 }
 
 impl<M: StateMachine, S: LogStore> SimNode<M, S> {
-    pub(crate) fn state(&self, role: RoleKind) -> NodeState {
-        NodeState::of(&self.status, role.into(), self.liveness, self.side)
-    }
-
     /// Whether the configuration in force at this node names the current incarnation of the other.
     pub(crate) fn admits(&self, other: &Self) -> bool {
         let membership = &self.status.membership;

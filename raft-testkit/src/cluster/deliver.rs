@@ -334,7 +334,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         } else {
             #[cfg(feature = "nodes")]
             if let Some(whole) = &self.whole
-                && whole.refuse_each_other(in_flight.message.from, in_flight.message.to)
+                && whole.endpoints.refuse_each_other(in_flight.message.from, in_flight.message.to)
             {
                 return Some(Loss::CutOff);
             }

@@ -57,10 +57,6 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     pub fn apply_by_hand(&mut self, node: u64) {
         let at = self.slot(node);
         self.nodes[at].apply_completion = Completion::Manual;
-        #[cfg(feature = "nodes")]
-        if self.is_whole() {
-            self.forget_apply_time(at);
-        }
     }
 
     /// From now on the node's state machine applies at once, including the batches that wait.

@@ -1,24 +1,22 @@
 //! Effects of the core, and the completion of work that is not controlled by the test.
 
 use raft_core::ports::{ApplyError, LogStore, StateMachine};
-use raft_core::{Effect, Event, HaltReason, Input, Persist, RoleCause, RoleKind};
+use raft_core::{Effect, Event, Input};
 
 use super::sim_cluster::Cluster;
-use crate::core_records::{cause_text, event_kind, persist_kind};
 use crate::model::NotPossible;
-use crate::recorder::NewRecord;
 use crate::sim_node::{AppliedEntry, ApplyWork, Completion};
-use crate::trace::record::{Liveness, RecordKind};
+use crate::trace::record::RecordKind;
 
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Queues the effects of one step.
     pub(super) fn dispatch_effects(&mut self, at: usize, effects: &mut Vec<Effect>, record: u64) {
         let explained = self.check_step(at, effects, record);
         for effect in effects.drain(..) {
+            let cause = self.feed(at).on_effect(&effect, record);
             match effect {
-                Effect::Persist(change) => self.start_persist(at, change, record),
+                Effect::Persist(change) => self.nodes[at].persists.push_back((change, cause)),
                 Effect::Send(message) | Effect::SendUrgent(message) => {
-                    self.checker.on_send(&message, record);
                     self.network.emit(message, Some(record));
                 }
                 Effect::FetchEntries(request) => {
@@ -32,8 +30,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
                 | Effect::SendSnapshot(_)
                 | Effect::RestoreSnapshot(_) => self.dispatch_snapshot_effect(at, effect, record),
                 Effect::Respond(response) => self.on_response(at, response, record),
-                Effect::Event(event) => self.on_event(at, event, record),
-                Effect::Halt(reason) => self.on_halt(at, &reason, record),
+                Effect::Event(event) => self.count_event(&event),
+                Effect::Halt(_) => {}
             }
         }
         // Last: the other rules name the contradiction.
@@ -47,22 +45,13 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         effects: &[Effect],
         record: u64,
     ) -> Result<(), NotPossible> {
-        let explained = self.checker.explain_step(at, effects, &self.nodes[at].status);
-        // The checker needs the log before the messages and the commit index that depend on it.
-        for effect in effects {
-            if let Effect::Persist(change) = effect {
-                let commit = self.nodes[at].status.commit_index;
-                self.checker.on_persist(at, change, commit, record);
-            }
-        }
         if let Some(core) = &self.nodes[at].core {
             self.checker.on_recorded_step(core, effects, record);
         }
         self.observe_lease(at);
-        self.checker.observe(at, &self.nodes[at].status, record);
+        let explained = self.feed(at).check_step(effects, record);
         let node = &self.nodes[at];
         self.checker.check_settings(at, &node.config, &node.status, record);
-        self.checker.check_notified(at, effects, &node.status, record);
         explained
     }
 
@@ -73,57 +62,14 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.checker.observe_lease(at, self.now, end);
     }
 
-    pub(super) fn start_persist(&mut self, at: usize, change: Persist, record: u64) {
-        let started = if self.recorder.is_enabled() {
-            self.record_at(at, persist_kind(&change), Some(record))
-        } else {
-            self.recorder.skip()
-        };
-        self.nodes[at].persists.push_back((change, started));
-    }
-
-    pub(super) fn on_event(&mut self, at: usize, event: Event, record: u64) {
-        if let Event::RoleChanged { role, cause, .. } = event {
-            return self.on_role_changed(at, role, cause, record);
-        }
-        if let Event::SnapshotInstalled { keeps_later_entries, .. } = event {
+    fn count_event(&mut self, event: &Event) {
+        if let Event::SnapshotInstalled { keeps_later_entries, .. } = *event {
             let counts = &mut self.snapshot_counts;
             counts.suffix_keeping_installs += u64::from(keeps_later_entries);
             counts.replacing_installs += u64::from(!keeps_later_entries);
         }
         self.snapshot_counts.discarded +=
             u64::from(matches!(event, Event::SnapshotDiscarded { .. }));
-        if let Some(kind) = event_kind(event) {
-            self.record_at(at, kind, Some(record));
-        }
-    }
-
-    fn on_role_changed(&mut self, at: usize, role: RoleKind, cause: RoleCause, record: u64) {
-        let node = &mut self.nodes[at];
-        let from = std::mem::replace(&mut node.recorded_role, role);
-        if role == RoleKind::Leader {
-            self.checker.on_elected(at, record);
-        }
-        let node = &self.nodes[at];
-        if !self.recorder.is_enabled() {
-            self.recorder.skip();
-            return;
-        }
-        let state = Some(node.state(role));
-        let kind = RecordKind::RoleChanged {
-            from: from.into(),
-            to: role.into(),
-            why: cause_text(cause).to_owned(),
-        };
-        let new =
-            NewRecord { node: Some(node.id), kind, cause: Some(record), message: None, state };
-        self.recorder.push(self.now, new);
-    }
-
-    pub(super) fn on_halt(&mut self, at: usize, reason: &HaltReason, record: u64) {
-        self.nodes[at].liveness = Liveness::Halted;
-        let reason = reason.to_string();
-        self.record_at(at, RecordKind::Halted { reason }, Some(record));
     }
 
     /// Completes the work that is not controlled by the test, until none is left.

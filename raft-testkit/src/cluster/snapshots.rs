@@ -81,10 +81,6 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     pub fn snapshots_by_hand(&mut self, node: u64) {
         let at = self.slot(node);
         self.nodes[at].capture_completion = Completion::Manual;
-        #[cfg(feature = "nodes")]
-        if self.is_whole() {
-            self.forget_snapshot_time(at);
-        }
     }
 
     /// From now on the node's snapshots are taken at once, including one that is requested.
@@ -171,26 +167,23 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         } else if let Effect::RestoreSnapshot(last) = effect {
             self.nodes[at].applies.push_back((ApplyWork::Restore(last), record));
         } else if let Effect::Compact(up_to) = effect {
-            self.compact_store(at, up_to, record);
+            self.compact_store(at, up_to);
         } else if let Effect::SendSnapshot(message) = effect {
             self.begin_transfer(at, message, record);
         }
     }
 
-    fn compact_store(&mut self, at: usize, up_to: LogId, record: u64) {
-        self.checker.on_compact(at, up_to.index, record);
+    fn compact_store(&mut self, at: usize, up_to: LogId) {
         self.snapshot_counts.compactions += 1;
         let store = self.nodes[at].store.as_mut();
         let store = store.expect("a store is absent only while its node restarts");
         if let Err(error) = store.compact(up_to) {
             self.fail(&format!("the store does not compact its log to {up_to}: {error}"));
         }
-        self.record_at(at, RecordKind::Compacted { base: up_to }, Some(record));
     }
 
     fn begin_transfer(&mut self, at: usize, message: Message, record: u64) {
         let Some(last) = snapshot_of(&message) else { return };
-        self.checker.on_send(&message, record);
         self.check_one_transfer(at, message.to, record);
         let node = &mut self.nodes[at];
         if let Some(snapshot) = node.snapshots.get(last) {

@@ -5,9 +5,11 @@ use raft_core::{Body, Effect, Input, Round};
 
 use super::sim_cluster::Cluster;
 use crate::check::Violation;
+use crate::feed::Feed;
 use crate::input_classes::Context;
 use crate::network::slot_of;
 use crate::recorder::NewRecord;
+use crate::sim_node::SimNode;
 use crate::situations::Before;
 use crate::trace::record::{MessageView, RecordKind};
 
@@ -98,13 +100,13 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         cause: Option<u64>,
         message: Option<MessageView>,
     ) -> u64 {
-        if !self.recorder.is_enabled() {
-            return self.recorder.skip();
-        }
-        let node = &self.nodes[at];
-        let state = Some(node.state(node.status.role));
-        let new = NewRecord { node: Some(node.id), kind, cause, message, state };
-        self.recorder.push(self.now, new)
+        self.feed(at).record(kind, cause, message)
+    }
+
+    pub(super) fn feed(&mut self, at: usize) -> Feed<'_> {
+        let SimNode { status, liveness, side, recorded_role, .. } = &mut self.nodes[at];
+        let (checker, recorder, now) = (&mut self.checker, &mut self.recorder, self.now);
+        Feed { checker, recorder, now, at, status, liveness, side: *side, recorded_role }
     }
 
     /// Records an event that belongs to no node.

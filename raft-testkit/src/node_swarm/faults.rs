@@ -8,16 +8,14 @@ use raft_server_node::{NodeThread, StopReason};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::conditions::Conditions;
 use super::inputs::count_fault;
 use super::members::Members;
-use super::network::Network;
 use super::nodes::Nodes;
 use super::operator::Operator;
 use super::plan::{Admission, Fault, NodePlan, PlannedFault};
 use super::shared::Shared;
-use super::snapshot_store::Damage;
 use crate::history::History;
+use crate::simulation::Damage;
 
 /// How long a slow transfer of a snapshot takes.
 const CATCH_UP_TIME: Duration = Duration::from_secs(4);
@@ -26,7 +24,6 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(4);
 #[derive(Clone)]
 pub(super) struct Faults {
     pub(super) shared: Arc<Shared>,
-    pub(super) network: Arc<Network>,
     pub(super) nodes: Arc<Nodes>,
     pub(super) operator: Arc<Operator>,
     pub(super) history: Arc<History>,
@@ -54,21 +51,29 @@ impl Faults {
     async fn cause(self, planned: PlannedFault) {
         let PlannedFault { at_millis, node, fault } = planned;
         self.shared.count(|count| count_fault(&mut count.inputs, &fault));
+        let (machines, time) = (&self.nodes.machines, Duration::from_millis);
         match fault {
             Fault::Crash { down_millis } => self.crash(node, down_millis).await,
             Fault::ShutDown { down_millis } => self.shut_down(node, down_millis).await,
-            Fault::Pause { millis } => self.pause(node, millis).await,
+            Fault::Pause { millis } => machines.pause(node, time(millis)).await,
             Fault::SlowDisk { work_millis_max, millis } => {
-                self.slow_disk(node, work_millis_max, millis).await;
+                machines.slow_disk(node, work_millis_max, time(millis)).await;
             }
-            Fault::HangDisk { millis } => self.hang(node, NodeThread::Log, millis).await,
-            Fault::HangMachine { millis } => self.hang(node, NodeThread::Apply, millis).await,
-            Fault::Clock { jump_millis, percent } => self.change_clock(node, jump_millis, percent),
+            Fault::HangDisk { millis } => machines.hang(node, NodeThread::Log, time(millis)).await,
+            Fault::HangMachine { millis } => {
+                machines.hang(node, NodeThread::Apply, time(millis)).await
+            }
+            Fault::Clock { jump_millis, percent } => {
+                machines.change_clock(node, time(jump_millis), percent)
+            }
             Fault::Cut { to, both_directions, millis } => {
                 self.cut(node, &to, both_directions, millis).await;
             }
-            Fault::HoldBack { to, millis } => self.hold_back(node, &to, millis).await,
-            Fault::Network { conditions } => self.change_conditions(conditions),
+            Fault::HoldBack { to, millis } => machines.hold_back(node, &to, time(millis)).await,
+            Fault::Network { conditions } => {
+                self.shared.log(format_args!("{conditions:?}"));
+                machines.network.set_conditions(conditions);
+            }
             Fault::Transfer => self.operator.transfer().await,
             Fault::Demote { with, millis } => self.operator.demote_for(node, with, millis).await,
             Fault::Remove { millis } => self.operator.remove_for(node, millis).await,
@@ -89,14 +94,18 @@ impl Faults {
             Fault::Capture => self.operator.capture(node).await,
             Fault::FallBehind { millis } => self.fall_behind(node, millis).await,
             Fault::SlowMachine { work_millis_min, millis } => {
-                self.slow_port(node, NodeThread::Apply, work_millis_min, millis).await;
+                machines
+                    .slow_port(node, NodeThread::Apply, time(work_millis_min), time(millis))
+                    .await;
             }
             Fault::SlowSnapshotStore { work_millis_min, millis } => {
-                self.slow_port(node, NodeThread::Snapshot, work_millis_min, millis).await;
+                machines
+                    .slow_port(node, NodeThread::Snapshot, time(work_millis_min), time(millis))
+                    .await;
             }
             Fault::DamageSnapshots => self.damage_snapshots(node, Damage::Corrupt).await,
             Fault::DeleteSnapshots => self.damage_snapshots(node, Damage::Deleted).await,
-            Fault::LateOffers { millis } => self.late_offers(node, millis).await,
+            Fault::LateOffers { millis } => machines.late_offers(node, time(millis)).await,
         }
     }
 
@@ -137,46 +146,6 @@ impl Faults {
         self.restart(node, down_millis).await;
     }
 
-    async fn pause(&self, node: NodeId, millis: u64) {
-        self.shared.log(format_args!("node {node} is paused"));
-        self.shared.count(|count| count.pauses += 1);
-        self.nodes.pause(node);
-        sleep(Duration::from_millis(millis)).await;
-        self.shared.log(format_args!("node {node} continues"));
-        self.nodes.resume(node);
-    }
-
-    async fn slow_disk(&self, node: NodeId, work_millis_max: u64, millis: u64) {
-        self.shared.log(format_args!("the disk of node {node} takes up to {work_millis_max} ms"));
-        self.shared.count(|count| count.slow_disks += 1);
-        self.nodes.machine(node).set_work_millis_max(work_millis_max);
-        sleep(Duration::from_millis(millis)).await;
-        self.nodes.machine(node).set_work_millis_max(2);
-    }
-
-    async fn hang(&self, node: NodeId, thread: NodeThread, millis: u64) {
-        self.shared.log(format_args!("{thread:?} calls of node {node} hang for {millis} ms"));
-        self.shared.count(|count| match thread {
-            NodeThread::Log => count.hung_disks += 1,
-            NodeThread::Apply => count.hung_machines += 1,
-            NodeThread::Read | NodeThread::Snapshot => {}
-        });
-        let time = Duration::from_millis(millis);
-        self.nodes.machine(node).hang(thread, time);
-        sleep(time).await;
-    }
-
-    async fn slow_port(&self, node: NodeId, thread: NodeThread, work_millis_min: u64, millis: u64) {
-        self.shared.log(format_args!(
-            "{thread:?} calls of node {node} take {work_millis_min} ms, for {millis} ms"
-        ));
-        let work_time_min = Duration::from_millis(work_millis_min);
-        let time = Duration::from_millis(millis);
-        self.nodes.machine(node).slow_down(thread, work_time_min, time);
-        // The fault ends with the last slow call.
-        sleep(time + work_time_min).await;
-    }
-
     async fn damage_snapshots(&self, node: NodeId, damage: Damage) {
         let Some(handle) = self.nodes.handle(node) else { return };
         // Taken before the wait: a later process may have applied less.
@@ -184,25 +153,10 @@ impl Faults {
         let applied = handle.status().await.raft.applied_index;
         if let Some(snapshots) = snapshots.upgrade() {
             self.shared.log(format_args!("snapshots of node {node} up to {applied}: {damage:?}"));
-            snapshots.damage(applied, damage);
+            // The process restores none of these, so it has no reason to stop.
+            let old = snapshots.store.list().into_iter().filter(|it| it.last.index <= applied);
+            snapshots.damaged().extend(old.map(|snapshot| (snapshot.last, damage)));
         }
-    }
-
-    async fn late_offers(&self, node: NodeId, millis: u64) {
-        self.shared.log(format_args!("late offers arrive at node {node} for {millis} ms"));
-        let until = self.shared.elapsed() + Duration::from_millis(millis);
-        while self.shared.elapsed() < until {
-            self.network.deliver_late_offers(node);
-            sleep(self.shared.millis(50..500)).await;
-        }
-    }
-
-    fn change_clock(&self, node: NodeId, jump_millis: u64, percent: u32) {
-        self.shared.log(format_args!(
-            "the clock of node {node} jumps by {jump_millis} ms and runs at {percent} %"
-        ));
-        self.shared.count(|count| count.clock_changes += 1);
-        self.nodes.machine(node).change_clock(Duration::from_millis(jump_millis), percent);
     }
 
     pub(super) async fn cut(
@@ -216,16 +170,7 @@ impl Faults {
         if both_directions {
             cuts.extend(to.iter().map(|&other| (other, node)));
         }
-        self.shared.log(format_args!("cut: {cuts:?}"));
-        self.shared.count(|count| count.cuts += cuts.len() as u64);
-        for &(from, to) in &cuts {
-            self.network.cut(from, to);
-        }
-        sleep(Duration::from_millis(millis)).await;
-        self.shared.log(format_args!("connected again: {cuts:?}"));
-        for (from, to) in cuts {
-            self.network.heal(from, to);
-        }
+        self.nodes.machines.cut(cuts, Duration::from_millis(millis)).await;
     }
 
     async fn fall_behind(&self, node: NodeId, millis: u64) {
@@ -241,20 +186,5 @@ impl Faults {
         };
         let compactions = timeout(Duration::from_millis(millis) + CATCH_UP_TIME, compactions);
         let _ = tokio::join!(self.cut(node, &others, true, millis), compactions);
-    }
-
-    async fn hold_back(&self, node: NodeId, to: &[NodeId], millis: u64) {
-        self.shared.log(format_args!("held back for {millis} ms: from {node} to {to:?}"));
-        self.shared.count(|count| count.held_links += to.len() as u64);
-        let time = Duration::from_millis(millis);
-        for &other in to {
-            self.network.hold_back(node, other, time);
-        }
-        sleep(time).await;
-    }
-
-    fn change_conditions(&self, conditions: Conditions) {
-        self.shared.log(format_args!("{conditions:?}"));
-        self.network.set_conditions(conditions);
     }
 }

@@ -3,9 +3,9 @@
 use raft_core::{NodeId, RoleKind};
 use raft_server_node::NodeHandle;
 
-use super::machine::Machine;
 use super::observer::Observer;
 use super::workload::Workload;
+use crate::simulation::Machine;
 
 /// Single nodes, or one of the groups of several hosts.
 pub(super) trait Members: Send + Sync {

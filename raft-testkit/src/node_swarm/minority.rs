@@ -34,7 +34,7 @@ impl Faults {
             self.shared.violate("a connected majority continues", &observed);
         }
         for (from, to) in cuts {
-            self.network.heal(from, to);
+            self.nodes.machines.network.heal(from, to);
         }
         for node in broken {
             if self.nodes.machine(node).hangs() {
@@ -61,7 +61,7 @@ impl Faults {
             _ => others().take(1).flat_map(|other| [(node, other), (other, node)]).collect(),
         };
         for &(from, to) in &cuts {
-            self.network.cut(from, to);
+            self.nodes.machines.network.cut(from, to);
         }
         self.shared.log(format_args!("node {node} is broken for good, cut: {cuts:?}"));
         cuts

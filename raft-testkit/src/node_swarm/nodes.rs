@@ -5,7 +5,7 @@ use std::num::NonZeroU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use raft_core::ports::{BootstrapFingerprint, Transport};
+use raft_core::ports::BootstrapFingerprint;
 use raft_core::{
     ClusterId, Config, GroupId, Identity, Incarnation, MemberInfo, Membership, NodeId, RoleKind,
 };
@@ -15,21 +15,18 @@ use raft_server_node::{
 use raft_storage::{MemLogStore, MemSnapshotStore};
 use tokio::sync::watch;
 
-use super::disk::FaultyLogStore;
 use super::embedder::Embedder;
-use super::machine::Machine;
+use super::machines::Machines;
 use super::members::Members;
-use super::network::Network;
-use super::observed::ObservedMachine;
+use super::observed::ObservedNode;
 use super::observer::Observer;
 use super::observers::Observers;
 use super::plan::NodePlan;
 use super::replayed;
-use super::settings::{has_ample_space, queue_limits, random_settings};
-use super::shared::{SIMULATED_FAULT, Shared};
-use super::snapshot_store::{FaultySnapshotStore, OpenSnapshots};
+use super::settings::{queue_limits, random_settings};
+use super::shared::Shared;
 use super::workload::Workload;
-use crate::trace::record::{Liveness, RecordKind};
+use crate::simulation::{Machine, Port, SIMULATED_FAULT, Snapshots};
 
 /// The incarnation of the nodes that begin a run.
 const FIRST_INCARNATION: Incarnation = Incarnation(1);
@@ -37,7 +34,7 @@ const FIRST_INCARNATION: Incarnation = Incarnation(1);
 /// The nodes of a run.
 pub(super) struct Nodes {
     shared: Arc<Shared>,
-    network: Arc<Network>,
+    pub(super) machines: Machines,
     observer: Arc<Observer>,
     pub(super) workload: Arc<dyn Workload>,
     log_faults: bool,
@@ -48,7 +45,6 @@ pub(super) struct Nodes {
 
 /// The place of a node, which outlives its processes.
 struct Place {
-    machine: Arc<Machine>,
     /// Held while a process starts: there is one at a time.
     disks: tokio::sync::Mutex<Disks>,
     process: Mutex<Process>,
@@ -66,15 +62,6 @@ impl Disks {
     fn empty(incarnation: Incarnation) -> Self {
         Self { incarnation, log: MemLogStore::new(), snapshots: MemSnapshotStore::new() }
     }
-
-    /// The snapshots, for a process that starts and for the faults.
-    fn open_snapshots(&self, node: NodeId) -> (SnapshotOptions, Weak<OpenSnapshots>) {
-        let open = Arc::new(OpenSnapshots::new(self.snapshots.restarted()));
-        let snapshots = Arc::downgrade(&open);
-        let options = SnapshotOptions::new(FaultySnapshotStore(open));
-        let options = if has_ample_space(node) { options.disk(0, || Ok(1 << 40)) } else { options };
-        (options, snapshots)
-    }
 }
 
 #[derive(Default)]
@@ -84,29 +71,28 @@ struct Process {
     /// The process that runs, if one does.
     running: Option<NodeHandle>,
     /// Those of the process that was started last.
-    snapshots: Weak<OpenSnapshots>,
+    snapshots: Weak<Snapshots>,
 }
 
 impl Nodes {
     pub(super) fn new(
         shared: &Arc<Shared>,
-        network: &Arc<Network>,
         observer: &Arc<Observer>,
         plan: &NodePlan,
         workload: Arc<dyn Workload>,
     ) -> Self {
         let place = |id| {
             let place = Place {
-                machine: Arc::new(Machine::new(Arc::clone(shared))),
                 disks: tokio::sync::Mutex::new(Disks::empty(FIRST_INCARNATION)),
                 process: Mutex::default(),
             };
             (NodeId(id), place)
         };
         let places = (1..=plan.nodes).map(place).collect();
+        let observers = Observers::One(Arc::clone(observer));
         Self {
             shared: Arc::clone(shared),
-            network: Arc::clone(network),
+            machines: Machines::new(shared, plan.nodes, observers, plan.conditions),
             observer: Arc::clone(observer),
             workload,
             log_faults: plan.log_faults,
@@ -128,7 +114,7 @@ impl Nodes {
     }
 
     /// The snapshots of the latest process of a node, for as long as a part of that process has its store.
-    pub(super) fn snapshots(&self, node: NodeId) -> Weak<OpenSnapshots> {
+    pub(super) fn snapshots(&self, node: NodeId) -> Weak<Snapshots> {
         Weak::clone(&self.process(node).snapshots)
     }
 
@@ -141,50 +127,45 @@ impl Nodes {
 
     /// Starts the process of a node, unless one runs.
     pub(super) async fn start(self: &Arc<Self>, node: NodeId) {
-        let place = &self.places[&node];
-        let disks = place.disks.lock().await;
+        let disks = self.places[&node].disks.lock().await;
         if self.process(node).running.is_some() {
             return;
         }
-        place.machine.start().await;
-        let store = FaultyLogStore {
-            node,
-            observers: Observers::One(Arc::clone(&self.observer)),
-            fails: self.log_faults,
-            store: disks.log.restarted(),
-            machine: Arc::clone(&place.machine),
-            shared: Arc::clone(&self.shared),
-        };
-        let (network, machine) = (Arc::clone(&self.network), Arc::clone(&place.machine));
+        let (network, machine) =
+            (Arc::clone(&self.machines.network), Arc::clone(self.machines.get(node)));
+        machine.start().await;
         let identity = (node, disks.incarnation);
         let config = self.config(node, disks.incarnation);
         let opened = match self.workload.open(config.identity()) {
             Ok(opened) => opened,
             Err(error) => return self.shared.violate("state machines open", &error.to_string()),
         };
-        let (shared, records) = (Arc::clone(&self.shared), Arc::clone(&self.shared));
-        let (snapshot_options, snapshots) = disks.open_snapshots(node);
+        let shared = Arc::clone(&self.shared);
+        let host = machine.with(ObservedNode {
+            node,
+            machine: Arc::clone(&machine),
+            shared: Arc::clone(&shared),
+            observer: Arc::clone(&self.observer),
+            fails: self.command_faults,
+            stored: Arc::default(),
+        });
+        // This process finds no damage: it may need a snapshot to start.
+        let store = Snapshots::new(&machine, Arc::new(disks.snapshots.restarted()));
+        let snapshots = Arc::downgrade(&store);
         let started = self
             .builder(disks.incarnation)
-            .simulated(place.machine.observed_host(&self.observer))
             // A clock may run at half the rate, and clients wait for 5 seconds.
             .response_time_max(Duration::from_secs(2))
             .shutdown_time_max(Duration::from_secs(1))
             .queues(queue_limits(config.election_timeout_min))
             .config(config)
-            .store(store)
-            .snapshots(snapshot_options)
-            .state_machine(ObservedMachine {
-                node,
-                shared,
-                observer: Arc::clone(&self.observer),
-                machine: opened,
-                fails: self.command_faults,
-                stored: Arc::default(),
-            })
-            .transport(move |inbox| {
-                check_fingerprint(&records, identity, inbox.bootstrap_fingerprint());
-                Ok(Arc::new(network.join(identity, machine, inbox)) as Arc<dyn Transport>)
+            .store(self.machines.open_log(node, &disks.log, self.log_faults))
+            .snapshots(self.machines.measuring(node)(SnapshotOptions::shared(store)))
+            .state_machine(Port::new(&host, Some(opened)))
+            .simulated(host)
+            .connect(move |inbox| {
+                check_fingerprint(&shared, identity, inbox.bootstrap_fingerprint());
+                Ok(network.join(identity, machine, inbox))
             })
             .start()
             .await;
@@ -213,12 +194,7 @@ impl Nodes {
         }
     }
 
-    fn on_started(
-        self: &Arc<Self>,
-        node: NodeId,
-        handle: NodeHandle,
-        snapshots: Weak<OpenSnapshots>,
-    ) {
+    fn on_started(self: &Arc<Self>, node: NodeId, handle: NodeHandle, snapshots: Weak<Snapshots>) {
         self.shared.log(format_args!("node {node} starts"));
         let start = {
             let mut process = self.process(node);
@@ -228,7 +204,7 @@ impl Nodes {
             process.starts
         };
         let embedder = Embedder { shared: Arc::clone(&self.shared), node, handle: handle.clone() };
-        self.places[&node].machine.spawn(Box::pin(embedder.run()));
+        self.machines.get(node).spawn(Box::pin(embedder.run()));
         tokio::spawn(watch_leadership(Arc::clone(&self.shared), node, handle.subscribe()));
         tokio::spawn(Arc::clone(self).watch(node, start, handle));
     }
@@ -236,21 +212,8 @@ impl Nodes {
     /// Kills the process of a node.
     pub(super) fn crash(&self, node: NodeId) {
         self.shared.log(format_args!("node {node} crashes"));
-        self.machine(node).crash();
-        self.observer.on_crashed(node);
-        self.network.leave(node);
+        self.machines.crash(node);
         drop(self.process(node).running.take());
-    }
-
-    /// The process of a node gets no processor time until [`Nodes::resume`].
-    pub(super) fn pause(&self, node: NodeId) {
-        self.machine(node).pause();
-        self.observer.on_liveness(node, Liveness::Blocked, RecordKind::Blocked);
-    }
-
-    pub(super) fn resume(&self, node: NodeId) {
-        self.machine(node).resume();
-        self.observer.on_liveness(node, Liveness::Up, RecordKind::Unblocked);
     }
 
     /// Kills the process of a node, which loses all that it has stored. Returns the incarnation of the node
@@ -302,7 +265,7 @@ impl Nodes {
 
 impl Members for Nodes {
     fn ids(&self) -> Vec<NodeId> {
-        self.places.keys().copied().collect()
+        self.machines.ids()
     }
 
     fn handle(&self, node: NodeId) -> Option<NodeHandle> {
@@ -310,7 +273,7 @@ impl Members for Nodes {
     }
 
     fn machine(&self, node: NodeId) -> &Machine {
-        &self.places[&node].machine
+        self.machines.get(node)
     }
 
     fn observer(&self) -> &Observer {

@@ -1,29 +1,32 @@
-//! The state machine of a node, observed: every node must apply the same entries.
+//! The harness of a node in a random run: its core keeps the rules, and all nodes apply the same entries.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::{
-    ApplyError, DigestSink, QueryError, SnapshotSource, StateCheck, StateDigest, StateMachine,
-    StorageFailure,
-};
-use raft_core::{LogId, LogIndex, NodeId};
+use raft_core::ports::{SnapshotSource, StateCheck, StateDigest, StorageFailure};
+use raft_core::{Effect, Input, LogId, LogIndex, Node, NodeId};
+use raft_server_node::NodeThread;
 
 use super::observer::Observer;
-use super::shared::{SIMULATED_FAULT, Shared};
+use super::replayed;
+use super::scheduler::SNAPSHOT_MILLIS;
+use super::shared::Shared;
+use crate::simulation::{Harness, Machine, SIMULATED_FAULT};
 
 /// The state machine fails at one command in so many. The node tries again.
 const COMMANDS_TO_FAILURE: u64 = 500;
 
-/// A state machine that reports what it applies, and fails now and then.
-pub(super) struct ObservedMachine {
+/// Reports what one process of a node does, and lets its state machine fail now and then.
+pub(super) struct ObservedNode {
     pub(super) node: NodeId,
+    pub(super) machine: Arc<Machine>,
+    /// What the members of its group share.
     pub(super) shared: Arc<Shared>,
     pub(super) observer: Arc<Observer>,
-    pub(super) machine: Box<dyn StateMachine>,
-    /// Whether it fails now and then.
+    /// Whether commands fail now and then.
     pub(super) fails: bool,
     /// How many of its captured states the node has begun to store.
     pub(super) stored: Arc<AtomicU64>,
@@ -47,13 +50,78 @@ pub(super) fn digest_of(command: &Bytes) -> u64 {
     hasher.finish()
 }
 
-impl ObservedMachine {
-    fn skewed(&self, digest: StateDigest) -> StateDigest {
-        let differs = self.shared.records(|all| all.differing) == Some(self.node);
-        StateDigest { value: digest.value ^ u64::from(differs), ..digest }
+impl ObservedNode {
+    /// Some restores take so long that requests arrive meanwhile.
+    pub(super) fn delay_restore(&self, effects: &[Effect], world: &Shared) {
+        let restores = effects.iter().any(|effect| matches!(effect, Effect::RestoreSnapshot(_)));
+        if restores && !world.faults_ended() && !self.machine.hangs() && world.one_in(4) {
+            self.machine.hang(NodeThread::Apply, world.millis(0..SNAPSHOT_MILLIS));
+        }
+    }
+}
+
+impl Harness for ObservedNode {
+    fn core_started(&self, core: &Node) {
+        self.observer.core_started(core);
     }
 
-    fn observed(&self, source: Box<dyn SnapshotSource>) -> Box<dyn SnapshotSource> {
+    fn core_stepped(&self, clock: Duration, input: &Input, effects: &[Effect], core: &Node) {
+        self.observer.core_stepped(clock, input, effects, core);
+        self.delay_restore(effects, &self.shared);
+    }
+
+    fn core_ended(&self, core: &Node) {
+        replayed::add_file(&mut self.observer.recordings(), core);
+    }
+
+    fn on_opened(&self, index: LogIndex) {
+        let durable = self.shared.records(|all| all.durable.get(&self.node).copied());
+        if let Some(durable) = durable.filter(|&durable| index < durable) {
+            let observed = format!("node {} reported entry {durable}, and has {index}", self.node);
+            self.shared.violate("durable states survive a crash", &observed);
+        }
+        self.shared.records(|all| all.on_state(self.node, LogId { index, ..LogId::ORIGIN }));
+    }
+
+    fn on_durably_applied(&self, durable: LogIndex) {
+        self.shared.records(|all| all.durable.insert(self.node, durable));
+    }
+
+    fn applies(&self, id: LogId, command: &Bytes) -> bool {
+        if self.fails && !self.shared.faults_ended() && self.shared.one_in(COMMANDS_TO_FAILURE) {
+            self.shared.count(|count| count.apply_failures += 1);
+            return false;
+        }
+        self.shared.on_applied(self.node, id, digest_of(command));
+        true
+    }
+
+    fn on_flushed(&self, applied: LogId) {
+        self.shared.records(|all| all.flushed.insert(self.node, applied));
+    }
+
+    fn on_restored(&self, applied: LogId, outcome: &Result<(), StorageFailure>) {
+        match outcome {
+            Ok(()) => self.shared.records(|all| all.on_state(self.node, applied)),
+            Err(failure) if failure.reason.contains(SIMULATED_FAULT) => {}
+            Err(failure) => {
+                let observed = format!("node {} fails at {applied}: {failure}", self.node);
+                self.shared.violate("snapshots are restored as they were captured", &observed);
+            }
+        }
+    }
+
+    fn digest(&self, digest: StateDigest, is_initial: bool) -> StateDigest {
+        self.shared.records(|all| {
+            all.has_digests |= !is_initial;
+            StateDigest {
+                value: digest.value ^ u64::from(all.differing == Some(self.node)),
+                ..digest
+            }
+        })
+    }
+
+    fn captured(&self, source: Box<dyn SnapshotSource>) -> Box<dyn SnapshotSource> {
         Box::new(ObservedCapture {
             node: self.node,
             shared: Arc::clone(&self.shared),
@@ -62,104 +130,14 @@ impl ObservedMachine {
             stored_before: Some(self.stored.load(Ordering::Relaxed)),
         })
     }
-}
 
-#[deny(clippy::missing_trait_methods, reason = "a default would hide the method of the machine")]
-impl StateMachine for ObservedMachine {
-    fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        let index = self.machine.applied()?;
-        let durable = self.shared.records(|all| all.durable.get(&self.node).copied());
-        if let Some(durable) = durable.filter(|&durable| index < durable) {
-            let observed = format!("node {} reported entry {durable}, and has {index}", self.node);
-            self.shared.violate("durable states survive a crash", &observed);
-        }
-        self.shared.records(|all| all.on_state(self.node, LogId { index, ..LogId::ORIGIN }));
-        Ok(index)
-    }
-
-    fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        let durable = self.machine.durable_applied()?;
-        self.shared.records(|all| all.durable.insert(self.node, durable));
-        Ok(durable)
-    }
-
-    fn is_quick(&self) -> bool {
-        self.machine.is_quick()
-    }
-
-    fn apply(&mut self, id: LogId, command: &Bytes) -> Result<Bytes, ApplyError> {
-        if self.fails && !self.shared.faults_ended() && self.shared.one_in(COMMANDS_TO_FAILURE) {
-            self.shared.count(|count| count.apply_failures += 1);
-            return Err(ApplyError::Command { reason: SIMULATED_FAULT.to_owned() });
-        }
-        self.shared.on_applied(self.node, id, digest_of(command));
-        self.machine.apply(id, command)
-    }
-
-    fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {
-        self.machine.flush(applied)?;
-        self.shared.records(|all| all.flushed.insert(self.node, applied));
-        Ok(())
-    }
-
-    fn state_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        let Some(digest) = self.machine.state_digest()? else { return Ok(None) };
-        self.shared.records(|all| all.has_digests = true);
-        Ok(Some(self.skewed(digest)))
-    }
-
-    fn defer_digests(&mut self, sink: Arc<dyn DigestSink>) {
-        self.machine.defer_digests(sink);
-    }
-
-    fn initial_digest(&mut self) -> Result<Option<StateDigest>, StorageFailure> {
-        Ok(self.machine.initial_digest()?.map(|digest| self.skewed(digest)))
-    }
-
-    fn staged_bytes(&self) -> u64 {
-        self.machine.staged_bytes()
-    }
-
-    fn query(&mut self, query: &Bytes) -> Result<Bytes, QueryError> {
-        self.machine.query(query)
-    }
-
-    fn capture(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        self.machine.capture().map(|source| self.observed(source))
-    }
-
-    fn files_format(&self) -> Option<String> {
-        self.machine.files_format()
-    }
-
-    fn capture_files(&mut self) -> Result<Box<dyn SnapshotSource>, StorageFailure> {
-        self.machine.capture_files().map(|source| self.observed(source))
-    }
-
-    fn state_check(&self) -> Option<StateCheck> {
+    fn state_check(&self, check: Option<StateCheck>) -> Option<StateCheck> {
         let (node, observer) = (self.node, Arc::clone(&self.observer));
-        let check = self.machine.state_check();
         Some(Arc::new(move |last, beginning| {
             check.as_ref().map_or(Ok(()), |check| check(last, beginning))?;
             observer.on_snapshot_checked(node, last);
             Ok(())
         }))
-    }
-
-    fn restore(
-        &mut self,
-        applied: LogId,
-        source: &mut dyn SnapshotSource,
-    ) -> Result<(), StorageFailure> {
-        self.machine
-            .restore(applied, source)
-            .inspect(|()| self.shared.records(|all| all.on_state(self.node, applied)))
-            .inspect_err(|failure| {
-                if !failure.reason.contains(SIMULATED_FAULT) {
-                    let observed = format!("node {} fails at {applied}: {failure}", self.node);
-                    self.shared.violate("snapshots are restored as they were captured", &observed);
-                }
-            })
     }
 }
 

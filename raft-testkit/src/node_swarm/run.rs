@@ -12,11 +12,9 @@ use super::clients::Client;
 use super::conditions::Conditions;
 use super::faults::Faults;
 use super::members::Members;
-use super::network::Network;
 use super::nodes::{Nodes, bootstrap_membership};
 use super::observed::digest_of;
 use super::observer::Observer;
-use super::observers::Observers;
 use super::operator::Operator;
 use super::plan::NodePlan;
 use super::replayed;
@@ -101,11 +99,7 @@ async fn run_in(
     plan: &NodePlan,
     workload: Arc<dyn Workload>,
 ) {
-    let network =
-        Arc::new(Network::new(Observers::One(Arc::clone(observer)), shared, plan.conditions));
-    let delivery = Arc::clone(&network);
-    tokio::spawn(async move { delivery.run().await });
-    let nodes = Arc::new(Nodes::new(shared, &network, observer, plan, workload));
+    let nodes = Arc::new(Nodes::new(shared, observer, plan, workload));
     nodes.start_all().await;
 
     let history = Arc::new(History::default());
@@ -119,7 +113,6 @@ async fn run_in(
     let operator = Arc::new(Operator::new(shared, &nodes));
     let faults = Faults {
         shared: Arc::clone(shared),
-        network: Arc::clone(&network),
         nodes: Arc::clone(&nodes),
         operator: Arc::clone(&operator),
         history: Arc::clone(&history),
@@ -127,11 +120,9 @@ async fn run_in(
     faults.clone().run(plan).await;
 
     shared.end_faults();
-    network.set_conditions(Conditions::GOOD);
+    nodes.machines.network.set_conditions(Conditions::GOOD);
     while clients.join_next().await.is_some() {}
-    for node in nodes.ids() {
-        nodes.machine(node).change_clock(Duration::ZERO, 100);
-    }
+    nodes.machines.repair();
     nodes.start_all().await;
     recover(&nodes, &client(plan.clients + 1)).await;
     for node in nodes.ids() {

@@ -7,14 +7,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use raft_core::{LogId, LogIndex, NodeId, Prng};
+use raft_core::{LogId, LogIndex, NodeId, Prng, Timestamp};
 use tokio::time::Instant;
 
 use super::handle_records::HandleRecords;
 use super::statistics::NodeStatistics;
-
-/// The cause of every error that a simulated port returns.
-pub(super) const SIMULATED_FAULT: &str = "a simulated fault";
 
 /// How many of the last events a failure shows.
 const EVENTS_SHOWN: usize = 60;
@@ -73,6 +70,10 @@ impl Shared {
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         self.begun.elapsed()
+    }
+
+    pub(super) fn now(&self) -> Timestamp {
+        Timestamp(0).after(self.elapsed())
     }
 
     /// Draws random numbers.

@@ -3,18 +3,21 @@
 //! Tokio provides only the timers. Its scheduler cannot tell that all tasks wait without advancing the time,
 //! and drops an aborted task some time later.
 
+use std::fmt;
 use std::mem;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use raft_core::Timestamp;
-use raft_server_node::NodeTask;
+use raft_server_node::{NodeTask, NodeThread};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::Notify;
 use tokio::time::{Instant, advance, timeout_at};
+
+use crate::simulation::Scheduler;
 
 /// The tasks of a cluster, and their timers.
 pub(crate) struct Executor {
@@ -28,12 +31,15 @@ pub(crate) struct Executor {
 #[derive(Clone, Default)]
 pub(crate) struct Tasks {
     list: Arc<Mutex<Vec<Task>>>,
+    /// The position of the node for which this clone spawns and ends tasks; `None` for the test.
+    owner: Option<usize>,
+    /// The virtual time. Timers know only its milliseconds.
+    now: Arc<AtomicU64>,
     /// Notified when any task is woken.
     signal: Arc<Notify>,
 }
 
 struct Task {
-    /// The position of the node whose process it belongs to; `None` for a task of the test.
     owner: Option<usize>,
     future: NodeTask,
     woken: Arc<Woken>,
@@ -53,8 +59,9 @@ impl Executor {
         Self { tasks: Tasks::default(), begun, runtime }
     }
 
-    pub(crate) const fn tasks(&self) -> &Tasks {
-        &self.tasks
+    /// The scheduler of a node's machine, or of the test.
+    pub(crate) fn tasks_of(&self, owner: Option<usize>) -> Tasks {
+        Tasks { owner, ..self.tasks.clone() }
     }
 
     /// The runtime, for calls that read its clock.
@@ -64,6 +71,7 @@ impl Executor {
 
     /// Advances the timers to this time. Those that expire wake their tasks.
     pub(crate) fn advance_to(&self, now: Timestamp) {
+        self.tasks.now.store(now.0, Ordering::Relaxed);
         let target = self.instant(now);
         self.runtime.block_on(async {
             let missing = target.saturating_duration_since(Instant::now());
@@ -83,14 +91,14 @@ impl Executor {
         })
     }
 
-    /// Polls each task once that is woken, unless its node is paused. Returns whether there was one.
-    pub(crate) fn poll_woken(&self, is_paused: impl Fn(usize) -> bool) -> bool {
+    /// Polls each task once that is woken. Returns whether there was one.
+    pub(crate) fn poll_woken(&self) -> bool {
         let _context = self.runtime.enter();
         // Tasks spawn others while they are polled.
         let mut tasks = mem::take(&mut *self.tasks.list());
         let mut has_polled = false;
         tasks.retain_mut(|task| {
-            if task.owner.is_some_and(&is_paused) || !task.woken.take() {
+            if !task.woken.take() {
                 return true;
             }
             has_polled = true;
@@ -98,14 +106,6 @@ impl Executor {
         });
         self.tasks.list().splice(..0, tasks);
         has_polled
-    }
-
-    /// Drops the tasks that `is_dropped` selects by their owner.
-    pub(crate) fn drop_tasks(&self, is_dropped: impl Fn(Option<usize>) -> bool) {
-        let _context = self.runtime.enter();
-        let dropped: Vec<Task> =
-            self.tasks.list().extract_if(.., |task| is_dropped(task.owner)).collect();
-        drop(dropped);
     }
 
     /// Timers have a resolution of a millisecond.
@@ -117,16 +117,40 @@ impl Executor {
 impl Drop for Executor {
     /// Tasks refer to the list through their hosts.
     fn drop(&mut self) {
-        self.drop_tasks(|_| true);
+        let _context = self.runtime.enter();
+        let tasks = mem::take(&mut *self.tasks.list());
+        drop(tasks);
+    }
+}
+
+impl Scheduler for Tasks {
+    fn now(&self) -> Timestamp {
+        Timestamp(self.now.load(Ordering::Relaxed))
+    }
+
+    fn work_time(&self, _thread: NodeThread, _millis_max: u64) -> Duration {
+        Duration::ZERO
+    }
+
+    fn spawn(&self, future: NodeTask) {
+        let woken = self.woken();
+        self.list().push(Task { owner: self.owner, future, woken });
+    }
+
+    fn end_tasks(&self) {
+        let ended: Vec<Task> =
+            self.list().extract_if(.., |task| task.owner == self.owner).collect();
+        drop(ended);
+    }
+}
+
+impl fmt::Debug for Tasks {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tasks").field("owner", &self.owner).finish_non_exhaustive()
     }
 }
 
 impl Tasks {
-    pub(crate) fn spawn(&self, owner: Option<usize>, future: NodeTask) {
-        let woken = self.woken();
-        self.list().push(Task { owner, future, woken });
-    }
-
     /// For a future that is not polled yet.
     pub(crate) fn woken(&self) -> Arc<Woken> {
         Arc::new(Woken { is_set: AtomicBool::new(true), signal: Arc::clone(&self.signal) })

@@ -1,34 +1,31 @@
 //! A whole node, and the start of its process.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use raft_core::ports::{Inbox, LogStore, SnapshotStore, StateMachine};
-use raft_core::{Config, Entry, Identity, Input, LogId, LogIndex, RequestId};
+use raft_core::{Config, Identity, Input, LogIndex, RequestId};
 use raft_server_node::{
-    Node, NodeBuilder, NodeHandle, QueueLimits, SimulatedHost, SnapshotOptions, StartError,
-    StopReason,
+    Node, NodeBuilder, NodeHandle, QueueLimits, SnapshotOptions, StartError, StopReason,
 };
 use raft_storage::MemSnapshotStore;
 
+use super::events::{Events, HostEvent};
 use super::executor::Executor;
-use super::host::{Host, HostEvent};
-use super::lent::Lent;
-use super::snapshot_store::ControlledSnapshots;
-use super::transport::ReportingTransport;
 use crate::network::InFlight;
+use crate::node_clock::NodeClock;
+use crate::simulation::{Applying, Host, Machine, Port, SimulatedTransport, Snapshots};
 
 /// What a node of a cluster has in addition if it is a whole node.
 pub(crate) struct WholeNode<M, S> {
     pub(crate) host: Host,
-    pub(crate) machine: Lent<M>,
-    pub(crate) store: Lent<S>,
-    /// That of the process that was started last.
-    pub(crate) snapshots: Option<Arc<dyn SnapshotStore>>,
-    /// How long a batch of the state machine takes, and one of the snapshot store.
-    pub(crate) apply_time: Option<Duration>,
-    pub(crate) snapshot_time: Option<Duration>,
+    pub(crate) events: Events,
+    /// The cluster owns both, so that a test can look at them. It lends them while tasks run.
+    pub(crate) machine: Port<M>,
+    pub(crate) store: Port<S>,
+    /// The store of the process that was started last.
+    pub(crate) snapshots: Option<Arc<Snapshots>>,
     pub(crate) process: Process,
 }
 
@@ -40,10 +37,7 @@ pub(crate) struct Process {
     pub(crate) inbox: Arc<OnceLock<Arc<dyn Inbox>>>,
     pub(crate) start_error: Option<StartError>,
     pub(crate) stop_reason: Option<StopReason>,
-    /// Whether the core has not learned yet how far the state machine is.
-    pub(crate) is_starting: bool,
-    /// What the state machine has to do, in this order, each with the record of its step.
-    pub(crate) applying: VecDeque<(Applying, u64)>,
+    pub(crate) applying: Applying,
     /// The record of the last step.
     pub(crate) last_step: Option<u64>,
     /// The message that was passed to the node and that its core has not handled yet.
@@ -58,13 +52,6 @@ pub(crate) struct Process {
     pub(crate) local_reads: BTreeSet<u64>,
 }
 
-/// Work of a state machine.
-pub(crate) enum Applying {
-    /// An entry, and the proposal that waits for it.
-    Entry(Entry, Option<RequestId>),
-    Restore(LogId),
-}
-
 /// Changes a value for the node with this id.
 type Adjust<T> = Arc<dyn Fn(u64, T) -> T + Send + Sync>;
 
@@ -77,14 +64,15 @@ pub(crate) struct WholeOptions {
 
 impl<M: StateMachine, S: LogStore> WholeNode<M, S> {
     pub(crate) fn new(at: usize, executor: &Executor) -> Self {
-        let host = Host::new(at, executor.tasks().clone());
+        let machine = Arc::new(Machine::on(executor.tasks_of(Some(at)), NodeClock::default()));
+        let events = Events::default();
+        let host = machine.with(events.clone());
         Self {
-            machine: Lent::new(host.clone()),
-            store: Lent::new(host.clone()),
+            machine: Port::new(&host, None),
+            store: Port::new(&host, None),
             host,
+            events,
             snapshots: None,
-            apply_time: None,
-            snapshot_time: None,
             process: Process::default(),
         }
     }
@@ -92,18 +80,19 @@ impl<M: StateMachine, S: LogStore> WholeNode<M, S> {
     /// Spawns the task that starts a process and waits until it has stopped.
     pub(crate) fn start(&mut self, config: Config, options: &WholeOptions, fires_timers: bool) {
         let identity = config.identity();
-        // A store on a disk has a lock.
-        self.snapshots = None;
-        let store = Arc::clone(self.snapshots.insert((options.open_snapshots)(identity)));
-        let snapshots =
-            SnapshotOptions::new(ControlledSnapshots { store, host: self.host.clone() });
+        // A store on a disk has a lock, so the earlier one is dropped first. Its damage lasts.
+        let damaged = self.snapshots.take().map(|earlier| earlier.damaged().clone());
+        let store = Snapshots::new(&self.host.machine, (options.open_snapshots)(identity));
+        *store.damaged() = damaged.unwrap_or_default();
+        self.snapshots = Some(Arc::clone(&store));
+        let snapshots = SnapshotOptions::shared(store);
         let mut queues = QueueLimits::default();
         if !fires_timers {
             // Proposals that wait for further ones would do so for ever.
             queues.batch_delay_max = Duration::ZERO;
         }
         self.process = Process::default();
-        let (host, inbox) = (self.host.clone(), Arc::clone(&self.process.inbox));
+        let (events, inbox) = (self.events.clone(), Arc::clone(&self.process.inbox));
         let builder = Node::builder()
             .queues(queues)
             .snapshots((options.snapshot_options)(identity.node.get(), snapshots));
@@ -114,28 +103,21 @@ impl<M: StateMachine, S: LogStore> WholeNode<M, S> {
             .state_machine(self.machine.clone())
             .connect(move |own| {
                 inbox.get_or_init(|| own);
-                Ok(ReportingTransport(move |call| {
-                    host.report(HostEvent::Transport(Box::new(call)))
+                Ok(SimulatedTransport(move |call| {
+                    events.report(HostEvent::Transport(Box::new(call)));
+                    true
                 }))
             });
-        let host = self.host.clone();
-        self.host.spawn(Box::pin(async move {
+        let events = self.events.clone();
+        self.host.machine.start_at_once();
+        self.host.machine.spawn(Box::pin(async move {
             let started = builder.start().await;
             let handle = started.as_ref().ok().cloned();
-            host.report(HostEvent::Started(started));
+            events.report(HostEvent::Started(started));
             if let Some(handle) = handle {
-                host.report(HostEvent::Stopped(handle.stopped().await));
+                events.report(HostEvent::Stopped(handle.stopped().await));
             }
         }));
-    }
-}
-
-impl Applying {
-    pub(crate) const fn index(&self) -> LogIndex {
-        match self {
-            Self::Entry(entry, _) => entry.id.index,
-            Self::Restore(last) => last.index,
-        }
     }
 }
 

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
-use raft_core::ports::{IncomingSnapshot, OutgoingSnapshot, SnapshotOffer, SnapshotOutcome};
+use raft_core::ports::{OutgoingSnapshot, SnapshotOffer, SnapshotOutcome};
 use raft_core::{LogId, NodeId};
 
 use super::executor::Executor;
 use super::process::{WholeNode, WholeOptions};
-use crate::endpoints::Endpoints;
+use crate::simulation::{Endpoints, Reception};
 
 /// What a cluster has in addition if its nodes are whole nodes.
 pub(crate) struct WholeNodes<M, S> {
@@ -32,9 +32,7 @@ pub(crate) struct OpenTransfer {
     pub(crate) to: NodeId,
     pub(crate) data: Box<dyn OutgoingSnapshot>,
     /// `None` until the receiver has accepted the offer, and after the last chunk.
-    pub(crate) into: Option<Box<dyn IncomingSnapshot>>,
-    /// The receiver has the data before this offset.
-    pub(crate) offset: u64,
+    pub(crate) reception: Option<Reception>,
     /// Set if the receiver has refused the data, or the sender cannot read it.
     pub(crate) outcome: Option<SnapshotOutcome>,
 }
@@ -55,11 +53,5 @@ impl<M, S> WholeNodes<M, S> {
     /// The transfers, by the numbers of their messages.
     pub(crate) fn transfers(&self) -> MutexGuard<'_, BTreeMap<u64, OpenTransfer>> {
         self.transfers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Whether both processes run, and at least one does not accept the other as a peer.
-    pub(crate) fn refuse_each_other(&self, one: NodeId, other: NodeId) -> bool {
-        let both_run = self.endpoints.get(one).is_some() && self.endpoints.get(other).is_some();
-        both_run && !self.endpoints.accept_each_other(one, other)
     }
 }

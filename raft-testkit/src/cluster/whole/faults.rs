@@ -1,5 +1,6 @@
 //! Control of the ports of whole nodes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::LogId;
@@ -10,6 +11,7 @@ use crate::cluster::sim_cluster::Cluster;
 use crate::network::slot_of;
 use crate::port_call::PortCall;
 use crate::sim_node::Completion;
+use crate::simulation::{Damage, Snapshots};
 use crate::trace::record::RecordKind;
 
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
@@ -21,8 +23,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// If there is no such node, or it is no whole node; the other actions on ports likewise.
     pub fn apply_takes(&mut self, node: u64, time: Duration) {
         let at = self.whole_slot(node, "apply_takes");
-        self.nodes[at].apply_completion = Completion::Manual;
-        self.whole_mut().nodes[at].apply_time = Some(time);
+        self.nodes[at].apply_completion = Completion::Takes(time);
         self.settle_whole();
     }
 
@@ -30,8 +31,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// [`Cluster::snapshots_at_once`] ends that.
     pub fn snapshots_take(&mut self, node: u64, time: Duration) {
         let at = self.whole_slot(node, "snapshots_take");
-        self.nodes[at].capture_completion = Completion::Manual;
-        self.whole_mut().nodes[at].snapshot_time = Some(time);
+        self.nodes[at].capture_completion = Completion::Takes(time);
         self.settle_whole();
     }
 
@@ -39,7 +39,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// for further calls.
     pub fn fail_next(&mut self, node: u64, call: PortCall) {
         let at = self.whole_slot(node, "fail_next");
-        self.whole().nodes[at].host.state().failing.push(call);
+        self.host(at).faults().failing.push(call);
         let action = format!("fail the next {}", call.name());
         self.record_at(at, RecordKind::TestAction { action }, None);
     }
@@ -48,8 +48,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     #[must_use]
     pub fn calls(&self, node: u64, call: PortCall) -> u64 {
         self.require_whole("calls");
-        let host = &self.whole().nodes[slot_of(self.node(node).id)].host;
-        host.state().calls.get(&call).copied().unwrap_or(0)
+        self.host(slot_of(self.node(node).id)).faults().calls.get(&call).copied().unwrap_or(0)
     }
 
     /// Damages the latest snapshot of a whole node: it is listed and cannot be opened, until it is written
@@ -58,8 +57,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// # Panics
     /// Also if the node has no snapshot.
     pub fn damage_snapshot(&mut self, node: u64) {
-        let (at, last) = self.harm_snapshot(node, "damage");
-        self.whole().nodes[at].host.state().damaged.insert(last);
+        let (snapshots, last) = self.harm_snapshot(node, "damage");
+        snapshots.damaged().insert(last, Damage::Corrupt);
     }
 
     /// Removes the latest snapshot of a whole node from its store, without the node.
@@ -67,10 +66,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// # Panics
     /// Also if the node has no snapshot.
     pub fn delete_snapshot(&mut self, node: u64) {
-        let (at, last) = self.harm_snapshot(node, "delete");
-        if let Some(Err(error)) =
-            self.whole().nodes[at].snapshots.as_ref().map(|store| store.remove(last))
-        {
+        let (snapshots, last) = self.harm_snapshot(node, "delete");
+        if let Err(error) = snapshots.store.remove(last) {
             self.fail(&format!("the snapshot {last} of node {node} cannot be deleted: {error}"));
         }
     }
@@ -84,18 +81,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
 
     /// The last entries of the snapshots in the store of a whole node.
     pub(in crate::cluster) fn stored_snapshots(&self, at: usize) -> Vec<LogId> {
-        let stored = self.whole().nodes[at].snapshots.iter().flat_map(|store| store.list());
+        let stored = self.whole().nodes[at].snapshots.iter().flat_map(|it| it.store.list());
         stored.map(|snapshot| snapshot.last).collect()
-    }
-
-    /// The state machine waits for the test, and no longer for a time.
-    pub(in crate::cluster) fn forget_apply_time(&mut self, at: usize) {
-        self.whole_mut().nodes[at].apply_time = None;
-    }
-
-    /// The same for the snapshot store.
-    pub(in crate::cluster) fn forget_snapshot_time(&mut self, at: usize) {
-        self.whole_mut().nodes[at].snapshot_time = None;
     }
 
     /// Lets calls of the log store return until `count` changes are durable, or no call waits.
@@ -110,31 +97,32 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Lets the snapshot thread work until it has written a snapshot, or has no work. With `fails` the store
     /// fails at that snapshot.
     pub(in crate::cluster) fn release_snapshot(&mut self, at: usize, fails: bool) {
-        let (node, host) = (self.nodes[at].id.get(), self.whole().nodes[at].host.clone());
+        let node = self.nodes[at].id.get();
         let created = |cluster: &Self| cluster.calls(node, PortCall::CreateSnapshot);
         let before = created(self);
-        host.state().failing.extend(fails.then_some(PortCall::CreateSnapshot));
+        self.host(at).faults().failing.extend(fails.then_some(PortCall::CreateSnapshot));
         while created(self) == before && self.release_thread(at, NodeThread::Snapshot) {}
         if fails && created(self) == before {
-            host.state().failing.retain(|&call| call != PortCall::CreateSnapshot);
+            self.host(at).faults().failing.retain(|&call| call != PortCall::CreateSnapshot);
         }
     }
 
     /// Lets a thread do the work that it has taken. Returns whether it has done any.
     pub(in crate::cluster) fn release_thread(&mut self, at: usize, thread: NodeThread) -> bool {
-        let has_work = self.whole().nodes[at].host.release(thread);
+        let has_work = self.host(at).release(thread);
         self.settle_whole();
         has_work
     }
 
-    fn harm_snapshot(&mut self, node: u64, verb: &str) -> (usize, LogId) {
+    fn harm_snapshot(&mut self, node: u64, verb: &str) -> (Arc<Snapshots>, LogId) {
         let at = self.whole_slot(node, &format!("{verb}_snapshot"));
-        let Some(last) = self.stored_snapshots(at).pop() else {
+        let snapshots = self.whole().nodes[at].snapshots.clone();
+        let Some((snapshots, last)) = snapshots.zip(self.stored_snapshots(at).pop()) else {
             self.fail(&format!("node {node} has no snapshot to {verb}"));
         };
         let action = format!("{verb} snapshot {last}");
         self.record_at(at, RecordKind::TestAction { action }, None);
-        (at, last)
+        (snapshots, last)
     }
 
     pub(super) fn whole_slot(&mut self, node: u64, what: &str) -> usize {

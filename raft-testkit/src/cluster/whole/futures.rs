@@ -10,6 +10,7 @@ use raft_server_node::NodeHandle;
 use tokio::sync::oneshot;
 
 use crate::cluster::sim_cluster::Cluster;
+use crate::simulation::Scheduler;
 
 /// How much virtual time [`Cluster::block_on`] lets pass, and how often it polls and moves messages.
 const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -43,7 +44,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.start();
         let (sender, receiver) = oneshot::channel();
         let task = async move { drop(sender.send(future.await)) };
-        self.whole().executor.tasks().spawn(None, Box::pin(task));
+        self.whole().executor.tasks_of(None).spawn(Box::pin(task));
         self.settle_whole();
         Spawned(receiver)
     }
@@ -60,7 +61,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.settle_whole();
         let (mut future, end) = (pin!(future), self.now.after(WAIT_MAX));
         let (runtime, woken) =
-            (self.whole().executor.runtime(), self.whole().executor.tasks().woken());
+            (self.whole().executor.runtime(), self.whole().executor.tasks_of(None).woken());
         for _ in 0..ROUNDS_MAX {
             if woken.take() {
                 let context = runtime.enter();

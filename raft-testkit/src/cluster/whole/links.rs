@@ -7,9 +7,8 @@ use raft_core::ports::{Inbox, LogStore, MembershipVersions, PeerAddress, StateMa
 use raft_core::{NodeId, SendOutcome};
 
 use crate::cluster::sim_cluster::Cluster;
-use crate::endpoints::{Endpoint, Notice};
 use crate::network::{InFlight, Link, slot_of};
-use crate::whole_node::TransportCall;
+use crate::simulation::{Endpoint, TransportCall};
 
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     pub(super) fn on_transport_call(&mut self, at: usize, call: TransportCall) {
@@ -44,7 +43,9 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         for (from, to, payload) in mem::take(&mut self.whole_mut().host_messages) {
             match (self.network.link(from, to), self.inbox(to)) {
                 (Link::Holding, _) => self.whole_mut().host_messages.push_back((from, to, payload)),
-                (Link::Open, Some(inbox)) if !self.whole().refuse_each_other(from, to) => {
+                (Link::Open, Some(inbox))
+                    if !self.whole().endpoints.refuse_each_other(from, to) =>
+                {
                     inbox.deliver_from_host(from, payload);
                 }
                 (Link::Open | Link::Losing, _) => {}
@@ -62,7 +63,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
 
     /// The inbox of a node whose transport runs.
     pub(super) fn inbox(&self, node: NodeId) -> Option<Arc<dyn Inbox>> {
-        self.whole().endpoints.get(node).map(|endpoint| Arc::clone(&endpoint.inbox))
+        self.whole().endpoints.inbox(node)
     }
 
     /// The first call connects the process. The nodes learn at once of the connections that a call closes.
@@ -75,16 +76,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             let endpoint = Endpoint::new(0, Arc::clone(inbox), identity.incarnation);
             whole.endpoints.join(identity.node, endpoint);
         }
-        for Notice { at, peer, refusal } in
-            whole.endpoints.set_peers(identity.node, 0, peers, versions)
-        {
-            match (self.inbox(at), refusal) {
-                (Some(inbox), None) => inbox.peer_unreachable(peer),
-                (Some(inbox), Some(refusal)) => {
-                    inbox.refused_by_peer(peer, refusal, "it has another membership");
-                }
-                (None, _) => {}
-            }
+        for notice in whole.endpoints.set_peers(identity.node, 0, peers, versions) {
+            whole.endpoints.inbox(notice.at).into_iter().for_each(|inbox| notice.deliver(&*inbox));
         }
     }
 }

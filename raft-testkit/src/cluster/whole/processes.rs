@@ -1,18 +1,20 @@
 //! Starts, runs and ends the processes of whole nodes.
 
 use std::mem;
+use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::ports::{LogStore, StateMachine};
 use raft_core::{Node, RecoveryError, Timestamp};
-use raft_server_node::{StartError, StopReason};
+use raft_server_node::{NodeThread, StartError, StopReason};
 
 use crate::cluster::settings::Timers;
 use crate::cluster::sim_cluster::Cluster;
 use crate::port_call::PortCall;
 use crate::sim_node::Completion;
+use crate::simulation::Machine;
 use crate::trace::record::{Liveness, RecordKind};
-use crate::whole_node::{Controls, HostEvent, Pace, Process, WholeNode};
+use crate::whole_node::{HostEvent, Process, WholeNode};
 
 /// Tasks that run so often without any time passing would do so for ever.
 const ROUNDS_MAX: u64 = 1_000_000;
@@ -68,9 +70,13 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// The process has crashed: its tasks never run again.
     pub(in crate::cluster) fn end_process(&mut self, at: usize) {
         let whole = self.whole_mut();
-        whole.executor.drop_tasks(|owner| owner == Some(at));
-        whole.nodes[at].process = Process::default();
-        whole.nodes[at].host.on_crashed();
+        let (runtime, node) = (whole.executor.runtime(), &mut whole.nodes[at]);
+        let context = runtime.enter();
+        node.host.machine.crash();
+        drop(context);
+        node.process = Process::default();
+        let events = mem::take(&mut *node.events.queue());
+        drop(events);
         self.disconnect(at);
     }
 
@@ -81,8 +87,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             self.deliver_host_messages();
             self.set_controls();
             self.swap_ports();
-            let is_paused = |at: usize| self.nodes[at].liveness == Liveness::Blocked;
-            let has_polled = self.whole().executor.poll_woken(is_paused);
+            let has_polled = self.whole().executor.poll_woken();
             self.swap_ports();
             if !self.take_events() && !has_polled {
                 return;
@@ -109,6 +114,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.settings.timers == Timers::On
     }
 
+    pub(super) fn host(&self, at: usize) -> &Arc<Machine> {
+        &self.whole().nodes[at].host.machine
+    }
+
     pub(super) fn process(&self, at: usize) -> &Process {
         &self.whole().nodes[at].process
     }
@@ -119,7 +128,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
 
     /// Passes on what the actions of the test have set.
     fn set_controls(&mut self) {
-        let (now, fires_timers) = (self.now, self.fires_timers());
+        let fires_timers = self.fires_timers();
         let Some(whole) = &self.whole else { return };
         for (node, whole) in self.nodes.iter_mut().zip(&whole.nodes) {
             let faults = [
@@ -128,16 +137,20 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             ];
             let failing =
                 faults.into_iter().filter_map(|(is_set, call)| mem::take(is_set).then_some(call));
-            whole.host.state().failing.extend(failing);
-            whole.host.set_controls(Controls {
-                now,
-                clock: node.clock,
-                fires_timers,
-                log: pace(node.disk_completion, node.write_time),
-                apply: pace(node.apply_completion, whole.apply_time),
-                snapshot: pace(node.capture_completion, whole.snapshot_time),
-                command_fault: node.command_fault.clone(),
-            });
+            let machine = &whole.host.machine;
+            machine.faults().failing.extend(failing);
+            machine.faults().command_fault.clone_from(&node.command_fault);
+            machine.set_clock(node.clock, fires_timers);
+            if node.liveness == Liveness::Blocked {
+                machine.pause()
+            } else {
+                machine.resume()
+            }
+            let (disk, write_time) = (node.disk_completion, node.write_time);
+            set_pace(machine, NodeThread::Log, write_time.map_or(disk, Completion::Takes));
+            set_pace(machine, NodeThread::Read, write_time.map_or(disk, |_| Completion::Immediate));
+            set_pace(machine, NodeThread::Apply, node.apply_completion);
+            set_pace(machine, NodeThread::Snapshot, node.capture_completion);
         }
     }
 
@@ -165,7 +178,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     }
 
     fn next_event_of(&self, at: usize) -> Option<HostEvent> {
-        self.whole().nodes[at].host.state().events.pop_front()
+        self.whole().nodes[at].events.queue().pop_front()
     }
 
     fn take_event(&mut self, at: usize, event: HostEvent) {
@@ -191,17 +204,20 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let node = &mut self.nodes[at];
         node.status = core.status();
         node.core = Some(core);
-        if node.liveness != Liveness::Down {
+        let restarts = node.liveness == Liveness::Down;
+        node.starts += u64::from(restarts);
+        let requests_before = (node.id.get() * 10_000 + node.starts) * 1_000_000_000;
+        self.process_mut(at).applying.requests_before = requests_before;
+        if !restarts {
             return;
         }
-        node.recorded_role = node.status.role;
-        node.liveness = Liveness::Up;
-        node.starts += 1;
+        let node = &mut self.nodes[at];
+        (node.recorded_role, node.liveness) = (node.status.role, Liveness::Up);
         let record = self.record_at(at, RecordKind::Restarted, None);
         let status = &self.nodes[at].status;
         self.checker.on_restart(at, status, status.applied_index, record);
         let process = self.process_mut(at);
-        (process.is_starting, process.last_step) = (true, Some(record));
+        (process.applying.is_starting, process.last_step) = (true, Some(record));
     }
 
     /// A node turns a panic into its stop. In a test it is a failure, as that of a core is.
@@ -223,12 +239,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     }
 }
 
-const fn pace(completion: Completion, time: Option<Duration>) -> Pace {
-    match (completion, time) {
-        (Completion::Immediate, _) => Pace::AtOnce,
-        (Completion::Manual, Some(time)) => Pace::Takes(time),
-        (Completion::Manual, None) => Pace::ByHand,
-    }
+fn set_pace(machine: &Machine, thread: NodeThread, completion: Completion) {
+    let time = if let Completion::Takes(time) = completion { time } else { Duration::ZERO };
+    machine.slow_down(thread, time, Duration::MAX);
+    machine.hold(thread, completion == Completion::Manual);
 }
 
 /// The text of an error and of its sources.

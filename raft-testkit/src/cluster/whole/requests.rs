@@ -4,8 +4,7 @@ use bytes::Bytes;
 use raft_core::ports::{LogStore, StateMachine};
 use raft_core::{Input, LogIndex, MembershipRequest, Proposal, ReadConsistency};
 use raft_server_node::{
-    ChangeMembershipError, Freshness, NodeHandle, ProposeError, ReadError, SimulatedHost,
-    TransferError,
+    ChangeMembershipError, Freshness, NodeHandle, ProposeError, ReadError, TransferError,
 };
 
 use crate::cluster::clients::refused;
@@ -26,11 +25,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         number: u64,
         record: u64,
     ) {
-        let host = self.whole().nodes[at].host.clone();
+        let events = self.whole().nodes[at].events.clone();
         self.process_mut(at).request = Some((number, record));
         self.call_handle(at, |handle| async move {
             let (outcome, output) = request(&handle, input).await;
-            host.report(HostEvent::Responded(number, outcome, output));
+            events.report(HostEvent::Responded(number, outcome, output));
         });
         self.process_mut(at).request = None;
     }
@@ -46,8 +45,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let process = self.process_mut(at);
         process.action = action.map(|action| (input.clone(), action.to_owned()));
         let inbox = process.inbox.get().cloned().expect("a node that is up has an inbox");
-        let host = self.whole().nodes[at].host.clone();
-        host.state().is_ticked = input == Input::Tick;
+        self.host(at).allow_tick(input == Input::Tick);
         self.call_handle(at, |handle| async move {
             if let Input::Message(message) = input {
                 inbox.deliver(message);
@@ -67,7 +65,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
                 handle.status().await;
             }
         });
-        host.state().is_ticked = false;
+        self.host(at).allow_tick(false);
         self.process_mut(at).action = None;
     }
 
@@ -136,7 +134,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     ) {
         let node = &self.whole().nodes[at];
         let handle = node.process.handle.clone().expect("a node that is up has a handle");
-        node.host.spawn(Box::pin(call(handle)));
+        node.host.machine.spawn(Box::pin(call(handle)));
         self.settle_whole();
     }
 }

@@ -1,17 +1,16 @@
 //! Checks and records the steps of whole nodes.
 
 use raft_core::ports::{LogStore, StateMachine};
-use raft_core::{Effect, Input, LogId, LogIndex, Persist, RequestId, Response, SnapshotTaken};
+use raft_core::{Effect, Input, Node, Persist, RequestId, Response};
 
 use crate::cluster::sim_cluster::Cluster;
 use crate::core_records::input_kind;
 use crate::trace::record::{CommandOutcome, RecordKind};
-use crate::whole_node::{Applying, Step};
 
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// A core has handled an input. Its driver executes the effects.
-    pub(super) fn on_stepped(&mut self, at: usize, step: Step) {
-        let Step { input, effects, core } = step;
+    pub(super) fn on_stepped(&mut self, at: usize, step: (Input, Vec<Effect>, Node)) {
+        let (input, effects, core) = step;
         self.events += 1;
         // Requests begin in the state before the step.
         let request = self.on_request_taken(at, &input);
@@ -20,7 +19,9 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         node.core = Some(core);
         let record = request.unwrap_or_else(|| self.record_input(at, &input));
         self.process_mut(at).last_step = Some(record);
-        self.on_progress(at, &input, record);
+        let mut applying = std::mem::take(&mut self.process_mut(at).applying);
+        applying.on_input(&mut self.feed(at), &input, record);
+        self.process_mut(at).applying = applying;
         let explained = self.check_step(at, &effects, record);
         for effect in effects {
             self.observe_effect(at, effect, record);
@@ -45,10 +46,9 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.process(at).last_step.unwrap_or_else(|| self.recorder.last())
     }
 
-    /// The id under which the checker knows a request of a core: each process counts its own from 1.
+    /// The id under which the checker knows a request of a core.
     pub(super) fn checked_id(&self, at: usize, id: RequestId) -> RequestId {
-        let node = &self.nodes[at];
-        RequestId((node.id.get() * 10_000 + node.starts) * 1_000_000_000 + id.get())
+        self.process(at).applying.checked_id(id)
     }
 
     fn record_input(&mut self, at: usize, input: &Input) -> u64 {
@@ -66,12 +66,9 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             }
             self.checker.on_received(message);
         } else if let Input::Applied(index) = input {
-            let done = process.applying.iter().take_while(|(work, _)| work.index() <= *index);
-            if let Some((work, record)) = done.last() {
-                cause = Some(*record);
-                if let Applying::Restore(last) = *work {
-                    kind = Some(RecordKind::SnapshotRestored { last });
-                }
+            if let Some((record, restored)) = process.applying.last_up_to(*index) {
+                cause = Some(record);
+                kind = restored.map(|last| RecordKind::SnapshotRestored { last }).or(kind);
             }
         } else if let Input::Persisted(_) = input {
             cause = self.nodes[at].unreported.take().map(|(_, record)| record);
@@ -84,71 +81,15 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         }
     }
 
-    /// What an input reports about the state machine.
-    fn on_progress(&mut self, at: usize, input: &Input, record: u64) {
-        if let Input::Applied(last) = input {
-            self.on_applied_up_to(at, *last, record);
-        } else if let Input::ApplyFailed(failure) = input {
-            self.on_applied_up_to(at, failure.index.previous(), record);
-            // The core requests the failed entry and those after it again, unless a snapshot replaces them.
-            let applying = &mut self.process_mut(at).applying;
-            let kept = applying.iter().position(|(work, _)| matches!(work, Applying::Restore(_)));
-            applying.drain(..kept.unwrap_or(applying.len()));
-        } else if let Input::DurablyApplied(index)
-        | Input::SnapshotTaken(SnapshotTaken::Durable { last: LogId { index, .. } }) =
-            input
-        {
-            self.checker.on_durably_applied(at, *index);
-        }
-    }
-
-    fn on_applied_up_to(&mut self, at: usize, last: LogIndex, record: u64) {
-        let process = self.process_mut(at);
-        if std::mem::take(&mut process.is_starting) && process.applying.is_empty() {
-            return self.checker.on_applied_before(at, last);
-        }
-        let done = process.applying.partition_point(|(work, _)| work.index() <= last);
-        for (work, _) in process.applying.drain(..done).collect::<Vec<_>>() {
-            match work {
-                Applying::Entry(entry, request) => {
-                    self.checker.on_apply(at, &entry, record);
-                    if let Some(request) = request {
-                        self.checker.on_acknowledged(at, &entry, record);
-                        self.checker.on_proposal_applied(
-                            self.checked_id(at, request),
-                            &entry,
-                            record,
-                        );
-                    }
-                }
-                Applying::Restore(last) => self.checker.on_restore(at, last, record),
-            }
-        }
-    }
-
     fn observe_effect(&mut self, at: usize, effect: Effect, record: u64) {
-        match effect {
-            Effect::Persist(change) => self.start_persist(at, change, record),
-            Effect::Send(message) | Effect::SendUrgent(message) | Effect::SendSnapshot(message) => {
-                self.checker.on_send(&message, record);
-            }
-            Effect::FetchEntries(request) => self.nodes[at].fetches.push_back((request, record)),
-            Effect::Apply(batch) => {
-                let work =
-                    batch.iter().map(|next| Applying::Entry(next.entry.clone(), next.request));
-                self.process_mut(at).applying.extend(work.map(|work| (work, record)));
-            }
-            Effect::RestoreSnapshot(last) => {
-                self.process_mut(at).applying.push_back((Applying::Restore(last), record));
-            }
-            Effect::Compact(base) => {
-                self.checker.on_compact(at, base.index, record);
-                self.record_at(at, RecordKind::Compacted { base }, Some(record));
-            }
-            Effect::TakeSnapshot => {}
-            Effect::Respond(response) => self.observe_response(at, response, record),
-            Effect::Event(event) => self.on_event(at, event, record),
-            Effect::Halt(reason) => self.on_halt(at, &reason, record),
+        let cause = self.feed(at).on_effect(&effect, record);
+        self.process_mut(at).applying.on_effect(&effect, record);
+        if let Effect::Persist(change) = effect {
+            self.nodes[at].persists.push_back((change, cause));
+        } else if let Effect::FetchEntries(request) = effect {
+            self.nodes[at].fetches.push_back((request, record));
+        } else if let Effect::Respond(response) = effect {
+            self.observe_response(at, response, record);
         }
     }
 

@@ -7,20 +7,17 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use raft_core::ports::{
-    LogStore, SnapshotOffer, SnapshotOutcome, SnapshotRefusal, SnapshotResponse, SnapshotTransfer,
-    StateMachine,
+    LogStore, SnapshotOffer, SnapshotOutcome, SnapshotRefusal, SnapshotTransfer, StateMachine,
 };
 use raft_core::{NodeId, SendOutcome};
 
 use crate::cluster::chunks::CHUNKS;
 use crate::cluster::sim_cluster::Cluster;
 use crate::network::{InFlight, Transfer, slot_of};
+use crate::simulation::Reception;
 use crate::snapshot::Snapshot;
 use crate::trace::record::{Loss, RecordKind};
 use crate::whole_node::OpenTransfer;
-
-/// The most bytes that are read and written with one call.
-const CALL_BYTES_MAX: u64 = 1 << 20;
 
 /// The sender and the receiver of a transfer.
 type Ends = (NodeId, NodeId);
@@ -35,7 +32,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             Snapshot { last: offer.last, data: Bytes::new(), commands: None, damaged: false };
         let transfer = Transfer { snapshot, starts: Some(self.nodes[at].starts) };
         let id = self.network.emit_snapshot(offer.message.clone(), transfer, record);
-        let open = OpenTransfer { from, to, data, into: None, offset: 0, outcome: None };
+        let open = OpenTransfer { from, to, data, reception: None, outcome: None };
         self.whole().transfers().insert(id, open);
         self.whole_mut().offers.insert((from, offer.last), offer);
     }
@@ -63,19 +60,19 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let _context = runtime.enter();
         let mut transfers = self.whole().transfers();
         let open = transfers.get_mut(&in_flight.id).ok_or(Loss::CutOff)?;
-        let finished = open.into.take().ok_or(Loss::CutOff)?.finish();
-        finished.map_err(|refusal| on_refused(open, refusal))
+        let outcome = open.reception.take().ok_or(Loss::CutOff)?.finish();
+        if outcome == SnapshotOutcome::Accepted { Ok(()) } else { Err(on_ended(open, outcome)) }
     }
 
     /// The message of a transfer has arrived or is lost. The sender learns that, if it still waits.
     pub(in crate::cluster) fn close_transfer(&mut self, id: u64, outcome: SendOutcome) {
         let Some(open) = self.whole().transfers().remove(&id) else { return };
-        let OpenTransfer { to, data, into, offset, outcome: known, .. } = open;
+        let OpenTransfer { to, data, reception, outcome: known, .. } = open;
         if let Some(SnapshotOutcome::Refused(refusal)) = &known {
             let (why, lost) = (refusal.to_string(), self.recorder.last());
             self.record_at(slot_of(to), RecordKind::MessageRefused { why }, Some(lost));
         }
-        drop(into);
+        let offset = reception.map_or(0, |reception| reception.offset);
         data.ended(known.unwrap_or_else(|| match outcome {
             SendOutcome::Delivered => SnapshotOutcome::Accepted,
             SendOutcome::Failed => {
@@ -93,10 +90,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             all.partition(|(_, open)| is_selected((open.from, open.to)));
         *transfers = kept;
         drop(transfers);
-        for (id, OpenTransfer { from, data, into, .. }) in cancelled {
+        for (id, OpenTransfer { from, data, reception, .. }) in cancelled {
             let mut outbox = self.network.outboxes[slot_of(from)].iter();
-            let is_lost = into.is_some() || outbox.any(|next| next.id == id && !next.held);
-            drop(into);
+            let is_lost = reception.is_some() || outbox.any(|next| next.id == id && !next.held);
+            drop(reception);
             data.ended(SnapshotOutcome::Cancelled);
             if is_lost {
                 self.drop_id(id, Loss::CutOff);
@@ -111,7 +108,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Breaks those of these transfers whose offers were accepted.
     pub(super) fn break_receptions(&mut self, is_selected: impl Fn(Ends) -> bool) {
         let is_broken =
-            |open: &OpenTransfer| open.into.is_some() && is_selected((open.from, open.to));
+            |open: &OpenTransfer| open.reception.is_some() && is_selected((open.from, open.to));
         let transfers = self.whole().transfers();
         let ids: Vec<u64> =
             transfers.iter().filter(|(_, open)| is_broken(open)).map(|(&id, _)| id).collect();
@@ -134,7 +131,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let sent = self.whole().offers.get(&(from, snapshot.last)).ok_or(Loss::CutOff)?;
         let offer = SnapshotOffer { message: in_flight.message.clone(), ..sent.clone() };
         let transfers = self.whole().transfers();
-        let is_accepted = transfers.get(&in_flight.id).is_some_and(|open| open.into.is_some());
+        let is_accepted = transfers.get(&in_flight.id).is_some_and(|open| open.reception.is_some());
         drop(transfers);
         if !is_accepted && self.pass_offer(in_flight.id, (from, to), &offer)? {
             return Ok(true);
@@ -143,9 +140,12 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let _context = runtime.enter();
         let mut transfers = self.whole().transfers();
         let open = transfers.get_mut(&in_flight.id).ok_or(Loss::CutOff)?;
-        let (offset, size) = (open.offset, offer.size_bytes);
+        let reception = open.reception.as_mut().ok_or(Loss::CutOff)?;
+        let (offset, size) = (reception.offset, offer.size_bytes);
         let end = size.min(offset.saturating_add(size.div_ceil(parts)));
-        copy(open, end, snapshot.damaged)?;
+        reception
+            .copy(&mut *open.data, end, snapshot.damaged)
+            .map_err(|end| on_ended(open, end))?;
         drop(transfers);
         // Data that arrives at once has only the record of its message.
         if (offset, end) != (0, size) && offset < end {
@@ -163,45 +163,26 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let inbox = self.inbox(ends.1).ok_or(Loss::ReceiverDown)?;
         let runtime = self.whole().executor.runtime();
         let _context = runtime.enter();
-        match (inbox.snapshot_offered(ends.0, offer), self.whole().transfers().get_mut(&id)) {
-            (SnapshotResponse::Complete, _) => Ok(true),
-            (SnapshotResponse::Refuse(refusal), Some(open)) => Err(on_refused(open, refusal)),
-            (SnapshotResponse::Refuse(refusal), None) => Err(loss_for(&refusal)),
-            (SnapshotResponse::Receive { offset, into }, Some(open)) => {
-                (open.offset, open.into) = (offset, Some(into));
+        match (Reception::begin(&*inbox, ends.0, offer), self.whole().transfers().get_mut(&id)) {
+            (Err(SnapshotOutcome::Accepted), _) => Ok(true),
+            (Err(outcome), Some(open)) => Err(on_ended(open, outcome)),
+            (Err(outcome), None) => Err(loss_for(&outcome)),
+            (Ok(reception), Some(open)) => {
+                open.reception = Some(reception);
                 Ok(false)
             }
-            (SnapshotResponse::Receive { .. }, None) => Err(Loss::CutOff),
+            (Ok(_), None) => Err(Loss::CutOff),
         }
     }
 }
 
-/// Passes the data up to this offset from the sender to the receiver.
-fn copy(open: &mut OpenTransfer, end: u64, is_damaged: bool) -> Result<(), Loss> {
-    while open.offset < end {
-        let (offset, length) = (open.offset, CALL_BYTES_MAX.min(end - open.offset));
-        let mut chunk = vec![0; usize::try_from(length).expect("a chunk fits into the memory")];
-        if let Err(failure) = open.data.read_at(offset, &mut chunk) {
-            open.outcome = Some(SnapshotOutcome::Broken { offset, reason: failure.reason });
-            return Err(Loss::Damaged);
-        }
-        if is_damaged && let Some(last) = chunk.last_mut() {
-            *last ^= 1;
-        }
-        let written = open.into.as_mut().ok_or(Loss::CutOff)?.write_at(offset, &chunk);
-        written.map_err(|refusal| on_refused(open, refusal))?;
-        open.offset += length;
-    }
-    Ok(())
+fn on_ended(open: &mut OpenTransfer, outcome: SnapshotOutcome) -> Loss {
+    loss_for(open.outcome.insert(outcome))
 }
 
-fn on_refused(open: &mut OpenTransfer, refusal: SnapshotRefusal) -> Loss {
-    let loss = loss_for(&refusal);
-    open.outcome = Some(SnapshotOutcome::Refused(refusal));
-    loss
-}
-
-const fn loss_for(refusal: &SnapshotRefusal) -> Loss {
+const fn loss_for(outcome: &SnapshotOutcome) -> Loss {
+    // Otherwise the sender cannot read its data.
+    let SnapshotOutcome::Refused(refusal) = outcome else { return Loss::Damaged };
     match refusal {
         SnapshotRefusal::Busy | SnapshotRefusal::NotWanted(_) => Loss::Busy,
         SnapshotRefusal::Corrupt(_) => Loss::Damaged,

@@ -86,7 +86,7 @@ pub(super) async fn stay_calm(hosts: &Arc<Hosts>) {
     let is_cut = from != to && world.one_in(2);
     world.log(format_args!("a calm phase; the link from {from} to {to} is cut: {is_cut}"));
     if is_cut {
-        hosts.network.cut(from, to);
+        hosts.machines.network.cut(from, to);
     }
     for _ in 0..3 {
         sleep(hosts.setup.election_timeout * 4).await;
@@ -101,7 +101,7 @@ pub(super) async fn stay_calm(hosts: &Arc<Hosts>) {
     }
     sleep(hosts.setup.election_timeout * 4).await;
     hosts.groups.iter().for_each(|group| group.state().is_calm = false);
-    hosts.network.heal(from, to);
+    hosts.machines.network.heal(from, to);
 }
 
 /// A host fails, its disk stalls, or one of its leaders stops. No request arrives, and each group gets a leader all the same.
@@ -119,7 +119,7 @@ pub(super) async fn lose_host(hosts: &Arc<Hosts>) {
             false
         }
         (1, _) => {
-            hosts.ids().into_iter().for_each(|other| hosts.network.cut(other, lost));
+            hosts.ids().into_iter().for_each(|other| hosts.machines.network.cut(other, lost));
             true
         }
         (2, Some(leader)) => {
@@ -157,7 +157,7 @@ pub(super) async fn lose_host(hosts: &Arc<Hosts>) {
     while hosts.machine(lost).hangs() {
         sleep(hosts.setup.election_timeout).await;
     }
-    hosts.ids().into_iter().for_each(|other| hosts.network.heal(other, lost));
+    hosts.ids().into_iter().for_each(|other| hosts.machines.network.heal(other, lost));
 }
 
 /// The state machines of one group hang, and it is flooded. The others serve.

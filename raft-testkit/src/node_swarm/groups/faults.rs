@@ -63,9 +63,7 @@ impl Fault {
             }
             5 => {
                 self.log("pauses");
-                machine.pause();
-                sleep(time).await;
-                machine.resume();
+                hosts.machines.pause(node, time).await;
             }
             6..=8 => self.cut().await,
             9 => {
@@ -85,7 +83,7 @@ impl Fault {
                 self.log("changes of clocks and network");
                 let percent = hosts.world.random(|prng| *prng.pick(&[50, 90, 100, 200]));
                 machine.change_clock(time, percent);
-                hosts.network.set_conditions(hosts.world.random(Conditions::random));
+                hosts.machines.network.set_conditions(hosts.world.random(Conditions::random));
             }
         }
         sleep(until.saturating_sub(hosts.world.elapsed())).await;
@@ -121,9 +119,7 @@ impl Fault {
         if world.one_in(2) {
             links.retain(|_| world.one_in(2));
         }
-        links.iter().for_each(|&(from, to)| self.hosts.network.cut(from, to));
-        sleep(self.time).await;
-        links.iter().for_each(|&(from, to)| self.hosts.network.heal(from, to));
+        self.hosts.machines.cut(links, self.time).await;
     }
 
     async fn lose_disk(&self) {

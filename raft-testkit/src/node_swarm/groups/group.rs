@@ -10,10 +10,11 @@ use raft_server_node::BoxError;
 
 use crate::history::History;
 use crate::node_swarm::nodes::bootstrap_membership;
-use crate::node_swarm::observed::ObservedMachine;
+use crate::node_swarm::observed::ObservedNode;
 use crate::node_swarm::observer::Observer;
-use crate::node_swarm::shared::{SIMULATED_FAULT, Shared};
+use crate::node_swarm::shared::Shared;
 use crate::node_swarm::workload::Workload;
+use crate::simulation::{Machine, Port, SIMULATED_FAULT};
 
 /// One group. Its members are the hosts from 1 to `size`.
 pub(super) struct Group {
@@ -72,19 +73,23 @@ impl Group {
         node.get() <= self.size
     }
 
-    pub(super) fn open(&self, identity: Identity) -> Result<Box<dyn StateMachine>, BoxError> {
+    pub(super) fn open(
+        &self,
+        machine: &Arc<Machine>,
+        identity: Identity,
+    ) -> Result<Box<dyn StateMachine>, BoxError> {
         if self.state().unopened == Some(identity.node) {
             return Err(SIMULATED_FAULT.into());
         }
         self.on_identity(identity);
-        Ok(Box::new(ObservedMachine {
-            node: identity.node,
-            shared: Arc::clone(&self.shared),
-            observer: Arc::clone(&self.observer),
-            machine: self.workload.open(identity)?,
-            fails: true,
-            stored: Arc::default(),
-        }))
+        let host = machine.with(self.observed(machine, identity.node));
+        Ok(Box::new(Port::new(&host, Some(self.workload.open(identity)?))))
+    }
+
+    pub(super) fn observed(&self, machine: &Arc<Machine>, node: NodeId) -> ObservedNode {
+        let (shared, observer) = (Arc::clone(&self.shared), Arc::clone(&self.observer));
+        let machine = Arc::clone(machine);
+        ObservedNode { node, machine, shared, observer, fails: true, stored: Arc::default() }
     }
 
     /// A member with another incarnation has nothing of its predecessor.

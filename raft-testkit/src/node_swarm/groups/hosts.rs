@@ -13,20 +13,18 @@ use tokio::time::sleep;
 
 use super::group::Group;
 use super::setup::Setup;
-use super::simulation::GroupMachine;
+use super::simulation::Member;
 use super::statistics::GroupStatistics;
 use crate::node_swarm::clients::Client;
 use crate::node_swarm::conditions::Conditions;
-use crate::node_swarm::disk::FaultyLogStore;
-use crate::node_swarm::machine::Machine;
+use crate::node_swarm::machines::Machines;
 use crate::node_swarm::members::Members;
-use crate::node_swarm::network::Network;
 use crate::node_swarm::observer::Observer;
 use crate::node_swarm::observers::Observers;
 use crate::node_swarm::replayed;
-use crate::node_swarm::settings::has_ample_space;
-use crate::node_swarm::shared::{SIMULATED_FAULT, Shared};
+use crate::node_swarm::shared::Shared;
 use crate::node_swarm::workload::Workload;
+use crate::simulation::{Machine, SIMULATED_FAULT};
 
 const FIRST_INCARNATION: Incarnation = Incarnation(1);
 /// By how much that of a new disk is later: more than a group is created on one.
@@ -37,19 +35,13 @@ pub(super) struct Hosts {
     pub(super) world: Arc<Shared>,
     pub(super) setup: Setup,
     pub(super) groups: Vec<Arc<Group>>,
-    pub(super) network: Arc<Network>,
-    observers: Observers,
-    places: BTreeMap<NodeId, Place>,
+    pub(super) machines: Machines,
+    places: BTreeMap<NodeId, Mutex<Place>>,
     pub(super) statistics: Mutex<GroupStatistics>,
 }
 
 /// The place of a host, which outlives its processes.
-struct Place {
-    machine: Arc<Machine>,
-    state: Mutex<PlaceState>,
-}
-
-pub(super) struct PlaceState {
+pub(super) struct Place {
     incarnation: Incarnation,
     log: MemLogStore,
     pub(super) snapshots: MemSnapshotStores,
@@ -69,27 +61,23 @@ impl Hosts {
         let observers =
             Observers::Groups(groups.iter().map(|it| Arc::clone(&it.observer)).collect());
         let conditions = world.random(Conditions::random);
-        let place = |id| {
-            let machine = Arc::new(Machine::new(Arc::clone(world)));
-            (NodeId(id), Place { machine, state: Mutex::new(PlaceState::empty(FIRST_INCARNATION)) })
-        };
+        let place = |id| (NodeId(id), Mutex::new(Place::empty(FIRST_INCARNATION)));
         Self {
             world: Arc::clone(world),
             setup,
             groups,
-            network: Arc::new(Network::new(observers.clone(), world, conditions)),
-            observers,
+            machines: Machines::new(world, setup.hosts, observers, conditions),
             places: (1..=setup.hosts).map(place).collect(),
             statistics: Mutex::default(),
         }
     }
 
     pub(super) fn ids(&self) -> Vec<NodeId> {
-        self.places.keys().copied().collect()
+        self.machines.ids()
     }
 
     pub(super) fn machine(&self, node: NodeId) -> &Arc<Machine> {
-        &self.places[&node].machine
+        self.machines.get(node)
     }
 
     pub(super) fn host(&self, node: NodeId) -> Option<GroupHost> {
@@ -117,9 +105,7 @@ impl Hosts {
 
     /// Kills the process of a host.
     pub(super) fn crash(&self, node: NodeId) {
-        self.machine(node).crash();
-        self.observers.with(node).for_each(|observer| observer.on_crashed(node));
-        self.network.leave(node);
+        self.machines.crash(node);
         let running = self.place(node).running.take();
         drop(running);
     }
@@ -128,11 +114,11 @@ impl Hosts {
     pub(super) fn wipe(&self, node: NodeId) {
         self.crash(node);
         let mut place = self.place(node);
-        *place = PlaceState::empty(Incarnation(place.incarnation.get() + INCARNATIONS_OF_A_DISK));
+        *place = Place::empty(Incarnation(place.incarnation.get() + INCARNATIONS_OF_A_DISK));
     }
 
-    pub(super) fn place(&self, node: NodeId) -> MutexGuard<'_, PlaceState> {
-        self.places[&node].state.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn place(&self, node: NodeId) -> MutexGuard<'_, Place> {
+        self.places[&node].lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Starts a process of this host whenever none runs, for as long as the run lasts.
@@ -164,8 +150,8 @@ impl Hosts {
         self.place(node).running = Some(host.clone());
         self.machine(node).spawn(Box::pin(Arc::clone(&self).watch(node, host.events())));
         loop {
-            let groups = self.groups.clone();
-            let open = move |identity: Identity| groups[place_of(identity.group)].open(identity);
+            let (groups, machine) = (self.groups.clone(), Arc::clone(self.machine(node)));
+            let open = move |it: Identity| groups[place_of(it.group)].open(&machine, it);
             for (group, error) in host.recover(open).await.failed {
                 self.on_error(node, group, &error);
             }
@@ -197,7 +183,7 @@ impl Hosts {
             (false, true) if self.world.one_in(4) => Start::join(),
             (true | false, _) => return,
         };
-        let created = match group.open(identity) {
+        let created = match group.open(self.machine(identity.node), identity) {
             Ok(machine) => host.create(group.id, start, machine).await.map(drop),
             Err(error) => Err(GroupError::Open(error)),
         };
@@ -232,21 +218,15 @@ impl Hosts {
 
     fn builder(&self, node: NodeId) -> GroupHostBuilder {
         let (world, machine, place) = (&self.world, self.machine(node), self.place(node));
-        let store = FaultyLogStore {
-            node,
-            store: place.log.restarted(),
-            machine: Arc::clone(machine),
-            shared: Arc::clone(world),
-            observers: self.observers.clone(),
-            fails: true,
-        };
         let incarnation = place.incarnation;
-        let (network, joining) = (Arc::clone(&self.network), Arc::clone(machine));
-        let (groups, machine) = (self.groups.clone(), Arc::clone(machine));
+        let (network, joining) = (Arc::clone(&self.machines.network), Arc::clone(machine));
+        let (groups, machine, of_all) =
+            (self.groups.clone(), Arc::clone(machine), Arc::clone(world));
         let simulation = move |group: Option<GroupId>| -> Arc<dyn SimulatedHost> {
             let Some(group) = group else { return Arc::new(machine.host()) };
             let group = Arc::clone(&groups[place_of(group)]);
-            Arc::new(GroupMachine { host: machine.observed_host(&group.observer), node, group })
+            let (observed, world) = (group.observed(&machine, node), Arc::clone(&of_all));
+            Arc::new(machine.with(Member { observed, world, group }))
         };
         let builder = GroupHost::builder(Identity {
             cluster: ClusterId(1),
@@ -260,10 +240,8 @@ impl Hosts {
         .spread_leaders(self.setup.spreads_leaders)
         .recording(replayed::ring_bytes(self.setup.seed) * self.groups.len())
         .peers(self.ids().into_iter().map(|id| PeerAddress::new(id, "")).collect())
-        .snapshot_options(
-            move |it| if has_ample_space(node) { it.disk(0, || Ok(1 << 40)) } else { it },
-        )
-        .store(store)
+        .snapshot_options(self.machines.measuring(node))
+        .store(self.machines.open_log(node, &place.log, true))
         .snapshots(place.snapshots.restarted())
         .connect(move |inbox| Ok(network.join((node, incarnation), joining, inbox)));
         match self.setup.sleep_after {
@@ -273,7 +251,7 @@ impl Hosts {
     }
 }
 
-impl PlaceState {
+impl Place {
     fn empty(incarnation: Incarnation) -> Self {
         let (log, snapshots) = (MemLogStore::new(), MemSnapshotStores::new());
         Self { incarnation, log, snapshots, running: None, down_until: Duration::ZERO }

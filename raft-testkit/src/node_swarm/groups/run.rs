@@ -13,7 +13,6 @@ use super::setup::Setup;
 use super::statistics::GroupStatistics;
 use super::{aftermath, faults};
 use crate::node_swarm::clients::Client;
-use crate::node_swarm::conditions::Conditions;
 use crate::node_swarm::members::Members;
 use crate::node_swarm::replayed;
 use crate::node_swarm::run::paused_runtime;
@@ -73,8 +72,7 @@ pub(super) fn run(seed: u64, workloads: &Workloads, traces: bool) -> Outcome {
 }
 
 async fn run_on(hosts: &Arc<Hosts>) {
-    let (world, network) = (&hosts.world, Arc::clone(&hosts.network));
-    tokio::spawn(async move { network.run().await });
+    let world = &hosts.world;
     for node in hosts.ids() {
         tokio::spawn(Arc::clone(hosts).keep_running(node));
     }
@@ -87,8 +85,7 @@ async fn run_on(hosts: &Arc<Hosts>) {
     faults::cause_faults(hosts, world.millis(5_000..25_000)).await;
     world.end_faults();
     hosts.groups.iter().for_each(|group| group.shared.end_faults());
-    hosts.network.set_conditions(Conditions::GOOD);
-    hosts.ids().into_iter().for_each(|node| hosts.machine(node).change_clock(Duration::ZERO, 100));
+    hosts.machines.repair();
     clients.join_all().await;
 
     aftermath::recover(hosts).await;

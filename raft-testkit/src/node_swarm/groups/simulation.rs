@@ -1,46 +1,36 @@
-//! A machine as one group of its host sees it.
+//! The harness of a member of a group.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft_core::{Effect, Event, Input, Node, NodeId, RoleCause, RoleKind};
-use raft_server_node::{NodeTask, NodeThread, SimulatedHost};
+use raft_core::{Effect, Event, Input, Node, RoleCause, RoleKind};
+use raft_server_node::NodeThread;
 
 use super::group::Group;
-use crate::node_swarm::machine::ProcessHost;
+use crate::node_swarm::observed::ObservedNode;
+use crate::node_swarm::shared::Shared;
+use crate::simulation::Harness;
 
 /// Checks the rules between groups, and lets the state machine of this group alone hang.
-pub(super) struct GroupMachine {
-    pub(super) host: ProcessHost,
-    pub(super) node: NodeId,
+pub(super) struct Member {
+    pub(super) observed: ObservedNode,
+    pub(super) world: Arc<Shared>,
     pub(super) group: Arc<Group>,
 }
 
-impl SimulatedHost for GroupMachine {
-    fn now(&self) -> Duration {
-        self.host.now()
-    }
-
-    fn time_until(&self, reading: Duration) -> Duration {
-        self.host.time_until(reading)
-    }
-
-    fn work_time(&self, thread: NodeThread) -> Duration {
-        let hangs = self.group.state().hangs.get(&self.node).copied();
+impl Harness for Member {
+    fn work_time_min(&self, thread: NodeThread) -> Duration {
+        let hangs = self.group.state().hangs.get(&self.observed.node).copied();
         let until = hangs.filter(|_| thread == NodeThread::Apply).unwrap_or_default();
-        self.host.work_time(thread).max(until.saturating_sub(self.group.shared.elapsed()))
-    }
-
-    fn spawn(&self, task: NodeTask) {
-        self.host.spawn(task);
+        until.saturating_sub(self.group.shared.elapsed())
     }
 
     fn core_started(&self, core: &Node) {
-        self.host.core_started(core);
+        self.observed.core_started(core);
     }
 
-    fn core_stepped(&self, input: &Input, effects: &[Effect], core: &Node) {
-        let (node, shared) = (self.node, &self.group.shared);
+    fn core_stepped(&self, clock: Duration, input: &Input, effects: &[Effect], core: &Node) {
+        let (node, shared) = (self.observed.node, &self.group.shared);
         if let Input::Message(message) = input
             && message.group != self.group.id
         {
@@ -61,11 +51,12 @@ impl SimulatedHost for GroupMachine {
             let observed = format!("node {node} begins term {}", core.term());
             shared.violate("no term rises while a quorum hears its leader", &observed);
         }
-        self.host.core_stepped(input, effects, core);
+        self.group.observer.core_stepped(clock, input, effects, core);
+        self.observed.delay_restore(effects, &self.world);
     }
 
     fn core_ended(&self, core: &Node) {
-        self.host.core_ended(core);
+        self.observed.core_ended(core);
     }
 }
 

@@ -8,10 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::ports::{
-    Inbox, IncomingSnapshot, PeerRefusal, SnapshotOffer, SnapshotOutcome, SnapshotResponse,
-    SnapshotTransfer,
-};
+use raft_core::ports::{Inbox, SnapshotOffer, SnapshotOutcome, SnapshotTransfer};
 use raft_core::{LogId, Message, NodeId, wire};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -19,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use super::conditions::{Conditions, random_delay};
 use super::observers::Observers;
 use super::shared::Shared;
-use crate::endpoints::{Endpoints, Notice};
+use crate::simulation::{Endpoints, Notice, Reception};
 use crate::trace::record::{Loss, RecordKind};
 
 /// The size of the chunks of a snapshot: small, so that transfers are interrupted.
@@ -59,14 +56,13 @@ struct State {
 struct SnapshotLink {
     number: u64,
     /// The receiving end, between two chunks.
-    into: Option<Box<dyn IncomingSnapshot>>,
+    into: Option<Reception>,
 }
 
 enum NetworkEvent {
     Arrives { to: NodeId, frame: Bytes },
     HostMessage { from: NodeId, to: NodeId, payload: Bytes },
-    Unreachable { at: NodeId, peer: NodeId },
-    Refused { at: NodeId, by: NodeId, refusal: PeerRefusal },
+    Notice(Notice),
 }
 
 impl Network {
@@ -92,7 +88,7 @@ impl Network {
     }
 
     /// Delivers what is due, for as long as the run lasts.
-    pub(super) async fn run(&self) {
+    pub(super) async fn run(self: Arc<Self>) {
         loop {
             let next = self.state().events.first_key_value().map(|(&(at, _), _)| at);
             let now = self.shared.elapsed();
@@ -112,7 +108,7 @@ impl Network {
                 let Some(inbox) = self.inbox(to) else { return };
                 match wire::decode(&frame) {
                     // The connection was closed meanwhile.
-                    Ok(message) if self.refuse_each_other(message.from, to) => {
+                    Ok(message) if self.state().endpoints.refuse_each_other(message.from, to) => {
                         self.lose(&message, Loss::Network);
                     }
                     Ok(message) => {
@@ -130,15 +126,8 @@ impl Network {
                     inbox.deliver_from_host(from, payload);
                 }
             }
-            NetworkEvent::Unreachable { at, peer } => {
-                if let Some(inbox) = self.inbox(at) {
-                    inbox.peer_unreachable(peer);
-                }
-            }
-            NetworkEvent::Refused { at, by, refusal } => {
-                if let Some(inbox) = self.inbox(at) {
-                    inbox.refused_by_peer(by, refusal, "it has another membership");
-                }
+            NetworkEvent::Notice(notice) => {
+                self.inbox(notice.at).into_iter().for_each(|inbox| notice.deliver(&*inbox));
             }
         }
     }
@@ -190,11 +179,15 @@ impl Network {
         }
     }
 
-    /// A host learns soon that a peer is unreachable, or never.
     fn report_unreachable(&self, at: NodeId, peer: NodeId) {
-        if self.shared.one_in(2) {
+        self.notify(Notice { at, peer, refusal: None });
+    }
+
+    /// A host learns soon of a refusal. That a peer is unreachable it learns soon, or never.
+    fn notify(&self, notice: Notice) {
+        if notice.refusal.is_some() || self.shared.one_in(2) {
             let due = self.shared.elapsed() + self.shared.millis(1..100);
-            self.add(due, NetworkEvent::Unreachable { at, peer });
+            self.add(due, NetworkEvent::Notice(notice));
         }
     }
 
@@ -205,7 +198,7 @@ impl Network {
         if is_cut || self.shared.below(1_000) < conditions.lost {
             return self.lose(message, if is_cut { Loss::CutOff } else { Loss::Network });
         }
-        if self.refuse_each_other(message.from, message.to) {
+        if self.state().endpoints.refuse_each_other(message.from, message.to) {
             return self.lose(message, Loss::Network);
         }
         let mut frame = Vec::new();
@@ -257,32 +250,12 @@ impl Network {
     }
 
     fn inbox(&self, node: NodeId) -> Option<Arc<dyn Inbox>> {
-        self.state().endpoints.get(node).map(|endpoint| Arc::clone(&endpoint.inbox))
+        self.state().endpoints.inbox(node)
     }
 
     /// The number of the process of a node that runs.
     fn start_of(&self, node: NodeId) -> Option<u64> {
         self.state().endpoints.get(node).map(|endpoint| endpoint.start)
-    }
-
-    /// Whether both processes run, and at least one refuses the other.
-    fn refuse_each_other(&self, from: NodeId, to: NodeId) -> bool {
-        let endpoints = &self.state().endpoints;
-        let both_run = endpoints.get(from).is_some() && endpoints.get(to).is_some();
-        both_run && !endpoints.accept_each_other(from, to)
-    }
-
-    /// The hosts learn soon what has changed.
-    fn notify(&self, notices: Vec<Notice>) {
-        for Notice { at, peer, refusal } in notices {
-            match refusal {
-                None => self.report_unreachable(at, peer),
-                Some(refusal) => {
-                    let due = self.shared.elapsed() + self.shared.millis(1..100);
-                    self.add(due, NetworkEvent::Refused { at, by: peer, refusal });
-                }
-            }
-        }
     }
 
     /// The receiving process, if it is the one that a transfer began with and can be reached.
@@ -304,18 +277,14 @@ impl Network {
         if !self.connected(from, to, start) {
             return broken(0);
         }
-        let mut offset = match inbox.snapshot_offered(from, &transfer.offer) {
-            SnapshotResponse::Complete => return SnapshotOutcome::Accepted,
-            SnapshotResponse::Refuse(refusal) => return SnapshotOutcome::Refused(refusal),
-            SnapshotResponse::Receive { offset, into } => {
-                self.hold((from, to), number, into);
-                offset
-            }
-        };
+        match Reception::begin(&*inbox, from, &transfer.offer) {
+            Ok(into) => self.hold((from, to), number, into),
+            Err(outcome) => return outcome,
+        }
         if !self.shared.faults_ended() && self.shared.one_in(TRANSFERS_TO_SLOW) {
             sleep(self.shared.millis(1_000..4_000)).await;
         }
-        let mut chunk = vec![0; transfer.chunk_bytes(CHUNK_BYTES) as usize];
+        let chunk_bytes = u64::from(transfer.chunk_bytes(CHUNK_BYTES));
         loop {
             sleep(self.held_for((from, to)) + self.delay(3)).await;
             let receiving = {
@@ -327,35 +296,27 @@ impl Network {
             };
             let Some(mut into) = receiving else { return SnapshotOutcome::Cancelled };
             if !self.connected(from, to, start) {
-                return broken(offset);
+                return broken(into.offset);
             }
             if let Some(observer) = self.observers.of(transfer.offer.message.group) {
                 observer.on_chunk(from, transfer.offer.last);
             }
-            let left = usize::try_from(transfer.offer.size_bytes - offset).unwrap_or(usize::MAX);
-            if left == 0 {
-                return match into.finish() {
-                    Ok(()) => {
-                        self.shared.count(|count| count.snapshots += 1);
-                        SnapshotOutcome::Accepted
-                    }
-                    Err(refusal) => SnapshotOutcome::Refused(refusal),
-                };
+            if into.offset == transfer.offer.size_bytes {
+                let outcome = into.finish();
+                self.shared
+                    .count(|it| it.snapshots += u64::from(outcome == SnapshotOutcome::Accepted));
+                return outcome;
             }
-            let bytes = left.min(chunk.len());
-            if transfer.data.read_at(offset, &mut chunk[..bytes]).is_err() {
-                return broken(offset);
+            let end = transfer.offer.size_bytes.min(into.offset + chunk_bytes);
+            if let Err(outcome) = into.copy(&mut *transfer.data, end, false) {
+                return outcome;
             }
-            if let Err(refusal) = into.write_at(offset, &chunk[..bytes]) {
-                return SnapshotOutcome::Refused(refusal);
-            }
-            offset += bytes as u64;
             self.hold((from, to), number, into);
         }
     }
 
     /// Keeps the receiving end of a transfer, until the transfer ends or a process of it does.
-    fn hold(&self, link: (NodeId, NodeId), number: u64, into: Box<dyn IncomingSnapshot>) {
+    fn hold(&self, link: (NodeId, NodeId), number: u64, into: Reception) {
         if let Some(current) = self.state().transfers.get_mut(&link)
             && current.number == number
         {

@@ -1,22 +1,18 @@
-//! The network as the transport of a process.
+//! What the network does with the calls of a process's transport.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use raft_core::ports::{
-    Inbox, MembershipVersions, NotSent, PeerAddress, SnapshotOutcome, SnapshotTransfer, Transport,
-};
-use raft_core::{Incarnation, LogIndex, Message, NodeId};
+use raft_core::ports::{Inbox, SnapshotOutcome, SnapshotTransfer, Transport};
+use raft_core::{Incarnation, NodeId};
 use tokio::sync::watch;
 
 use super::{Network, NetworkEvent, SnapshotLink};
-use crate::endpoints::Endpoint;
 use crate::node_swarm::conditions::Conditions;
-use crate::node_swarm::machine::Machine;
+use crate::simulation::{Endpoint, Machine, SimulatedTransport, TransportCall};
 
-/// The transport of one process.
-pub(in crate::node_swarm) struct ProcessTransport {
+/// One process on the network. It leaves when it is dropped.
+struct Joined {
     network: Arc<Network>,
     machine: Arc<Machine>,
     node: NodeId,
@@ -32,55 +28,58 @@ impl Network {
         (node, incarnation): (NodeId, Incarnation),
         machine: Arc<Machine>,
         inbox: Arc<dyn Inbox>,
-    ) -> ProcessTransport {
+    ) -> impl Transport + use<> {
         let mut state = self.state();
         state.added += 1;
         let start = state.added;
         state.endpoints.join(node, Endpoint::new(start, inbox, incarnation));
         let stopped = watch::Sender::new(());
-        ProcessTransport { network: Arc::clone(self), machine, node, start, stopped }
+        let joined = Joined { network: Arc::clone(self), machine, node, start, stopped };
+        SimulatedTransport(move |call| joined.on_call(call))
     }
 }
 
-impl ProcessTransport {
+impl Joined {
+    fn on_call(&self, call: TransportCall) -> bool {
+        let (network, node) = (&self.network, self.node);
+        match call {
+            TransportCall::Send(_) if self.machine.is_down() => {}
+            TransportCall::Send(message) => network.send(&message),
+            TransportCall::SendToHost(to, payload) => return self.send_to_host(to, payload),
+            TransportCall::SetPeers(peers, versions) => {
+                let notices =
+                    network.state().endpoints.set_peers(node, self.start, &peers, versions);
+                notices.into_iter().for_each(|notice| network.notify(notice));
+            }
+            TransportCall::SendSnapshot(transfer) => self.send_snapshot(transfer),
+            TransportCall::CancelSnapshot(to) => {
+                drop(network.state().transfers.remove(&(node, to)))
+            }
+            TransportCall::FreeResources => {
+                self.leave();
+                self.stopped.send_replace(());
+            }
+        }
+        true
+    }
+
     /// Leaves the network, unless this process has left it. The transfers that it receives end.
     fn leave(&self) {
         if self.network.start_of(self.node) == Some(self.start) {
             self.network.leave(self.node);
         }
     }
-}
 
-impl Transport for ProcessTransport {
-    fn send(&self, message: Message) {
-        if !self.machine.is_down() {
-            self.network.send(&message);
-        }
-    }
-
-    fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {
+    fn send_to_host(&self, to: NodeId, payload: Bytes) -> bool {
         let (network, from) = (&self.network, self.node);
-        let start = network.start_of(to).ok_or(NotSent::Unreachable)?;
+        let Some(start) = network.start_of(to) else { return false };
         let Conditions { lost, delay_millis, .. } = network.state().conditions;
         let is_connected = !self.machine.is_down() && network.connected(from, to, start);
         if is_connected && network.shared.below(1_000) >= lost {
             let due = network.shared.elapsed() + network.delay(delay_millis);
             network.add(due, NetworkEvent::HostMessage { from, to, payload });
         }
-        Ok(())
-    }
-
-    fn set_peers(&self, peers: &[PeerAddress], membership_version: Option<LogIndex>) {
-        self.set_peers_of(peers, MembershipVersions::in_force(membership_version));
-    }
-
-    /// Ignores addresses.
-    fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
-        let notices = {
-            let mut state = self.network.state();
-            state.endpoints.set_peers(self.node, self.start, peers, versions)
-        };
-        self.network.notify(notices);
+        true
     }
 
     fn send_snapshot(&self, mut transfer: SnapshotTransfer) {
@@ -105,19 +104,9 @@ impl Transport for ProcessTransport {
             transfer.data.ended(outcome);
         }));
     }
-
-    fn cancel_snapshot(&self, to: NodeId) {
-        self.network.state().transfers.remove(&(self.node, to));
-    }
-
-    fn free_resources(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        self.leave();
-        self.stopped.send_replace(());
-        Box::pin(async {})
-    }
 }
 
-impl Drop for ProcessTransport {
+impl Drop for Joined {
     fn drop(&mut self) {
         self.leave();
     }

@@ -1,4 +1,4 @@
-//! The transport of a whole node: it passes every call to the cluster.
+//! The transport of a process: it passes every call to the network of the run.
 
 use std::pin::Pin;
 
@@ -18,10 +18,10 @@ pub(crate) enum TransportCall {
     FreeResources,
 }
 
-/// Passes each call to a function.
-pub(super) struct ReportingTransport<F>(pub(super) F);
+/// Passes each call to a function. That returns false for a host message whose receiver is known to be unreachable.
+pub(crate) struct SimulatedTransport<F>(pub(crate) F);
 
-impl<F: Fn(TransportCall) + Send + Sync + 'static> Transport for ReportingTransport<F> {
+impl<F: Fn(TransportCall) -> bool + Send + Sync + 'static> Transport for SimulatedTransport<F> {
     fn send(&self, message: Message) {
         self.0(TransportCall::Send(message));
     }
@@ -30,8 +30,7 @@ impl<F: Fn(TransportCall) + Send + Sync + 'static> Transport for ReportingTransp
         if payload.len() > HOST_MESSAGE_BYTES_MAX {
             return Err(NotSent::Unsupported);
         }
-        self.0(TransportCall::SendToHost(to, payload));
-        Ok(())
+        self.0(TransportCall::SendToHost(to, payload)).then_some(()).ok_or(NotSent::Unreachable)
     }
 
     fn set_peers(&self, peers: &[PeerAddress], membership_version: Option<LogIndex>) {

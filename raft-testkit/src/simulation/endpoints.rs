@@ -17,7 +17,7 @@ pub(crate) struct Endpoints(BTreeMap<NodeId, Endpoint>);
 pub(crate) struct Endpoint {
     /// Distinguishes the processes of a node.
     pub(crate) start: u64,
-    pub(crate) inbox: Arc<dyn Inbox>,
+    inbox: Arc<dyn Inbox>,
     incarnation: Incarnation,
     /// Each with the incarnation that is accepted, if only one is.
     peers: BTreeMap<NodeId, Option<Incarnation>>,
@@ -33,6 +33,16 @@ pub(crate) struct Notice {
     pub(crate) peer: NodeId,
     /// `None` if the connection is lost.
     pub(crate) refusal: Option<PeerRefusal>,
+}
+
+impl Notice {
+    /// Tells the host of node `at`.
+    pub(crate) fn deliver(self, inbox: &dyn Inbox) {
+        match self.refusal {
+            None => inbox.peer_unreachable(self.peer),
+            Some(refusal) => inbox.refused_by_peer(self.peer, refusal, "it has another membership"),
+        }
+    }
 }
 
 impl Endpoint {
@@ -68,6 +78,11 @@ impl Endpoints {
         self.0.get(&node)
     }
 
+    /// The inbox of a node whose transport runs.
+    pub(crate) fn inbox(&self, node: NodeId) -> Option<Arc<dyn Inbox>> {
+        self.get(node).map(|endpoint| Arc::clone(&endpoint.inbox))
+    }
+
     pub(crate) fn nodes(&self) -> impl Iterator<Item = NodeId> {
         self.0.keys().copied()
     }
@@ -85,6 +100,11 @@ impl Endpoints {
     pub(crate) fn accept_each_other(&self, one: NodeId, other: NodeId) -> bool {
         let (Some(first), Some(second)) = (self.get(one), self.get(other)) else { return false };
         first.refusal_of(other, second).is_none() && second.refusal_of(one, first).is_none()
+    }
+
+    /// Whether both processes run, and at least one refuses the other.
+    pub(crate) fn refuse_each_other(&self, one: NodeId, other: NodeId) -> bool {
+        self.get(one).is_some() && self.get(other).is_some() && !self.accept_each_other(one, other)
     }
 
     /// The host of a process sets its peers. Returns what the hosts learn.

@@ -1,0 +1,66 @@
+//! Runs the tasks of a machine in a random run: on the runtime, with work that takes a random time.
+
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Poll;
+use std::time::Duration;
+
+use raft_core::Timestamp;
+use raft_server_node::{NodeTask, NodeThread};
+use tokio::task::AbortHandle;
+
+use super::shared::Shared;
+use crate::node_clock::NodeClock;
+use crate::simulation::{Machine, Scheduler};
+
+/// How long a snapshot takes at most, in milliseconds.
+pub(super) const SNAPSHOT_MILLIS: u64 = 1_000;
+
+/// A task that runs so often without any time passing would do so for ever.
+const POLLS_MAX: u64 = 1_000_000;
+
+#[derive(Debug)]
+struct OnRuntime {
+    shared: Arc<Shared>,
+    tasks: Mutex<Vec<AbortHandle>>,
+}
+
+impl Machine {
+    /// A machine on which no process runs.
+    #[must_use]
+    pub fn new(shared: Arc<Shared>) -> Self {
+        let clock = NodeClock::showing(shared.now(), Timestamp(0).after(Duration::from_secs(1)));
+        Self::on(OnRuntime { shared, tasks: Mutex::default() }, clock)
+    }
+}
+
+impl Scheduler for OnRuntime {
+    fn now(&self) -> Timestamp {
+        self.shared.now()
+    }
+
+    /// Half of the work is done at once. Snapshots take long, so that much happens before they are durable.
+    fn work_time(&self, thread: NodeThread, millis_max: u64) -> Duration {
+        let most = if thread == NodeThread::Snapshot { SNAPSHOT_MILLIS } else { millis_max };
+        if self.shared.one_in(2) { Duration::ZERO } else { self.shared.millis(0..most + 1) }
+    }
+
+    fn spawn(&self, mut task: NodeTask) {
+        let (shared, mut polled_at, mut polls) = (Arc::clone(&self.shared), Timestamp(0), 0);
+        let task = tokio::spawn(poll_fn(move |context| {
+            let now = shared.now();
+            polls = if std::mem::replace(&mut polled_at, now) == now { polls + 1 } else { 0 };
+            if polls < POLLS_MAX {
+                return task.as_mut().poll(context);
+            }
+            shared.violate("nodes wait when there is nothing to do", "one does not");
+            Poll::Pending
+        }));
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner).push(task.abort_handle());
+    }
+
+    fn end_tasks(&self) {
+        let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
+        tasks.drain(..).for_each(|task| task.abort());
+    }
+}
