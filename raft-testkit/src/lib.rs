@@ -146,6 +146,7 @@
 //! ```
 
 pub mod altered;
+mod bandwidth;
 mod check;
 mod cluster;
 mod condition;

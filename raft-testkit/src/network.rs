@@ -1,8 +1,9 @@
 //! The outboxes of the nodes, the wire and the links.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
-use raft_core::{Message, NodeId};
+use raft_core::{Message, NodeId, Timestamp};
 
 use crate::selector::Selector;
 use crate::snapshot::Snapshot;
@@ -19,6 +20,8 @@ pub(crate) struct InFlight {
     pub(crate) cause: Option<u64>,
     /// Only actions whose selector matches it move it.
     pub(crate) held: bool,
+    /// When its link has sent it.
+    pub(crate) arrives_at: Timestamp,
     /// The snapshot that it installs.
     pub(crate) transfer: Option<Transfer>,
 }
@@ -40,6 +43,7 @@ impl InFlight {
 #[derive(Clone, Debug)]
 pub(crate) struct Transfer {
     pub(crate) snapshot: Snapshot,
+    pub(crate) size_bytes: u64,
     /// Which process of the sender is notified of the end, by its number; `None` for a copy.
     pub(crate) starts: Option<u64>,
 }
@@ -68,6 +72,8 @@ pub(crate) struct Network {
     links: Vec<Link>,
     /// The links that were cut one by one, and not by a partition, by the positions of their ends.
     pub(crate) cut_links: BTreeSet<(usize, usize)>,
+    /// The bytes a second of each link that has a limit, and when it has sent all that it got.
+    pub(crate) bandwidths: BTreeMap<(NodeId, NodeId), (u64, Duration)>,
     size: usize,
     last_id: u64,
 }
@@ -85,6 +91,7 @@ impl Network {
             loss_rules: Vec::new(),
             links: vec![Link::Open; size * size],
             cut_links: BTreeSet::new(),
+            bandwidths: BTreeMap::new(),
             size,
             last_id: 0,
         }
@@ -110,8 +117,9 @@ impl Network {
     fn push(&mut self, message: Message, cause: Option<u64>, transfer: Option<Transfer>) {
         self.last_id += 1;
         let from = slot_of(message.from);
+        let (id, arrives_at) = (self.last_id, Timestamp(0));
         let in_flight =
-            InFlight { id: self.last_id, message, sent: None, cause, held: false, transfer };
+            InFlight { id, message, sent: None, cause, held: false, arrives_at, transfer };
         if let Some(outbox) = self.outboxes.get_mut(from) {
             outbox.push_back(in_flight);
         }

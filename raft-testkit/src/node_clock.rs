@@ -1,5 +1,7 @@
 //! The clock of one node, which may be faster or slower than the virtual time.
 
+use std::time::Duration;
+
 use raft_core::Timestamp;
 
 /// A clock that advances by `rate` thousandths of the virtual time.
@@ -26,6 +28,11 @@ impl NodeClock {
     /// Changes the rate at this virtual time.
     pub(crate) fn set_rate(&mut self, now: Timestamp, rate: u64) {
         *self = Self { rate, since: now, shown: self.at(now) };
+    }
+
+    /// Advances the clock at this virtual time.
+    pub(crate) fn jump(&mut self, now: Timestamp, by: Duration) {
+        (self.since, self.shown) = (now, self.at(now).after(by));
     }
 
     /// Sets the clock to zero at this virtual time.

@@ -1,8 +1,11 @@
 //! The calls that a node makes of its ports.
 
+use serde::{Deserialize, Serialize};
+
 /// A kind of call of the log store, the state machine or the snapshot store. A test of whole nodes fails
 /// the next one, or counts them.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum PortCall {
     /// [`LogStore::recover`](raft_core::ports::LogStore::recover).

@@ -160,6 +160,13 @@ impl<M: StateMachine, S: LogStore> SimNode<M, S> {
         Ok(written)
     }
 
+    /// The core learns that the changes up to this one are durable. Returns the record of its start, if that is
+    /// news.
+    pub(crate) fn on_reported(&mut self, persist: PersistId) -> Option<u64> {
+        self.last_reported = self.last_reported.max(persist);
+        self.unreported.take_if(|(last, _)| *last <= persist).map(|(_, record)| record)
+    }
+
     /// The disk or the state machine has failed, and the host stops: it completes nothing any more, and
     /// reports nothing to the node.
     pub(crate) fn halt(&mut self) {

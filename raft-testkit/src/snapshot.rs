@@ -103,6 +103,12 @@ impl SnapshotStore {
         self.state = Some(state);
     }
 
+    /// The state that the state machine has made durable.
+    #[cfg(feature = "nodes")]
+    pub(crate) fn flushed(&self) -> Option<(LogId, Bytes)> {
+        self.state.as_ref().map(|state| (state.last, state.data.clone()))
+    }
+
     /// The process starts again with this log. An interrupted install is dropped: a snapshot that
     /// the log does not continue. Returns the latest state or snapshot.
     pub(crate) fn on_restart(&mut self, applied: LogIndex, terms: &TermRuns) -> Option<Snapshot> {

@@ -1,7 +1,9 @@
 //! Hosts of many groups in virtual time.
 
-use raft_testkit::node_swarm::GroupSwarm;
+use raft_core::NodeId;
+use raft_testkit::node_swarm::{Fault, GroupSwarm, PlannedFault};
 use raft_testkit::trace::format::Format;
+use raft_testkit::trace::record::RecordKind;
 
 /// Enough runs that every kind of event happens.
 const RUNS: u64 = 30;
@@ -19,6 +21,30 @@ fn equal_seeds_have_equal_runs() {
         assert_eq!(swarm.digest(seed), swarm.digest(seed), "seed {seed}");
     }
     assert_ne!(swarm.digest(0), swarm.digest(1));
+}
+
+/// A host whose disk is full stops, and starts again and again, until it has space.
+#[test]
+fn planned_faults_take_the_place_of_random_ones() {
+    let restarts_of_host_2 = |fault| {
+        let planned = PlannedFault { at_millis: 2_000, node: NodeId(2), fault };
+        let swarm = GroupSwarm::of_seeds(1..2).faults(vec![planned]);
+        assert_eq!(swarm.run().count("cuts"), 0);
+        let records = swarm.traces(1).swap_remove(0).records.into_iter();
+        let early = records.filter(|it| it.time < 8_000_000_000 && it.node == Some(NodeId(2)));
+        early.filter(|it| matches!(it.kind, RecordKind::Crashed { .. })).count()
+    };
+    let [full, ample] =
+        [0, 1 << 30].map(|free_bytes| Fault::FullDisk { free_bytes, millis: 6_000 });
+    assert!(restarts_of_host_2(full) > restarts_of_host_2(ample));
+}
+
+#[test]
+#[should_panic = "is for single nodes"]
+fn fault_that_hosts_cannot_have_is_refused() {
+    let planned =
+        PlannedFault { at_millis: 0, node: NodeId(1), fault: Fault::Remove { millis: 1 } };
+    drop(GroupSwarm::of_seeds(0..1).faults(vec![planned]));
 }
 
 #[test]

@@ -27,14 +27,50 @@ fn equal_seeds_have_equal_runs() {
     assert_ne!(swarm.digest(0), swarm.digest(1));
 }
 
+/// A plan without faults other than these lines.
+fn calm(faults: &str) -> NodePlan {
+    const CALM: &str = r#"{"seed":1,"nodes":3,"clients":1,"conditions":{"is_ordered":true,"lost":0,"duplicated":0,"delay_millis":3},"millis":9000,"log_faults":false,"command_faults":false,"broken_minority":false}"#;
+    NodePlan::read(&mut format!("{CALM}\n{faults}").as_bytes()).expect("it is a plan")
+}
+
+#[test]
+fn faults_of_ports_and_transfers_reach_the_node() {
+    type IsCounted = fn(&RecordKind) -> bool;
+    let count = |fault: &str, is_counted: IsCounted| {
+        let behind = r#"{"at_millis":1000,"node":3,"fault":"fall_behind","millis":2500}"#;
+        let plan = calm(&format!(
+            r#"{behind}{}{{"at_millis":1000,"node":3,"millis":7000,{fault}}}"#,
+            '\n'
+        ));
+        let records = NodeSwarm::of_seeds(0..0).trace(&plan).records;
+        assert!(!records.iter().any(|it| matches!(it.kind, RecordKind::Violation { .. })));
+        records.iter().filter(|record| is_counted(&record.kind)).count()
+    };
+    let restarts = |kind: &RecordKind| *kind == RecordKind::Restarted;
+    let failed_transfers =
+        |kind: &RecordKind| matches!(kind, RecordKind::SnapshotSent { delivered: false, .. });
+    let reports = |kind: &RecordKind| matches!(kind, RecordKind::PersistDone { .. });
+    let cases: [(&str, IsCounted); 4] = [
+        (r#""fault":"fail_next","call":"flush""#, restarts),
+        (r#""fault":"full_disk","free_bytes":0"#, restarts),
+        (r#""fault":"corrupt_transfers""#, failed_transfers),
+        (r#""fault":"report_again""#, reports),
+    ];
+    for (fault, is_counted) in cases {
+        let without = count(r#""fault":"hold_back","to":[]"#, is_counted);
+        assert!(2 * count(fault, is_counted) > 3 * without, "{fault}: {without} without it");
+    }
+    let installs = |kind: &RecordKind| matches!(kind, RecordKind::SnapshotInstalled { .. });
+    let with_space =
+        |bytes| count(&format!(r#""fault":"full_disk","free_bytes":{bytes}"#), installs);
+    assert_eq!([1, 1 << 20].map(with_space), [0, 1]);
+}
+
 /// If a leader is held back, another node leads meanwhile. What arrives from the first one afterwards changes nothing.
 #[test]
 fn messages_that_are_held_back_arrive_too_late() {
-    const CALM: &str = r#"{"seed":1,"nodes":3,"clients":1,"conditions":{"is_ordered":true,"lost":0,"duplicated":0,"delay_millis":3},"millis":9000,"log_faults":false,"command_faults":false,"broken_minority":false}"#;
-    let leaders_with = |fault: &str| {
-        let plan = NodePlan::read(&mut format!("{CALM}\n{fault}").as_bytes()).unwrap();
-        NodeSwarm::of_seeds(0..1).carry_out(plan).unwrap().leaders
-    };
+    let leaders_with =
+        |fault: &str| NodeSwarm::of_seeds(0..1).carry_out(calm(fault)).unwrap().leaders;
     assert_eq!(leaders_with(""), 1);
     let leaders = [(1, "2,3"), (2, "1,3"), (3, "1,2")].map(|(node, others)| {
         leaders_with(&format!(

@@ -74,6 +74,18 @@ pub trait SimulatedHost: Send + Sync + 'static {
         true
     }
 
+    /// A report of the disk that the core gets in the next cycle, beside those of the threads: an
+    /// [`Input::Persisted`] or an [`Input::DurablyApplied`] that is true. By default there is none.
+    fn take_report(&self) -> Option<Input> {
+        None
+    }
+
+    /// What the log may take for a follower that is replicated by a snapshot. By default that is what the node
+    /// has measured.
+    fn log_bytes_max(&self, measured: Option<u64>) -> Option<u64> {
+        measured
+    }
+
     /// Runs a task until it ends, or until the machine crashes: then the task is dropped.
     fn spawn(&self, task: NodeTask);
 
@@ -107,6 +119,14 @@ impl SimulatedHost for Arc<dyn SimulatedHost> {
 
     fn may_tick(&self) -> bool {
         (**self).may_tick()
+    }
+
+    fn take_report(&self) -> Option<Input> {
+        (**self).take_report()
+    }
+
+    fn log_bytes_max(&self, measured: Option<u64>) -> Option<u64> {
+        (**self).log_bytes_max(measured)
     }
 
     fn spawn(&self, task: NodeTask) {

@@ -258,8 +258,17 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         in_flight.cause = Some(sent);
         in_flight.held = false;
         let to = slot_of(in_flight.message.to);
-        if link == Link::Losing || self.is_lossy(&in_flight.message) {
-            let why = if link == Link::Losing { Loss::CutOff } else { Loss::Dropped };
+        let loss = if link == Link::Losing {
+            Some(Loss::CutOff)
+        } else if self.is_lossy(&in_flight.message) {
+            Some(Loss::Dropped)
+        } else if let Some(time) = self.arrival_of(&in_flight) {
+            in_flight.arrives_at = time;
+            None
+        } else {
+            Some(Loss::Network)
+        };
+        if let Some(why) = loss {
             let at_node = if to < self.nodes.len() { to } else { at };
             let kind = RecordKind::MessageLost { why };
             let lost = self.record_with(at_node, kind, Some(sent), view);
@@ -288,6 +297,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let movable = |in_flight: &&InFlight| {
             let to = self.nodes.get(slot_of(in_flight.message.to));
             !in_flight.held
+                && in_flight.arrives_at <= self.now
                 && self.network.link_of(&in_flight.message) != Link::Holding
                 && to.is_none_or(|node| node.liveness != Liveness::Blocked)
         };

@@ -11,9 +11,6 @@ use super::sim_cluster::Cluster;
 use crate::sim_node::{CommandFault, Completion};
 use crate::trace::record::{RecordKind, command_text};
 
-/// Why a test cannot separate a write of a whole node from its report.
-const REPORTS_ITS_WRITES: &str = "they report their writes themselves; use complete_persists";
-
 /// Which of the changes that are not durable survive a crash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Crash {
@@ -68,14 +65,16 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
 
     /// Makes the first `count` waiting changes durable, without a report to the node.
     pub fn write_persists(&mut self, node: u64, count: usize) {
-        self.require_cores("write_persists", REPORTS_ITS_WRITES);
         let at = self.slot(node);
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.write_ahead(at, count);
+        }
         self.write_persists_at(at, count);
     }
 
     /// Reports to the node the last change that is durable.
     pub fn report_persisted(&mut self, node: u64) {
-        self.require_cores("report_persisted", REPORTS_ITS_WRITES);
         let at = self.slot(node);
         self.report_persisted_at(at);
         self.settle(at);
@@ -86,12 +85,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// # Panics
     /// Also if the change was not reported before.
     pub fn report_again(&mut self, node: u64, persist: u64) {
-        self.require_cores("report_again", REPORTS_ITS_WRITES);
         let at = self.slot(node);
         let known = self.nodes[at].last_reported;
         let persist = PersistId(persist);
         assert!(persist <= known, "persist {persist} of node {node} was not reported before");
-        self.step(at, Input::Persisted(persist), RecordKind::PersistDone { persist }, None);
+        self.report_persist(at, persist, None);
         self.settle(at);
     }
 
@@ -222,11 +220,17 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     }
 
     pub(super) fn report_persisted_at(&mut self, at: usize) {
-        let node = &mut self.nodes[at];
-        let Some((persist, record)) = node.unreported.take() else { return };
-        node.last_reported = persist;
-        let kind = RecordKind::PersistDone { persist };
-        self.step(at, Input::Persisted(persist), kind, Some(record));
+        let Some((persist, record)) = self.nodes[at].unreported else { return };
+        self.report_persist(at, persist, Some(record));
+    }
+
+    fn report_persist(&mut self, at: usize, persist: PersistId, cause: Option<u64>) {
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            return self.cause_input(at, Input::Persisted(persist), None);
+        }
+        self.nodes[at].on_reported(persist);
+        self.step(at, Input::Persisted(persist), RecordKind::PersistDone { persist }, cause);
     }
 
     /// Stops a node whose disk failed.

@@ -1,6 +1,7 @@
 //! A cluster under the test's control.
 
 mod access;
+mod bandwidths;
 mod chunks;
 mod clients;
 mod condition_view;

@@ -241,11 +241,6 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         false
     }
 
-    /// Refuses an action that a whole node cannot do.
-    pub(super) fn require_cores(&self, action: &str, why: &str) {
-        assert!(!self.is_whole(), "{action} is not for whole nodes: {why}");
-    }
-
     /// The position of a node in the list. Starts the cluster if it is not started.
     pub(crate) fn slot(&mut self, node: u64) -> usize {
         self.start();
@@ -276,7 +271,10 @@ impl<M: StateMachine + Clone, S: LogStore + Clone> Cluster<M, S> {
     /// If the nodes are whole nodes.
     #[must_use]
     pub fn fork(&self) -> Self {
-        self.require_cores("fork", "their tasks cannot be copied; build the cluster twice");
+        assert!(
+            !self.is_whole(),
+            "fork is not for whole nodes: their tasks cannot be copied; build the cluster twice"
+        );
         let mut recorder = self.recorder.clone();
         recorder.header.scenario.push_str("_fork");
         if !recorder.header.title.is_empty() {

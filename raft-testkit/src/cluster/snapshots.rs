@@ -41,8 +41,12 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// # Panics
     /// If there is no such node, or it is not up.
     pub fn flush(&mut self, node: u64) {
-        self.require_cores("flush", "their state machines report what is durable");
         let at = self.slot(node);
+        #[cfg(feature = "nodes")]
+        if self.is_whole() {
+            let last = self.host(at).faults().state_at;
+            self.nodes[at].snapshots.on_applied(last.unwrap_or(LogId::ORIGIN), None);
+        }
         if let Some(state) = self.nodes[at].capture() {
             let index = state.last.index;
             self.nodes[at].snapshots.flush(state);
@@ -66,8 +70,14 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// # Panics
     /// If there is no such node.
     pub fn limit_log_for_snapshots(&mut self, node: u64, bytes_max: Option<u64>) {
-        self.require_cores("limit_log_for_snapshots", "set a disk with snapshot_options");
         let at = self.slot(node);
+        #[cfg(feature = "nodes")]
+        if self.is_whole() && self.nodes[at].core.is_some() {
+            self.host(at).faults().log_bytes_max = bytes_max;
+            // The driver passes the limit on with a tick, or with a report. This one says nothing new.
+            let report = Input::DurablyApplied(self.nodes[at].status.durably_applied_index);
+            return self.cause_input(at, report, Some("limit the log for snapshots"));
+        }
         if let Some(core) = &mut self.nodes[at].core {
             core.limit_log_for_snapshots(bytes_max);
         }
@@ -187,7 +197,9 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.check_one_transfer(at, message.to, record);
         let node = &mut self.nodes[at];
         if let Some(snapshot) = node.snapshots.get(last) {
-            let transfer = Transfer { snapshot: snapshot.clone(), starts: Some(node.starts) };
+            let size_bytes = snapshot.data.len() as u64;
+            let transfer =
+                Transfer { snapshot: snapshot.clone(), size_bytes, starts: Some(node.starts) };
             self.network.emit_snapshot(message, transfer, record);
         } else {
             let sent = SnapshotSent { to: message.to, last, outcome: SendOutcome::Failed };

@@ -20,7 +20,8 @@ enum TimedEvent {
 
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Advances the virtual time. Timers fire and writes of slow disks complete in the order of
-    /// their times; after each of them all messages are delivered. Messages take no time.
+    /// their times; after each of them all messages are delivered. Messages take no time, unless their
+    /// link has a [bandwidth](Cluster::bandwidth).
     ///
     /// # Panics
     /// If the timers are off.
@@ -71,6 +72,18 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.record_at(at, RecordKind::TestAction { action: format!("clock rate {rate}") }, None);
     }
 
+    /// Advances the clock of a node at once, as a suspension of its machine does.
+    ///
+    /// # Panics
+    /// If there is no such node.
+    pub fn clock_jump(&mut self, node: u64, by: Duration) {
+        let (at, now) = (self.slot(node), self.now);
+        self.nodes[at].clock.jump(now, by);
+        self.observe_lease(at);
+        let action = format!("clock jumps by {} ms", by.as_millis());
+        self.record_at(at, RecordKind::TestAction { action }, None);
+    }
+
     /// The next event of the clock and its time. A write completes before a timer of the same time
     /// fires.
     fn next_event(&self) -> Option<(Timestamp, TimedEvent)> {
@@ -81,8 +94,19 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         writes.chain(timers).min_by_key(|&(due, _)| due)
     }
 
-    /// Runs the next event of the clock. Returns false if there is none until `end`.
-    fn run_next_event(&mut self, end: Timestamp) -> bool {
+    /// Runs the next event of the clock, or waits for a message on a slow link. Returns false if there is neither
+    /// until `end`.
+    pub(super) fn run_next_event(&mut self, end: Timestamp) -> bool {
+        let Some(arrival) = self.next_arrival().filter(|&arrival| arrival <= end) else {
+            return self.run_next_timer(end);
+        };
+        if !self.run_next_timer(arrival) {
+            self.now = arrival;
+        }
+        true
+    }
+
+    fn run_next_timer(&mut self, end: Timestamp) -> bool {
         #[cfg(feature = "nodes")]
         if self.is_whole() {
             return self.run_next_task(end);

@@ -5,6 +5,8 @@ use std::time::Duration;
 use raft_core::Prng;
 use serde::{Deserialize, Serialize};
 
+use crate::bandwidth::sent_at;
+
 /// How a simulated network treats messages or datagrams.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Conditions {
@@ -21,9 +23,6 @@ pub struct Conditions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<u64>,
 }
-
-/// How long a message may wait until a link with a bandwidth sends it.
-const QUEUE_MAX: Duration = Duration::from_millis(500);
 
 impl Conditions {
     /// A network without faults.
@@ -49,13 +48,7 @@ impl Conditions {
         bytes: usize,
         free_at: &mut Duration,
     ) -> Option<Duration> {
-        let Some(bytes_per_second) = self.bytes_per_second else { return Some(now) };
-        let begins = now.max(*free_at);
-        if begins - now > QUEUE_MAX {
-            return None;
-        }
-        *free_at = begins + Duration::from_micros(bytes as u64 * 1_000_000 / bytes_per_second);
-        Some(*free_at)
+        self.bytes_per_second.map_or(Some(now), |rate| sent_at(rate, now, bytes as u64, free_at))
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::NodeId;
-use raft_server_node::{NodeThread, StopReason};
+use raft_server_node::StopReason;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -48,32 +48,14 @@ impl Faults {
         sleep(Duration::from_millis(millis).saturating_sub(self.shared.elapsed())).await;
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the machine has caused the others")]
     async fn cause(self, planned: PlannedFault) {
         let PlannedFault { at_millis, node, fault } = planned;
         self.shared.count(|count| count_fault(&mut count.inputs, &fault));
-        let (machines, time) = (&self.nodes.machines, Duration::from_millis);
+        let Some(fault) = self.nodes.machines.cause(node, fault).await else { return };
         match fault {
             Fault::Crash { down_millis } => self.crash(node, down_millis).await,
             Fault::ShutDown { down_millis } => self.shut_down(node, down_millis).await,
-            Fault::Pause { millis } => machines.pause(node, time(millis)).await,
-            Fault::SlowDisk { work_millis_max, millis } => {
-                machines.slow_disk(node, work_millis_max, time(millis)).await;
-            }
-            Fault::HangDisk { millis } => machines.hang(node, NodeThread::Log, time(millis)).await,
-            Fault::HangMachine { millis } => {
-                machines.hang(node, NodeThread::Apply, time(millis)).await
-            }
-            Fault::Clock { jump_millis, percent } => {
-                machines.change_clock(node, time(jump_millis), percent)
-            }
-            Fault::Cut { to, both_directions, millis } => {
-                self.cut(node, &to, both_directions, millis).await;
-            }
-            Fault::HoldBack { to, millis } => machines.hold_back(node, &to, time(millis)).await,
-            Fault::Network { conditions } => {
-                self.shared.log(format_args!("{conditions:?}"));
-                machines.network.set_conditions(conditions);
-            }
             Fault::Transfer => self.operator.transfer().await,
             Fault::Demote { with, millis } => self.operator.demote_for(node, with, millis).await,
             Fault::Remove { millis } => self.operator.remove_for(node, millis).await,
@@ -93,19 +75,9 @@ impl Faults {
             }
             Fault::Capture => self.operator.capture(node).await,
             Fault::FallBehind { millis } => self.fall_behind(node, millis).await,
-            Fault::SlowMachine { work_millis_min, millis } => {
-                machines
-                    .slow_port(node, NodeThread::Apply, time(work_millis_min), time(millis))
-                    .await;
-            }
-            Fault::SlowSnapshotStore { work_millis_min, millis } => {
-                machines
-                    .slow_port(node, NodeThread::Snapshot, time(work_millis_min), time(millis))
-                    .await;
-            }
             Fault::DamageSnapshots => self.damage_snapshots(node, Damage::Corrupt).await,
             Fault::DeleteSnapshots => self.damage_snapshots(node, Damage::Deleted).await,
-            Fault::LateOffers { millis } => machines.late_offers(node, time(millis)).await,
+            other => unreachable!("{other:?} is a fault of the machine"),
         }
     }
 
@@ -154,23 +126,8 @@ impl Faults {
         if let Some(snapshots) = snapshots.upgrade() {
             self.shared.log(format_args!("snapshots of node {node} up to {applied}: {damage:?}"));
             // The process restores none of these, so it has no reason to stop.
-            let old = snapshots.store.list().into_iter().filter(|it| it.last.index <= applied);
-            snapshots.damaged().extend(old.map(|snapshot| (snapshot.last, damage)));
+            snapshots.damage(applied, damage);
         }
-    }
-
-    pub(super) async fn cut(
-        &self,
-        node: NodeId,
-        to: &[NodeId],
-        both_directions: bool,
-        millis: u64,
-    ) {
-        let mut cuts: Vec<_> = to.iter().map(|&other| (node, other)).collect();
-        if both_directions {
-            cuts.extend(to.iter().map(|&other| (other, node)));
-        }
-        self.nodes.machines.cut(cuts, Duration::from_millis(millis)).await;
     }
 
     async fn fall_behind(&self, node: NodeId, millis: u64) {
@@ -185,6 +142,6 @@ impl Faults {
             }
         };
         let compactions = timeout(Duration::from_millis(millis) + CATCH_UP_TIME, compactions);
-        let _ = tokio::join!(self.cut(node, &others, true, millis), compactions);
+        let _ = tokio::join!(self.nodes.machines.cut(node, &others, true, millis), compactions);
     }
 }

@@ -23,6 +23,8 @@ pub(super) struct HandleRecords {
     pub(super) latecomers: BTreeSet<NodeId>,
     /// The nodes whose state machine has the first state.
     with_first_state: BTreeSet<NodeId>,
+    /// The nodes whose disks have had little free space.
+    pub(super) short_of_space: BTreeSet<NodeId>,
     /// The node whose digests differ from those of the others.
     pub(super) differing: Option<NodeId>,
     /// Whether the state machine has digests.

@@ -28,6 +28,11 @@ input_table! {
                 slow_snapshot_store: "a snapshot store stays slow",
                 damaged_snapshots: "snapshots are damaged",
                 deleted_snapshots: "snapshots are deleted",
+                failing_call: "a call of a port fails",
+                little_space: "a disk has little free space",
+                full_disk: "a disk is full",
+                corrupt_transfers: "snapshots are altered on their way",
+                repeated_reports: "a write is reported again",
                 offered_late: "an offer of a snapshot arrives late",
             }
             "time until a process starts again" {
@@ -144,6 +149,11 @@ pub(super) fn count_fault(inputs: &mut NodeInputs, fault: &Fault) {
         Fault::SlowSnapshotStore { .. } => count(&mut inputs.slow_snapshot_store),
         Fault::DamageSnapshots => count(&mut inputs.damaged_snapshots),
         Fault::DeleteSnapshots => count(&mut inputs.deleted_snapshots),
+        Fault::FailNext { .. } => count(&mut inputs.failing_call),
+        Fault::FullDisk { free_bytes: 0, .. } => count(&mut inputs.full_disk),
+        Fault::FullDisk { .. } => count(&mut inputs.little_space),
+        Fault::CorruptTransfers { .. } => count(&mut inputs.corrupt_transfers),
+        Fault::ReportAgain { .. } => count(&mut inputs.repeated_reports),
         // What they request or deliver is counted when that happens.
         Fault::Demote { .. }
         | Fault::Remove { .. }

@@ -1,4 +1,4 @@
-//! The machines of a run and their network, whether they run nodes or hosts of groups.
+//! The machines of a run, their network and the faults of both, whether they run nodes or hosts of groups.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use super::conditions::Conditions;
 use super::disk::LogFaults;
 use super::network::Network;
 use super::observers::Observers;
+use super::plan::Fault;
 use super::settings::has_ample_space;
 use super::shared::Shared;
 use crate::simulation::{Machine, Port};
@@ -65,7 +66,8 @@ impl Machines {
         &self,
         node: NodeId,
     ) -> impl Fn(SnapshotOptions) -> SnapshotOptions + use<> {
-        move |options| if has_ample_space(node) { options.disk(0, || Ok(1 << 40)) } else { options }
+        let machine = Arc::clone(self.get(node));
+        move |it| if has_ample_space(node) { machine.measuring(it, Some(1 << 40)) } else { it }
     }
 
     /// Kills the process on a machine.
@@ -81,8 +83,85 @@ impl Machines {
         self.machines.values().for_each(|machine| machine.change_clock(Duration::ZERO, 100));
     }
 
-    pub(super) async fn pause(&self, node: NodeId, time: Duration) {
-        self.shared.log(format_args!("node {node} is paused"));
+    /// Causes a fault of a machine or of the network, and returns when it has ended. Returns any other fault at once:
+    /// it concerns the program on the machine.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the caller decides on the others")]
+    pub(super) async fn cause(&self, node: NodeId, fault: Fault) -> Option<Fault> {
+        self.shared.log(format_args!("node {node}: {fault:?}"));
+        let (machine, time) = (self.get(node), Duration::from_millis);
+        match fault {
+            Fault::Pause { millis } => self.pause(node, time(millis)).await,
+            Fault::SlowDisk { work_millis_max, millis } => {
+                self.shared.count(|count| count.slow_disks += 1);
+                lasting(millis, |is_on| {
+                    machine.set_work_millis_max(if is_on { work_millis_max } else { 2 })
+                })
+                .await;
+            }
+            Fault::HangDisk { millis } => self.hang(node, NodeThread::Log, time(millis)).await,
+            Fault::HangMachine { millis } => self.hang(node, NodeThread::Apply, time(millis)).await,
+            Fault::SlowMachine { work_millis_min, millis } => {
+                slow_down(machine, NodeThread::Apply, time(work_millis_min), time(millis)).await;
+            }
+            Fault::SlowSnapshotStore { work_millis_min, millis } => {
+                slow_down(machine, NodeThread::Snapshot, time(work_millis_min), time(millis)).await;
+            }
+            Fault::FailNext { call, millis } => {
+                machine.faults().failing.push(call);
+                sleep(time(millis)).await;
+                machine.faults().failing.retain(|&failing| failing != call);
+            }
+            Fault::FullDisk { free_bytes, millis } => {
+                self.observers.with(node).for_each(|it| it.on_little_space(node, free_bytes));
+                lasting(millis, |is_on| machine.faults().free_bytes = is_on.then_some(free_bytes))
+                    .await;
+            }
+            Fault::ReportAgain { millis } => {
+                lasting(millis, |is_on| machine.faults().repeats_reports = is_on).await
+            }
+            Fault::Clock { jump_millis, percent } => {
+                self.shared.count(|count| count.clock_changes += 1);
+                machine.change_clock(time(jump_millis), percent);
+            }
+            Fault::Cut { to, both_directions, millis } => {
+                self.cut(node, &to, both_directions, millis).await
+            }
+            Fault::HoldBack { to, millis } => {
+                self.shared.count(|count| count.held_links += to.len() as u64);
+                to.iter().for_each(|&other| self.network.hold_back(node, other, time(millis)));
+                sleep(time(millis)).await;
+            }
+            Fault::Network { conditions } => self.network.set_conditions(conditions),
+            Fault::LateOffers { millis } => self.late_offers(node, time(millis)).await,
+            Fault::CorruptTransfers { millis } => {
+                self.network.corrupt_transfers(node, time(millis));
+                sleep(time(millis)).await;
+            }
+            other => return Some(other),
+        }
+        None
+    }
+
+    pub(super) async fn cut(
+        &self,
+        node: NodeId,
+        to: &[NodeId],
+        both_directions: bool,
+        millis: u64,
+    ) {
+        let mut cuts: Vec<_> = to.iter().map(|&other| (node, other)).collect();
+        if both_directions {
+            cuts.extend(to.iter().map(|&other| (other, node)));
+        }
+        self.shared.log(format_args!("cut: {cuts:?}"));
+        self.shared.count(|count| count.cuts += cuts.len() as u64);
+        cuts.iter().for_each(|&(from, to)| self.network.cut(from, to));
+        sleep(Duration::from_millis(millis)).await;
+        self.shared.log(format_args!("connected again: {cuts:?}"));
+        cuts.iter().for_each(|&(from, to)| self.network.heal(from, to));
+    }
+
+    async fn pause(&self, node: NodeId, time: Duration) {
         self.shared.count(|count| count.pauses += 1);
         self.get(node).pause();
         let observers = || self.observers.with(node);
@@ -93,16 +172,7 @@ impl Machines {
         observers().for_each(|it| it.on_liveness(node, Liveness::Up, RecordKind::Unblocked));
     }
 
-    pub(super) async fn slow_disk(&self, node: NodeId, work_millis_max: u64, time: Duration) {
-        self.shared.log(format_args!("the disk of node {node} takes up to {work_millis_max} ms"));
-        self.shared.count(|count| count.slow_disks += 1);
-        self.get(node).set_work_millis_max(work_millis_max);
-        sleep(time).await;
-        self.get(node).set_work_millis_max(2);
-    }
-
-    pub(super) async fn hang(&self, node: NodeId, thread: NodeThread, time: Duration) {
-        self.shared.log(format_args!("{thread:?} calls of node {node} hang for {time:?}"));
+    async fn hang(&self, node: NodeId, thread: NodeThread, time: Duration) {
         self.shared.count(|count| match thread {
             NodeThread::Log => count.hung_disks += 1,
             NodeThread::Apply => count.hung_machines += 1,
@@ -112,50 +182,24 @@ impl Machines {
         sleep(time).await;
     }
 
-    pub(super) async fn slow_port(
-        &self,
-        node: NodeId,
-        thread: NodeThread,
-        takes: Duration,
-        time: Duration,
-    ) {
-        self.shared
-            .log(format_args!("{thread:?} calls of node {node} take {takes:?}, for {time:?}"));
-        self.get(node).slow_down(thread, takes, time);
-        // The fault ends with the last slow call.
-        sleep(time + takes).await;
-    }
-
-    pub(super) async fn late_offers(&self, node: NodeId, time: Duration) {
-        self.shared.log(format_args!("late offers arrive at node {node} for {time:?}"));
+    async fn late_offers(&self, node: NodeId, time: Duration) {
         let until = self.shared.elapsed() + time;
         while self.shared.elapsed() < until {
             self.network.deliver_late_offers(node);
             sleep(self.shared.millis(50..500)).await;
         }
     }
+}
 
-    pub(super) fn change_clock(&self, node: NodeId, jump: Duration, percent: u32) {
-        self.shared.log(format_args!(
-            "the clock of node {node} jumps by {jump:?} and runs at {percent} %"
-        ));
-        self.shared.count(|count| count.clock_changes += 1);
-        self.get(node).change_clock(jump, percent);
-    }
+/// Turns a fault on, and off after so many milliseconds.
+async fn lasting(millis: u64, set: impl Fn(bool)) {
+    set(true);
+    sleep(Duration::from_millis(millis)).await;
+    set(false);
+}
 
-    pub(super) async fn cut(&self, cuts: Vec<(NodeId, NodeId)>, time: Duration) {
-        self.shared.log(format_args!("cut: {cuts:?}"));
-        self.shared.count(|count| count.cuts += cuts.len() as u64);
-        cuts.iter().for_each(|&(from, to)| self.network.cut(from, to));
-        sleep(time).await;
-        self.shared.log(format_args!("connected again: {cuts:?}"));
-        cuts.iter().for_each(|&(from, to)| self.network.heal(from, to));
-    }
-
-    pub(super) async fn hold_back(&self, node: NodeId, to: &[NodeId], time: Duration) {
-        self.shared.log(format_args!("held back for {time:?}: from {node} to {to:?}"));
-        self.shared.count(|count| count.held_links += to.len() as u64);
-        to.iter().for_each(|&other| self.network.hold_back(node, other, time));
-        sleep(time).await;
-    }
+async fn slow_down(machine: &Machine, thread: NodeThread, takes: Duration, time: Duration) {
+    machine.slow_down(thread, takes, time);
+    // The fault ends with the last slow call.
+    sleep(time + takes).await;
 }

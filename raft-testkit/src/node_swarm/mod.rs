@@ -25,7 +25,8 @@
 //! leader replaces. Then the faults end. At last fewer than half of the nodes fail for good, or lose some
 //! of their links. When they are back, a voter is removed and another change follows at once.
 //!
-//! One run in four focuses on snapshots: they are damaged or deleted, their offers arrive late and repeatedly, and
+//! In one run in four calls of the ports fail, disks are full, and snapshots are altered on their way.
+//! Another one focuses on snapshots: they are damaged or deleted, their offers arrive late and repeatedly, and
 //! state machines and snapshot stores stay slow. Half of these runs begin with a sequence of faults on a good
 //! network, so that writes are steady meanwhile.
 //!

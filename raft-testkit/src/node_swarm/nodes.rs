@@ -26,7 +26,7 @@ use super::replayed;
 use super::settings::{queue_limits, random_settings};
 use super::shared::Shared;
 use super::workload::Workload;
-use crate::simulation::{Machine, Port, SIMULATED_FAULT, Snapshots};
+use crate::simulation::{Machine, Port, Snapshots, is_simulated};
 
 /// The incarnation of the nodes that begin a run.
 const FIRST_INCARNATION: Incarnation = Incarnation(1);
@@ -240,8 +240,7 @@ impl Nodes {
         }
         if !matches!(reason, StopReason::RuntimeEnded | StopReason::Shutdown) {
             self.shared.log(format_args!("node {node} stops: {reason}"));
-            // The text of the cause is part of the reason.
-            if !format!("{reason:?}").contains(SIMULATED_FAULT) {
+            if !is_simulated(&reason) {
                 self.shared.violate("only faults stop nodes", &format!("node {node}: {reason:?}"));
             }
         }

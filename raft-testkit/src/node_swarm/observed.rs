@@ -14,7 +14,7 @@ use super::observer::Observer;
 use super::replayed;
 use super::scheduler::SNAPSHOT_MILLIS;
 use super::shared::Shared;
-use crate::simulation::{Harness, Machine, SIMULATED_FAULT};
+use crate::simulation::{Harness, Machine, is_simulated};
 
 /// The state machine fails at one command in so many. The node tries again.
 const COMMANDS_TO_FAILURE: u64 = 500;
@@ -103,7 +103,7 @@ impl Harness for ObservedNode {
     fn on_restored(&self, applied: LogId, outcome: &Result<(), StorageFailure>) {
         match outcome {
             Ok(()) => self.shared.records(|all| all.on_state(self.node, applied)),
-            Err(failure) if failure.reason.contains(SIMULATED_FAULT) => {}
+            Err(failure) if is_simulated(failure) => {}
             Err(failure) => {
                 let observed = format!("node {} fails at {applied}: {failure}", self.node);
                 self.shared.violate("snapshots are restored as they were captured", &observed);

@@ -198,6 +198,15 @@ impl Observer {
         self.record(node, kind);
     }
 
+    /// The disk of a node has little free space.
+    pub(super) fn on_little_space(&self, node: NodeId, bytes: u64) {
+        self.shared.records(|all| all.short_of_space.insert(node));
+        self.record(
+            node,
+            RecordKind::TestAction { action: format!("disk has {bytes} free bytes") },
+        );
+    }
+
     /// Something happened at a node.
     pub(super) fn record(&self, node: NodeId, kind: RecordKind) {
         self.push(&mut self.state(), node, kind, None, None);

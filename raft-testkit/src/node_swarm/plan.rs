@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::conditions::Conditions;
 use super::planned_change::{PlannedChange, RequiredVersion};
+use crate::port_call::PortCall;
 
 const CLIENTS: u64 = 4;
 /// The time with faults, in milliseconds.
@@ -200,6 +201,30 @@ pub enum Fault {
         /// For so long.
         millis: u64,
     },
+    /// The next call of a port fails, and has no effect.
+    FailNext {
+        /// A call of this kind.
+        call: PortCall,
+        /// If there is one within this time.
+        millis: u64,
+    },
+    /// Its disk has little free space. With none, the writes of its log and of snapshots fail.
+    FullDisk {
+        /// So much.
+        free_bytes: u64,
+        /// For so long.
+        millis: u64,
+    },
+    /// The data of the snapshots that it receives is altered on its way.
+    CorruptTransfers {
+        /// For so long.
+        millis: u64,
+    },
+    /// A write of its log is reported to its core again and again.
+    ReportAgain {
+        /// For so long.
+        millis: u64,
+    },
 }
 
 /// How a new node is admitted in the place of one that has lost its disks.
@@ -243,6 +268,7 @@ impl NodePlan {
             faults,
         };
         plan.focus_on_snapshots(prng);
+        plan.add_faults_of_ports(prng);
         plan
     }
 
@@ -340,11 +366,15 @@ impl Fault {
             | Self::DamageSnapshots
             | Self::DeleteSnapshots
             | Self::LateOffers { .. }
+            | Self::FailNext { .. }
+            | Self::FullDisk { .. }
+            | Self::CorruptTransfers { .. }
+            | Self::ReportAgain { .. }
             | Self::Capture => Vec::new(),
         }
     }
 
-    fn random(prng: &mut Prng, node: NodeId, nodes: u64) -> Self {
+    pub(super) fn random(prng: &mut Prng, node: NodeId, nodes: u64) -> Self {
         match prng.below(28) {
             0..4 => Self::Crash { down_millis: prng.below(3_000) },
             4 => Self::Pause { millis: within(prng, &(10..3_000)) },

@@ -66,8 +66,9 @@ impl Faults {
             }
         };
         let time = Duration::from_millis(millis);
-        let faults = self.clone();
-        let cut = tokio::spawn(async move { faults.cut(first, &others, true, millis).await });
+        let nodes = self.nodes.clone();
+        let cut =
+            tokio::spawn(async move { nodes.machines.cut(first, &others, true, millis).await });
         let _ = timeout(time, changes).await;
         let _ = cut.await;
         while appends.join_next().await.is_some() {}

@@ -1,4 +1,4 @@
-//! Plans that focus on snapshots.
+//! Plans that focus on snapshots, or on the ports.
 //!
 //! Among random faults a cluster rarely commits for some seconds without a break. Mistakes that need steady
 //! writes, or one leader for a long time, show in a sequence of faults that has the cluster to itself.
@@ -8,6 +8,7 @@ use raft_core::{NodeId, Prng};
 use super::conditions::Conditions;
 use super::plan::{Fault, NodePlan, PlannedFault, within};
 use super::planned_change::{PlannedChange, RequiredVersion};
+use crate::port_call::PortCall;
 
 /// One plan in so many has random faults of snapshots.
 const PLANS_TO_FOCUS: u64 = 4;
@@ -27,13 +28,7 @@ impl NodePlan {
         if self.seed % PLANS_TO_FOCUS != PLANS_TO_FOCUS - 1 {
             return;
         }
-        let times: Vec<u64> = self.faults.iter().map(|planned| planned.at_millis).collect();
-        for at_millis in times {
-            if prng.one_in(2) {
-                let node = NodeId(1 + prng.below(self.nodes));
-                self.faults.push(PlannedFault { at_millis, node, fault: random_fault(prng) });
-            }
-        }
+        self.add_beside_others(prng, snapshot_fault);
         let focused = self.seed / PLANS_TO_FOCUS;
         if focused % FOCUSED_PLANS_TO_SEQUENCE == FOCUSED_PLANS_TO_SEQUENCE - 1 {
             let node = NodeId(1 + prng.below(self.nodes));
@@ -48,6 +43,25 @@ impl NodePlan {
             self.log_faults = prng.one_in(4);
         }
         self.faults.sort_by_key(|planned| planned.at_millis);
+    }
+
+    /// Adds calls that fail and disks that are full to some other plans.
+    pub(super) fn add_faults_of_ports(&mut self, prng: &mut Prng) {
+        if self.seed % PLANS_TO_FOCUS == PLANS_TO_FOCUS - 2 {
+            self.add_beside_others(prng, port_fault);
+            self.faults.sort_by_key(|planned| planned.at_millis);
+        }
+    }
+
+    /// Adds a fault at the time of every other one.
+    fn add_beside_others(&mut self, prng: &mut Prng, fault: fn(&mut Prng) -> Fault) {
+        let times: Vec<u64> = self.faults.iter().map(|planned| planned.at_millis).collect();
+        for at_millis in times {
+            if prng.one_in(2) {
+                let node = NodeId(1 + prng.below(self.nodes));
+                self.faults.push(PlannedFault { at_millis, node, fault: fault(prng) });
+            }
+        }
     }
 
     /// Replaces the first faults by a sequence. The network has the conditions of the plan after it.
@@ -122,7 +136,17 @@ fn waiting_promotion(prng: &mut Prng) -> Sequence {
     ]
 }
 
-fn random_fault(prng: &mut Prng) -> Fault {
+pub(super) fn port_fault(prng: &mut Prng) -> Fault {
+    let millis = within(prng, &(100..5_000));
+    match prng.below(6) {
+        0 | 1 => Fault::FullDisk { free_bytes: *prng.pick(&[0, 100, 2_000]), millis },
+        2 => Fault::CorruptTransfers { millis },
+        3 => Fault::ReportAgain { millis },
+        _ => Fault::FailNext { call: prng.pick(&PortCall::NAMED).1, millis },
+    }
+}
+
+pub(super) fn snapshot_fault(prng: &mut Prng) -> Fault {
     let millis = within(prng, &(1_000..10_000));
     match prng.below(6) {
         0 => Fault::SlowMachine { work_millis_min: *prng.pick(&[50, 200, 600]), millis },

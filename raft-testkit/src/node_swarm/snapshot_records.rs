@@ -41,6 +41,7 @@ impl SnapshotRecords {
                 && compacted.contains(&last.index)
                 && !progress.is_removed
                 && has_ample_space(node)
+                && !shared.records(|all| all.short_of_space.contains(&node))
             {
                 let observed = format!("node {node} sends {last} to {to} and compacts to {base}");
                 shared.violate("leaders with space keep the log after a snapshot", &observed);

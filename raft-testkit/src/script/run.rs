@@ -193,6 +193,10 @@ fn inject(cluster: &mut Cluster, fault: &Fault) {
         Fault::Pause(node) => cluster.pause(*node),
         Fault::Resume(node) => cluster.resume(*node),
         Fault::Unreachable { node, peer } => cluster.peer_unreachable(*node, *peer),
+        Fault::Bandwidth { from, to, bytes_per_second } => {
+            cluster.bandwidth(*from, *to, *bytes_per_second)
+        }
+        Fault::ClockJump(node, by) => cluster.clock_jump(*node, *by),
         Fault::SlowDisk(node, time) => cluster.disk_takes(*node, *time),
         Fault::OfWholeNode(node, fault) => inject_into_whole_node(cluster, *node, *fault),
         Fault::SetTerm(node, term) => cluster.set_term(*node, *term),
@@ -221,6 +225,7 @@ fn inject_into_whole_node(cluster: &mut Cluster, node: u64, fault: WholeNodeFaul
         WholeNodeFault::SlowMachine(time) => cluster.apply_takes(node, time),
         WholeNodeFault::SlowSnapshots(time) => cluster.snapshots_take(node, time),
         WholeNodeFault::FailNext(call) => cluster.fail_next(node, call),
+        WholeNodeFault::FreeBytes(bytes) => cluster.disk_free(node, bytes),
         WholeNodeFault::DamageSnapshot => cluster.damage_snapshot(node),
         WholeNodeFault::DeleteSnapshot => cluster.delete_snapshot(node),
     }

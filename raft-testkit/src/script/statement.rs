@@ -139,6 +139,8 @@ pub(super) enum Fault {
     Pause(u64),
     Resume(u64),
     Unreachable { node: u64, peer: u64 },
+    Bandwidth { from: u64, to: u64, bytes_per_second: Option<u64> },
+    ClockJump(u64, Duration),
     SlowDisk(u64, Duration),
     OfWholeNode(u64, WholeNodeFault),
     SetTerm(u64, u64),
@@ -162,6 +164,7 @@ pub(super) enum WholeNodeFault {
     SlowMachine(Duration),
     SlowSnapshots(Duration),
     FailNext(PortCall),
+    FreeBytes(Option<u64>),
     DamageSnapshot,
     DeleteSnapshot,
 }

@@ -1,6 +1,6 @@
 //! A machine as the host of one node.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use super::machine::Machine;
 pub(crate) struct Host {
     pub(crate) machine: Arc<Machine>,
     pub(super) harness: Arc<dyn Harness>,
+    report: Arc<Mutex<Option<Input>>>,
 }
 
 /// The run around a node. It sees the steps of the core and the calls of the ports, and may add random faults.
@@ -87,7 +88,14 @@ impl Machine {
 
     /// As [`Machine::host`], and for the ports of that node.
     pub(crate) fn with(self: &Arc<Self>, harness: impl Harness) -> Host {
-        Host { machine: Arc::clone(self), harness: Arc::new(harness) }
+        Host { machine: Arc::clone(self), harness: Arc::new(harness), report: Arc::default() }
+    }
+}
+
+impl Host {
+    /// The report of the disk that the core gets in the next cycle of its driver.
+    pub(crate) fn report(&self) -> MutexGuard<'_, Option<Input>> {
+        self.report.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -113,6 +121,14 @@ impl SimulatedHost for Host {
         self.machine.may_tick()
     }
 
+    fn take_report(&self) -> Option<Input> {
+        self.report().take()
+    }
+
+    fn log_bytes_max(&self, measured: Option<u64>) -> Option<u64> {
+        self.machine.faults().log_bytes_max.or(measured)
+    }
+
     fn spawn(&self, task: NodeTask) {
         self.machine.spawn(task);
     }
@@ -122,6 +138,9 @@ impl SimulatedHost for Host {
     }
 
     fn core_stepped(&self, input: &Input, effects: &[Effect], core: &Node) {
+        if matches!(input, Input::Persisted(_)) && self.machine.faults().repeats_reports {
+            self.report().get_or_insert_with(|| input.clone());
+        }
         self.harness.core_stepped(self.now(), input, effects, core);
     }
 

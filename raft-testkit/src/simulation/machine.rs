@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::future::poll_fn;
-use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
+use std::{io, mem};
 
 use raft_core::Timestamp;
-use raft_server_node::{NodeTask, NodeThread};
+use raft_server_node::{NodeTask, NodeThread, SnapshotOptions};
 use tokio::time::sleep;
 
 use super::port_faults::PortFaults;
@@ -100,6 +100,7 @@ impl Machine {
             pace.waiting.clear();
         }
         drop(state);
+        self.faults().on_crashed();
         self.scheduler.end_tasks();
         self.resume();
     }
@@ -142,6 +143,17 @@ impl Machine {
         self.state().pauses
     }
 
+    /// Lets a node measure the free space of the disk. `unlimited` is what it reads while that has no limit.
+    pub(crate) fn measuring(
+        self: &Arc<Self>,
+        options: SnapshotOptions,
+        unlimited: Option<u64>,
+    ) -> SnapshotOptions {
+        let machine = Arc::clone(self);
+        let unknown = || io::Error::other("the simulated disk has no limit");
+        options.disk(0, move || machine.faults().free_bytes.or(unlimited).ok_or_else(unknown))
+    }
+
     pub(crate) fn faults(&self) -> MutexGuard<'_, PortFaults> {
         self.faults.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -156,7 +168,7 @@ impl Machine {
     /// Advances the clock, and sets its rate.
     pub(crate) fn change_clock(&self, jump: Duration, percent: u32) {
         let (now, clock) = (self.scheduler.now(), &mut self.state().clock);
-        *clock = NodeClock::showing(now, clock.at(now).after(jump));
+        clock.jump(now, jump);
         clock.set_rate(now, 10 * u64::from(percent));
     }
 

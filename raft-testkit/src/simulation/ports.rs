@@ -71,10 +71,14 @@ impl<S: LogStore> LogStore for Port<S> {
             return Err(StoreError::Poisoned(fault()));
         }
         self.begin_on_log(PortCall::Persist)?;
+        let written = self.host.machine.faults().written;
+        let changes = &changes[changes.partition_point(|change| Some(change.id) <= written)..];
         let torn = harness.tears_write(changes.len());
         let durable = &changes[..torn.unwrap_or(changes.len())];
-        self.with(|store| store.persist(durable))?;
-        harness.on_durable(durable);
+        if !durable.is_empty() {
+            self.with(|store| store.persist(durable))?;
+            harness.on_durable(durable);
+        }
         if torn.is_some() {
             harness.on_torn_write();
             return Err(StoreError::Poisoned(fault()));
@@ -111,11 +115,21 @@ impl LogReader for Port<Box<dyn LogReader>> {
 #[deny(clippy::missing_trait_methods, reason = "a default would hide the method of the machine")]
 impl<M: StateMachine> StateMachine for Port<M> {
     fn applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        self.with(M::applied).inspect(|&applied| self.host.harness.on_opened(applied))
+        let mut applied = self.with(M::applied)?;
+        let durable = self.host.machine.faults().durable_state.clone();
+        if let Some((last, mut state)) = durable.filter(|(last, _)| last.index > applied) {
+            self.with(|machine| machine.restore(last, &mut state))?;
+            applied = last.index;
+        }
+        self.host.harness.on_opened(applied);
+        Ok(applied)
     }
 
     fn durable_applied(&mut self) -> Result<LogIndex, StorageFailure> {
-        self.with(M::durable_applied).inspect(|&index| self.host.harness.on_durably_applied(index))
+        let made = self.host.machine.faults().durable_state.as_ref().map(|(last, _)| last.index);
+        let durable = self.with(M::durable_applied)?.max(made.unwrap_or_default());
+        self.host.harness.on_durably_applied(durable);
+        Ok(durable)
     }
 
     fn is_quick(&self) -> bool {
@@ -136,6 +150,7 @@ impl<M: StateMachine> StateMachine for Port<M> {
     fn flush(&mut self, applied: LogId) -> Result<(), StorageFailure> {
         self.begin_on_state(PortCall::Flush)?;
         self.with(|machine| machine.flush(applied))?;
+        self.host.machine.faults().state_at = Some(applied);
         self.host.harness.on_flushed(applied);
         Ok(())
     }
@@ -186,6 +201,7 @@ impl<M: StateMachine> StateMachine for Port<M> {
     ) -> Result<(), StorageFailure> {
         self.begin_on_state(PortCall::Restore)?;
         let outcome = self.with(|machine| machine.restore(applied, source));
+        self.host.machine.faults().state_at = outcome.is_ok().then_some(applied);
         self.host.harness.on_restored(applied, &outcome);
         outcome
     }

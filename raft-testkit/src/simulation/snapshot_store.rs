@@ -37,6 +37,12 @@ impl Snapshots {
         self.damaged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Damages the snapshots up to this entry.
+    pub(crate) fn damage(&self, last: LogIndex, damage: Damage) {
+        let older = self.store.list().into_iter().filter(|snapshot| snapshot.last.index <= last);
+        self.damaged().extend(older.map(|snapshot| (snapshot.last, damage)));
+    }
+
     fn is_listed(&self, snapshot: &SnapshotMetadata) -> bool {
         self.damaged().get(&snapshot.last) != Some(&Damage::Deleted)
     }

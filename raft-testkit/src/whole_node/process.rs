@@ -85,7 +85,7 @@ impl<M: StateMachine, S: LogStore> WholeNode<M, S> {
         let store = Snapshots::new(&self.host.machine, (options.open_snapshots)(identity));
         *store.damaged() = damaged.unwrap_or_default();
         self.snapshots = Some(Arc::clone(&store));
-        let snapshots = SnapshotOptions::shared(store);
+        let snapshots = self.host.machine.measuring(SnapshotOptions::shared(store), None);
         let mut queues = QueueLimits::default();
         if !fires_timers {
             // Proposals that wait for further ones would do so for ever.

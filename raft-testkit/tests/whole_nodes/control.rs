@@ -20,7 +20,8 @@ use super::{leave_node_3_behind, led_by_node_1, secs};
 /// The message of the panic that an action causes.
 fn panic_of(action: impl FnOnce()) -> String {
     let panic = catch_unwind(AssertUnwindSafe(action)).expect_err("the action is refused");
-    panic.downcast::<String>().map(|message| *message).expect("it has a message")
+    let fixed = panic.downcast_ref::<&str>().map(|&message| message.to_owned());
+    fixed.or_else(|| panic.downcast_ref::<String>().cloned()).expect("it has a message")
 }
 
 /// Node 1 has put the offer of a snapshot for node 3 on the wire.
@@ -247,7 +248,6 @@ fn equal_tests_have_equal_traces() {
 #[test]
 fn what_cannot_be_done_is_refused_with_the_reason() {
     let mut c = led_by_node_1(Cluster::new(3));
-    assert!(panic_of(|| c.flush(1)).starts_with("flush is not for whole nodes"));
     assert!(panic_of(|| drop(c.fork())).starts_with("fork is not for whole nodes"));
     assert!(panic_of(|| c.damage_snapshot(1)).contains("node 1 has no snapshot to damage"));
     let leader = c.node_handle(1);

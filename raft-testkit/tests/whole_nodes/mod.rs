@@ -1,6 +1,7 @@
 //! Whole nodes under a test's control.
 
 mod control;
+mod faults;
 mod members;
 mod random;
 mod scenarios;

@@ -10,7 +10,6 @@ use raft_testkit::{Cluster, Crash, Timers};
 /// The files that need cores, each with the reason.
 const FOR_CORES: &[(&str, &str)] = &[
     ("etcd_13741_membership_of_a_snapshot", "it compacts without a new snapshot"),
-    ("etcd_13766_applied_index_saved_with_the_data", "it has `flush`"),
     ("snapshot_for_a_slow_follower", "it compacts without a snapshot"),
     ("snapshot_keeps_a_suffix", "it takes a snapshot of a state machine that is blocked"),
     ("snapshot_transfer_interrupted", "its leader does not end a transfer when it steps down"),

@@ -136,7 +136,7 @@ impl Driver {
     /// Runs the node until it stops. A panic of the core or the transport stops this node only. The boxes keep the task
     /// small: it would have room for the driver several times.
     pub(crate) async fn run(mut self: Box<Self>) {
-        self.snapshots.limit_log(&mut self.core);
+        self.snapshots.limit_log(&mut self.core, self.clock.host());
         let reason = loop {
             self.receive().await;
             match panic::catch_unwind(AssertUnwindSafe(|| self.cycle())) {
@@ -297,6 +297,9 @@ impl Driver {
     }
 
     fn step_completions(&mut self, arrivals: &mut Arrivals) {
+        if let Some(report) = self.clock.host().simulation().and_then(|host| host.take_report()) {
+            self.step_in_turn(report);
+        }
         if let Some(id) = arrivals.persisted.take() {
             self.shared.journal.on_persisted(id);
             self.step(Input::Persisted(id));
@@ -363,7 +366,7 @@ impl Driver {
 
     fn step_in_turn(&mut self, input: Input) {
         // A leader compacts its log with its ticks.
-        self.snapshots.limit_log(&mut self.core);
+        self.snapshots.limit_log(&mut self.core, self.clock.host());
         self.step(input);
     }
 
@@ -381,7 +384,7 @@ impl Driver {
             self.leadership = leadership;
             self.snapshots.on_role(leadership.role, &*self.transport);
             // An idle follower has an old sample of its free space. This has it renewed before the first tick.
-            self.snapshots.limit_log(&mut self.core);
+            self.snapshots.limit_log(&mut self.core, self.clock.host());
         }
         self.shared.publish_progress(&self.core);
         if let Some(found) = self.shared.publish_contradiction(self.core.contradiction()) {

@@ -11,6 +11,7 @@ use raft_core::{
 
 use super::files_questions::FilesQuestions;
 use crate::capture::{CapturePurpose, Captured, CapturedState, Unwanted};
+use crate::host::Host;
 use crate::mailbox::Mailbox;
 use crate::mailbox::host_message::{FilesMessage, HostMessage};
 use crate::mailbox::snapshot_report::{CompactionSender, SnapshotReport, SnapshotRequest};
@@ -148,9 +149,12 @@ impl SnapshotDispatch {
     }
 
     /// Passes on what the log may take for a follower that is replicated by a snapshot.
-    pub(crate) fn limit_log(&self, core: &mut raft_core::Node) {
+    pub(crate) fn limit_log(&self, core: &mut raft_core::Node, host: &Host) {
         if let Some(snapshots) = &self.snapshots {
-            core.limit_log_for_snapshots(snapshots.log_bytes_max());
+            let measured = snapshots.log_bytes_max();
+            core.limit_log_for_snapshots(
+                host.simulation().map_or(measured, |it| it.log_bytes_max(measured)),
+            );
         }
     }
 

@@ -44,6 +44,16 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.record_at(at, RecordKind::TestAction { action }, None);
     }
 
+    /// From now on the disk of a whole node has so many free bytes, also after a restart; `None` ends that. The node
+    /// measures them before it takes or receives a snapshot, and keeps at most as much log for a follower that gets
+    /// one. With 0 every write of the log fails too, and the node stops.
+    pub fn disk_free(&mut self, node: u64, bytes: impl Into<Option<u64>>) {
+        let (at, bytes) = (self.whole_slot(node, "disk_free"), bytes.into());
+        self.host(at).faults().free_bytes = bytes;
+        let free = bytes.map_or_else(|| "ample space".to_owned(), |it| format!("{it} free bytes"));
+        self.record_at(at, RecordKind::TestAction { action: format!("disk has {free}") }, None);
+    }
+
     /// How many calls of this kind the processes of a whole node have made, including those that failed.
     #[must_use]
     pub fn calls(&self, node: u64, call: PortCall) -> u64 {
@@ -83,6 +93,18 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     pub(in crate::cluster) fn stored_snapshots(&self, at: usize) -> Vec<LogId> {
         let stored = self.whole().nodes[at].snapshots.iter().flat_map(|it| it.store.list());
         stored.map(|snapshot| snapshot.last).collect()
+    }
+
+    /// Makes changes durable while the call of the log store has not returned. That call leaves them out.
+    pub(in crate::cluster) fn write_ahead(&mut self, at: usize, count: usize) {
+        self.settle_whole();
+        if self.host(at).faults().fails(PortCall::Persist) {
+            return self.release_persists(at, count);
+        }
+        self.write_persists_at(at, count);
+        if let Some((last, _)) = self.nodes[at].unreported {
+            self.host(at).faults().written = Some(last);
+        }
     }
 
     /// Lets calls of the log store return until `count` changes are durable, or no call waits.

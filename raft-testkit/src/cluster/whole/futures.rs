@@ -80,7 +80,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             if !self.fires_timers() {
                 self.fail("the future waits, no message is left to move, and the timers are off");
             }
-            if !self.run_next_task(end) {
+            if !self.run_next_event(end) {
                 self.fail(&format!("the future has not ended after {WAIT_MAX:?}"));
             }
         }

@@ -74,7 +74,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let context = runtime.enter();
         node.host.machine.crash();
         drop(context);
-        node.process = Process::default();
+        (node.process, *node.host.report()) = (Process::default(), None);
         let events = mem::take(&mut *node.events.queue());
         drop(events);
         self.disconnect(at);
@@ -114,7 +114,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.settings.timers == Timers::On
     }
 
-    pub(super) fn host(&self, at: usize) -> &Arc<Machine> {
+    pub(in crate::cluster) fn host(&self, at: usize) -> &Arc<Machine> {
         &self.whole().nodes[at].host.machine
     }
 
@@ -140,6 +140,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
             let machine = &whole.host.machine;
             machine.faults().failing.extend(failing);
             machine.faults().command_fault.clone_from(&node.command_fault);
+            machine.faults().durable_state = node.snapshots.flushed();
             machine.set_clock(node.clock, fires_timers);
             if node.liveness == Liveness::Blocked {
                 machine.pause()

@@ -44,7 +44,10 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     ) {
         let process = self.process_mut(at);
         process.action = action.map(|action| (input.clone(), action.to_owned()));
-        let inbox = process.inbox.get().cloned().expect("a node that is up has an inbox");
+        let Some(inbox) = process.inbox.get().cloned() else { return };
+        if matches!(input, Input::Persisted(_) | Input::DurablyApplied(_)) {
+            *self.whole().nodes[at].host.report() = Some(input.clone());
+        }
         self.host(at).allow_tick(input == Input::Tick);
         self.call_handle(at, |handle| async move {
             if let Input::Message(message) = input {
@@ -61,7 +64,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
                 // The trace has a record of a snapshot that fails.
                 drop(handle.compact().await);
             } else {
-                // Any cycle of the driver gives the core a tick that is due.
+                // Any cycle of the driver gives the core that report, and a tick that is due.
                 handle.status().await;
             }
         });

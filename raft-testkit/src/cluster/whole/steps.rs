@@ -70,8 +70,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
                 cause = Some(record);
                 kind = restored.map(|last| RecordKind::SnapshotRestored { last }).or(kind);
             }
-        } else if let Input::Persisted(_) = input {
-            cause = self.nodes[at].unreported.take().map(|(_, record)| record);
+        } else if let Input::Persisted(persist) = input {
+            cause = self.nodes[at].on_reported(*persist);
         } else if let Input::EntriesFetched(_) = input {
             cause = self.nodes[at].fetches.pop_front().map(|(_, record)| record);
         }

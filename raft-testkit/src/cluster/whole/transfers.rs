@@ -30,7 +30,11 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self.check_one_transfer(at, to, record);
         let snapshot =
             Snapshot { last: offer.last, data: Bytes::new(), commands: None, damaged: false };
-        let transfer = Transfer { snapshot, starts: Some(self.nodes[at].starts) };
+        let transfer = Transfer {
+            snapshot,
+            size_bytes: offer.size_bytes,
+            starts: Some(self.nodes[at].starts),
+        };
         let id = self.network.emit_snapshot(offer.message.clone(), transfer, record);
         let open = OpenTransfer { from, to, data, reception: None, outcome: None };
         self.whole().transfers().insert(id, open);

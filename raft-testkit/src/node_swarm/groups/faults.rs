@@ -5,16 +5,18 @@ use std::time::Duration;
 
 use raft_core::{MembershipChange, NodeId, ReadConsistency};
 use raft_server_groups::{GroupError, Start};
-use raft_server_node::NodeThread;
+use raft_server_node::NodeHandle;
 use raft_storage::SnapshotStores;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::group::Group;
 use super::hosts::{GroupMembers, Hosts};
-use crate::node_swarm::conditions::Conditions;
 use crate::node_swarm::members::Members;
 use crate::node_swarm::operator::promotion;
+use crate::node_swarm::plan::{Fault, PlannedFault};
+use crate::node_swarm::snapshot_plans::{port_fault, snapshot_fault};
+use crate::simulation::Damage;
 
 const REQUEST_TIME_MAX: Duration = Duration::from_secs(3);
 /// The clients of a flood.
@@ -26,100 +28,131 @@ pub(super) async fn cause_faults(hosts: &Arc<Hosts>, time: Duration) {
     while world.elapsed() < time {
         sleep(world.millis(0..2_500)).await;
         let group = world.random(|prng| Arc::clone(prng.pick(&hosts.groups)));
-        let fault = Fault {
-            hosts: Arc::clone(hosts),
-            node: NodeId(1 + world.below(group.size)),
-            group,
-            time: world.millis(0..5_000),
-        };
+        let node = NodeId(1 + world.below(group.size));
+        let target = Target { hosts: Arc::clone(hosts), node, group, time: world.millis(0..5_000) };
         // One at a time: a group survives the loss of one member only.
-        match world.below(16) {
-            0 => fault.lose_disk().await,
-            1 | 2 => fault.destroy().await,
-            kind => drop(lasting.spawn(fault.run(kind))),
+        match world.below(20) {
+            0 => target.lose_disk().await,
+            1 | 2 => target.destroy().await,
+            kind => drop(lasting.spawn(target.run(kind))),
         }
     }
     lasting.join_all().await;
 }
 
-/// A fault of a host, or of the member of a group on it.
-struct Fault {
+/// Causes these faults at their times, and returns when all have ended. Those of a member concern group 0.
+pub(super) async fn carry_out(hosts: &Arc<Hosts>, faults: &[PlannedFault]) {
+    let mut lasting = JoinSet::new();
+    for PlannedFault { at_millis, node, fault } in faults.iter().cloned() {
+        sleep(Duration::from_millis(at_millis).saturating_sub(hosts.world.elapsed())).await;
+        let (group, time) = (Arc::clone(&hosts.groups[0]), Duration::ZERO);
+        let target = Target { hosts: Arc::clone(hosts), node, group, time };
+        lasting.spawn(async move { target.cause(fault).await });
+    }
+    lasting.join_all().await;
+}
+
+/// Whether hosts can have this fault. The others are steps of an operator of single nodes.
+pub(super) const fn is_of_hosts(fault: &Fault) -> bool {
+    !matches!(
+        fault,
+        Fault::Demote { .. }
+            | Fault::Remove { .. }
+            | Fault::Replace { .. }
+            | Fault::Request { .. }
+            | Fault::Rival { .. }
+            | Fault::FallBehind { .. }
+    )
+}
+
+/// A host, and the member of a group on it.
+struct Target {
     hosts: Arc<Hosts>,
     node: NodeId,
     group: Arc<Group>,
+    /// How long a fault of the member lasts.
     time: Duration,
 }
 
-impl Fault {
+impl Target {
     async fn run(self, kind: u64) {
         let Self { hosts, node, group, time } = &self;
-        let (node, time, machine) = (*node, *time, hosts.machine(*node));
-        let until = hosts.world.elapsed() + time;
+        let (world, until) = (&hosts.world, hosts.world.elapsed() + *time);
         match kind {
-            3 | 4 => {
-                self.log("crashes");
-                hosts.crash(node);
-                hosts.place(node).down_until = until;
+            3 => {
+                self.log("hanging state machines");
+                group.state().hangs.insert(*node, until);
+            }
+            4 => {
+                self.log("floods");
+                flood(hosts, group, *time / 10).await;
             }
             5 => {
-                self.log("pauses");
-                hosts.machines.pause(node, time).await;
+                if let Some(handle) = self.handle() {
+                    self.log("groups that stop alone");
+                    handle.shutdown().await;
+                }
             }
-            6..=8 => self.cut().await,
-            9 => {
-                self.log("stalled logs");
-                machine.hang(NodeThread::Log, time);
-            }
-            10 => {
-                self.log("hanging state machines");
-                group.state().hangs.insert(node, until);
-            }
-            11..=13 => self.request(kind).await.unwrap_or(()),
-            14 => {
-                self.log("floods");
-                flood(hosts, group, time / 10).await;
-            }
+            6 | 7 => self.cause(world.random(port_fault)).await,
+            8 => self.cause(world.random(snapshot_fault)).await,
             _ => {
-                self.log("changes of clocks and network");
-                let percent = hosts.world.random(|prng| *prng.pick(&[50, 90, 100, 200]));
-                machine.change_clock(time, percent);
-                hosts.machines.network.set_conditions(hosts.world.random(Conditions::random));
+                // Disks are lost one at a time.
+                let draw = || world.random(|prng| Fault::random(prng, *node, hosts.setup.hosts));
+                let is_suitable =
+                    |it: &Fault| is_of_hosts(it) && !matches!(it, Fault::LoseDisks { .. });
+                if let Some(fault) = std::iter::repeat_with(draw).find(is_suitable) {
+                    self.cause(fault).await;
+                }
             }
         }
-        sleep(until.saturating_sub(hosts.world.elapsed())).await;
+        sleep(until.saturating_sub(world.elapsed())).await;
     }
 
-    /// What an operator requests of a member that runs.
-    async fn request(&self, kind: u64) -> Option<()> {
-        let host = self.hosts.host(self.node)?;
-        let handle = host.group(self.group.id)?;
-        match kind {
-            11 => {
-                self.log("groups that stop alone");
-                handle.shutdown().await;
-            }
-            12 => {
+    async fn cause(&self, fault: Fault) {
+        let (hosts, node) = (&self.hosts, self.node);
+        let Some(fault) = hosts.machines.cause(node, fault).await else { return };
+        if let Fault::Crash { down_millis } | Fault::ShutDown { down_millis } = fault {
+            let down = Duration::from_millis(down_millis);
+            hosts.place(node).down_until = hosts.world.elapsed() + down;
+            if let Fault::Crash { .. } = fault {
+                self.log("crashes");
+                hosts.crash(node);
+            } else if let Some(host) = hosts.host(node) {
                 self.log("shutdowns");
                 host.shutdown().await;
             }
-            _ => {
-                self.log("transfers");
-                handle.transfer_leadership_within(None, REQUEST_TIME_MAX).await.ok()?;
-            }
+            sleep(down).await;
+        } else if let Fault::LoseDisks { .. } = fault {
+            self.lose_disk().await;
+        } else if let Some(handle) = self.handle() {
+            let _ = timeout(REQUEST_TIME_MAX, self.request(&handle, &fault)).await;
         }
-        Some(())
     }
 
-    /// All links of the host or some, in one direction or both.
-    async fn cut(&self) {
-        self.log("cuts");
-        let (world, node) = (&self.hosts.world, self.node);
-        let others = self.hosts.ids().into_iter().filter(|&other| other != node);
-        let mut links: Vec<_> = others.flat_map(|other| [(node, other), (other, node)]).collect();
-        if world.one_in(2) {
-            links.retain(|_| world.one_in(2));
+    fn handle(&self) -> Option<NodeHandle> {
+        self.hosts.host(self.node)?.group(self.group.id)
+    }
+
+    /// What happens to a member that runs.
+    async fn request(&self, handle: &NodeHandle, fault: &Fault) {
+        if let Fault::Transfer = fault {
+            self.log("transfers");
+            drop(handle.transfer_leadership_within(None, REQUEST_TIME_MAX).await);
+        } else if let Fault::Compact = fault {
+            drop(handle.compact().await);
+        } else if let Fault::Capture = fault {
+            drop(handle.capture().await);
+        } else {
+            let damage =
+                if let Fault::DeleteSnapshots = fault { Damage::Deleted } else { Damage::Corrupt };
+            // Taken before the wait: a later node may have applied less.
+            let (of, member) =
+                (self.hosts.place(self.node).open_snapshots.clone(), handle.identity());
+            let snapshots =
+                of.and_then(|it| it.open().get(&(member.group, member.incarnation)).cloned());
+            let applied = handle.status().await.raft.applied_index;
+            snapshots.into_iter().for_each(|snapshots| snapshots.damage(applied, damage));
         }
-        self.hosts.machines.cut(links, self.time).await;
     }
 
     async fn lose_disk(&self) {

@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use super::group::Group;
 use super::setup::Setup;
 use super::simulation::Member;
+use super::snapshots::HostSnapshots;
 use super::statistics::GroupStatistics;
 use crate::node_swarm::clients::Client;
 use crate::node_swarm::conditions::Conditions;
@@ -24,7 +25,7 @@ use crate::node_swarm::observers::Observers;
 use crate::node_swarm::replayed;
 use crate::node_swarm::shared::Shared;
 use crate::node_swarm::workload::Workload;
-use crate::simulation::{Machine, SIMULATED_FAULT};
+use crate::simulation::{Machine, is_simulated};
 
 const FIRST_INCARNATION: Incarnation = Incarnation(1);
 /// By how much that of a new disk is later: more than a group is created on one.
@@ -46,6 +47,8 @@ pub(super) struct Place {
     log: MemLogStore,
     pub(super) snapshots: MemSnapshotStores,
     running: Option<GroupHost>,
+    /// The snapshots as the latest process finds them.
+    pub(super) open_snapshots: Option<HostSnapshots>,
     /// No process starts before this time.
     pub(super) down_until: Duration,
 }
@@ -139,6 +142,9 @@ impl Hosts {
     async fn program(self: Arc<Self>, node: NodeId) {
         let host = match self.builder(node).start().await {
             Ok(host) => host,
+            Err(error) if is_simulated(&error) => {
+                return self.crash(node);
+            }
             Err(error) => return self.world.violate("hosts start again", &format!("{error:?}")),
         };
         let reported = Arc::new(Mutex::new(BTreeSet::new()));
@@ -195,9 +201,8 @@ impl Hosts {
         let is_excused = matches!(
             error,
             GroupError::Busy(_) | GroupError::HostStopped | GroupError::StillInCall(_)
-        ) || [SIMULATED_FAULT, "the host has shut down"]
-            .iter()
-            .any(|cause| observed.contains(cause));
+        ) || is_simulated(error)
+            || observed.contains("the host has shut down");
         if !is_excused {
             self.world.violate("only faults keep groups from starting", &observed);
         }
@@ -208,7 +213,7 @@ impl Hosts {
             self.world.log(format_args!("host {node}: {event}"));
             if let HostEvent::GroupStopped(group, reason) = event
                 && !matches!(reason, StopReason::Shutdown | StopReason::ShutdownTimedOut { .. })
-                && !format!("{reason:?}").contains(SIMULATED_FAULT)
+                && !is_simulated(&reason)
             {
                 let observed = format!("group {group} on host {node}: {reason:?}");
                 self.world.violate("only faults stop nodes", &observed);
@@ -217,7 +222,9 @@ impl Hosts {
     }
 
     fn builder(&self, node: NodeId) -> GroupHostBuilder {
-        let (world, machine, place) = (&self.world, self.machine(node), self.place(node));
+        let (world, machine, mut place) = (&self.world, self.machine(node), self.place(node));
+        let snapshots = HostSnapshots::new(machine, place.snapshots.restarted());
+        place.open_snapshots = Some(snapshots.clone());
         let incarnation = place.incarnation;
         let (network, joining) = (Arc::clone(&self.machines.network), Arc::clone(machine));
         let (groups, machine, of_all) =
@@ -242,7 +249,7 @@ impl Hosts {
         .peers(self.ids().into_iter().map(|id| PeerAddress::new(id, "")).collect())
         .snapshot_options(self.machines.measuring(node))
         .store(self.machines.open_log(node, &place.log, true))
-        .snapshots(place.snapshots.restarted())
+        .snapshots(snapshots)
         .connect(move |inbox| Ok(network.join((node, incarnation), joining, inbox)));
         match self.setup.sleep_after {
             Some(time) => builder.sleep_after(time),
@@ -254,7 +261,14 @@ impl Hosts {
 impl Place {
     fn empty(incarnation: Incarnation) -> Self {
         let (log, snapshots) = (MemLogStore::new(), MemSnapshotStores::new());
-        Self { incarnation, log, snapshots, running: None, down_until: Duration::ZERO }
+        Self {
+            incarnation,
+            log,
+            snapshots,
+            running: None,
+            open_snapshots: None,
+            down_until: Duration::ZERO,
+        }
     }
 }
 

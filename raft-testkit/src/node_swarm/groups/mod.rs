@@ -8,6 +8,7 @@ mod run;
 mod runner;
 mod setup;
 mod simulation;
+mod snapshots;
 mod statistics;
 
 pub use runner::{GroupFailure, GroupSwarm};

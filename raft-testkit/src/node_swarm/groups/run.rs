@@ -14,6 +14,7 @@ use super::statistics::GroupStatistics;
 use super::{aftermath, faults};
 use crate::node_swarm::clients::Client;
 use crate::node_swarm::members::Members;
+use crate::node_swarm::plan::PlannedFault;
 use crate::node_swarm::replayed;
 use crate::node_swarm::run::paused_runtime;
 use crate::node_swarm::shared::Shared;
@@ -37,8 +38,13 @@ pub(super) struct Outcome {
     pub(super) traces: Vec<Trace>,
 }
 
-/// Carries out the run of a seed on a runtime of its own.
-pub(super) fn run(seed: u64, workloads: &Workloads, traces: bool) -> Outcome {
+/// Carries out the run of a seed on a runtime of its own. Without a plan its faults are random.
+pub(super) fn run(
+    seed: u64,
+    workloads: &Workloads,
+    plan: Option<&[PlannedFault]>,
+    traces: bool,
+) -> Outcome {
     let runtime = paused_runtime();
     let (mut outcome, groups) = runtime.block_on(async {
         let world = Arc::new(Shared::new(seed));
@@ -49,7 +55,7 @@ pub(super) fn run(seed: u64, workloads: &Workloads, traces: bool) -> Outcome {
             Arc::new(Group::new(GroupId(id), size, seed, workloads(seed.wrapping_add(id)), traces))
         };
         let hosts = Arc::new(Hosts::new(&world, setup, (0..setup.groups).map(group).collect()));
-        if timeout(RUN_MAX, run_on(&hosts)).await.is_err() {
+        if timeout(RUN_MAX, run_on(&hosts, plan)).await.is_err() {
             world.violate("runs end", "this one does not");
         }
         let outcome = outcome_of(&hosts);
@@ -71,7 +77,7 @@ pub(super) fn run(seed: u64, workloads: &Workloads, traces: bool) -> Outcome {
     outcome
 }
 
-async fn run_on(hosts: &Arc<Hosts>) {
+async fn run_on(hosts: &Arc<Hosts>, plan: Option<&[PlannedFault]>) {
     let world = &hosts.world;
     for node in hosts.ids() {
         tokio::spawn(Arc::clone(hosts).keep_running(node));
@@ -82,7 +88,10 @@ async fn run_on(hosts: &Arc<Hosts>) {
     }
     let clients: JoinSet<()> =
         hosts.groups.iter().map(|it| work_in_bursts(hosts.client(it))).collect();
-    faults::cause_faults(hosts, world.millis(5_000..25_000)).await;
+    match plan {
+        Some(plan) => faults::carry_out(hosts, plan).await,
+        None => faults::cause_faults(hosts, world.millis(5_000..25_000)).await,
+    }
     world.end_faults();
     hosts.groups.iter().for_each(|group| group.shared.end_faults());
     hosts.machines.repair();
@@ -138,6 +147,10 @@ fn outcome_of(hosts: &Hosts) -> Outcome {
         ("snapshots", counts.snapshots),
         ("crashes in writes", counts.crashes_in_writes),
         ("disk failures", counts.disk_failures),
+        ("pauses", counts.pauses),
+        ("cuts", counts.cuts),
+        ("stalled logs", counts.hung_disks),
+        ("changes of clocks and network", counts.clock_changes),
     ] {
         hosts.count(kind, count);
     }

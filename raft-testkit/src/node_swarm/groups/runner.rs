@@ -8,9 +8,11 @@ use std::{fmt, io};
 
 use raft_core::GroupId;
 
+use super::faults::is_of_hosts;
 use super::run::{self, Workloads};
 use super::statistics::GroupStatistics;
 use crate::node_swarm::disk_journal::workload_of;
+use crate::node_swarm::plan::PlannedFault;
 use crate::node_swarm::workload::Workload;
 use crate::seeds::lowest_failure;
 use crate::trace::files;
@@ -29,8 +31,8 @@ use crate::trace::record::Trace;
 /// ```
 ///
 /// The hosts are those of `raft-server-groups`; only their threads, clocks, disks and network are simulated. Hosts crash, also
-/// in a write, pause, shut down, lose their disks, and are cut off; logs stall and fail. Single groups stop, hang, are flooded,
-/// and have members destroyed and replaced. Budgets are small, and in most runs groups sleep.
+/// in a write, shut down and lose their disks, and have every [`Fault`](crate::node_swarm::Fault) of a machine and of the network.
+/// Single groups stop, hang, are flooded, and have members destroyed and replaced. Budgets are small, and in most runs groups sleep.
 ///
 /// Each group has the rules of a [`NodeSwarm`](crate::node_swarm::NodeSwarm) about steps, state machines and histories. Beside
 /// those:
@@ -47,6 +49,7 @@ use crate::trace::record::Trace;
 pub struct GroupSwarm {
     seeds: Range<u64>,
     workloads: Workloads,
+    plan: Option<Vec<PlannedFault>>,
 }
 
 /// A run of many groups in which a rule was violated.
@@ -69,7 +72,7 @@ impl GroupSwarm {
     /// One run for each of these seeds.
     #[must_use]
     pub fn of_seeds(seeds: Range<u64>) -> Self {
-        Self { seeds, workloads: Arc::new(workload_of) }
+        Self { seeds, workloads: Arc::new(workload_of), plan: None }
     }
 
     /// Runs the groups around a state machine of your own. `workload` makes that of one group in one run.
@@ -79,6 +82,25 @@ impl GroupSwarm {
         workload: impl Fn() -> W + Send + Sync + 'static,
     ) -> Self {
         self.workloads = Arc::new(move |_| Arc::new(workload()));
+        self
+    }
+
+    /// Causes these faults at their times, in place of random ones. Every run has the hosts 1 to 3. A fault of a
+    /// member, such as a transfer or a damaged snapshot, concerns group 0.
+    ///
+    /// # Panics
+    /// If a fault names another host, changes the membership, or is a
+    /// [`FallBehind`](crate::node_swarm::Fault::FallBehind).
+    #[must_use]
+    pub fn faults(mut self, mut faults: Vec<PlannedFault>) -> Self {
+        for PlannedFault { node, fault, .. } in &faults {
+            let exist =
+                fault.others().iter().chain([node]).all(|host| (1..=3).contains(&host.get()));
+            assert!(exist, "{fault:?} of host {node} names a host that is not 1, 2 or 3");
+            assert!(is_of_hosts(fault), "{fault:?} is for single nodes: use a NodePlan");
+        }
+        faults.sort_by_key(|planned| planned.at_millis);
+        self.plan = Some(faults);
         self
     }
 
@@ -101,7 +123,7 @@ impl GroupSwarm {
     pub fn search(&self) -> (GroupStatistics, Option<GroupFailure>) {
         let results = Mutex::new((GroupStatistics::default(), BTreeMap::new()));
         let failed = lowest_failure(&self.seeds, |seed| {
-            let outcome = run::run(seed, &self.workloads, false);
+            let outcome = run::run(seed, &self.workloads, self.plan.as_deref(), false);
             let (total, failures) = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
             total.merge(&outcome.statistics);
             let Some((group, violation)) = outcome.violation else { return true };
@@ -120,13 +142,13 @@ impl GroupSwarm {
     /// Runs one seed, and returns the trace of each group, from group 0 on.
     #[must_use]
     pub fn traces(&self, seed: u64) -> Vec<Trace> {
-        run::run(seed, &self.workloads, true).traces
+        run::run(seed, &self.workloads, self.plan.as_deref(), true).traces
     }
 
     /// Runs one seed and returns a number that only equal runs have in common.
     #[must_use]
     pub fn digest(&self, seed: u64) -> u64 {
-        run::run(seed, &self.workloads, false).digest
+        run::run(seed, &self.workloads, self.plan.as_deref(), false).digest
     }
 }
 

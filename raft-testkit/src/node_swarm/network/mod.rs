@@ -39,6 +39,8 @@ struct State {
     cuts: BTreeSet<(NodeId, NodeId)>,
     /// Until when a link holds what is sent over it.
     held_until: BTreeMap<(NodeId, NodeId), Duration>,
+    /// Until when the snapshots that a node receives are altered.
+    corrupt_until: BTreeMap<NodeId, Duration>,
     /// By the time of the run, and by the order in which they were added.
     events: BTreeMap<(Duration, u64), NetworkEvent>,
     added: u64,
@@ -72,6 +74,7 @@ impl Network {
             endpoints: Endpoints::default(),
             cuts: BTreeSet::new(),
             held_until: BTreeMap::new(),
+            corrupt_until: BTreeMap::new(),
             events: BTreeMap::new(),
             added: 0,
             last: BTreeMap::new(),
@@ -158,6 +161,18 @@ impl Network {
         let mut state = self.state();
         let held_until = state.held_until.entry((from, to)).or_default();
         *held_until = until.max(*held_until);
+    }
+
+    /// Alters the data of the snapshots that a node receives during this time.
+    pub(super) fn corrupt_transfers(&self, to: NodeId, time: Duration) {
+        self.state().corrupt_until.insert(to, self.shared.elapsed() + time);
+    }
+
+    /// How long a link takes for a chunk of a snapshot, which holds up no message.
+    fn chunk_time(&self, link: (NodeId, NodeId)) -> Duration {
+        let (conditions, zero) = (self.state().conditions, Duration::ZERO);
+        let sent = conditions.sent_at(zero, CHUNK_BYTES as usize, &mut Duration::default());
+        self.held_for(link) + self.delay(3) + sent.unwrap_or(zero)
     }
 
     /// How long a link still holds what is sent over it now.
@@ -286,7 +301,7 @@ impl Network {
         }
         let chunk_bytes = u64::from(transfer.chunk_bytes(CHUNK_BYTES));
         loop {
-            sleep(self.held_for((from, to)) + self.delay(3)).await;
+            sleep(self.chunk_time((from, to))).await;
             let receiving = {
                 let mut state = self.state();
                 let current = state.transfers.get_mut(&(from, to));
@@ -308,7 +323,8 @@ impl Network {
                 return outcome;
             }
             let end = transfer.offer.size_bytes.min(into.offset + chunk_bytes);
-            if let Err(outcome) = into.copy(&mut *transfer.data, end, false) {
+            let is_altered = Some(&self.shared.elapsed()) < self.state().corrupt_until.get(&to);
+            if let Err(outcome) = into.copy(&mut *transfer.data, end, is_altered) {
                 return outcome;
             }
             self.hold((from, to), number, into);

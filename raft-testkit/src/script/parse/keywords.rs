@@ -5,11 +5,13 @@ use crate::port_call::PortCall;
 /// The first word of every statement.
 pub(super) const STATEMENTS: &[&str] = &[
     "apply",
+    "bandwidth",
     "block",
     "campaign",
     "change",
     "clear_command_failures",
     "clock",
+    "clock_jump",
     "cluster",
     "compact",
     "corrupt",
@@ -21,6 +23,7 @@ pub(super) const STATEMENTS: &[&str] = &[
     "delete_snapshot",
     "deliver",
     "disk",
+    "disk_free",
     "drop",
     "duplicate",
     "elect",

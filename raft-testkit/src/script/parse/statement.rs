@@ -69,6 +69,12 @@ fn fault(tokens: &mut Tokens<'_>, keyword: &str) -> Result<Fault, ParseError> {
             let (from, to) = link(tokens)?;
             Fault::Reconnect(from, to)
         }
+        "bandwidth" => {
+            let (from, to) = link(tokens)?;
+            Fault::Bandwidth { from, to, bytes_per_second: bytes(tokens)? }
+        }
+        "clock_jump" => Fault::ClockJump(node(tokens)?, milliseconds(tokens)?),
+        "disk_free" => Fault::OfWholeNode(node(tokens)?, WholeNodeFault::FreeBytes(bytes(tokens)?)),
         "cut_off" => Fault::CutOff(node(tokens)?),
         "crash" => crash(tokens)?,
         "restart" => Fault::Restart(node(tokens)?),
@@ -109,6 +115,15 @@ fn fault(tokens: &mut Tokens<'_>, keyword: &str) -> Result<Fault, ParseError> {
 
 fn node(tokens: &mut Tokens<'_>) -> Result<u64, ParseError> {
     tokens.number("a node")
+}
+
+/// A number, or `off`.
+fn bytes(tokens: &mut Tokens<'_>) -> Result<Option<u64>, ParseError> {
+    if tokens.take_if("off") {
+        Ok(None)
+    } else {
+        tokens.number("a number of bytes, or \"off\",").map(Some)
+    }
 }
 
 fn paths(tokens: &mut Tokens<'_>) -> Vec<String> {
