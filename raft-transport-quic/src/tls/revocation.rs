@@ -132,7 +132,8 @@ impl RevocationLists {
             verified.replace(verified.get() + 1) >= SIGNATURES_MAX || authority.has_signed(der)
         };
         let has_issued = |authority: &Signed, it: &Signed| {
-            authority.subject == it.issuer && has_signed(authority, &it.der)
+            authority.subject == it.issuer
+                && (authority.may_have_signed(&it.der) || has_signed(authority, &it.der))
         };
         let is_listed = |it: &Signed| {
             let is_of_issuer = |list: &List| {
@@ -168,10 +169,17 @@ impl RevocationLists {
         let warning = |it: &Signed| {
             let Holder { subject, issuer, .. } = Holder::of(&it.der);
             let list = self.lists.iter().find(|list| list.issuer == it.issuer);
-            if revoked.iter().any(|(other, _)| other.der == it.der) {
+            if let Some((_, cause)) = revoked.iter().find(|(other, _)| other.der == it.der) {
+                let remedy = if cause.key == it.key && cause.serial != it.serial {
+                    format!(
+                        "if it was only reissued, remove just the certificate {:X} from",
+                        cause.serial
+                    )
+                } else {
+                    format!("remove the certificate with the serial number {:X} from", it.serial)
+                };
                 Some(format!(
-                    "{subject} in the CA file is revoked, and so is all that its key has signed: remove it from \
-                     that file"
+                    "{subject} in the CA file is revoked, and so is all that its key has signed: {remedy} that file"
                 ))
             } else if it.subject == it.issuer {
                 let is_authority = X509Certificate::from_der(&it.der).is_ok_and(|it| it.1.is_ca());
@@ -214,12 +222,12 @@ fn list_warnings(all: &[List], own: Option<&Signed>) -> Vec<String> {
             }
             Signer::Named(_) => return None,
             // One file serves all holders, whichever of the two authorities of a cluster they trust.
-            Signer::Unknown(_) if has_named && own.is_some_and(|it| it.issuer == list.issuer) => {
+            Signer::Unknown if has_named && own.is_some_and(|it| it.issuer == list.issuer) => {
                 return None;
             }
-            Signer::Unknown(_) => {
-                "cannot be verified, because no trusted authority has that name. It does not count as the list of \
-                 a trusted authority: check that it is the right one"
+            Signer::Unknown => {
+                "cannot be verified, because no trusted authority with a supported key has that name. It does \
+                 not count as the list of a trusted authority: check that it is the right one"
             }
             Signer::Misnamed(_) => {
                 "is signed by a trusted authority with another name. It counts for that one here, but not in other \

@@ -7,9 +7,7 @@ use rustls::pki_types::CertificateRevocationListDer;
 use rustls::pki_types::pem::PemObject;
 use webpki::OwnedCertRevocationList;
 use x509_parser::num_bigint::BigUint;
-use x509_parser::oid_registry::{
-    OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER, OID_X509_EXT_ISSUER_DISTRIBUTION_POINT,
-};
+use x509_parser::oid_registry::OID_X509_EXT_ISSUER_DISTRIBUTION_POINT;
 use x509_parser::prelude::{CertificateRevocationList, FromDer};
 
 use super::files::is_der_list;
@@ -37,8 +35,8 @@ pub(super) enum Signer {
     Named(Vec<u8>),
     /// A known authority with another name, which has this key.
     Misnamed(Vec<u8>),
-    /// No known authority. The list may state an identifier of the key.
-    Unknown(Option<Vec<u8>>),
+    /// No known authority whose signatures can be verified.
+    Unknown,
 }
 
 impl List {
@@ -52,10 +50,11 @@ impl List {
             .collect()
     }
 
-    /// Whether this is a later issue of another list.
+    /// Whether this is a later issue of another list. One that cannot be verified may be of another key, and is not.
     pub(super) fn replaces(&self, other: &Self) -> bool {
         (&self.issuer, &self.signer, &self.partition)
             == (&other.issuer, &other.signer, &other.partition)
+            && self.signer != Signer::Unknown
             && other.number.is_some()
             && other.number < self.number
     }
@@ -80,18 +79,20 @@ impl List {
         }
         let extension = |oid| list.tbs_cert_list.find_extension(&oid).map(|it| it.value.to_vec());
         let issuer = list.issuer().as_raw();
-        let (named, others): (Vec<&Signed>, Vec<_>) =
-            known.iter().partition(|authority| authority.subject == issuer);
+        let (named, others): (Vec<&Signed>, Vec<_>) = known
+            .iter()
+            .filter(|it| it.algorithms().next().is_some())
+            .partition(|authority| authority.subject == issuer);
         let key_among =
             |some: &[&Signed]| some.iter().find(|it| it.has_signed(der)).map(|it| it.key.clone());
         let signer = if named.is_empty() {
-            let identifier = extension(OID_X509_EXT_AUTHORITY_KEY_IDENTIFIER);
-            key_among(&others).map_or(Signer::Unknown(identifier), Signer::Misnamed)
+            key_among(&others).map_or(Signer::Unknown, Signer::Misnamed)
         } else {
             Signer::Named(key_among(&named).ok_or_else(|| {
                 format!(
                     "the list of {name} is not signed by the trusted authority of that name, or is signed in a way \
-                     that is not supported, such as with SHA-1: replace it by a list that this authority has signed"
+                     that is not supported, such as with SHA-1: replace it by a list that this authority has signed. \
+                     If the name has a new key, first renew the local certificate and the CA file"
                 )
             })?)
         };

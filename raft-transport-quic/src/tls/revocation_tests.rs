@@ -202,6 +202,14 @@ fn list_of_an_authority_outside_of_the_ca_file_is_reported_and_locks_nobody_else
     places.assert_warn(&["\"CN=team\" cannot be verified"; 2]);
     assert_eq!([7, 8].map(|serial| places.refuse(serial, &team, &[&team])), [true, false]);
     assert!(!places.refuse(7, &ca, &[]));
+
+    // Not every list identifies its key.
+    let lists = [(&team, 1, &[7][..]), (&root("team"), 2, &[])].map(|(by, number, serials)| {
+        let mut params = list_params(number, serials);
+        params.key_identifier_method = KeyIdMethod::PreSpecified(vec![0]);
+        params.signed_by(by).unwrap().pem().unwrap()
+    });
+    assert!(Places::load(&[&ca], &lists.concat()).refuse(7, &team, &[&team]));
 }
 
 #[test]
@@ -290,6 +298,15 @@ fn other_certificate_for_the_key_of_a_revoked_authority_admits_nobody() {
         assert!(Places::load(&[&ca, &form, &team], &lists).refuse(7, &form, &[]));
         assert!(!Places::load(&[&ca, &form], &lists).refuse(7, &form, &[]), "it was replaced");
     }
+}
+
+#[test]
+fn warning_names_the_revoked_certificate_of_a_reissued_authority() {
+    let ca = root("ca");
+    let team = authority("team", 5, &ca);
+    let again = CertifiedIssuer::signed_by(params("team", 6), key_of(&team), &ca).unwrap();
+    Places::load(&[&ca, &team, &again], &list(&ca, 1, &[5]))
+        .assert_warn(&["with the serial number 5", "reissued, remove just the certificate 5"]);
 }
 
 #[test]

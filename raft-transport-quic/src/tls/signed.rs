@@ -1,6 +1,6 @@
 //! Who has signed a certificate or a revocation list.
 
-use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer};
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer};
 use webpki::{ALL_VERIFICATION_ALGS, RawPublicKeyEntity};
 use x509_parser::asn1_rs::Any;
 use x509_parser::num_bigint::BigUint;
@@ -14,6 +14,8 @@ pub(super) struct Signed {
     pub(super) issuer: Vec<u8>,
     pub(super) serial: BigUint,
     pub(super) key: Vec<u8>,
+    /// The object identifier of the kind of its key.
+    key_kind: Vec<u8>,
 }
 
 impl Signed {
@@ -29,6 +31,7 @@ impl Signed {
                 issuer: fields.issuer().as_raw().to_vec(),
                 serial: fields.serial.clone(),
                 key: fields.public_key().raw.to_vec(),
+                key_kind: fields.public_key().algorithm.algorithm.as_bytes().to_vec(),
             })
         };
         certificates.into_iter().map(parse).collect()
@@ -42,9 +45,26 @@ impl Signed {
         else {
             return false;
         };
-        let mut named =
-            ALL_VERIFICATION_ALGS.iter().filter(|it| *it.signature_alg_id() == *algorithm);
-        named.any(|algorithm| key.verify_signature(*algorithm, content, signature).is_ok())
+        let mut named = self.algorithms().filter(|it| *it.signature_alg_id() == *algorithm);
+        named.any(|algorithm| key.verify_signature(algorithm, content, signature).is_ok())
+    }
+
+    /// Whether its key may have signed a certificate in a way that cannot be verified, such as with SHA-1.
+    pub(super) fn may_have_signed(&self, der: &[u8]) -> bool {
+        let Some([_, algorithm, _]) = parts(der) else { return false };
+        // The identifiers of RSA, of elliptic curves and of EdDSA each begin as those of their signatures do.
+        let is_of_kind = algorithm.iter().skip(2).zip(&self.key_kind).take(4).all(|(a, b)| a == b);
+        is_of_kind && !self.algorithms().any(|it| *it.signature_alg_id() == *algorithm)
+    }
+
+    /// The algorithms with which its signatures can be verified. A key of P-521 has none.
+    pub(super) fn algorithms(
+        &self,
+    ) -> impl Iterator<Item = &'static dyn SignatureVerificationAlgorithm> {
+        let fields =
+            Any::from_der(&self.key).ok().and_then(|(_, key)| Any::from_der(key.data).ok());
+        let of_key = fields.map(|(_, algorithm)| algorithm.data).unwrap_or_default();
+        ALL_VERIFICATION_ALGS.iter().copied().filter(move |it| *it.public_key_alg_id() == *of_key)
     }
 }
 

@@ -64,7 +64,7 @@ pub(super) fn run(args: &RevokeArgs) -> Result<(), Failure> {
     }
     let mut current = authority.sign(&revocations)?;
     current.add_all(&around.current_lists());
-    let mut trusted = Certificate::read_all(&authority.directory().join(AUTHORITY_FILE))?;
+    let mut trusted = read_trusted(&authority.directory().join(AUTHORITY_FILE))?;
     trusted.extend(around.authorities.iter().map(|(_, it)| it.clone()));
     replace_if_effective(&path, &current, &trusted, &selected)?;
     for (copy, earlier) in around.list_files() {
@@ -89,9 +89,24 @@ pub(super) fn run(args: &RevokeArgs) -> Result<(), Failure> {
     }
     warn_of_other_authorities(&authority, &around, &selected, &current);
     print_text(&format!(
-        "{text}this takes effect when {} is the tls_crl file of every node",
+        "{text}this takes effect when {} is the tls_crl file of every node, and its etcd_tls_crl file if it has one",
         path.display()
     ))
+}
+
+/// A node with lists does not load a CA file in which one name has two keys.
+fn read_trusted(path: &Path) -> Result<Vec<Certificate>, Failure> {
+    let all = Certificate::read_all(path)?;
+    let name = |it: &Certificate| it.fields().subject().as_raw().to_vec();
+    let has_twin = |one: &&Certificate| {
+        all.iter().any(|other| name(other) == name(one) && !other.has_key_of(one))
+    };
+    let Some(twin) = all.iter().find(has_twin) else { return Ok(all) };
+    let fault = format_args!(
+        "has two authorities with the name {}, with which nodes load no list: remove one here and from their CA files",
+        twin.name()
+    );
+    Err(pem::unusable(path, fault))
 }
 
 /// Writes lists only if a node that trusts these authorities loads them, and then refuses each revoked certificate.

@@ -1,5 +1,6 @@
 //! A file with the revocation lists of several authorities.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use x509_parser::num_bigint::BigUint;
@@ -28,8 +29,11 @@ pub struct List {
 }
 
 impl Lists {
-    /// Reads the lists of a file. Their signatures are not checked.
+    /// Reads the lists of a file, or one in DER form. Their signatures are not checked.
     pub fn read(path: &Path) -> Result<Self, Failure> {
+        if let Some(list) = std::fs::read(path).ok().and_then(|der| List::parse(&der)) {
+            return Ok(Self(vec![list]));
+        }
         let mut found = Self::default();
         for block in pem::read(path)?.into_iter().filter(|it| it.label == pem::REVOCATION_LIST) {
             let list = List::parse(&block.contents);
@@ -88,9 +92,15 @@ impl List {
         })
     }
 
+    /// Another key may have the same name, so no list goes whose entries would be lost.
     fn replaces(&self, other: &Self) -> bool {
         (&self.issuer, &self.partition) == (&other.issuer, &other.partition)
             && other.number != BigUint::default()
             && other.number < self.number
+            && other
+                .serials
+                .iter()
+                .collect::<BTreeSet<_>>()
+                .is_subset(&self.serials.iter().collect())
     }
 }

@@ -46,7 +46,7 @@ impl Services {
         if account.is_some() && hash.is_empty() {
             return Err(Error::new(Code::Unknown, NO_PASSWORD));
         }
-        if !self.0.passwords.verify(&caller.identity(None), password, hash).await? {
+        if !self.0.passwords.verify(&caller.identity(None), &name, password, hash).await? {
             return Err(Error::AUTH_FAILED);
         }
         if let Some((tokens, account)) =

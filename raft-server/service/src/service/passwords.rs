@@ -11,6 +11,9 @@ use tokio::sync::Semaphore;
 use super::budgets::ByIdentity;
 use super::read_threads::ReadThreads;
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::services::passwords";
+
 /// The cost of new hashes: about 70 ms.
 const COST: u32 = 10;
 /// The highest cost of a hash that a client provides. Each step doubles the time of a login.
@@ -44,16 +47,23 @@ impl Passwords {
     pub(super) async fn verify(
         &self,
         identity: &str,
+        user: &str,
         password: String,
         hash: String,
     ) -> Result<bool, Error> {
-        let is_locked =
-            hash.is_empty() || hash == LOCKED || is_blank(&password) && hash.starts_with("$2a$");
-        self.run(identity, move || {
-            let verified = bcrypt::verify(password, if is_locked { NO_HASH } else { &hash });
-            verified.unwrap_or(false) && !is_locked
-        })
-        .await
+        let has_hash = !hash.is_empty() && hash != LOCKED;
+        let may_be_emptied = is_blank(&password) && hash.starts_with("$2a$");
+        let verify = move || bcrypt::verify(password, if has_hash { &hash } else { NO_HASH });
+        let is_right = self.run(identity, verify).await?.unwrap_or(false) && has_hash;
+        if is_right && may_be_emptied {
+            tracing::warn!(
+                target: TARGET,
+                ?user,
+                "refused an empty password that etcd or a release up to 0.1.2 has stored: set another password. To \
+                 log in for that, start one member with its earlier release"
+            );
+        }
+        Ok(is_right && !may_be_emptied)
     }
 
     async fn run<T: Send + 'static>(

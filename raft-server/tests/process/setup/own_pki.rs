@@ -115,6 +115,27 @@ fn revocation_takes_effect_with_every_kind_of_name_key_and_serial_number() {
     }
 }
 
+/// No handshake verifies these signatures: the CA file has every authority.
+#[test]
+fn authority_below_a_revoked_one_is_refused_whatever_has_signed_it() {
+    let Some(pki) = Pki::new() else { return };
+    let p521 = "ec -pkeyopt ec_paramgen_curve:P-521";
+    for (key, digest) in [(P256, "-sha512"), ("rsa:2048", "-sha1"), (p521, "-sha256")] {
+        pki.issue("own/ca", P256, None, &format!("-subj /CN=ca {AUTHORITY}"));
+        pki.issue("team/ca", key, Some("own"), &format!("-subj /CN=team {AUTHORITY}"));
+        pki.issue("sub/ca", P256, Some("team"), &format!("-subj /CN=sub {digest} {AUTHORITY}"));
+        pki.issue_to("web", "client/web", "sub", "7");
+        pki.issue_to("kept", "client/web", "own", "8");
+        let lists = [("own", &["team/ca"][..]), ("team", &[])];
+        let lists = lists.map(|(by, revoked)| pki.list(by, revoked, "crlnumber=number"));
+        // A list that a key of P-521 has signed cannot be verified, and is no reason to load none.
+        pki.0.write("own/revoked.pem", &lists.concat());
+        let trusted = ["own", "team", "sub"].map(|it| pki.0.read(&format!("{it}/ca.pem")));
+        pki.0.write("own/ca.pem", &trusted.concat());
+        assert_eq!(pki.refuses("own", ["web", "kept"]), [true, false], "{key} {digest}");
+    }
+}
+
 #[test]
 fn authority_that_may_not_sign_lists_revokes_with_a_warning() {
     let Some(pki) = Pki::new() else { return };
@@ -182,6 +203,9 @@ fn file_that_nodes_would_not_load_is_not_replaced() {
         pki.0.fail("cert revoke web.pem --authority own", fault);
         assert_eq!(pki.0.read("own/revoked.pem"), list);
     }
+    pki.0.write("own/revoked.pem", &pki.list("other", &[], "crlnumber=number"));
+    pki.0.write("own/ca.pem", &(pki.0.read("own/ca.pem") + &pki.0.read("wrong/ca.pem")));
+    pki.0.fail("cert revoke web.pem --authority own", "has two authorities with the name");
 }
 
 #[test]
@@ -199,6 +223,8 @@ fn running_node_keeps_its_lists_instead_of_a_wrong_one_and_refuses_a_revoked_aut
     let flags = "--etcd-tls-certificate node-1/node.pem --etcd-tls-key node-1/node.key --etcd-tls-ca node-1/ca.pem";
     let check = format!("check --config node-1/node.toml {flags}");
     assert!(pki.0.run(&check).2.contains("set etcd_tls_crl"));
+    pki.openssl("crl -in node-1/revoked.pem -outform DER -out list.der");
+    assert!(pki.0.run(&format!("{check} --tls-crl list.der")).2.contains("set etcd_tls_crl"));
     let with_list = format!("{flags} --etcd-tls-crl node-1/revoked.pem");
     pki.0.serve(1, &format!("--bootstrap {with_list}"));
     let put = |stem| format!("put a 1 --cert {stem}.pem --key {stem}.key");
