@@ -66,6 +66,7 @@ mod mem_snapshots;
 mod node_identity;
 mod outline;
 mod poison;
+mod readers;
 mod recovery;
 mod removals;
 #[cfg(feature = "rocksdb")]

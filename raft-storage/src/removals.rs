@@ -2,6 +2,9 @@
 //!
 //! A file system frees the space of a file in one transaction of its journal. For several gigabytes that
 //! takes seconds, in which no sync of a log ends.
+//!
+//! To shorten a file takes its data from all who have it open or mapped, also under a name that is gone. So a file that may have a
+//! reader is removed as a whole.
 
 use std::collections::VecDeque;
 use std::ffi::OsStr;
@@ -14,6 +17,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::readers::Readers;
+
 /// What is not larger is removed at once.
 pub(crate) const STEP_BYTES: u64 = 64 << 20;
 /// The thread frees a step in so many parts. A disk that discards a whole one does nothing else for 30 ms.
@@ -25,9 +30,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// A pause is so many times as long as the part before it: a slow or busy disk gets more time.
 const PAUSE_FACTOR: u32 = 9;
-/// The extension of a link to a file whose other name is about to be removed.
-const LINK: &str = "link";
-/// How long the thread waits for that. RocksDB keeps a file while a flush or a reader may use it.
+/// How long the thread waits for the removal of the other name of a log's file. RocksDB keeps a file while a flush or a reader may use it.
 const LINK_TIME_MAX: Duration = Duration::from_secs(10);
 /// The beginning of the names of what is removed in the background.
 const PREFIX: &str = "removed-";
@@ -37,6 +40,10 @@ const PREFIX: &str = "removed-";
 /// What is large is renamed to `removed-N` before a thread frees its space: a restart never finds a part of
 /// it under the former name. No caller waits for the thread: it stops when this value and all [`Removed`] ones
 /// are dropped, and the next [`Removals::open`] continues.
+///
+/// The files of a directory are removed one by one and never shortened: they may be links to those of an engine that still reads
+/// them. A single file is shortened in steps, unless it has another name or a reader that Linux shows to this process. On other
+/// systems it is removed as a whole.
 #[derive(Clone, Debug)]
 pub struct Removals(Arc<Shared>);
 
@@ -47,13 +54,23 @@ struct Shared {
     /// The number of the next name.
     next: AtomicU64,
     /// Passes names to the thread, which starts with the first one.
-    thread: Mutex<Option<Sender<PathBuf>>>,
+    thread: Mutex<Option<Sender<(PathBuf, Content)>>>,
+}
+
+/// What has a name `removed-N`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Content {
+    /// Others may read it.
+    Shared,
+    /// Links to files that only their log reads, and only until it removes them.
+    LinksOfLog,
 }
 
 /// A large file or directory without its former name. Dropping this lets its space be freed.
 #[derive(Debug)]
 pub struct Removed {
     path: PathBuf,
+    content: Content,
     removals: Arc<Shared>,
 }
 
@@ -101,7 +118,7 @@ impl Removals {
             thread: Mutex::new(None),
         });
         for (_, path) in left {
-            shared.free(path);
+            shared.free(path, Content::Shared);
         }
         Ok(Self(shared))
     }
@@ -144,7 +161,7 @@ impl Removals {
             let name = self.0.next_name();
             // A directory on which a file system is mounted cannot be renamed.
             if fs::rename(path, &name).is_ok() {
-                return Ok(Some(Removed { path: name, removals: Arc::clone(&self.0) }));
+                return Ok(Some(self.removed(name, Content::Shared)));
             }
         }
         let removed = if is_directory { fs::remove_dir_all(path) } else { fs::remove_file(path) };
@@ -165,7 +182,7 @@ impl Removals {
         let name = self.0.next_name();
         // If the file system has no links, the replacement is slow, and does no other harm.
         fs::hard_link(path, &name).ok()?;
-        Some(Removed { path: name, removals: Arc::clone(&self.0) })
+        Some(self.removed(name, Content::Shared))
     }
 
     /// Prepares the removal of files of a log. If they are large together, they keep their space until the
@@ -180,15 +197,19 @@ impl Removals {
         fs::create_dir(&name).ok()?;
         for (number, path) in paths.iter().enumerate() {
             // Without the link the removal is slow, and does no other harm.
-            let _ = fs::hard_link(path, name.join(format!("{number}.{LINK}")));
+            let _ = fs::hard_link(path, name.join(format!("{number}.link")));
         }
-        Some(Removed { path: name, removals: Arc::clone(&self.0) })
+        Some(self.removed(name, Content::LinksOfLog))
+    }
+
+    fn removed(&self, path: PathBuf, content: Content) -> Removed {
+        Removed { path, content, removals: Arc::clone(&self.0) }
     }
 }
 
 impl Drop for Removed {
     fn drop(&mut self) {
-        self.removals.free(std::mem::take(&mut self.path));
+        self.removals.free(std::mem::take(&mut self.path), self.content);
     }
 }
 
@@ -199,7 +220,7 @@ impl Shared {
     }
 
     /// Lets the thread free the space of what has this name.
-    fn free(&self, path: PathBuf) {
+    fn free(&self, path: PathBuf, content: Content) {
         let mut thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner);
         if thread.is_none() {
             let (sender, paths) = mpsc::channel();
@@ -217,7 +238,7 @@ impl Shared {
         }
         if let Some(thread) = &*thread {
             // The thread ends after its senders.
-            let _ = thread.send(path);
+            let _ = thread.send((path, content));
         }
     }
 }
@@ -229,9 +250,9 @@ fn number_of(name: &OsStr) -> Option<u64> {
 
 /// Frees the space of what it receives.
 struct Thread {
-    paths: Receiver<PathBuf>,
+    paths: Receiver<(PathBuf, Content)>,
     /// Received during a pause.
-    queue: VecDeque<PathBuf>,
+    queue: VecDeque<(PathBuf, Content)>,
     directory: PathBuf,
     part_bytes: u64,
     /// Since the last pause.
@@ -253,8 +274,9 @@ impl From<io::Error> for Interruption {
 
 impl Thread {
     fn run(&mut self) {
-        while let Some(path) = self.queue.pop_front().or_else(|| self.paths.recv().ok()) {
-            match self.remove(&path) {
+        while let Some((path, content)) = self.queue.pop_front().or_else(|| self.paths.recv().ok())
+        {
+            match self.remove(&path, content) {
                 Ok(()) => {}
                 Err(Interruption::Failed(error)) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(Interruption::Failed(error)) => {
@@ -265,34 +287,46 @@ impl Thread {
         }
     }
 
-    fn remove(&mut self, path: &Path) -> Result<(), Interruption> {
+    fn remove(&mut self, path: &Path, content: Content) -> Result<(), Interruption> {
         // A power failure must not leave a shorter file under its former name.
         File::open(&self.directory)?.sync_all()?;
-        self.remove_in_parts(path)
+        let metadata = fs::symlink_metadata(path)?;
+        if metadata.is_dir() {
+            return self.remove_directory(path, content);
+        }
+        // The names come first: with a second one, a reader could come after the search.
+        let is_unread =
+            is_only_name(&metadata) && !Readers::find(path.file_name()).may_read(&metadata);
+        self.remove_file(path, is_unread)
     }
 
-    fn remove_in_parts(&mut self, path: &Path) -> Result<(), Interruption> {
-        if fs::symlink_metadata(path)?.is_dir() {
-            let deadline = Instant::now() + LINK_TIME_MAX;
-            for entry in fs::read_dir(path)? {
-                let path = entry?.path();
-                while path.extension() == Some(LINK.as_ref())
-                    && !is_only_name(&fs::symlink_metadata(&path)?)
-                    && Instant::now() < deadline
-                {
-                    self.pause(PAUSE_MIN)?;
-                }
-                self.remove_in_parts(&path)?;
+    fn remove_directory(&mut self, path: &Path, content: Content) -> Result<(), Interruption> {
+        let (deadline, is_log) = (Instant::now() + LINK_TIME_MAX, content == Content::LinksOfLog);
+        for entry in fs::read_dir(path)? {
+            let path = entry?.path();
+            while is_log
+                && !is_only_name(&fs::symlink_metadata(&path)?)
+                && Instant::now() < deadline
+            {
+                self.pause(PAUSE_MIN)?;
             }
-            return Ok(fs::remove_dir(path)?);
+            if fs::symlink_metadata(&path)?.is_dir() {
+                self.remove_directory(&path, content)?;
+            } else {
+                self.remove_file(&path, is_log)?;
+            }
         }
+        Ok(fs::remove_dir(path)?)
+    }
+
+    fn remove_file(&mut self, path: &Path, may_shorten: bool) -> Result<(), Interruption> {
         loop {
             let metadata = fs::symlink_metadata(path)?;
             // Others may have the file under another name.
             let length =
                 if metadata.is_file() && is_only_name(&metadata) { metadata.len() } else { 0 };
             let began = Instant::now();
-            if length <= self.part_bytes {
+            if length <= self.part_bytes || !may_shorten {
                 fs::remove_file(path)?;
                 return self.on_freed(length, began.elapsed());
             }
@@ -306,13 +340,14 @@ impl Thread {
         if self.freed < self.part_bytes {
             return Ok(());
         }
-        self.freed = 0;
-        self.pause((took * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX))
+        let parts = u32::try_from(std::mem::take(&mut self.freed) / self.part_bytes);
+        let shortest = PAUSE_MIN.saturating_mul(parts.unwrap_or(u32::MAX));
+        self.pause((took * PAUSE_FACTOR).max(shortest).min(PAUSE_MAX))
     }
 
     fn pause(&mut self, time: Duration) -> Result<(), Interruption> {
         match self.paths.recv_timeout(time) {
-            Ok(path) => self.queue.push_back(path),
+            Ok(next) => self.queue.push_back(next),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return Err(Interruption::Stopped),
         }
@@ -426,6 +461,43 @@ mod tests {
         let removals = Removals::with_steps(directory.path(), STEP).unwrap();
         assert_eq!(removals.0.next_name(), directory.path().join("removed-9"));
         wait_until_empty(directory.path());
+    }
+
+    /// An engine reads a table that it has replaced, and the last name is that in a checkpoint or in what a start finds.
+    #[test]
+    fn reader_keeps_the_data_of_a_file_whose_last_name_is_removed() {
+        for last_name in
+            ["file", "checkpoint/table", "checkpoint/0.link", "removed-3", "removed-3/table"]
+        {
+            let directory = tempfile::tempdir().unwrap();
+            let [table, path] = ["table", last_name].map(|name| directory.path().join(name));
+            fs::write(&table, data(2)).unwrap();
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::hard_link(&table, &path).unwrap();
+            let reader = File::open(&table).unwrap();
+            fs::remove_file(&table).unwrap();
+            let removals = Removals::with_steps(directory.path(), STEP).unwrap();
+            removals.remove(&directory.path().join("file")).unwrap();
+            removals.remove_directory(&directory.path().join("checkpoint")).unwrap();
+            wait_until_empty(directory.path());
+            assert_eq!(reader.metadata().unwrap().len(), 2 * STEP, "{last_name}");
+        }
+    }
+
+    /// An engine may run as another user, whose descriptors are hidden. One that only writes is not found either.
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn without_a_known_reader_only_a_single_file_is_shortened() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name| directory.path().join(name);
+        fs::create_dir(path("checkpoint")).unwrap();
+        let files = ["file", "checkpoint/table"].map(|name| File::create(path(name)).unwrap());
+        files.iter().for_each(|file| file.set_len(2 * STEP).unwrap());
+        let removals = Removals::with_steps(directory.path(), STEP).unwrap();
+        removals.remove(&path("file")).unwrap();
+        removals.remove_directory(&path("checkpoint")).unwrap();
+        wait_until_empty(directory.path());
+        assert_eq!(files.map(|file| file.metadata().unwrap().len()), [STEP / PARTS, 2 * STEP]);
     }
 
     /// Checkpoints share the files of a database.

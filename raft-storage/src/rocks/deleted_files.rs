@@ -2,7 +2,7 @@
 //!
 //! After a compaction RocksDB deletes hundreds of megabytes at once. A file system that discards freed space syncs
 //! nothing meanwhile, for 100 ms and more. RocksDB's own limit for deletions is not in its Rust API. So a thread keeps
-//! the large files open, and shortens those that have lost their last name. Nothing of this is on disk: the end of
+//! the large files open, and shortens those that have lost their last name and have no reader. Nothing of this is on disk: the end of
 //! the process frees what is left.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -14,6 +14,8 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Resource, getrlimit};
+
+use crate::readers::Readers;
 
 /// The time between two looks at the directory.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
@@ -111,11 +113,15 @@ impl OpenFiles {
         }
         // If somebody has removed the whole directory, RocksDB still reads its files.
         fs::metadata(self.directory.join("CURRENT"))?;
-        for (_, file) in gone.iter().filter_map(|number| self.named.remove(number)) {
-            // A checkpoint has further names for the files that it shares, and frees them itself.
-            if rustix::fs::fstat(&file)?.st_nlink == 0 {
-                self.deleted.push_back(file);
-            }
+        let gone = gone.iter().filter_map(|number| Some(self.named.remove(number)?.1));
+        // A checkpoint has further names for the files that it shares, and frees them itself.
+        let is_nameless = |file: &File| rustix::fs::fstat(file).is_ok_and(|it| it.st_nlink == 0);
+        let nameless: Vec<_> = gone.filter(is_nameless).collect();
+        if !nameless.is_empty() {
+            // The reader of a checkpoint or of a snapshot may have outlived its names.
+            let readers = Readers::find(None);
+            let is_unread = |file: &File| file.metadata().is_ok_and(|it| !readers.may_read(&it));
+            self.deleted.extend(nameless.into_iter().filter(is_unread));
         }
         let lengths = self.deleted.iter().map(|file| Ok(file.metadata()?.len()));
         let disk = rustix::fs::statvfs(&self.directory)?;
@@ -169,7 +175,7 @@ mod tests {
 
     const LENGTH: u64 = 3 * PART_BYTES;
 
-    /// A database with these files, and a descriptor for each as RocksDB has one.
+    /// A database with these files, and a descriptor for each that does not read it.
     fn database<const N: usize>(names: [&str; N]) -> (TempDir, [File; N]) {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("CURRENT"), "").unwrap();
@@ -183,6 +189,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn only_a_file_without_any_name_is_shortened_and_in_parts() {
         let (directory, files) = database(["000007.sst", "000008.sst", "000009.log"]);
         let path = |name| directory.path().join(name);
@@ -197,6 +204,21 @@ mod tests {
             assert_eq!(lengths(&files), expected);
         }
         assert!(open.deleted.is_empty());
+    }
+
+    #[test]
+    fn reader_of_a_removed_checkpoint_keeps_its_data() {
+        let (directory, files) = database(["000007.sst"]);
+        let path = |name| directory.path().join(name);
+        let mut open = OpenFiles::new(directory.path(), 10, 0);
+        open.look();
+        fs::hard_link(path("000007.sst"), path("checkpoint")).unwrap();
+        let _reader = File::open(path("checkpoint")).unwrap();
+        fs::remove_file(path("checkpoint")).unwrap();
+        fs::remove_file(path("000007.sst")).unwrap();
+        open.look();
+        open.free_part();
+        assert_eq!(lengths(&files), [3]);
     }
 
     /// The open files may be the last copy of the data.

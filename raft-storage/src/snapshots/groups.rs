@@ -10,7 +10,9 @@ use raft_core::ports::{SnapshotError, SnapshotStore};
 use raft_core::{GroupId, Identity, Incarnation};
 
 use super::open::io_error;
-use super::{FileSnapshotStore, Presence, Shared, failed, files_in, lock, sync_directory};
+use super::{
+    FileKind, FileSnapshotStore, Presence, Shared, failed, files_in, lock, sync_directory,
+};
 use crate::data_directory::{DirectoryLock, Stage};
 use crate::error::OpenError;
 use crate::removals::Removals;
@@ -105,7 +107,13 @@ impl SnapshotStores for FileSnapshotStores {
         if !path.try_exists().map_err(|error| failed("removing", &path, error))? {
             return Ok(());
         }
-        self.removals.remove_directory(&path).map_err(|error| failed("removing", &path, error))?;
+        let remove = || {
+            // As a part of the directory, a large one would be freed at once.
+            let mut files = files_in(&path)?.into_iter().filter(|it| FileKind::of(it).is_some());
+            files.try_for_each(|file| self.removals.remove(&file))?;
+            self.removals.remove_directory(&path)
+        };
+        remove().map_err(|error| failed("removing", &path, error))?;
         sync_directory(&self.directory)
     }
 

@@ -41,7 +41,7 @@ mod format;
 pub(crate) mod fuzz_target;
 mod groups;
 mod open;
-#[cfg(all(test, unix))]
+#[cfg(all(test, target_os = "linux"))]
 mod random_removals;
 mod reader;
 mod receptions;
@@ -280,12 +280,13 @@ impl Shared {
         Ok(())
     }
 
-    /// Removes an incomplete snapshot, with its directory if it has one.
-    fn remove_file(&self, path: &Path) -> Result<(), SnapshotError> {
+    /// Removes an incomplete snapshot, with its directory if it has one. A large file keeps its space until the result is dropped.
+    fn remove_file(&self, path: &Path) -> Result<Option<Removed>, SnapshotError> {
         let files = file_sets::named_by(path);
-        self.removals.remove(path).map_err(|error| failed("removing", path, error))?;
+        let removed =
+            self.removals.detach(path).map_err(|error| failed("removing", path, error))?;
         drop(files.map(|number| self.removed_files(path, number)));
-        Ok(())
+        Ok(removed)
     }
 
     fn removed_files(&self, snapshot: &Path, number: u64) -> RemovedFiles {

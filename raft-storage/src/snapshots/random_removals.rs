@@ -1,4 +1,5 @@
-//! Random operations, none of which may free a large file at once: that holds up the syncs of the log.
+//! Random operations. None may shorten a snapshot that somebody reads. None may free another large file at once: that holds up
+//! the syncs of the log.
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 use std::fs::{self, File};
@@ -15,7 +16,7 @@ const STEP_BYTES: u64 = 100_000;
 /// One below a step, and two above.
 const SIZES: [usize; 3] = [1_000, 140_000, 150_000];
 
-/// Keeps files open. One without a name has the length that was freed at once.
+/// Keeps files open, but not as a reader. One without a name has the length that was freed at once.
 #[derive(Default)]
 struct WatchedFiles(Vec<(PathBuf, File)>);
 
@@ -23,7 +24,7 @@ impl WatchedFiles {
     fn add_all(&mut self, directory: &Path) {
         let paths = files_in(directory).unwrap().into_iter();
         for path in paths.filter(|path| FileKind::of(path).is_some()) {
-            self.0.push((path.clone(), File::open(path).unwrap()));
+            self.0.push((path.clone(), File::options().write(true).open(path).unwrap()));
         }
     }
 
@@ -38,6 +39,33 @@ impl WatchedFiles {
 
 #[test]
 fn no_operation_frees_a_large_file_at_once() {
+    run(|_, _| {}, |files| files.freed_at_once());
+}
+
+/// The readers are those of the store, which may be opened again meanwhile, and programs that copy its files.
+#[test]
+fn no_operation_shortens_a_snapshot_that_is_read() {
+    let (mut readers, mut copied) = (Vec::new(), Vec::new());
+    let open = |store: &FileSnapshotStore, last: LogId| {
+        if last.index == LogIndex(1) {
+            readers.extend(store.open(last).unwrap().map(|it| (it.metadata().size_bytes, it)));
+        } else if let Ok(file) = File::open(store.shared.path(last, FileKind::Complete)) {
+            copied.push((file.metadata().unwrap().len(), file));
+        }
+    };
+    run(open, |_| None);
+    assert!(readers.len() > 5 && copied.len() > 5);
+    for (bytes, mut reader) in readers {
+        assert_eq!(reader.read_to_end(usize::MAX).unwrap().len() as u64, bytes);
+    }
+    assert!(copied.iter().all(|(bytes, file)| file.metadata().unwrap().len() == *bytes));
+}
+
+/// `before` gets the snapshot that the next operation is about. `wrong` returns a file that it has treated wrongly.
+fn run(
+    mut before: impl FnMut(&FileSnapshotStore, LogId),
+    wrong: impl Fn(WatchedFiles) -> Option<PathBuf>,
+) {
     let seed = std::env::var("LOG_STORE_SEED").map_or(18, |seed| seed.parse().unwrap());
     let mut prng = Prng::new(seed);
     let directory = tempfile::tempdir().unwrap();
@@ -48,6 +76,7 @@ fn no_operation_frees_a_large_file_at_once() {
         let mut files = WatchedFiles::default();
         files.add_all(directory);
         let (metadata, data) = random_snapshot(&mut prng);
+        before(&store, metadata.last);
         match prng.below(10) {
             0 => store.remove(metadata.last).unwrap(),
             1 => store.remove_before(metadata.last.index).unwrap(),
@@ -73,7 +102,7 @@ fn no_operation_frees_a_large_file_at_once() {
                 }
             }
         }
-        assert_eq!(files.freed_at_once(), None, "LOG_STORE_SEED={seed}, operation {number}");
+        assert_eq!(wrong(files), None, "LOG_STORE_SEED={seed}, operation {number}");
     }
 }
 

@@ -12,11 +12,14 @@ use super::resumption::{self, Interrupted, Progress};
 use super::{FileKind, Registration, damaged, failed, file_sets};
 use crate::file_set::listing::{Listing, ListingError};
 use crate::file_set::unpacker::{UNSYNCED_BYTES_MAX, Unpacker};
+use crate::removals::Removed;
 
 /// Writes a file that is not visible as a snapshot before it is complete.
 #[derive(Debug)]
 pub(super) struct FileSnapshotWriter {
     file: File,
+    /// Dropped after `file`, which would count as a reader.
+    removed: Option<Removed>,
     path: PathBuf,
     header: Header,
     start: FileStart,
@@ -108,6 +111,7 @@ impl FileSnapshotWriter {
         chunk.resize(CRC_BYTES, 0);
         Self {
             file,
+            removed: None,
             path: path_of(&registration, &header),
             header,
             start,
@@ -287,8 +291,11 @@ impl Drop for FileSnapshotWriter {
             State::Published => true,
         };
         // If this fails, the file is removed when the store is opened or receives a snapshot.
-        if !keeps_file && let Err(error) = self.registration.shared.remove_file(&self.path) {
-            tracing::debug!(path = %self.path.display(), %error, "cannot remove a snapshot");
+        if !keeps_file {
+            self.removed = self.registration.shared.remove_file(&self.path).unwrap_or_else(|error| {
+                tracing::debug!(path = %self.path.display(), %error, "cannot remove a snapshot");
+                None
+            });
         }
     }
 }

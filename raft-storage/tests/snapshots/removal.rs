@@ -2,11 +2,14 @@
 #![cfg(unix)]
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::process::{Command, Stdio};
 
-use raft_core::ports::SnapshotStore;
+use raft_core::ports::{SnapshotSource, SnapshotStore};
 use raft_core::{LogId, LogIndex, Term};
 use raft_storage::FileSnapshotStore;
+use raft_storage::file_set::CapturedFiles;
 use tempfile::TempDir;
 
 use crate::directory::IDENTITY;
@@ -61,4 +64,49 @@ fn space_of_a_large_snapshot_is_freed_after_its_last_reader() {
     while removed(directory.path()).is_some() {
         std::thread::yield_now();
     }
+}
+
+/// The engine has replaced a table that a query still reads. The snapshot has its last name.
+#[test]
+fn removal_does_not_shorten_a_linked_file_that_the_engine_has_open() {
+    let directory = TempDir::new().expect("a temporary directory");
+    let [checkpoint, snapshots] = ["checkpoint", "snapshots"].map(|it| directory.path().join(it));
+    fs::create_dir(&checkpoint).expect("creates");
+    let table = fs::File::create(checkpoint.join("table")).expect("creates");
+    table.set_len((MIB as u64) << 20).expect("grows");
+    let of_query = fs::File::open(checkpoint.join("table")).expect("opens");
+
+    let (store, last) = (open(&snapshots), LogId::new(Term(1), LogIndex(5)));
+    let mut captured = CapturedFiles::new(&checkpoint, b"", |_| true).expect("lists");
+    let mut writer = store.create(last, (LogIndex::ZERO, voters(&[1]))).expect("begins");
+    writer.link_from(captured.files_directory().expect("UTF-8"));
+    writer.write(&captured.read_to_end((MIB + 1) << 20).expect("reads")).expect("writes");
+    writer.finish().expect("publishes");
+    drop(captured);
+    assert_eq!(of_query.metadata().expect("is open").nlink(), 1);
+
+    store.remove(last).expect("removes");
+    while removed(&snapshots).is_some() {
+        std::thread::yield_now();
+    }
+    let metadata = of_query.metadata().expect("is open");
+    assert_eq!((metadata.nlink(), metadata.len() >> 20), (0, MIB as u64));
+}
+
+#[test]
+fn removal_does_not_shorten_a_snapshot_that_another_process_copies() {
+    let directory = TempDir::new().expect("a temporary directory");
+    let (store, last) = (open(directory.path()), LogId::new(Term(1), LogIndex(5)));
+    write(&store, last, 1);
+    let file = fs::File::open(directory.path().join("5-1.snapshot")).expect("opens");
+    let bytes = file.metadata().expect("is open").len();
+    // It waits until its output is read.
+    let mut copy = Command::new("cat").stdin(file).stdout(Stdio::piped()).spawn().expect("starts");
+    store.remove(last).expect("removes");
+    while removed(directory.path()).is_some() {
+        std::thread::yield_now();
+    }
+    let mut output = copy.stdout.take().expect("a pipe");
+    assert_eq!(std::io::copy(&mut output, &mut std::io::sink()).expect("reads"), bytes);
+    copy.wait().expect("ends");
 }
