@@ -164,16 +164,22 @@ fn requests_of_the_client_port_are_traced_and_a_collector_that_fails_is_logged()
 #[test]
 fn a_slow_write_is_logged_with_the_stage_that_it_waited_in() {
     let settings = "log_format = \"json\"\nslow_request_time = \"20ms\"\ncheck_quorum = false\n";
-    let (mut nodes, leader) = started(3, settings);
+    // A follower alone cannot elect another leader after its pause.
+    let (mut nodes, _) = started(2, settings);
+    // The nodes write their own records, which must not be taken for the put.
+    let members = || nodes.ok(1, "cluster/member/list", &json!({ "linearizable": true }));
+    let is_listed = |at: usize| members()["members"][at]["clientURLs"].is_array();
+    until_blocking(|| (0..2).all(is_listed).then_some(()), || members().to_string());
+    let leader = nodes.leader();
     until_all_are_logged(&nodes.cluster, leader);
-    let followers: Vec<_> = nodes.cluster.ids().filter(|node| *node != leader).collect();
-    followers.iter().for_each(|node| nodes.cluster.signal(*node, Signal::STOP));
+    nodes.cluster.signal(3 - leader, Signal::STOP);
     let mut put = nodes.call(leader, "", "kv/put", &json!({ "key": bytes("held\n") }));
     let explanation = || get_from(&nodes.cluster, leader, "/explain");
-    until_blocking(|| explanation().contains("not committed").then_some(()), explanation);
+    let waits = format!("is durable at {leader}, not at");
+    until_blocking(|| explanation().contains(&waits).then_some(()), explanation);
     let held = Instant::now();
     until_blocking(|| (held.elapsed().as_millis() > 50).then_some(()), String::new);
-    followers.iter().for_each(|node| nodes.cluster.signal(*node, Signal::CONT));
+    nodes.cluster.signal(3 - leader, Signal::CONT);
     assert_eq!(put.status(), 200);
 
     until_all_are_logged(&nodes.cluster, leader);

@@ -13,7 +13,7 @@ use raft_server::kv::protocol::StatusReport;
 use raft_server::loopback_ports::LoopbackPorts;
 use raft_storage::{FileLogStore, RocksLogStore};
 use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::TempDir;
 
 use super::poll::{self, PATIENCE};
@@ -216,11 +216,16 @@ impl Cluster {
         process.wait().unwrap();
     }
 
-    /// Sends a signal to a node.
+    /// Sends a signal to a node. After `STOP` it waits until all threads have stopped: on a busy machine they run on for long
+    /// enough to acknowledge a write.
     pub(crate) fn signal(&mut self, node: u64, signal: Signal) {
         let process = self.slot(node).as_ref().expect("the node runs");
         let pid = Pid::from_raw(i32::try_from(process.id()).unwrap()).unwrap();
         kill_process(pid, signal).unwrap();
+        if signal == Signal::STOP {
+            let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+            waitid(WaitId::Pid(pid), options).unwrap();
+        }
     }
 
     /// Whether a node's process runs.
