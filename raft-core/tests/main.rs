@@ -24,6 +24,7 @@ mod memory;
 mod observations;
 mod priorities;
 mod reads;
+mod recorded_forms;
 mod recovery;
 mod replaced_leader;
 mod replaced_voters;

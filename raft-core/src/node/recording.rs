@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 
 use super::Node;
-use crate::recorded::{Decoder, Encoder, Malformed, Recorded};
+use crate::recorded::{Decoder, Encoder, FORMAT, Malformed, Recorded};
 use crate::recorder::{Label, Recorder, Recording};
 
 impl Node {
@@ -49,10 +49,15 @@ impl Node {
     /// The whole state. Old entries get no checksums, which would take as long as reading all of them. The node compares
     /// only the commands after the commit index at which it has forwarded a proposal.
     pub(crate) fn checkpoint(&self) -> Encoder {
+        self.checkpoint_in(FORMAT)
+    }
+
+    /// What a format has of the state.
+    pub(crate) fn checkpoint_in(&self, format: u64) -> Encoder {
         let Self { state, role, halted, recorder: _ } = self;
         let forwarded = [role.commit_at_forwarding(), state.unanswered.commit_at_forwarding()];
         let compared_after = forwarded.into_iter().flatten().fold(state.commit_index(), Ord::min);
-        let mut encoder = Encoder::new(Some(compared_after));
+        let mut encoder = Encoder::new(Some(compared_after)).in_format(format);
         state.put(&mut encoder);
         role.put(&mut encoder);
         halted.put(&mut encoder);

@@ -12,12 +12,13 @@ use super::stand_in::StandIns;
 pub(crate) struct Decoder<'a> {
     pub(crate) rest: &'a [u8],
     pub(crate) context: Context,
+    pub(crate) format: u64,
     stand_ins: &'a mut StandIns,
 }
 
 impl<'a> Decoder<'a> {
-    pub(crate) fn new(bytes: &'a [u8], stand_ins: &'a mut StandIns) -> Self {
-        Self { rest: bytes, context: Context::default(), stand_ins }
+    pub(crate) fn new(bytes: &'a [u8], format: u64, stand_ins: &'a mut StandIns) -> Self {
+        Self { rest: bytes, context: Context::default(), format, stand_ins }
     }
 
     pub(crate) fn number(&mut self) -> Result<u64, Malformed> {

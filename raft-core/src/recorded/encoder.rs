@@ -10,6 +10,9 @@ use crate::types::{ClusterId, GroupId, Incarnation, LogId, LogIndex, NodeId, Req
 /// A message up to its term.
 pub(crate) type Envelope = (ClusterId, GroupId, NodeId, Incarnation, NodeId, Option<Incarnation>);
 
+/// The format that this release writes. The first change of a form after a release raises it.
+pub(crate) const FORMAT: u64 = 1;
+
 /// The envelopes that later messages can name by a number.
 pub(super) const ENVELOPES_MAX: usize = 100;
 
@@ -26,13 +29,19 @@ pub(crate) struct Context {
 pub(crate) struct Encoder {
     bytes: Vec<u8>,
     pub(crate) context: Context,
+    pub(crate) format: u64,
     /// Commands of entries up to this index get no checksum. With `None`, no command does.
     checksums_after: Option<LogIndex>,
 }
 
 impl Encoder {
     pub(crate) fn new(checksums_after: Option<LogIndex>) -> Self {
-        Self { bytes: Vec::new(), context: Context::default(), checksums_after }
+        Self { bytes: Vec::new(), context: Context::default(), format: FORMAT, checksums_after }
+    }
+
+    /// Leaves out the fields that later formats have added.
+    pub(crate) fn in_format(self, format: u64) -> Self {
+        Self { format, ..self }
     }
 
     pub(crate) fn bytes(&self) -> &[u8] {

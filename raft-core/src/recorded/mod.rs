@@ -1,7 +1,7 @@
 //! The form of values in recordings.
 //!
 //! It is not that of serde: a command is written as its length and checksum, and read as a stand-in within a budget.
-//! The form follows the fields of the state, so only the release that wrote it can read it.
+//! The form follows the fields of the state. It has a version, the *format*, and each release reads all earlier ones.
 
 mod checksum;
 mod containers;
@@ -14,7 +14,7 @@ mod stand_in;
 
 pub(crate) use checksum::{checksum, short_checksum};
 pub(crate) use decoder::Decoder;
-pub(crate) use encoder::Encoder;
+pub(crate) use encoder::{Encoder, FORMAT};
 pub(crate) use form::{Recorded, recorded, recorded_by_serde};
 pub(crate) use malformed::Malformed;
 pub(crate) use stand_in::StandIns;

@@ -7,10 +7,10 @@ use bytes::Bytes;
 
 use super::frame::{FrameKind, HEAD_BYTES, head};
 use super::label::Label;
-use crate::recorded::{Decoder, Encoder, Malformed, Recorded, recorded};
+use crate::recorded::{Decoder, Encoder, FORMAT, Malformed, Recorded, recorded};
 use crate::types::{Identity, NodeId, Term, Timestamp};
 
-/// The release that writes and reads the recordings of this build.
+/// The release that the recordings of this build name.
 pub(crate) const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
 /// What a node had recorded at one moment ([`Node::recording`](crate::Node::recording)). It shares its memory with the ring.
@@ -21,7 +21,7 @@ pub struct Recording {
     pub(super) blocks: Vec<Bytes>,
 }
 
-/// Describes the blocks of one recording.
+/// Describes the blocks of one recording. Its form and that of [`Block`] are the same in all formats.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Header {
     pub(crate) identity: Identity,
@@ -112,7 +112,16 @@ impl Header {
         let mut encoder = Encoder::new(None);
         encoder.serialized(&(RELEASE, self.identity.node));
         self.put(&mut encoder);
+        encoder.number(encoder.format);
         encoder
+    }
+
+    /// Reads what follows the release and the node: the header, and the format of its blocks. Fails for a later format.
+    pub(crate) fn with_format(from: &mut Decoder<'_>) -> Result<(Self, u64), Malformed> {
+        let header = Self::take(from)?;
+        // Release 0.1.2 writes no number.
+        let format = if from.rest.is_empty() { 1 } else { from.number()? };
+        (1..=FORMAT).contains(&format).then_some((header, format)).ok_or(Malformed)
     }
 
     /// Reads what the header of every release begins with.

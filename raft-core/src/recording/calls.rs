@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::format;
+use alloc::sync::Arc;
 use alloc::vec::{self, Vec};
 
 use bytes::Bytes;
@@ -21,10 +22,19 @@ const SHOWN_CHARACTERS_MAX: usize = 600;
 /// The calls of a [`Part`](super::Part), in their order. It ends after an error.
 #[derive(Debug)]
 pub struct Calls {
-    blocks: vec::IntoIter<Bytes>,
+    blocks: Blocks,
     /// The rest of the block that was decoded last.
     decoded: vec::IntoIter<Call>,
     stand_ins: StandIns,
+}
+
+/// Consecutive blocks of one process.
+#[derive(Clone, Debug)]
+pub(super) struct Blocks {
+    pub(super) all: Arc<[Bytes]>,
+    /// Those before this position are left out.
+    pub(super) first: usize,
+    pub(super) format: u64,
 }
 
 /// One recorded call.
@@ -36,6 +46,7 @@ pub struct Call {
     pub kind: CallKind,
     /// `None` for a step that has not returned.
     effects: Option<Vec<EffectDigest>>,
+    format: u64,
 }
 
 /// What a host has called.
@@ -59,8 +70,8 @@ pub enum CallKind {
 }
 
 impl Calls {
-    pub(super) fn of(blocks: Vec<Bytes>, stand_ins: StandIns) -> Self {
-        Self { blocks: blocks.into_iter(), decoded: Vec::new().into_iter(), stand_ins }
+    pub(super) fn of(blocks: Blocks, stand_ins: StandIns) -> Self {
+        Self { blocks, decoded: Vec::new().into_iter(), stand_ins }
     }
 
     /// The node at the first checkpoint, and the calls after it.
@@ -72,7 +83,7 @@ impl Calls {
     }
 
     fn decode(&mut self, bytes: &[u8]) -> Result<Vec<Call>, Undecodable> {
-        let from = &mut Decoder::new(bytes, &mut self.stand_ins);
+        let from = &mut Decoder::new(bytes, self.blocks.format, &mut self.stand_ins);
         let Block { number, kind, mut now, .. } =
             Block::take(from).map_err(|Malformed| Undecodable { block: 0 })?;
         let mut calls = Vec::new();
@@ -96,11 +107,12 @@ impl Iterator for Calls {
             if let Some(call) = self.decoded.next() {
                 return Some(Ok(call));
             }
-            let block = self.blocks.next()?;
+            let block = self.blocks.all.get(self.blocks.first)?.clone();
+            self.blocks.first += 1;
             match self.decode(&block) {
                 Ok(calls) => self.decoded = calls.into_iter(),
                 Err(error) => {
-                    self.blocks = Vec::new().into_iter();
+                    self.blocks.first = self.blocks.all.len();
                     return Some(Err(error));
                 }
             }
@@ -136,18 +148,19 @@ impl Call {
             CallKind::Wake(away) => node.wake(self.now, away),
             CallKind::ReleaseEntries => node.release_entries(),
             CallKind::Checkpoint(recorded) => {
-                if node.checkpoint().bytes() != recorded.checkpoint().bytes() {
+                let state = |node: &Node| node.checkpoint_in(self.format);
+                if state(node).bytes() != state(recorded).bytes() {
                     return Err(Difference::State);
                 }
                 node.clone_from(recorded);
             }
         }
-        compare(self.effects.as_deref().ok_or(Difference::Returns)?, effects)
+        compare(self.effects.as_deref().ok_or(Difference::Returns)?, effects, self.format)
     }
 
     fn take_checkpoint(from: &mut Decoder<'_>, now: Timestamp) -> Result<Self, Malformed> {
         let kind = CallKind::Checkpoint(Box::new(Node::from_checkpoint(from)?));
-        Ok(Self { now, kind, effects: Some(Vec::new()) })
+        Ok(Self { now, kind, effects: Some(Vec::new()), format: from.format })
     }
 
     fn take(from: &mut Decoder<'_>, now: &mut Timestamp) -> Result<Self, Malformed> {
@@ -166,7 +179,7 @@ impl Call {
             Tag::LimitMessages => CallKind::LimitMessages(from.number()?),
             Tag::LimitLog => CallKind::LimitLog(Recorded::take(from)?, Recorded::take(from)?),
         };
-        Ok(Self { now: *now, kind, effects })
+        Ok(Self { now: *now, kind, effects, format: from.format })
     }
 }
 
@@ -174,8 +187,8 @@ fn take_digests(from: &mut Decoder<'_>) -> Result<Vec<EffectDigest>, Malformed> 
     (0..from.count()?).map(|_| from.deserialized().map(EffectDigest)).collect()
 }
 
-fn compare(recorded: &[EffectDigest], emitted: &[Effect]) -> Result<(), Difference> {
-    let mut scratch = Encoder::new(None);
+fn compare(recorded: &[EffectDigest], emitted: &[Effect], format: u64) -> Result<(), Difference> {
+    let mut scratch = Encoder::new(None).in_format(format);
     for at in 0..recorded.len().max(emitted.len()) {
         let (recorded, emitted) = (recorded.get(at).copied(), emitted.get(at));
         if recorded != emitted.map(|effect| EffectDigest::of(effect, &mut scratch)) {

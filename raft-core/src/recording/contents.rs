@@ -6,10 +6,10 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::calls::Calls;
+use super::calls::{Blocks, Calls};
 use super::error::{ReadError, ReplayError, Undecodable};
 use crate::node::Node;
-use crate::recorded::{Decoder, Malformed, Recorded, StandIns};
+use crate::recorded::{Decoder, FORMAT, Malformed, Recorded, StandIns};
 use crate::recorder::{Block, BlockKind, FrameKind, Frames, Header, Label, RELEASE};
 use crate::types::{Identity, NodeId, Timestamp};
 
@@ -22,7 +22,7 @@ const STAND_IN_BYTES_MAX: u64 = 16 << 30;
 pub struct Contents {
     /// By node. Those of one process are in the order of their times.
     pub parts: Vec<Part>,
-    /// The nodes with a recording of another release, and that release.
+    /// The nodes with a recording that this release cannot read, and the release that wrote it.
     pub other_releases: BTreeMap<NodeId, String>,
     /// The bytes that are damaged, cut, or useless without bytes that are.
     pub lost_bytes: u64,
@@ -44,12 +44,17 @@ pub struct Part {
     pub label: Label,
     /// Whether the part ends at the time of that label. Otherwise later calls are lost, or in a later part.
     pub reaches_label: bool,
-    blocks: Vec<Bytes>,
+    /// The release that wrote it, unless that is this one. Then a call that differs need not be a defect: continue with
+    /// [`after_segments`](Self::after_segments).
+    pub other_release: Option<String>,
+    blocks: Blocks,
 }
 
 /// The recordings of one process, which may overlap.
 struct Run {
     latest: Header,
+    other_release: Option<String>,
+    format: u64,
     /// The number of the last block of the recording that is being read.
     last_block: u64,
     blocks: BTreeMap<u64, Found>,
@@ -70,23 +75,25 @@ pub fn read(file: Bytes) -> Result<Contents, ReadError> {
     let mut contents =
         Contents { parts: Vec::new(), other_releases: BTreeMap::new(), lost_bytes: 0 };
     let (mut frames, mut runs) = (Frames::of(file), BTreeMap::new());
-    let mut is_other_release = false;
+    let mut is_unreadable = false;
     for (kind, content) in frames.by_ref() {
         let stand_ins = &mut StandIns::new(0);
-        let from = &mut Decoder::new(&content, stand_ins);
+        let from = &mut Decoder::new(&content, FORMAT, stand_ins);
         let added = match kind {
             FrameKind::Header => Header::release_and_node(from).and_then(|(release, node)| {
-                is_other_release = release != RELEASE;
-                if !is_other_release {
-                    return Header::take(from).map(|header| add_header(&mut runs, header));
+                let shown = || release.chars().filter(char::is_ascii_graphic).take(40).collect();
+                let (header, other) = (Header::with_format(from), (release != RELEASE).then(shown));
+                is_unreadable = header.is_err() && other.is_some();
+                match (header, other) {
+                    (Ok((header, format)), other) => add_header(&mut runs, header, format, other),
+                    (Err(Malformed), Some(other)) => {
+                        drop(contents.other_releases.insert(node, other))
+                    }
+                    (Err(Malformed), None) => return Err(Malformed),
                 }
-                let is_shown = |letter: &char| letter.is_ascii_graphic();
-                contents
-                    .other_releases
-                    .insert(node, release.chars().filter(is_shown).take(40).collect());
                 Ok(())
             }),
-            FrameKind::Block if is_other_release => Ok(()),
+            FrameKind::Block if is_unreadable => Ok(()),
             FrameKind::Block => Block::take(from).and_then(|it| add_block(&mut runs, it, &content)),
         };
         contents.lost_bytes += added.map_or(content.len() as u64, |()| 0);
@@ -103,8 +110,14 @@ pub fn read(file: Bytes) -> Result<Contents, ReadError> {
     }
 }
 
-fn add_header(runs: &mut BTreeMap<u64, Run>, header: Header) {
-    let new = || Run { latest: header, last_block: 0, blocks: BTreeMap::new() };
+fn add_header(
+    runs: &mut BTreeMap<u64, Run>,
+    header: Header,
+    format: u64,
+    other_release: Option<String>,
+) {
+    let new =
+        || Run { latest: header, other_release, format, last_block: 0, blocks: BTreeMap::new() };
     let run = runs.entry(header.run).or_insert_with(new);
     run.last_block = header.last_block.0;
     let order = |it: &Header| (it.last_block, it.label.cause.is_stop(), it.label.now);
@@ -125,30 +138,50 @@ fn add_block(runs: &mut BTreeMap<u64, Run>, block: Block, bytes: &Bytes) -> Resu
 impl Run {
     fn split_into(self, contents: &mut Contents) {
         let Header { identity, run, label, last_block } = self.latest;
-        // The number of the block that continues the last part.
-        let mut next = None;
-        for Found { block, bytes, is_whole } in self.blocks.into_values() {
-            let Block { number, kind, now: began, .. } = block;
-            if next != Some(number) {
-                if kind != BlockKind::Checkpoint {
-                    contents.lost_bytes += bytes.len() as u64;
-                    continue;
-                }
-                let (is_first, blocks) = (number == 0, Vec::new());
-                let part =
-                    Part { identity, run, is_first, began, label, reaches_label: false, blocks };
-                contents.parts.push(part);
+        let mut found = self.blocks.into_values().peekable();
+        while let Some(first) = found.next() {
+            if first.block.kind != BlockKind::Checkpoint {
+                contents.lost_bytes += first.bytes.len() as u64;
+                continue;
             }
-            next = number.checked_add(1).filter(|_| is_whole);
-            if let Some(part) = contents.parts.last_mut() {
-                part.reaches_label = (number, bytes.len()) == last_block;
-                part.blocks.push(bytes);
+            let (is_first, began) = (first.block.number == 0, first.block.now);
+            let (mut all, mut last) = (Vec::from([first.bytes.clone()]), first);
+            while let Some(next) =
+                found.next_if(|it| last.is_whole && it.block.number - 1 == last.block.number)
+            {
+                all.push(next.bytes.clone());
+                last = next;
             }
+            contents.parts.push(Part {
+                identity,
+                run,
+                is_first,
+                began,
+                label,
+                reaches_label: (last.block.number, last.bytes.len()) == last_block,
+                other_release: self.other_release.clone(),
+                blocks: Blocks { all: all.into(), first: 0, format: self.format },
+            });
         }
     }
 }
 
 impl Part {
+    /// The rest of the part after `count` segments, each a checkpoint and the calls up to the next one. `None` if no checkpoint
+    /// follows. A replay that has passed `count` checkpoints, including the first one, and then differs can go on with it.
+    #[must_use]
+    pub fn after_segments(&self, count: usize) -> Option<Self> {
+        let Blocks { all, first, format } = &self.blocks;
+        let checkpoint = |at: usize| {
+            let block =
+                Block::take(&mut Decoder::new(&all[at], *format, &mut StandIns::new(0))).ok()?;
+            (block.kind == BlockKind::Checkpoint).then_some((at, block))
+        };
+        let (first, block) = (*first..all.len()).filter_map(checkpoint).nth(count)?;
+        let blocks = Blocks { first, ..self.blocks.clone() };
+        Some(Self { is_first: block.number == 0, began: block.now, blocks, ..self.clone() })
+    }
+
     /// The node at the start of the part, and its calls.
     ///
     /// # Errors
@@ -161,7 +194,7 @@ impl Part {
         Calls::of(self.blocks.clone(), StandIns::new(bytes_max)).open()
     }
 
-    /// Repeats all calls, and returns the node after them.
+    /// Repeats all calls, and returns the node after them. It demands the same steps of a part of another release too.
     ///
     /// # Errors
     /// The first call that differs from the recording, or cannot be decoded.

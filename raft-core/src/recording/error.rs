@@ -11,9 +11,9 @@ pub enum ReadError {
     /// It does not have the header of a recording.
     #[error("it is not a recording, or its start is damaged")]
     NotARecording,
-    /// All its recordings are of other releases.
+    /// All its recordings have a later format.
     #[error(
-        "release {release} wrote it, and this is release {RELEASE}: replay it with release {release}"
+        "release {release} wrote it in a format that release {RELEASE} does not know: replay it with release {release}"
     )]
     OtherRelease {
         /// One of them.

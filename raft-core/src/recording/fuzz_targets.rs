@@ -8,9 +8,9 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::calls::Calls;
+use super::calls::{Blocks, Calls};
 use super::{Cause, Label, read};
-use crate::recorded::StandIns;
+use crate::recorded::{FORMAT, StandIns};
 use crate::recorder::Frames;
 use crate::wire::fuzz_targets::Target;
 use crate::{
@@ -26,6 +26,7 @@ pub const ALL: &[Target] = &[("recording", file, files), ("recording_block", blo
 fn file(bytes: &[u8]) {
     let Ok(contents) = read(Bytes::copy_from_slice(bytes)) else { return };
     for part in contents.parts {
+        drop(part.after_segments(1));
         part.open_within(STAND_IN_BYTES_MAX)
             .into_iter()
             .for_each(|(_, calls)| calls.for_each(drop));
@@ -34,7 +35,7 @@ fn file(bytes: &[u8]) {
 
 /// A block without its frame, whose checksum would keep altered bytes from the decoder.
 fn block(bytes: &[u8]) {
-    let blocks = vec![Bytes::copy_from_slice(bytes)];
+    let blocks = Blocks { all: [Bytes::copy_from_slice(bytes)].into(), first: 0, format: FORMAT };
     Calls::of(blocks, StandIns::new(STAND_IN_BYTES_MAX)).for_each(drop);
 }
 

@@ -29,7 +29,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Only the release that wrote a recording can read it: another one would make other steps.
+//! Later releases read a recording too. They may make other steps than the one that wrote it ([`Part::other_release`]).
 
 mod calls;
 mod contents;

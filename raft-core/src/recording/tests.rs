@@ -6,8 +6,9 @@ use alloc::{format, vec};
 
 use bytes::Bytes;
 
-use super::{Cause, Contents, Difference, Label, ReadError, read};
-use crate::recorder::{FrameKind, head};
+use super::{Call, CallKind, Cause, Contents, Difference, Label, ReadError, read};
+use crate::recorded::FORMAT;
+use crate::recorder::{FrameKind, Frames, RELEASE, head};
 use crate::{
     ApplyFailure, ClusterId, Config, Effect, GroupId, Identity, Incarnation, Input, LogIndex,
     Membership, Node, NodeId, Proposal, Recovered, RequestId, Retention, Settings, Timestamp,
@@ -213,8 +214,52 @@ fn damaged_or_cut_file_is_read_as_far_as_it_is_whole() {
     assert_eq!(read(Bytes::from_static(b"text")).unwrap_err(), ReadError::NotARecording);
 }
 
+/// The file as that of release 9.9.9, with these bytes in place of its format.
+fn of_other_release(file: Vec<u8>, format: &[u8]) -> Vec<u8> {
+    let frame = |(kind, content): (FrameKind, Bytes)| {
+        let mut content = content.to_vec();
+        if kind == FrameKind::Header {
+            content =
+                [b"\x059.9.9", &content[1 + RELEASE.len()..content.len() - 1], format].concat();
+        }
+        [&head(kind, &content)[..], &content].concat()
+    };
+    Frames::of(file.into()).flat_map(frame).collect()
+}
+
 #[test]
-fn recording_of_another_release_is_refused_with_that_release() {
+fn format_and_not_the_release_decides_whether_a_recording_is_read() {
+    let (file, format) = (Host::new(1 << 20).file(), u8::try_from(FORMAT).unwrap());
+    assert_eq!(contents(&file).parts[0].other_release, None);
+    let same = contents(&of_other_release(file.clone(), &[format]));
+    assert_eq!(
+        (same.parts[0].other_release.as_deref(), same.other_releases.len()),
+        (Some("9.9.9"), 0)
+    );
+    same.parts[0].verify().unwrap();
+    let later = read(of_other_release(file, &[format + 1]).into()).unwrap_err();
+    assert_eq!(later, ReadError::OtherRelease { release: "9.9.9".into() });
+}
+
+#[test]
+fn replay_may_begin_at_each_checkpoint() {
+    let mut host = Host::new(16 << 10);
+    host.write(200);
+    let whole = contents(&host.file()).parts.remove(0);
+    let is_checkpoint = |call: &Call| matches!(call.kind, CallKind::Checkpoint(_));
+    let calls = whole.open().unwrap().1.map(Result::unwrap);
+    let times: Vec<_> = calls.filter(is_checkpoint).map(|call| call.now).collect();
+    assert!(times.len() > 2 && whole.is_first);
+    for (count, &time) in (1..).zip(&times) {
+        let rest = whole.after_segments(count).unwrap();
+        assert_eq!((rest.began, rest.is_first), (time, false));
+        assert_eq!(rest.verify().unwrap().status(), host.node.status());
+        assert_eq!(rest.after_segments(1).map(|it| it.began), times.get(count).copied());
+    }
+}
+
+#[test]
+fn recording_with_an_unknown_header_is_refused_with_its_release() {
     let (header, block) = (b"\x059.9.9\x02anything", b"anything");
     let other =
         [&head(FrameKind::Header, header)[..], header, &head(FrameKind::Block, block), block]

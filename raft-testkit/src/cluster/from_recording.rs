@@ -32,6 +32,8 @@ impl Cluster {
     /// - No fault continues by itself: links work, and a write in progress completes with the next input of its node. Cut,
     ///   hold and pause what should go on.
     /// - A node that had stopped is down. So is one that is not recorded at the point, which cannot [restart](Self::restart).
+    /// - Where this release acts differently from the one that wrote the recording, a node counts as not recorded up to its next
+    ///   checkpoint. The trace says so.
     /// - Recorded commands are stand-ins, which leave each [`Counter`] at zero.
     /// - The rules that need no history are checked, as in a [`Replay`].
     ///
@@ -53,9 +55,11 @@ impl Cluster {
         if highest.get() > NODE_ID_MAX || nodes.contains_key(&NodeId(0)) {
             return Err(unsuitable(highest, "a cluster has the ids 1 to 1,024"));
         }
+        let changes = replay.changes_until(now);
         let Some(config) = nodes.values().flatten().map(|node| node.core.config().clone()).next()
         else {
-            return Err(unsuitable(highest, "no node is recorded at that point"));
+            let why = changes.get(&highest).map(|it| format!(". {it}")).unwrap_or_default();
+            return Err(unsuitable(highest, &format!("no node is recorded at that point{why}")));
         };
         let mut cluster = Self::new(slot_of(highest) + 1).timers(Timers::On);
         (cluster.now, cluster.membership) = (now, Membership::default());
@@ -93,6 +97,9 @@ impl Cluster {
                     None,
                 )),
             }
+        }
+        for (id, change) in changes {
+            cluster.record_at(slot_of(id), observed(change), None);
         }
         Ok(cluster)
     }

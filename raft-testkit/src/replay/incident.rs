@@ -28,7 +28,7 @@ pub struct Incident {
 /// What counts before the kind when the main incident is chosen.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) enum Urgency {
-    /// An election that no fault has caused.
+    /// An election that no fault has caused, or a change between releases.
     Intended,
     Usual,
     /// A defect, a failure, or a cluster that has no leader at the end.
@@ -41,6 +41,8 @@ pub(super) enum Urgency {
 pub enum IncidentKind {
     /// A time that was asked for ([`Replay::moment`](super::Replay::moment)).
     Moment,
+    /// This release acts differently from the other one that wrote the recording. The replay goes on from the next checkpoint.
+    OtherRelease,
     /// A node has not run for a while.
     Pause,
     /// A write to a disk has taken a second or longer.
@@ -53,7 +55,7 @@ pub enum IncidentKind {
     Failure,
     /// A rule of Raft is violated.
     Violation,
-    /// The replay of a node differs from its recording.
+    /// The replay of a node differs from a recording of this release.
     Difference,
 }
 

@@ -6,7 +6,7 @@ use super::elections::{elections, explain_campaign};
 use super::incident::{Incident, IncidentKind, Urgency};
 use super::repeat::Ending;
 use super::track::{Campaign, MILLISECOND, Mark, Track};
-use super::words::{nanos, span};
+use super::words::{nanos, seconds, span};
 
 /// A write that takes this long is an incident.
 const STALL_TIME: u64 = 1000 * MILLISECOND;
@@ -32,6 +32,7 @@ pub(super) fn find(tracks: &[Track]) -> Vec<Incident> {
         incidents
             .extend(track.campaigns.iter().filter(is_in_vain).map(|it| in_vain(tracks, at, it)));
         incidents.extend(stalls(track, at).chain(pauses(track, at)).chain(ending(track, at)));
+        incidents.extend(change(tracks, at));
     }
     incidents
 }
@@ -91,12 +92,38 @@ fn pauses(track: &Track, at: usize) -> impl Iterator<Item = Incident> {
     })
 }
 
+/// Where this release acts differently from the one that wrote the recording.
+pub(super) fn change(tracks: &[Track], at: usize) -> Option<Incident> {
+    let track = &tracks[at];
+    let ((release, how), id, end) = (track.change()?, track.node, track.end());
+    let next = tracks.get(at + 1).filter(|_| track.rest.is_some());
+    let then = next.map_or_else(
+        || "No checkpoint follows, so the rest of that part is left out".to_owned(),
+        |next| format!("The replay goes on from the next checkpoint, at {}", seconds(next.began())),
+    );
+    let title = format!("node {id} acts differently than in release {release}");
+    let answer = format!(
+        "At {}, node {id} acts differently in this release than in release {release}, which wrote its recording: {how}. {then}.",
+        seconds(end)
+    );
+    let evidence = vec![(at, track.steps.len() - 1)];
+    let incident =
+        Incident::new(IncidentKind::OtherRelease, end, title, answer).since(end, evidence);
+    Some(Incident { urgency: Urgency::Intended, ..incident })
+}
+
 fn ending(track: &Track, at: usize) -> Option<Incident> {
     let id = track.node;
-    let (kind, what, details) = match (&track.ending, track.stop()) {
-        (Ending::Differs(how), _) => {
+    let is_last = track.part.reaches_label && track.rest.is_none();
+    let (kind, what, details) = match (&track.ending, is_last.then_some(track.part.label.cause)) {
+        (Ending::Differs(how), _) if track.change().is_none() => {
             (IncidentKind::Difference, "differs from its recording", how.as_str())
         }
+        (Ending::Differs(_), Some(Cause::Assertion | Cause::Failure)) => (
+            IncidentKind::Failure,
+            "failed",
+            "in what this release cannot replay: its log has the error",
+        ),
         (Ending::Assertion(message), _) => {
             (IncidentKind::Failure, "failed an assertion", message.as_str())
         }
@@ -110,7 +137,7 @@ fn ending(track: &Track, at: usize) -> Option<Incident> {
             "stopped",
             "because its disk or its state machine failed: its log has the error",
         ),
-        (Ending::Complete, _) => return None,
+        (Ending::Complete | Ending::Differs(_), _) => return None,
     };
     let (title, answer) = (format!("node {id} {what}"), format!("Node {id} {what} {details}."));
     Some(

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
-use raft_core::{NodeId, ReadableBytes, recording};
+use raft_core::{NodeId, ReadableBytes, Timestamp, recording};
 
 use super::error::ReplayError;
 use super::files::Files;
@@ -64,9 +64,12 @@ impl Replay {
             return Err(ReplayError::SeveralClusters(groups.into_iter().map(|it| it.0).collect()));
         }
         let mut checker = Checker::without_history();
-        let of_part =
-            |(at, part)| Track::of(part, &mut checker, |step| (at as u64) << 32 | step as u64);
-        let mut tracks: Vec<Track> = contents.parts.into_iter().enumerate().map(of_part).collect();
+        let (mut parts, mut tracks) = (contents.parts.into_iter(), Vec::<Track>::new());
+        while let Some(part) = tracks.last().and_then(|it| it.rest.clone()).or_else(|| parts.next())
+        {
+            let at = tracks.len() as u64;
+            tracks.push(Track::of(part, &mut checker, |step| at << 32 | step as u64));
+        }
         join::join(&mut tracks);
         let mut incidents = incidents::find(&tracks);
         incidents.extend(checker.violation().map(|violation| {
@@ -105,7 +108,7 @@ impl Replay {
         self.incidents.iter().max_by_key(|it| (it.urgency, it.kind))
     }
 
-    /// The first difference from the recording or violation of a rule, if there is one.
+    /// The first difference from a recording of this release or violation of a rule, if there is one.
     #[must_use]
     pub fn defect(&self) -> Option<&Incident> {
         self.incidents.iter().find(|incident| incident.kind >= IncidentKind::Violation)
@@ -206,6 +209,7 @@ impl Replay {
                 ),
                 None => writeln!(text, "node {node}: missing from the recording"),
             };
+            text += &self.releases_of(node);
         }
         for flaw in &self.flaws {
             let _ = writeln!(text, "{flaw}");
@@ -239,6 +243,40 @@ impl Replay {
         let rows = rows::of(&self.tracks, &selection, &header.nodes);
         folding::record(&self.tracks, &selection, rows, &mut recorder);
         recorder.trace()
+    }
+
+    /// A line for each other release that has recorded a node.
+    fn releases_of(&self, node: NodeId) -> String {
+        let tracks = self.tracks.iter().filter(|it| it.node == node);
+        let releases: BTreeSet<_> =
+            tracks.clone().filter_map(|it| it.part.other_release.as_deref()).collect();
+        let line = |release: &str| {
+            let is_changed = |it: &&Track| it.change().is_some_and(|change| change.0 == release);
+            let mut changed = tracks.clone().filter(is_changed).peekable();
+            let result = match changed.peek().map(|it| seconds(it.end())) {
+                None => "this release makes the same steps".to_owned(),
+                Some(first) => format!(
+                    "this release acts differently in {}, first at {first}, and skips to the next checkpoint",
+                    counted(changed.count(), "place")
+                ),
+            };
+            format!("node {node}: recorded by release {release}; {result}\n")
+        };
+        let unread = self.other_releases.get(&node).filter(|_| tracks.clone().next().is_some());
+        let unread = unread.map(|it| {
+            format!(
+                "node {node}: what release {it} has recorded is left out; that release reads it\n"
+            )
+        });
+        releases.into_iter().map(line).chain(unread).collect()
+    }
+
+    /// For each node, the last place up to a time at which this release acts differently from the one that recorded it.
+    pub(crate) fn changes_until(&self, time: Timestamp) -> BTreeMap<NodeId, String> {
+        let earlier = self.tracks.iter().enumerate().filter(|(_, it)| it.end() <= time.0);
+        earlier
+            .filter_map(|(at, it)| Some((it.node, incidents::change(&self.tracks, at)?.answer)))
+            .collect()
     }
 
     /// All that are recorded, or that those know as members.

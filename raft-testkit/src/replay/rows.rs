@@ -237,6 +237,9 @@ impl TrackRows<'_> {
             Some(cause) => {
                 (RecordKind::Halted { reason: cause.name().to_owned() }, Liveness::Halted)
             }
+            None if track.change().is_some() => {
+                (observed("acts differently in this release"), Liveness::Up)
+            }
             None => (observed("its recording ends"), Liveness::Up),
         };
         let state = Some(NodeState { liveness, ..state_of(repeated) });

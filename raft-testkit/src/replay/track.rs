@@ -37,6 +37,8 @@ pub(super) struct Track {
     pub(super) members: BTreeSet<NodeId>,
     pub(super) election_timeout: u64,
     pub(super) ending: Ending,
+    /// The rest of a part of another release, from the first checkpoint after a difference. It is the next track.
+    pub(super) rest: Option<Part>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -134,8 +136,17 @@ impl Track {
 
     /// The last time at which all its steps are known.
     pub(super) fn end(&self) -> u64 {
-        let is_whole = self.part.reaches_label && !matches!(self.ending, Ending::Differs(_));
-        if is_whole { self.time_of_label() } else { self.time(self.steps.len() - 1) }
+        if self.reaches_label() { self.time_of_label() } else { self.time(self.steps.len() - 1) }
+    }
+
+    fn reaches_label(&self) -> bool {
+        self.part.reaches_label && !matches!(self.ending, Ending::Differs(_))
+    }
+
+    /// The other release that wrote it, if it ends where this release acts differently, and how.
+    pub(super) fn change(&self) -> Option<(&str, &str)> {
+        let Ending::Differs(how) = &self.ending else { return None };
+        Some((self.part.other_release.as_ref()?, how))
     }
 
     pub(super) fn time_of_label(&self) -> u64 {
@@ -145,7 +156,7 @@ impl Track {
 
     /// Why the process has stopped, if it has at the end of this track.
     pub(super) fn stop(&self) -> Option<Cause> {
-        Some(self.part.label.cause).filter(|cause| self.part.reaches_label && cause.is_stop())
+        Some(self.part.label.cause).filter(|cause| self.reaches_label() && cause.is_stop())
     }
 
     pub(super) fn covers(&self, time: u64) -> bool {

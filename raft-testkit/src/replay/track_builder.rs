@@ -46,12 +46,15 @@ impl Track {
             members: BTreeSet::new(),
             election_timeout: 0,
             ending: Ending::Complete,
+            rest: None,
         };
         let (role, writes, rejections) = (RoleKind::Follower, VecDeque::new(), BTreeMap::new());
         let mut builder =
             Builder { track, role, leader: None, writes, last_written: 0, rejections };
         checker.on_recorded_start(part.identity.node);
+        let mut checkpoints = 1;
         builder.track.ending = repeat(&part, |repeated| {
+            checkpoints += usize::from(matches!(repeated.call, Some(CallKind::Checkpoint(_))));
             builder.add(repeated);
             checker.on_recorded_step(repeated.node, repeated.effects, record(repeated.step));
             for message in repeated.effects.iter().filter_map(sent_message) {
@@ -59,6 +62,7 @@ impl Track {
             }
             ControlFlow::Continue(())
         });
+        builder.track.rest = builder.track.change().and_then(|_| part.after_segments(checkpoints));
         builder.finish()
     }
 }

@@ -3,4 +3,5 @@
 mod answers;
 mod continued;
 mod recorded_nodes;
+mod releases;
 mod traces;
