@@ -17,21 +17,21 @@ use crate::process::cluster::{BINARY, capture};
 use crate::process::poll::{PATIENCE, ended, until_blocking};
 
 /// Members `m0`, `m1` and so on. Dropping this kills them.
-struct Members {
+pub(crate) struct Members {
     directory: TempDir,
     ports: LoopbackPorts,
     running: BTreeMap<usize, Child>,
 }
 
 impl Members {
-    fn new(count: usize) -> Self {
+    pub(crate) fn new(count: usize) -> Self {
         let directory = tempfile::tempdir().unwrap();
         std::os::unix::fs::symlink(BINARY, directory.path().join("etcd")).unwrap();
         let ports = LoopbackPorts::reserve(count, count).unwrap();
         Self { directory, ports, running: BTreeMap::new() }
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
@@ -43,7 +43,7 @@ impl Members {
         self.ports.tcp().nth(member).unwrap()
     }
 
-    fn list(&self, members: &[usize]) -> String {
+    pub(crate) fn list(&self, members: &[usize]) -> String {
         members
             .iter()
             .map(|&it| format!("m{it}={}", self.peer_url(it)))
@@ -77,7 +77,7 @@ impl Members {
         self.running.insert(member, process.unwrap());
     }
 
-    fn start(&mut self, member: usize, further: &str) {
+    pub(crate) fn start(&mut self, member: usize, further: &str) {
         let flags = self.flags(member).map(|(flag, value)| format!("--{flag}={value}"));
         self.spawn(member, self.etcd().args(flags).args(further.split_whitespace()));
     }
@@ -99,7 +99,7 @@ impl Members {
         added["member"]["ID"].clone()
     }
 
-    fn kill(&mut self, member: usize) {
+    pub(crate) fn kill(&mut self, member: usize) {
         if let Some(mut process) = self.running.remove(&member) {
             let _ = process.kill();
             let _ = process.wait();
@@ -113,18 +113,24 @@ impl Members {
         self.log(member)
     }
 
-    fn log(&self, member: usize) -> String {
+    pub(crate) fn log(&self, member: usize) -> String {
         fs::read_to_string(self.path(&format!("m{member}.log"))).unwrap()
     }
 
-    fn post(&self, member: usize, token: &str, path: &str, body: &Value) -> (u16, Value) {
+    pub(crate) fn post(
+        &self,
+        member: usize,
+        token: &str,
+        path: &str,
+        body: &Value,
+    ) -> (u16, Value) {
         until_blocking(|| TcpStream::connect(self.address(member)).ok(), || self.log(member));
         let head = format!("POST /v3/{path} HTTP/1.0\r\nAuthorization: {token}");
         send_to(self.address(member), &head, &body.to_string()).whole()
     }
 
     /// Repeats a call until it succeeds.
-    fn ok(&self, member: usize, token: &str, path: &str, body: &Value) -> Value {
+    pub(crate) fn ok(&self, member: usize, token: &str, path: &str, body: &Value) -> Value {
         let call = || self.post(member, token, path, body);
         let succeeded = || Some(call()).filter(|(status, _)| *status == 200);
         until_blocking(succeeded, || format!("{path}: {}: {}", call().1, self.log(member))).1

@@ -5,7 +5,7 @@ mod auth;
 mod certificates;
 mod connection;
 mod corruption;
-mod flags;
+pub(crate) mod flags;
 mod following;
 mod grpc;
 mod history;

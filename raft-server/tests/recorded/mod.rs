@@ -9,10 +9,13 @@
 //! RECORD=1 make test CRATE=server TEST=recorded::
 //! ```
 //!
-//! [`upgraded`] has the formats that no release has recorded yet.
+//! [`upgraded`] has the recording of release 0.1.1, and [`final_code`] further data of release 0.1.2.
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod final_code;
+mod library;
+mod machines;
 mod upgraded;
 
 use std::collections::BTreeSet;
@@ -81,7 +84,9 @@ fn releases() -> Vec<PathBuf> {
     record();
     let mut found: Vec<PathBuf> =
         fs::read_dir(root()).unwrap().map(|entry| entry.unwrap().path()).collect();
-    found.retain(|path| path.is_dir() && *path != upgraded::directory());
+    found.retain(|path| {
+        path.is_dir() && ![upgraded::directory(), final_code::directory()].contains(path)
+    });
     found.sort();
     assert!(found.contains(&own()), "this release is recorded: {RECORD_AGAIN}");
     found

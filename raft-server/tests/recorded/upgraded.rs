@@ -11,6 +11,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Once;
 
+use bytes::Bytes;
 use raft_core::Payload;
 use raft_core::ports::{LogStore, SnapshotStore, StateMachine};
 use raft_server::kv::state_machine::KvStateMachine;
@@ -150,9 +151,15 @@ fn node_has_all_keys_history_leases_users_and_alarms() {
 /// Otherwise the states of the members would differ while a cluster is upgraded.
 #[test]
 fn snapshot_and_the_log_after_it_give_the_recorded_store() {
+    let versions: Vec<_> = commands_that_rebuild(&recorded()).iter().map(|it| it[0]).collect();
+    assert!(versions.contains(&2) && versions.contains(&3), "{versions:?}");
+}
+
+/// Builds the store of a data directory again, compares both, and returns the commands after the snapshot.
+pub(super) fn commands_that_rebuild(recorded: &Path) -> Vec<Bytes> {
     let temporary = tempfile::tempdir().unwrap();
     let data = temporary.path().join("data");
-    copy(&recorded(), &data);
+    copy(recorded, &data);
     let identity = identity_in(&data);
     let open = |name| KvStateMachine::open(&data.join(name), identity, &KV).unwrap();
     let (mut store, mut rebuilt) = (open("store"), open("rebuilt"));
@@ -162,15 +169,15 @@ fn snapshot_and_the_log_after_it_give_the_recorded_store() {
     assert!(rebuilt.reader().is_upgraded());
     let mut log = RocksLogStore::open(data.join("log"), identity, RocksOptions::default()).unwrap();
     log.recover().unwrap();
-    let mut versions = Vec::new();
+    let mut commands = Vec::new();
     for entry in log.reader().read(first.index.next(), last.index, u64::MAX).unwrap() {
         if let Payload::Command(command) = &entry.payload {
             rebuilt.apply(entry.id, command).unwrap();
-            versions.push(command[0]);
+            commands.push(command.clone());
         }
     }
-    assert!(versions.contains(&2) && versions.contains(&3), "{versions:?}");
     rebuilt.flush(last).unwrap();
     let captured = |store: &mut KvStateMachine| store.capture().unwrap().read_to_end(1 << 20);
     assert_eq!(captured(&mut rebuilt).unwrap(), captured(&mut store).unwrap());
+    commands
 }
