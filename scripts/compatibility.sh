@@ -1,43 +1,59 @@
 #!/usr/bin/env bash
 # Fails if a program that was written for a release no longer compiles. The programs are those of the release
-# itself that use only public items: integration tests, examples, the server, benchmarks and the downstream
-# example. Each package of a release loses its library, and depends on that of this checkout instead.
+# itself that use only public items: integration tests, examples, the server, benchmarks and the example
+# crates. Each package of a release loses its library, and depends on that of this checkout instead.
 set -euo pipefail
 
 # Each release: its version, its commit, and its recording in raft-server/tests/recorded.
-releases=("0.1.0 8f323cd 0.1.0" "0.1.1 11a992f format-4")
-crates=(raft-core raft-storage raft-transport-mem raft-transport-quic raft-server raft-testkit)
+releases=("0.1.0 8f323cd 0.1.0" "0.1.1 11a992f format-4" "0.1.2 beee87c 0.1.2")
+# What the code of a release has written after its commit, and the start of the digest of all of it.
+later_recordings=(raft-server/tests/recorded/0.1.2-final raft-testkit/tests/replay/altered-core.recording)
+later_digest=5ae0d3f7b7ae68b584276e3cc7bfeec4
+# The tests of raft-server's store, service and daemon use hidden items.
+crates=(raft-core raft-storage raft-transport-{mem,quic} raft-server raft-server/{node,groups,client} raft-testkit)
+# These keep their libraries.
+programs=(bench bench/groups raft-server/{fixtures,sharded-example,sqlite-example} raft-testkit/{downstream,tcp}-example)
 target_dir="$1"
 workspace="$target_dir/compatibility"
 
 # add_release VERSION COMMIT RECORDING
 add_release() {
-    local directory="$workspace/$1" prefix="released-${1//./-}" crate
+    local directory="$workspace/$1" prefix="released-${1//./-}" recording="raft-server/tests/recorded/$3" package name
     if ! git cat-file -e "$2" 2>/dev/null; then
         echo "release $1 (commit $2) is not in this clone: git fetch --unshallow" >&2
         exit 1
     fi
-    if ! git diff --stat --exit-code "$2" -- "raft-server/tests/recorded/$3"; then
+    if ! git diff --stat --exit-code "$2" -- "$recording" || git ls-files --others "$recording" | grep .; then
         echo "the recording of release $1 was changed (above): restore it from commit $2" >&2
         exit 1
     fi
     mkdir "$directory"
     git archive "$2" | tar --extract --directory "$directory"
     rm "$directory"/Cargo.{toml,lock}
-    for crate in "${crates[@]}"; do
-        rm -f "$directory/$crate"/{src/lib.rs,build.rs}
-        sed -i -e "0,/^name = .*/s//name = \"$prefix-$crate\"/" -e '/^raft-storage = { path = "\."/d' \
-            -e "/^\[dependencies\]/a $crate.workspace = true" "$directory/$crate/Cargo.toml"
-        members+=("$1/$crate")
+    for package in "${crates[@]}" "${programs[@]}"; do
+        local manifest="$directory/$package/Cargo.toml"
+        [ -f "$manifest" ] || continue
+        name=$(sed -n '0,/^name = /s/^name = "\(.*\)"/\1/p' "$manifest")
+        sed -i -e "0,/^name = .*/s//name = \"$prefix-$name\"/" -e '/^\[workspace\]/d' -e '/^raft-storage = { path = "\."/d' \
+            -e '/^raft-.* = { path/s/path = "[^"]*"/workspace = true/' \
+            -e "s|^raft-server-fixtures.*|raft-server-fixtures = { path = \"$directory/raft-server/fixtures\", package = \"$prefix-raft-server-fixtures\" }|" \
+            "$manifest"
+        if [[ " ${crates[*]} " == *" $package "* ]]; then
+            rm -f "$directory/$package"/{src/lib.rs,build.rs}
+            sed -i "/^\[dependencies\]/a $name.workspace = true" "$manifest"
+        elif [ -f "$directory/$package/src/lib.rs" ]; then
+            grep -q '^\[lib\]' "$manifest" || printf '\n[lib]\n' >>"$manifest"
+            sed -i "/^\[lib\]/a name = \"${name//-/_}\"" "$manifest"
+        fi
+        members+=("$1/$package")
     done
-    sed -i "0,/^name = .*/s//name = \"$prefix-bench\"/" "$directory/bench/Cargo.toml"
-    printf '\n[lib]\nname = "bench"\n' >>"$directory/bench/Cargo.toml"
-    sed -i -e "0,/^name = .*/s//name = \"$prefix-downstream\"/" -e '/^\[workspace\]/d' \
-        -e 's/path = "[^"]*"/workspace = true/' "$directory/raft-testkit/downstream-example/Cargo.toml"
-    printf '\n[lib]\nname = "downstream_example"\n' >>"$directory/raft-testkit/downstream-example/Cargo.toml"
-    members+=("$1/bench" "$1/raft-testkit/downstream-example")
 }
 
+found=$(find "${later_recordings[@]}" -type f -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum)
+if [[ $found != "$later_digest"* ]]; then
+    echo "a recording was changed: restore ${later_recordings[*]} from the commit that added it" >&2
+    exit 1
+fi
 rm -rf "$workspace"
 mkdir -p "$workspace"
 # With the features of the workspace, the dependencies are compiled already.
@@ -47,7 +63,7 @@ for release in "${releases[@]}"; do
     read -r version commit recording <<<"$release"
     add_release "$version" "$commit" "$recording"
 done
-# Warnings do not break a program. Cargo would warn of the profiles of packages that no release has.
+# Warnings do not break a program. Cargo would warn of the profiles of packages that have other names here.
 sed -e "/^members = /,/^]/c members = [$(printf '"%s", ' "${members[@]}")]" -e "s|path = \"|&$PWD/|" \
     -e '/^\[workspace.lints.rust\]/a warnings = "allow"' \
     -e '/^\(bench-groups\|sharded-example\)\.opt-level/d' Cargo.toml >"$workspace/Cargo.toml"
