@@ -121,6 +121,49 @@ fn compacted_versions_that_a_reader_holds_are_not_in_use() {
     assert!(released > BYTES / 2, "{released} of {BYTES} bytes");
 }
 
+/// There is always a reader of a compacted revision.
+#[test]
+fn sweep_goes_up_to_the_oldest_reader_and_on_when_that_ends() {
+    let (mut store, mut sweep) = (Filled::new(), Sweep::in_steps_of(STEP_BYTES, Rank::new(1)));
+    let mut reader = None;
+    for _ in 0..3 {
+        store.put(0..KEYS / 4);
+        store.put([KEYS - 1]);
+        let held = store.store.state.revision;
+        reader = store.database().holds().hold(held);
+        store.put(0..KEYS / 4);
+        store.release_all();
+        store.sweep_beside_a_reader(&mut sweep);
+        assert_eq!(store.database().sweep_ended(), held);
+        assert!(store.versions() < KEYS as u64 * 13 / 10, "{} versions", store.versions());
+        let past = view(store.database(), None, held).get_on_disk(b"0000", Some(held)).unwrap();
+        assert!(past.unwrap().version().unwrap().modified < held);
+    }
+    drop(reader);
+    while sweep.step(store.database(), TIME).is_some() {}
+    assert!(store.versions() < KEYS as u64 + 100, "{} versions", store.versions());
+}
+
+#[test]
+fn full_sweep_waits_only_for_readers_of_what_was_compacted_before_it() {
+    let (mut store, mut sweep) = (Filled::new(), Sweep::in_steps_of(STEP_BYTES, Rank::new(1)));
+    store.put((0..KEYS).step_by(100));
+    store.put([KEYS]);
+    let earlier = store.database().holds().hold(store.store.state.revision);
+    store.put([0]);
+    store.release_all();
+    drop(store.database().sweep_state().request());
+    store.sweep_beside_a_reader(&mut sweep);
+    assert_eq!(store.versions(), KEYS as u64 + 2);
+    assert!(store.database().sweep_state().open_request().is_some());
+    let _later = store.database().holds().hold(store.store.state.revision);
+    drop(earlier);
+    store.release_all();
+    store.sweep_beside_a_reader(&mut sweep);
+    assert_eq!(store.versions(), KEYS as u64 + 1);
+    assert_eq!(store.database().sweep_state().open_request(), None);
+}
+
 /// As after an earlier release or a restore from a stream. The process ends in the middle of the first sweep.
 #[test]
 fn store_without_samples_is_read_once() {
@@ -237,10 +280,21 @@ impl Filled {
 
     /// Releases everything that is superseded. Returns what the sweep has read.
     fn compact(&mut self) -> u64 {
+        self.release_all();
+        self.sweep(usize::MAX)
+    }
+
+    fn release_all(&mut self) {
         self.store.state.revision = self.store.state.revision.next();
         self.store.compact(self.store.state.revision).unwrap();
         self.store.write().unwrap();
-        self.sweep(usize::MAX)
+    }
+
+    /// More steps than a sweep has, with its pauses. It asks for another one after each.
+    fn sweep_beside_a_reader(&self, sweep: &mut Sweep) {
+        for _ in 0..200 {
+            sweep.step(self.database(), TIME).unwrap();
+        }
     }
 
     /// The bytes that this thread reads, and those of the files that RocksDB replaces.

@@ -4,6 +4,8 @@
 //! that enough of it is released, and the work is proportional to what is freed. A *full* sweep, which others request,
 //! leaves no range alone.
 //!
+//! A sweep goes up to the compact revision, or to the oldest one that a reader holds. Another one follows when that rises.
+//!
 //! RocksDB reports neither that a compaction failed, as without free space, nor that it kept versions. So a range is
 //! read before, which finds whether anything is to be freed, and after. What is left is tried again later.
 
@@ -43,6 +45,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(3600);
 /// The pause while a reader holds a compacted revision.
 const HELD_PAUSE: Duration = Duration::from_millis(20);
+/// After so many of these a sweep goes up to that revision. Most readers end earlier, and one sweep then does for two.
+const HELD_PAUSES: u32 = 25;
 
 /// So much of what the compact revision itself has superseded is left to the next sweep. To free it takes a
 /// later horizon, with which release 0.1.0 does not open the database.
@@ -54,13 +58,15 @@ pub(crate) struct Sweep {
     rank: Rank,
     step_bytes: usize,
     /// The request that it serves, if it is a full one.
-    request: Option<u64>,
-    /// The compact revision that it began with.
+    request: Option<Request>,
+    /// The compact revision that it began with, or the oldest one that was held then.
     revision: Revision,
-    /// It frees what was superseded before this revision: the compact revision, or the next one.
+    /// It frees what was superseded before this revision: that one, or the next one.
     horizon: Revision,
     /// The last compact revision for which it has waited for a reader.
     held_at: Revision,
+    /// Its pauses for readers since the last sweep began.
+    held_pauses: u32,
     /// What was superseded at the horizon itself, in the parts so far.
     kept_bytes: u64,
     is_small: bool,
@@ -68,6 +74,15 @@ pub(crate) struct Sweep {
     parts: VecDeque<Part>,
     /// Steps without an effect since the last one that had one.
     failures: u32,
+}
+
+/// A request for a full sweep.
+#[derive(Clone, Copy, Debug)]
+struct Request {
+    number: u64,
+    /// It is served by a sweep up to here. If that were the newest compact revision, readers could prevent it for ever.
+    compact_revision: Revision,
+    has_begun: bool,
 }
 
 impl Sweep {
@@ -83,6 +98,7 @@ impl Sweep {
             revision: Revision::ZERO,
             horizon: Revision::ZERO,
             held_at: Revision::ZERO,
+            held_pauses: 0,
             kept_bytes: 0,
             is_small: false,
             is_large: false,
@@ -110,25 +126,25 @@ impl Sweep {
 
     fn try_step(&mut self, database: &Database, time: Duration) -> Result<Step, ReadError> {
         let request = database.sweep_state().open_request();
-        if request.is_some() && self.request.is_none() {
+        let compact_revision = database.state(None)?.compact_revision;
+        if let Some(number) = request.filter(|_| self.request.is_none()) {
+            self.request = Some(Request { number, compact_revision, has_begun: false });
             self.parts.clear();
         }
         if self.parts.is_empty() {
-            let compact_revision = database.state(None)?.compact_revision;
-            if compact_revision <= database.sweep_ended() && request.is_none() {
+            if compact_revision <= database.sweep_ended() && self.request.is_none() {
                 samples::estimate(database, compact_revision)?;
                 return Ok(Step::Done(None));
             }
-            if !database.holds().release_before(compact_revision) {
+            let Some(revision) = self.next_revision(database, compact_revision) else {
                 // What a reader keeps on the disk is no longer in use.
                 if self.held_at != compact_revision {
                     samples::estimate(database, compact_revision)?;
                     self.held_at = compact_revision;
                 }
                 return Ok(Step::Done(Some(HELD_PAUSE)));
-            }
-            self.begin(database, compact_revision)?;
-            self.request = request;
+            };
+            self.begin(database, revision)?;
         }
         let Some(part) = self.parts.front().cloned() else { return Ok(Step::Done(None)) };
         let is_sampled = database.sweep_state().is_sampled();
@@ -154,12 +170,28 @@ impl Sweep {
         Ok(Step::Done(Some(Duration::ZERO)))
     }
 
-    fn begin(&mut self, database: &Database, compact_revision: Revision) -> Result<(), ReadError> {
-        database.release_versions(compact_revision)?;
-        samples::estimate(database, compact_revision)?;
+    /// The revision up to which a sweep begins now; `None` if it waits for a reader.
+    fn next_revision(
+        &mut self,
+        database: &Database,
+        compact_revision: Revision,
+    ) -> Option<Revision> {
+        let oldest = database.holds().release_before(compact_revision);
+        let is_useful =
+            oldest > database.sweep_ended() || self.request.is_some_and(|it| !it.has_begun);
+        self.held_pauses = self.held_pauses.saturating_add(1);
+        (oldest == compact_revision || is_useful && self.held_pauses > HELD_PAUSES)
+            .then_some(oldest)
+    }
+
+    fn begin(&mut self, database: &Database, revision: Revision) -> Result<(), ReadError> {
+        database.release_versions(revision)?;
+        samples::estimate(database, database.compact_revision())?;
         // A sweep that was interrupted may have raised it. Its versions may be gone, and their samples not.
-        let horizon = database.horizon()?.max(compact_revision);
-        (self.revision, self.horizon, self.kept_bytes) = (compact_revision, horizon, 0);
+        let horizon = database.horizon()?.max(revision);
+        (self.revision, self.horizon, self.kept_bytes) = (revision, horizon, 0);
+        self.held_pauses = 0;
+        self.request.iter_mut().for_each(|request| request.has_begun = true);
         let files = database.version_files()?;
         self.is_small = files.iter().map(|(.., bytes)| bytes).sum::<usize>() < SMALL_BYTES;
         self.parts = parts(files, self.step_bytes).into();
@@ -200,10 +232,10 @@ impl Sweep {
         }
         if self.parts.len() == 1 {
             samples::complete(database)?;
-            samples::estimate(database, self.revision)?;
+            samples::estimate(database, database.compact_revision())?;
             database.end_sweep(self.revision)?;
-            if let Some(request) = self.request.take() {
-                database.sweep_state().end_request(request);
+            if let Some(request) = self.request.take_if(|it| it.compact_revision <= self.revision) {
+                database.sweep_state().end_request(request.number);
             }
             tracing::debug!(target: TARGET, compact_revision = %self.revision, "removed superseded versions");
         }

@@ -151,23 +151,16 @@ impl KvReader {
     /// When the database fails.
     pub fn hash(&self, revision: Option<Revision>) -> Result<QueryResult, ReadError> {
         let database = self.database();
-        loop {
-            let snapshot = database.db().snapshot();
-            let state = database.state(Some(&snapshot))?;
-            let result_of = |body| QueryResult { revision: state.revision, body };
-            let revision = revision.unwrap_or(state.revision);
-            if let Err(refused) = state.check_revision(revision) {
-                return Ok(result_of(QueryResultBody::Refused(refused)));
-            }
-            let compact_revision = state.compact_revision;
-            let view = view(&database, Some(&snapshot), compact_revision);
-            let hash = hash::hash(view.versions(None), compact_revision, revision)?;
-            // Some of the versions may have been swept in the meantime: hash again without them.
-            if database.swept() <= compact_revision {
-                let hash = HashResult { revision, compact_revision, hash };
-                return Ok(result_of(QueryResultBody::Hash(hash)));
-            }
+        let (snapshot, state, _hold) = database.held_snapshot()?;
+        let result_of = |body| QueryResult { revision: state.revision, body };
+        let revision = revision.unwrap_or(state.revision);
+        if let Err(refused) = state.check_revision(revision) {
+            return Ok(result_of(QueryResultBody::Refused(refused)));
         }
+        let compact_revision = state.compact_revision;
+        let view = view(&database, Some(&snapshot), compact_revision);
+        let hash = hash::hash(view.versions(None), compact_revision, revision)?;
+        Ok(result_of(QueryResultBody::Hash(HashResult { revision, compact_revision, hash })))
     }
 
     /// The number of keys. May wait for the disk.

@@ -39,14 +39,12 @@ impl Holds {
         Arc::ptr_eq(&self.0, &hold.state) && hold.revision <= revision
     }
 
-    /// Releases the revisions before this one for a sweep, unless one of them is held.
-    pub(crate) fn release_before(&self, revision: Revision) -> bool {
+    /// Releases the revisions before this one for a sweep, up to the oldest one that is held. Returns that, or else this one.
+    pub(crate) fn release_before(&self, revision: Revision) -> Revision {
         let mut state = lock(&self.0);
-        let is_free = state.held.range(..revision).next().is_none();
-        if is_free {
-            state.released = state.released.max(revision);
-        }
-        is_free
+        let oldest = state.held.keys().next().map_or(revision, |held| revision.min(*held));
+        state.released = state.released.max(oldest);
+        oldest
     }
 }
 
@@ -73,12 +71,12 @@ mod tests {
     fn revision_is_either_held_or_released() {
         let holds = Holds::default();
         let [first, second] = [5, 5].map(|revision| holds.hold(Revision(revision)).unwrap());
-        assert!(holds.release_before(Revision(5)));
+        assert_eq!(holds.release_before(Revision(9)), Revision(5));
         assert!(holds.hold(Revision(4)).is_none());
         drop(first);
-        assert!(!holds.release_before(Revision(6)));
+        assert_eq!(holds.release_before(Revision(6)), Revision(5));
         drop(second);
-        assert!(holds.release_before(Revision(6)));
+        assert_eq!(holds.release_before(Revision(6)), Revision(6));
         assert!(holds.hold(Revision(5)).is_none());
     }
 }

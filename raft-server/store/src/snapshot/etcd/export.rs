@@ -63,7 +63,7 @@ impl ExportedFile {
 
 impl KvReader {
     /// Writes the newest state to a file beside the database, and leaves `reserve_bytes` of the disk free. It reads
-    /// the whole store. No compaction frees space meanwhile.
+    /// the whole store. No later compaction frees space meanwhile.
     #[doc(hidden)]
     pub fn export(&self, reserve_bytes: u64, waiting: &Waiting) -> Result<ExportedFile, Error> {
         let database = self.database();
