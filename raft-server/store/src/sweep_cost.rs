@@ -17,7 +17,8 @@ use crate::etcd_types::etcd::{LeaseRequest, PutRequest};
 use crate::etcd_types::store::command::Op;
 use crate::etcd_types::store::{Command, Lease};
 use crate::format::layout::VERSIONS;
-use crate::format::sample::{SAMPLED_KEY, SAMPLES};
+use crate::format::sample::SAMPLES;
+use crate::format::total::COMPLETE_KEY;
 use crate::maintenance::sweep::Sweep;
 use crate::options::KvOptions;
 use crate::read::reader::view;
@@ -49,7 +50,7 @@ fn only_ranges_with_many_released_versions_are_rewritten() {
     let mut store = Filled::new();
     (0..20).for_each(|_| store.put(2_000..2_040));
     let read = store.compact();
-    assert!(read < BYTES / 2, "{read} of {BYTES} bytes");
+    assert!(read < BYTES * 2 / 3, "{read} of {BYTES} bytes");
     assert_eq!(store.versions(), KEYS as u64);
     assert!(store.compact() < BYTES / 100, "the range is due again");
 }
@@ -185,23 +186,80 @@ fn store_without_samples_is_read_once() {
     assert!(store.versions() < KEYS as u64 + 100, "{} versions", store.versions());
 }
 
-/// The end of a lease does not read all values of its keys.
+/// The end of a lease does not read the values of its keys. After a start they cannot be looked up.
 #[test]
-fn keys_of_a_lease_that_has_ended_are_freed() {
-    let mut store = Filled::new();
-    store.store.upgrade();
-    let mut run = |op| {
-        let command = Command { account: None, op: Some(op) };
-        etcd::apply(&mut store.store, LogId::ORIGIN, command, &Rules::V3).unwrap();
-    };
-    run(Op::Grant(Lease { id: 1, ttl: 60, ..Lease::default() }));
-    for number in 0..500 {
-        let (key, value) = (format!("2000/{number}").into(), Bytes::from_static(&VALUE));
-        run(Op::Put(PutRequest { key, value, lease: 1, ..PutRequest::default() }));
+fn keys_of_leases_that_have_ended_are_freed() {
+    for is_restarted in [false, true] {
+        let mut store = Filled::new();
+        store.end_leases();
+        store.release_all();
+        if is_restarted {
+            store = store.reopened();
+        }
+        store.sweep(usize::MAX);
+        assert_eq!(store.versions(), KEYS as u64, "{is_restarted}");
     }
-    run(Op::Revoke(LeaseRequest { id: 1 }));
+}
+
+#[test]
+fn keys_of_leases_that_have_ended_are_not_in_use_while_a_reader_holds_them() {
+    let mut store = Filled::new();
+    let _hold = store.database().holds().hold(store.store.state.revision).unwrap();
+    store.end_leases();
+    store.release_all();
+    store.sweep_beside_a_reader(&mut Sweep::in_steps_of(STEP_BYTES / 8, Rank::new(1)));
+    let released = store.database().sweep_state().released_bytes();
+    assert!((190..200).contains(&(released / (40 << 10))), "{released}");
+}
+
+#[test]
+fn versions_that_the_samples_miss_are_freed() {
+    let mut store = Filled::new();
+    store.put(0..KEYS);
+    store.remove_records_from(SAMPLES[0]);
+    store = store.reopened();
     store.compact();
     assert_eq!(store.versions(), KEYS as u64);
+    assert!(store.compact() < BYTES / 100, "the store is read again");
+}
+
+/// An earlier release has ended its sweep, and no command follows.
+#[test]
+fn start_frees_what_an_earlier_release_has_left() {
+    let mut store = Filled::new();
+    store.end_leases();
+    store.release_all();
+    store.database().end_sweep(store.store.state.revision).unwrap();
+    store = store.without_samples();
+    store.sweep(usize::MAX);
+    assert_eq!(store.versions(), KEYS as u64);
+    store = store.reopened();
+    assert!(store.sweep(usize::MAX) < BYTES / 100, "the store is read again");
+}
+
+#[test]
+fn history_of_an_earlier_release_gets_totals() {
+    let mut store = Filled::new();
+    let revision = store.store.state.revision;
+    store.put(0..KEYS);
+    store.store.compact(revision).unwrap();
+    store.store.write().unwrap();
+    store = store.without_samples();
+    store.sweep(usize::MAX);
+    store.remove_records_from(SAMPLES[0]);
+    store.compact();
+    assert_eq!(store.versions(), KEYS as u64);
+}
+
+/// What the sweep has freed no longer counts for a read of the whole store.
+#[test]
+fn changes_of_a_few_keys_never_cause_a_read_of_the_others() {
+    let mut store = Filled::new();
+    for round in 0..12 {
+        (0..10).for_each(|_| store.put(2_000..2_040));
+        let read = store.compact();
+        assert!(read < BYTES * 2 / 3, "{read} of {BYTES} bytes in round {round}");
+    }
 }
 
 /// Their bytes are less than a fifth of their range. Earlier releases write no samples.
@@ -259,10 +317,34 @@ impl Filled {
     }
 
     fn without_samples(self) -> Self {
-        let mut batch = WriteBatch::default();
-        batch.delete_range(SAMPLED_KEY, SAMPLES[1]);
-        self.database().write_samples(batch).unwrap();
+        self.remove_records_from(COMPLETE_KEY);
         self.reopened()
+    }
+
+    /// Up to the last sample. The totals are before the samples.
+    fn remove_records_from(&self, key: &[u8]) {
+        let mut batch = WriteBatch::default();
+        batch.delete_range(key, SAMPLES[1]);
+        self.database().write_samples(batch).unwrap();
+    }
+
+    /// Ends leases with a short key that sorts first, and others of 40 KiB. Together they have half of the store.
+    fn end_leases(&mut self) {
+        self.store.upgrade();
+        let mut run = |op| {
+            let command = Command { account: None, op: Some(op) };
+            etcd::apply(&mut self.store, LogId::ORIGIN, command, &Rules::V3).unwrap();
+        };
+        for lease in 1..=10 {
+            run(Op::Grant(Lease { id: lease, ttl: 60, ..Lease::default() }));
+            for number in 0..20 {
+                let value = VALUE.repeat(if number == 0 { 0 } else { 10 }).into();
+                let key = format!("2000/{lease}/{number}").into();
+                run(Op::Put(PutRequest { key, value, lease, ..PutRequest::default() }));
+            }
+            run(Op::Revoke(LeaseRequest { id: lease }));
+        }
+        self.store.write().unwrap();
     }
 
     fn database(&self) -> &Arc<Database> {

@@ -62,7 +62,7 @@ impl<'a> Executor<'a> {
             executor.store.staged.commit();
         } else if let Some(keys) = executor.keys_before {
             executor.store.state.keys = keys;
-            executor.store.staged.roll_back();
+            executor.store.staged.roll_back(executor.store.state.revision.next());
         }
         outcome
     }

@@ -14,7 +14,7 @@ use super::session::Sessions;
 use crate::error::ReadError;
 use crate::etcd_types::store::change::Kind;
 use crate::format::layout::{STATE_KEY, State};
-use crate::format::{layout, sample};
+use crate::format::{layout, total};
 use crate::read::view::View;
 use crate::storage::database::{Database, Family};
 use crate::storage::session_index;
@@ -184,8 +184,9 @@ impl Store {
             }
         }
         self.staged.samples().iter().for_each(|sample| sample.write_to(&mut batch));
+        self.staged.totals.move_to(&mut batch);
         if self.database.sweep_state().is_sampled() {
-            sample::put_sampled(&mut batch, self.state.revision);
+            total::put_complete(&mut batch, self.state.revision);
         }
         self.sessions.write_to(&self.database, &mut batch);
         batch.put(STATE_KEY, self.state.encode());

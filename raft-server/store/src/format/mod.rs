@@ -3,4 +3,5 @@
 pub(crate) mod layout;
 pub(crate) mod record_keys;
 pub(crate) mod sample;
+pub(crate) mod total;
 pub(crate) mod version4;

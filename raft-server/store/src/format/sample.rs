@@ -2,17 +2,15 @@
 //!
 //! | key in `default` | value |
 //! | --- | --- |
-//! | `superseded` | the revision up to which the samples are complete; may be missing |
 //! | `superseded:`, user key, the revision that superseded the version | the bytes and the deleted keys that the sample stands for |
 //!
 //! A version is sampled with a probability that is proportional to its size. Samples are no part of the replicated
-//! state, and releases that do not know them ignore them. A wrong one costs space or time, and never a version.
+//! state, and releases that do not know them ignore them. A wrong one costs time, and never a version: the
+//! [totals](super::total) reveal what samples miss.
 
 use raft_server_protocol::commands::Revision;
 use rocksdb::WriteBatch;
 
-/// Key of the revision up to which the samples are complete.
-pub(crate) const SAMPLED_KEY: &[u8] = b"superseded";
 /// The lowest key of the samples, and the lowest one above them.
 pub(crate) const SAMPLES: [&[u8]; 2] = [b"superseded:", b"superseded;"];
 
@@ -20,6 +18,8 @@ pub(crate) const SAMPLES: [&[u8]; 2] = [b"superseded:", b"superseded;"];
 const SAMPLE_BITS: u32 = 15;
 /// What a version takes in a table file besides its key and value, approximately.
 const OVERHEAD_BYTES: usize = 40;
+/// The size of a block of a table file, and of its indexes.
+const BLOCK_BYTES: u64 = 4 << 10;
 /// An odd number whose bits have no pattern: 2 to the power of 64, divided by the golden ratio.
 const MIXER: u64 = 0x9e37_79b9_7f4a_7c15;
 
@@ -47,7 +47,7 @@ impl Sample {
         superseded: Revision,
         is_deleted: bool,
     ) -> Option<Self> {
-        let bytes = (key.len() + value_bytes + OVERHEAD_BYTES) as u64;
+        let bytes = superseded_bytes(key, value_bytes, is_deleted);
         let mixed = (u64::from(crc32c::crc32c(key)) << 32 ^ superseded.get()).wrapping_mul(MIXER);
         let drawn = (mixed ^ (mixed >> 32)).wrapping_mul(MIXER) >> (u64::BITS - SAMPLE_BITS);
         let stands_for = bytes.max(1 << SAMPLE_BITS);
@@ -77,9 +77,17 @@ pub(crate) fn decode(key: &[u8], value: &[u8]) -> (Revision, Amount) {
     (Revision(number(key.last_chunk())), amount)
 }
 
-/// Adds the record that the samples are complete up to a revision.
-pub(crate) fn put_sampled(batch: &mut WriteBatch, revision: Revision) {
-    batch.put(SAMPLED_KEY, revision.get().to_be_bytes());
+/// What a change makes obsolete: the version before it, and itself if it is a deletion.
+pub(crate) fn superseded_bytes(key: &[u8], value_bytes: usize, is_deleted: bool) -> u64 {
+    stored_bytes(key, value_bytes) + if is_deleted { stored_bytes(key, 0) } else { 0 }
+}
+
+/// What a version takes in a table file, approximately. The index has a key for each block, and two more indexes have one
+/// for each block of that. So a long key is there four times.
+pub(crate) fn stored_bytes(key: &[u8], value_bytes: usize) -> u64 {
+    let (key_bytes, bytes) = (key.len() as u64, (key.len() + value_bytes + OVERHEAD_BYTES) as u64);
+    let index_bytes = key_bytes * bytes.min(BLOCK_BYTES) / BLOCK_BYTES;
+    bytes + index_bytes + 2 * index_bytes * key_bytes.min(BLOCK_BYTES) / BLOCK_BYTES
 }
 
 #[cfg(test)]

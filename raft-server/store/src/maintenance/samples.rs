@@ -6,8 +6,8 @@ use rocksdb::{ReadOptions, WriteBatch};
 use super::part::Part;
 use crate::error::ReadError;
 use crate::format::sample::{self, Amount, SAMPLES, Sample};
-use crate::read::reader;
 use crate::storage::database::Database;
+use crate::storage::versions::Written;
 
 /// A batch is written when it has so many bytes.
 const BATCH_BYTES: usize = 1 << 20;
@@ -40,37 +40,36 @@ pub(super) fn forget(database: &Database, part: &Part, before: Revision) -> Resu
     database.write_samples(batch)
 }
 
-/// Reads all versions of a part, and writes the samples that the writer would have written. It has not if it was of an
-/// earlier release, or if the versions were restored from a stream.
-pub(super) fn take(database: &Database, part: &Part) -> Result<(), ReadError> {
-    let mut versions =
-        reader::view(database, None, Revision::ZERO).versions_once(part.end.as_deref());
-    versions.seek(&part.start);
-    let (mut batch, mut follows_deletion) = (WriteBatch::default(), false);
-    while let Some(written) = versions.get()? {
-        let is_deleted = std::mem::replace(&mut follows_deletion, written.version.is_none());
+/// Replaces the samples of a part by those of its versions. It lacks them, or has wrong ones, if an earlier release has
+/// written it, or if it was restored from a stream.
+pub(super) struct Sampler<'a> {
+    database: &'a Database,
+    batch: WriteBatch,
+    follows_deletion: bool,
+}
+
+impl<'a> Sampler<'a> {
+    /// Precedes the read of the versions.
+    pub(super) fn begin(database: &'a Database, part: &Part) -> Result<Self, ReadError> {
+        forget(database, part, database.revision().next())?;
+        Ok(Self { database, batch: WriteBatch::default(), follows_deletion: false })
+    }
+
+    /// Takes the versions in their order.
+    pub(super) fn add(&mut self, written: &Written<'_>) -> Result<(), ReadError> {
+        let is_deleted = std::mem::replace(&mut self.follows_deletion, written.version.is_none());
         if let Some((version, superseded)) = written.version.zip(written.superseded)
             && let Some(sample) =
                 Sample::of(written.key, version.value.len(), superseded, is_deleted)
         {
-            sample.write_to(&mut batch);
-            write_if_full(database, &mut batch)?;
+            sample.write_to(&mut self.batch);
         }
-        versions.next()?;
+        write_if_full(self.database, &mut self.batch)
     }
-    database.write_samples(batch)
-}
 
-/// Records that every part has its samples.
-pub(super) fn complete(database: &Database) -> Result<(), ReadError> {
-    if database.sweep_state().is_sampled() {
-        return Ok(());
+    pub(super) fn end(self) -> Result<(), ReadError> {
+        self.database.write_samples(self.batch)
     }
-    database.sweep_state().set_sampled(true);
-    // Each later batch of the writer has this record too. If an outdated one is last, the samples are taken again.
-    let mut batch = WriteBatch::default();
-    sample::put_sampled(&mut batch, database.revision());
-    database.write_samples(batch)
 }
 
 /// The sum of the samples from before a revision. `visit` gets the key of each.

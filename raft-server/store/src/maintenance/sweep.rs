@@ -1,40 +1,28 @@
 //! Frees the versions that a compaction of the store has released, one range of keys after another.
 //!
-//! RocksDB rewrites table files for that. So a range is left alone until its [samples](crate::format::sample) show
-//! that enough of it is released, and the work is proportional to what is freed. A *full* sweep, which others request,
-//! leaves no range alone.
+//! RocksDB rewrites table files for that. So a range is left alone until enough of it is released, and the work is
+//! proportional to what is freed. [Samples](crate::format::sample) tell where that is. If the
+//! [totals](crate::format::total) then leave room for much more, a second [`Pass`] reads all ranges. A *full* sweep,
+//! which others request, leaves no range alone. A range that cannot be freed is tried again later.
 //!
 //! A sweep goes up to the compact revision, or to the oldest one that a reader holds. Another one follows when that rises.
-//!
-//! RocksDB reports neither that a compaction failed, as without free space, nor that it kept versions. So a range is
-//! read before, which finds whether anything is to be freed, and after. What is left is tried again later.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
-use raft_server_protocol::commands::{Revision, Rules};
-use rocksdb::Range;
+use raft_server_protocol::commands::Revision;
 
-use super::part::{Part, parts};
+use super::pass::{Pass, Scope};
 use super::samples;
+use super::totals::Deletions;
 use crate::error::ReadError;
-use crate::read::reader;
-use crate::storage::database::{Database, Family};
+use crate::storage::database::Database;
 use crate::storage::sweep_order::Rank;
-use crate::storage::versions::Written;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::state_machine::sweep";
 
 /// Bytes of table files that one step rewrites, approximately.
 const STEP_BYTES: usize = 128 << 20;
-/// A range is rewritten once one of so many of its bytes is released.
-const REWRITTEN_FOR_ONE_BYTE: u64 = 5;
-/// What a deleted key counts for besides its bytes. Ranges pass it until it is freed, and a command that would pass
-/// too many is refused.
-const DELETED_KEY_BYTES: u64 = 1 << 10;
-/// A smaller store has too few samples, and is rewritten for any released version.
-const SMALL_BYTES: usize = 4 << 20;
 /// In a large store the nodes take turns, so that two of three always have their whole disk for requests.
 const TURNS: u64 = 3;
 const TURN: Duration = Duration::from_secs(10);
@@ -48,30 +36,19 @@ const HELD_PAUSE: Duration = Duration::from_millis(20);
 /// After so many of these a sweep goes up to that revision. Most readers end earlier, and one sweep then does for two.
 const HELD_PAUSES: u32 = 25;
 
-/// So much of what the compact revision itself has superseded is left to the next sweep. To free it takes a
-/// later horizon, with which release 0.1.0 does not open the database.
-const KEPT_BYTES_MAX: u64 = 2 << 20;
-
-/// The sweep in progress.
+/// The sweeps of one database.
 #[derive(Debug)]
 pub(crate) struct Sweep {
     rank: Rank,
     step_bytes: usize,
     /// The request that it serves, if it is a full one.
     request: Option<Request>,
-    /// The compact revision that it began with, or the oldest one that was held then.
-    revision: Revision,
-    /// It frees what was superseded before this revision: that one, or the next one.
-    horizon: Revision,
-    /// The last compact revision for which it has waited for a reader.
-    held_at: Revision,
+    deletions: Deletions,
+    /// The compact revision of the figures that it has published.
+    counted_at: Revision,
     /// Its pauses for readers since the last sweep began.
     held_pauses: u32,
-    /// What was superseded at the horizon itself, in the parts so far.
-    kept_bytes: u64,
-    is_small: bool,
-    is_large: bool,
-    parts: VecDeque<Part>,
+    pass: Option<Pass>,
     /// Steps without an effect since the last one that had one.
     failures: u32,
 }
@@ -95,14 +72,10 @@ impl Sweep {
             rank,
             step_bytes,
             request: None,
-            revision: Revision::ZERO,
-            horizon: Revision::ZERO,
-            held_at: Revision::ZERO,
+            deletions: Deletions::NONE,
+            counted_at: Revision::ZERO,
             held_pauses: 0,
-            kept_bytes: 0,
-            is_small: false,
-            is_large: false,
-            parts: VecDeque::new(),
+            pass: None,
             failures: 0,
         }
     }
@@ -127,47 +100,61 @@ impl Sweep {
     fn try_step(&mut self, database: &Database, time: Duration) -> Result<Step, ReadError> {
         let request = database.sweep_state().open_request();
         let compact_revision = database.state(None)?.compact_revision;
+        // What is compacted is no longer in use, also while a reader keeps it on the disk.
+        if self.counted_at < compact_revision {
+            if !self.deletions.measure(database, compact_revision, self.step_bytes)? {
+                return Ok(Step::AGAIN);
+            }
+            samples::estimate(database, compact_revision)?;
+            self.counted_at = compact_revision;
+        }
         if let Some(number) = request.filter(|_| self.request.is_none()) {
             self.request = Some(Request { number, compact_revision, has_begun: false });
-            self.parts.clear();
+            self.pass = None;
         }
-        if self.parts.is_empty() {
-            if compact_revision <= database.sweep_ended() && self.request.is_none() {
-                samples::estimate(database, compact_revision)?;
-                return Ok(Step::Done(None));
-            }
-            let Some(revision) = self.next_revision(database, compact_revision) else {
-                // What a reader keeps on the disk is no longer in use.
-                if self.held_at != compact_revision {
-                    samples::estimate(database, compact_revision)?;
-                    self.held_at = compact_revision;
-                }
-                return Ok(Step::Done(Some(HELD_PAUSE)));
-            };
-            self.begin(database, revision)?;
+        let Some(pass) = &mut self.pass else { return self.begin(database, compact_revision) };
+        let Some(part) = pass.parts.front().cloned() else { return self.end_pass(database) };
+        if !pass.reads(database, &part)? {
+            pass.skip();
+            return Ok(Step::AGAIN);
         }
-        let Some(part) = self.parts.front().cloned() else { return Ok(Step::Done(None)) };
-        let is_sampled = database.sweep_state().is_sampled();
-        if !is_sampled || self.is_due(database, &part)? {
-            if self.is_large
-                && self.request.is_none()
-                && let Some(wait) = time_until_turn(self.rank.get(), time)
-            {
-                return Ok(Step::Done(Some(wait)));
+        if pass.is_large
+            && self.request.is_none()
+            && let Some(wait) = time_until_turn(self.rank.get(), time)
+        {
+            return Ok(Step::Done(Some(wait)));
+        }
+        match pass.sweep(database, &part) {
+            Ok(true) => {
+                pass.parts.pop_front();
+                self.failures = 0;
+                Ok(Step::AGAIN)
             }
-            if !is_sampled {
-                samples::take(database, &part)?;
-            }
-            match self.free_if_due(database, &part) {
-                Ok(true) => self.failures = 0,
-                failed => {
-                    self.parts.rotate_left(1);
-                    return failed.map(|_| Step::NothingFreed);
-                }
+            failed => {
+                pass.parts.rotate_left(1);
+                failed.map(|_| Step::NothingFreed)
             }
         }
-        self.end_part(database)?;
-        Ok(Step::Done(Some(Duration::ZERO)))
+    }
+
+    /// Begins a sweep if one is due.
+    fn begin(
+        &mut self,
+        database: &Database,
+        compact_revision: Revision,
+    ) -> Result<Step, ReadError> {
+        if compact_revision <= database.sweep_ended() && self.request.is_none() {
+            return Ok(Step::Done(None));
+        }
+        let Some(revision) = self.next_revision(database, compact_revision) else {
+            return Ok(Step::Done(Some(HELD_PAUSE)));
+        };
+        database.release_versions(revision)?;
+        let scope = if self.request.is_some() { Scope::Full } else { Scope::Sampled };
+        self.pass = Some(Pass::begin(database, revision, scope, self.step_bytes)?);
+        self.held_pauses = 0;
+        self.request.iter_mut().for_each(|request| request.has_begun = true);
+        Ok(Step::AGAIN)
     }
 
     /// The revision up to which a sweep begins now; `None` if it waits for a reader.
@@ -184,63 +171,22 @@ impl Sweep {
             .then_some(oldest)
     }
 
-    fn begin(&mut self, database: &Database, revision: Revision) -> Result<(), ReadError> {
-        database.release_versions(revision)?;
-        samples::estimate(database, database.compact_revision())?;
-        // A sweep that was interrupted may have raised it. Its versions may be gone, and their samples not.
-        let horizon = database.horizon()?.max(revision);
-        (self.revision, self.horizon, self.kept_bytes) = (revision, horizon, 0);
-        self.held_pauses = 0;
-        self.request.iter_mut().for_each(|request| request.has_begun = true);
-        let files = database.version_files()?;
-        self.is_small = files.iter().map(|(.., bytes)| bytes).sum::<usize>() < SMALL_BYTES;
-        self.parts = parts(files, self.step_bytes).into();
-        self.is_large = self.parts.len() > 1;
-        Ok(())
-    }
-
-    /// Whether a part is to be rewritten.
-    fn is_due(&self, database: &Database, part: &Part) -> Result<bool, ReadError> {
-        if self.is_small || self.request.is_some() {
-            return Ok(true);
+    /// Begins another pass, or ends the sweep.
+    fn end_pass(&mut self, database: &Database) -> Result<Step, ReadError> {
+        let pass = self.pass.as_ref().expect("a pass is in progress");
+        let (revision, next) = (pass.revision, pass.end(database)?);
+        samples::estimate(database, self.counted_at)?;
+        if let Some(scope) = next {
+            self.pass = Some(Pass::begin(database, revision, scope, self.step_bytes)?);
+            return Ok(Step::AGAIN);
         }
-        let released = samples::released(database, part, self.revision)?;
-        let weight =
-            released.deleted_keys.saturating_mul(DELETED_KEY_BYTES).saturating_add(released.bytes);
-        Ok(weight > 0 && weight >= stored_bytes(database, part) / REWRITTEN_FOR_ONE_BYTE)
-    }
-
-    /// Returns false if versions are left that were to be freed.
-    fn free_if_due(&mut self, database: &Database, part: &Part) -> Result<bool, ReadError> {
-        if self.is_due(database, part)? {
-            if !free(database, part, self.horizon, &mut self.kept_bytes)? {
-                return Ok(false);
-            }
-            samples::forget(database, part, self.horizon)?;
+        database.end_sweep(revision)?;
+        self.pass = None;
+        if let Some(request) = self.request.take_if(|it| it.compact_revision <= revision) {
+            database.sweep_state().end_request(request.number);
         }
-        Ok(true)
-    }
-
-    /// Passes on to the next part, or ends the sweep. After an error the same part is the next one.
-    fn end_part(&mut self, database: &Database) -> Result<(), ReadError> {
-        if self.horizon == self.revision && self.kept_bytes > KEPT_BYTES_MAX {
-            // A large deletion was the last change. With a full disk there may never be another revision.
-            self.parts = parts(database.version_files()?, self.step_bytes).into();
-            database.raise_horizon(self.revision.next())?;
-            self.horizon = self.revision.next();
-            return Ok(());
-        }
-        if self.parts.len() == 1 {
-            samples::complete(database)?;
-            samples::estimate(database, database.compact_revision())?;
-            database.end_sweep(self.revision)?;
-            if let Some(request) = self.request.take_if(|it| it.compact_revision <= self.revision) {
-                database.sweep_state().end_request(request.number);
-            }
-            tracing::debug!(target: TARGET, compact_revision = %self.revision, "removed superseded versions");
-        }
-        self.parts.pop_front();
-        Ok(())
+        tracing::debug!(target: TARGET, compact_revision = %revision, "removed superseded versions");
+        Ok(Step::AGAIN)
     }
 }
 
@@ -248,6 +194,10 @@ enum Step {
     /// The next step is due after this time.
     Done(Option<Duration>),
     NothingFreed,
+}
+
+impl Step {
+    const AGAIN: Self = Self::Done(Some(Duration::ZERO));
 }
 
 /// How long a node waits for its turn; `None` if it has it.
@@ -261,80 +211,10 @@ fn time_until_turn(rank: u64, time: Duration) -> Option<Duration> {
     Some(if now < begins { begins - now } else { begins + round - now })
 }
 
-/// The bytes of a part in table files, by their indexes.
-fn stored_bytes(database: &Database, part: &Part) -> u64 {
-    // RocksDB needs an end that is not below the start.
-    let end = part.end.clone().unwrap_or_else(|| [&[0xff; 16][..], &part.start].concat());
-    let (versions, range) = (database.family(Family::Versions), Range::new(&part.start, &end));
-    database.db().get_approximate_sizes_cf(versions, &[range]).into_iter().sum()
-}
-
-/// Frees what was superseded before a revision. Returns whether nothing of it is left. There are two attempts: a
-/// compaction in progress keeps all versions, and the first one omits its files.
-fn free(
-    database: &Database,
-    part: &Part,
-    revision: Revision,
-    kept_bytes: &mut u64,
-) -> Result<bool, ReadError> {
-    let mut left = part.clone();
-    // RocksDB includes the upper bound, which is in the next file.
-    for end in [part.end.as_deref().map(key_before), part.end.clone()] {
-        let Some(first) = first_superseded(database, &left, revision, kept_bytes)? else {
-            return Ok(true);
-        };
-        left.start = first;
-        database.compact_versions(&part.start, end.as_deref());
-    }
-    Ok(first_superseded(database, &left, revision, kept_bytes)?.is_none())
-}
-
-/// A key that is above almost all others below `key`.
-fn key_before(key: &[u8]) -> Vec<u8> {
-    let mut before = key.to_vec();
-    if let Some(last) = before.pop()
-        && last > 0
-    {
-        before.push(last - 1);
-        before.extend([0xff; 8]);
-    }
-    before
-}
-
-/// The first key that has a version which RocksDB may drop. Adds the versions before it that were
-/// superseded at the revision itself to `kept_bytes`.
-fn first_superseded(
-    database: &Database,
-    part: &Part,
-    revision: Revision,
-    kept_bytes: &mut u64,
-) -> Result<Option<Vec<u8>>, ReadError> {
-    let view = reader::view(database, None, revision);
-    let mut versions = view.versions_once(part.end.as_deref());
-    versions.seek(&part.start);
-    while let Some(written) = versions.get()? {
-        if may_be_dropped(&written, revision) {
-            return Ok(Some(written.key.to_vec()));
-        }
-        if let Some(version) = written.version.filter(|_| written.superseded == Some(revision)) {
-            *kept_bytes += Rules::weight(written.key, version.value);
-        }
-        versions.next()?;
-    }
-    Ok(None)
-}
-
-/// RocksDB keeps what was superseded at the revision itself.
-fn may_be_dropped(written: &Written<'_>, revision: Revision) -> bool {
-    match (written.superseded, &written.version) {
-        (Some(superseded), _) => superseded < revision,
-        (None, None) => written.at < revision,
-        (None, Some(_)) => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::part::{Part, parts};
+    use super::super::versions::first_superseded;
     use super::*;
     use crate::test_store::TestDatabase;
 
@@ -374,7 +254,7 @@ mod tests {
         drop(snapshot);
         assert_eq!(steps(&mut sweep, database), None);
         assert_eq!(database.sweep_ended(), Revision(4));
-        assert_eq!(first_superseded(database, &Part::ALL, Revision(4), &mut 0).unwrap(), None);
+        assert_eq!(first_superseded(database, &Part::ALL, Revision(4)).unwrap(), None);
     }
 
     /// Readers make steps fail at any point, and processes end before the next attempt.
@@ -393,7 +273,7 @@ mod tests {
                     readers.extend((rng.u32(..6) == 0).then(|| store.database().db().snapshot()));
                 }
                 store.write_compaction(revision);
-                for _ in 0..rng.u32(..3) {
+                for _ in 0..rng.u32(..5) {
                     sweep.step(store.database(), TIME);
                 }
                 drop(readers);
@@ -401,8 +281,7 @@ mod tests {
                     (store, sweep) = (store.reopened(), Sweep::new(Rank::new(1)));
                 }
                 assert_eq!(steps(&mut sweep, store.database()), None, "seed {seed}");
-                let left =
-                    first_superseded(store.database(), &all, Revision(revision), &mut 0).unwrap();
+                let left = first_superseded(store.database(), &all, Revision(revision)).unwrap();
                 assert_eq!(left, None, "seed {seed}, revision {revision}");
             }
         }
@@ -461,14 +340,17 @@ mod tests {
     #[test]
     fn sweep_of_a_large_store_waits_for_the_turn_of_its_node() {
         let store = TestDatabase::new();
-        let parts =
+        let mut pass = Pass::begin(store.database(), Revision::ZERO, Scope::Full, 1).unwrap();
+        pass.parts =
             parts(vec![(6, vec![1], STEP_BYTES), (6, vec![2], STEP_BYTES)], STEP_BYTES).into();
-        let mut sweep = Sweep { is_small: true, is_large: true, parts, ..Sweep::new(Rank::new(1)) };
+        pass.is_large = true;
+        let mut sweep = Sweep { pass: Some(pass), ..Sweep::new(Rank::new(1)) };
+        let left = |sweep: &Sweep| sweep.pass.as_ref().unwrap().parts.len();
         assert_eq!(sweep.step(store.database(), Duration::ZERO), Some(TIME));
-        assert_eq!(sweep.parts.len(), 2);
+        assert_eq!(left(&sweep), 2);
         sweep.rank.set(2);
         assert_eq!(sweep.step(store.database(), TIME), Some(TIME));
         assert_eq!(sweep.step(store.database(), 2 * TIME), Some(Duration::ZERO));
-        assert_eq!(sweep.parts.len(), 1);
+        assert_eq!(left(&sweep), 1);
     }
 }

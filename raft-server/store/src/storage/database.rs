@@ -26,7 +26,7 @@ use super::tuning::{column_families, database_options};
 use crate::error::{OpenError, ReadError};
 use crate::format::layout::{NEWEST, SESSIONS, STATE_KEY, SWEPT_KEY, State, VERSIONS};
 use crate::format::record_keys::CHANGES;
-use crate::format::sample::SAMPLED_KEY;
+use crate::format::total::COMPLETE_KEY;
 use crate::format::{layout, record_keys};
 use crate::options::KvOptions;
 use crate::tables::table_set::Tables;
@@ -145,8 +145,11 @@ impl Database {
         self.flush()?;
         self.holds.release_before(state.compact_revision);
         self.raise_swept(state.compact_revision)?;
-        self.sweep_ended.store(self.recorded_revision(SWEPT_KEY)?, Ordering::Release);
-        self.sweep_state.set_sampled(self.recorded_revision(SAMPLED_KEY)? == state.revision.get());
+        let is_sampled = self.recorded_revision(COMPLETE_KEY)? == state.revision.get();
+        // A sweep without totals may have left anything.
+        let sweep_ended = if is_sampled { self.recorded_revision(SWEPT_KEY)? } else { 0 };
+        self.sweep_ended.store(sweep_ended, Ordering::Release);
+        self.sweep_state.set_sampled(is_sampled);
         self.publish_counts(&state);
         self.tallies.set_keys_changed_at(state.revision);
         self.writing.store(state.revision.get(), Ordering::Release);
@@ -168,14 +171,12 @@ impl Database {
             .map_err(|source| ReadError::io("recording superseded versions", source))
     }
 
-    /// Makes the restored records and their state record durable, and publishes that state. It
-    /// contains no version that a sweep up to `swept` would remove.
-    pub(crate) fn finish_restore(&self, state: State, swept: Revision) -> Result<(), ReadError> {
+    /// Makes the restored records and their state record durable, and publishes that state.
+    pub(crate) fn finish_restore(&self, state: State) -> Result<(), ReadError> {
         let mut batch = WriteBatch::default();
         batch.put(STATE_KEY, state.encode());
         self.write_restored(batch)?;
-        self.publish(state)?;
-        self.end_sweep(swept)
+        self.publish(state).map(drop)
     }
 
     fn publish_counts(&self, state: &State) {

@@ -9,7 +9,8 @@ use raft_server_protocol::commands::Revision;
 use crate::etcd_types::LeaseId;
 use crate::etcd_types::store::change::Kind;
 use crate::format::layout::{Head, Version};
-use crate::format::sample::Sample;
+use crate::format::sample::{self, Sample};
+use crate::format::total::Totals;
 
 /// Memory for records that is kept from one batch to the next.
 pub(crate) const KEPT_BYTES: usize = 64 << 10;
@@ -52,13 +53,13 @@ impl NewVersion {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Before {
     pub(crate) lease: Option<LeaseId>,
-    /// May be an estimate.
-    pub(crate) value_bytes: usize,
+    /// `None` if the version was not read.
+    pub(crate) value_bytes: Option<usize>,
 }
 
 impl Before {
     pub(crate) const fn of(head: Head) -> Self {
-        Self { lease: head.version.lease, value_bytes: head.value_bytes }
+        Self { lease: head.version.lease, value_bytes: Some(head.value_bytes) }
     }
 }
 
@@ -122,6 +123,8 @@ pub(crate) struct Staged {
     samples: Vec<Sample>,
     /// Their number before the current transaction.
     committed_samples: usize,
+    /// Of the same versions. The batch takes them.
+    pub(crate) totals: Totals,
     /// Records of the tables, in the order of their changes. `None` removes one.
     records: Vec<(Vec<u8>, Option<Vec<u8>>)>,
 }
@@ -149,12 +152,13 @@ impl Staged {
         self.undo = None;
     }
 
-    /// Removes the changes since [`Staged::begin`].
-    pub(crate) fn roll_back(&mut self) {
+    /// Removes the changes since [`Staged::begin`], which are those of this revision.
+    pub(crate) fn roll_back(&mut self, at: Revision) {
         if let Some(operations) = &mut self.operations {
             operations.truncate(self.committed_operations);
         }
         self.samples.truncate(self.committed_samples);
+        self.totals.roll_back(at);
         for undo in self.undo.take().unwrap_or_default().into_iter().rev() {
             match undo {
                 Undo::Remove(key) => {
@@ -172,11 +176,17 @@ impl Staged {
     pub(crate) fn change(&mut self, key: &Bytes, change: Change, before: Option<Before>) {
         let value_bytes = change.set.as_ref().map_or(0, |set| set.value.len());
         self.bytes += (size_of::<(Bytes, Change)>() + key.len() + value_bytes) as u64;
-        let sample = |it: Before| Sample::of(key, it.value_bytes, change.at, change.set.is_none());
-        self.samples.extend(before.and_then(sample));
         let entry = self.newest.entry(key.clone());
+        let is_repeated = matches!(&entry, Entry::Occupied(it) if it.get().at == change.at);
+        if let Some(Before { value_bytes, .. }) = before {
+            let is_deleted = change.set.is_none();
+            // The version of the same revision is never written. Its sample would replace that of the one before.
+            let sample = |bytes| Sample::of(key, bytes, change.at, is_deleted);
+            self.samples.extend(value_bytes.filter(|_| !is_repeated).and_then(sample));
+            let bytes = |bytes| sample::superseded_bytes(key, bytes, is_deleted);
+            self.totals.add(change.at, value_bytes.map(bytes));
+        }
         if let Some(operations) = &mut self.operations {
-            let is_repeated = matches!(&entry, Entry::Occupied(it) if it.get().at == change.at);
             operations.push(Operation {
                 key: key.clone(),
                 change: change.clone(),

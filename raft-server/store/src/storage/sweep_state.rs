@@ -17,7 +17,7 @@ pub(crate) struct SweepState {
 }
 
 impl SweepState {
-    /// Whether the [samples](crate::format::sample) cover all superseded versions.
+    /// Whether the [samples](crate::format::sample) and the [totals](crate::format::total) cover all superseded versions.
     pub(crate) fn is_sampled(&self) -> bool {
         self.is_sampled.load(Ordering::Acquire)
     }

@@ -19,8 +19,6 @@ use crate::storage::staged::Before;
 /// commands are applied in between. A part of the rules of version 3.
 const STEP_KEYS: usize = 10_000;
 const STEP_BYTES: u64 = 16 << 20;
-/// The value of one of so many deleted keys is read, for an estimate of the space that they take.
-const KEYS_OF_ONE_SIZE: usize = 32;
 
 pub(super) fn grant(store: &mut Store, lease: Lease, at: LogIndex) -> Result<(), Error> {
     if lease.id == 0 {
@@ -122,11 +120,9 @@ fn end(store: &mut Store, lease: Lease, mut keys: Vec<Bytes>, keys_max: usize) -
     let step = keys.iter().take(keys_max).take_while(fits).count();
     let ending_from = keys.drain(step..).next();
     let at = store.state.revision.next();
-    for neighbours in keys.chunks(KEYS_OF_ONE_SIZE) {
-        let value_bytes = value_bytes(store, &neighbours[0]).unwrap_or(0);
-        for key in neighbours {
-            store.remove(key, Before { lease: LeaseId::new(lease.id), value_bytes }, at);
-        }
+    for key in &keys {
+        // The values may have gigabytes. The sweep looks them up.
+        store.remove(key, Before { lease: LeaseId::new(lease.id), value_bytes: None }, at);
         store.state.revision = at;
     }
     if ending_from.is_some() {
@@ -135,11 +131,6 @@ fn end(store: &mut Store, lease: Lease, mut keys: Vec<Bytes>, keys_max: usize) -
     }
     remove(store, lease.id);
     true
-}
-
-/// Only the sweep depends on it, so a failure of the disk does not change the outcome.
-fn value_bytes(store: &Store, key: &[u8]) -> Option<usize> {
-    Some(store.view().get(key).ok()??.version().ok()?.value.len())
 }
 
 pub(super) fn put(store: &mut Store, lease: Lease) {

@@ -87,7 +87,7 @@ pub(crate) fn restore(
     session_index::put_state(&mut batch, &header.state);
     database.write_restored(batch)?;
     let state = origin.first(header.state)?;
-    database.finish_restore(state, header.state.compact_revision)?;
+    database.finish_restore(state)?;
     Ok((database, state))
 }
 
