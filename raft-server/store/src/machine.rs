@@ -492,7 +492,7 @@ mod tests {
     use raft_server_protocol::commands::{Op, Put, SessionId, SessionSerial};
 
     use super::*;
-    use crate::storage::database::Family;
+    use crate::format::layout::VERSIONS;
 
     fn open(directory: &Path) -> KvStateMachine {
         let identity = Identity {
@@ -519,7 +519,7 @@ mod tests {
         machine.flush(id(KEYS)).unwrap();
         let database = Arc::clone(&machine.store.database);
         database.flush().unwrap();
-        let readers = database.property(Family::Versions, "rocksdb.estimate-table-readers-mem");
+        let readers = database.property(VERSIONS, "rocksdb.estimate-table-readers-mem");
         // A filter has ten bits for each key.
         assert!(readers < KEYS / 8, "{readers} bytes outside of the block cache");
     }

@@ -19,11 +19,11 @@ use crate::etcd_types::Interval;
 use crate::etcd_types::etcd::{Empty, PutRequest};
 use crate::etcd_types::store::Lease;
 use crate::etcd_types::store::command::Op as EtcdOp;
+use crate::format::layout::VERSIONS;
 use crate::read::history::{EventFilter, History, HistoryBytes};
 use crate::read::long_range::{LongRange, RangeTurn};
 use crate::read::reader::view;
 use crate::read::work::{Waiting, Work};
-use crate::storage::database::Family;
 use crate::test_store::TestStore;
 
 /// Few enough to stay in the write buffer, where RocksDB counts steps.
@@ -89,7 +89,7 @@ fn start_memory_and_capture_stay_within_their_budgets() {
         // Without compactions in progress the files stay as they are.
         database.compact_versions(&[], None);
         let files = database.version_files().unwrap().len() as u64;
-        let memory = database.property(Family::Versions, "rocksdb.estimate-table-readers-mem");
+        let memory = database.property(VERSIONS, "rocksdb.estimate-table-readers-mem");
         assert!(memory <= (files + 4) * (8 << 10), "{memory} bytes for {files} files");
 
         let mut captured = store.machine.capture().unwrap();

@@ -12,8 +12,8 @@ use std::time::Duration;
 use raft_server_protocol::commands::Revision;
 
 use super::pass::{Pass, Scope};
-use super::samples;
 use super::totals::Deletions;
+use super::{records, samples};
 use crate::error::ReadError;
 use crate::storage::database::Database;
 use crate::storage::sweep_order::Rank;
@@ -179,6 +179,9 @@ impl Sweep {
         if let Some(scope) = next {
             self.pass = Some(Pass::begin(database, revision, scope, self.step_bytes)?);
             return Ok(Step::AGAIN);
+        }
+        if self.request.is_some() {
+            records::free(database)?;
         }
         database.end_sweep(revision)?;
         self.pass = None;

@@ -5,6 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use super::background::Background;
 use super::counter::Counter;
+use super::records::Records;
 use super::sweep::Sweep;
 use crate::storage::database::Database;
 use crate::storage::sweep_order::Rank;
@@ -15,6 +16,7 @@ use crate::storage::sweep_order::Rank;
 #[derive(Debug)]
 pub(crate) struct Maintenance {
     sweeper: Background,
+    records: Background,
     flusher: Background,
     counter: Background,
     flush_failure: Arc<OnceLock<String>>,
@@ -31,6 +33,14 @@ impl Maintenance {
         database.sweep_state().set_wake(sweeper.wake());
         // An earlier process may not have finished.
         sweeper.request();
+        let (read, mut records) = (Arc::clone(database), Records::default());
+        // A start has other work. The first step only begins the interval.
+        let mut has_begun = false;
+        let records = Background::start("kv-records", move || {
+            let has_begun = std::mem::replace(&mut has_begun, true);
+            Some(if has_begun { records.step(&read) } else { Records::INTERVAL })
+        })?;
+        records.request();
         let flushed = Arc::clone(database);
         let flush_failure = Arc::new(OnceLock::new());
         let failure = Arc::clone(&flush_failure);
@@ -46,7 +56,7 @@ impl Maintenance {
         let (counted, mut counter) = (Arc::clone(database), Counter::default());
         let counter = Background::start("kv-counter", move || counter.step(&counted))?;
         counter.request();
-        Ok(Self { sweeper, flusher, counter, flush_failure })
+        Ok(Self { sweeper, records, flusher, counter, flush_failure })
     }
 
     /// Requests that the counted index follows the written changes.
@@ -75,10 +85,12 @@ impl Maintenance {
     pub(crate) fn stop(&mut self, database: &Database) {
         self.flusher.close();
         self.counter.close();
+        self.records.close();
         if self.sweeper.close() {
             database.cancel_background_work();
         }
         self.sweeper.join();
+        self.records.join();
         self.flusher.join();
         self.counter.join();
     }

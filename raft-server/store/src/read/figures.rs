@@ -1,8 +1,11 @@
 //! The size of the store, and how its space is freed on request.
 
 use raft_server_protocol::commands::Revision;
+use rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
 
 use super::reader::KvReader;
+use crate::format::layout::{SESSIONS, VERSIONS};
+use crate::storage::database::Database;
 
 /// The size and the revisions of a store at one moment.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -45,6 +48,28 @@ impl KvReader {
     #[doc(hidden)]
     pub fn sweep_fully(&self) -> impl Future<Output = ()> + Send + use<> {
         self.database().sweep_state().request()
+    }
+}
+
+impl Database {
+    /// As [`KvReader::size_bytes`].
+    pub(crate) fn size_bytes(&self) -> u64 {
+        self.family_bytes(VERSIONS) + self.record_bytes()
+    }
+
+    /// The part of that which is not versions.
+    pub(crate) fn record_bytes(&self) -> u64 {
+        let of_indexes = self.is_upgraded().then(|| self.family_bytes(DEFAULT_COLUMN_FAMILY_NAME));
+        self.family_bytes(SESSIONS) + of_indexes.unwrap_or(0)
+    }
+
+    /// The write buffers of a column family.
+    pub(crate) fn buffered_bytes(&self, family: &str) -> u64 {
+        self.property(family, "rocksdb.cur-size-all-mem-tables")
+    }
+
+    fn family_bytes(&self, family: &str) -> u64 {
+        self.property(family, "rocksdb.live-sst-files-size") + self.buffered_bytes(family)
     }
 }
 

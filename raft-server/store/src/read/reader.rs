@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use super::hash;
 use super::view::View;
 use crate::error::{OperationError, ReadError};
-use crate::storage::database::{Database, Family};
+use crate::storage::database::Database;
 use crate::storage::shared::SharedDatabase;
 use crate::storage::staged::EMPTY;
 use crate::storage::sweep_order::Rank;
@@ -181,17 +181,7 @@ impl KvReader {
     /// Space that the store's files and write buffers take up, in bytes. Replaced ones that a read still uses do not count.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
-        const PROPERTIES: [&str; 2] =
-            ["rocksdb.live-sst-files-size", "rocksdb.cur-size-all-mem-tables"];
-        let database = self.database();
-        let families = [Family::Versions, Family::Sessions];
-        let of_families = families
-            .into_iter()
-            .flat_map(|family| PROPERTIES.map(|name| database.property(family, name)));
-        let of_indexes = PROPERTIES.iter().filter(|_| database.is_upgraded());
-        of_families
-            .chain(of_indexes.filter_map(|name| database.db().property_int_value(*name).ok()?))
-            .sum()
+        self.database().size_bytes()
     }
 }
 

@@ -428,8 +428,9 @@ impl Database {
     }
 
     /// A numeric property of one column family; 0 if RocksDB does not return it.
-    pub(crate) fn property(&self, family: Family, name: &str) -> u64 {
-        self.db.property_int_value_cf(self.family(family), name).ok().flatten().unwrap_or(0)
+    pub(crate) fn property(&self, family: &str, name: &str) -> u64 {
+        let family = self.db.cf_handle(family).expect("opened with the database");
+        self.db.property_int_value_cf(family, name).ok().flatten().unwrap_or(0)
     }
 
     /// Writes everything before this call to table files, and makes it durable.
