@@ -50,11 +50,17 @@ impl Cluster {
 
 /// Runs a test with three nodes whose store is upgraded, and a client.
 pub(super) fn with_cluster(seed: u64, test: impl AsyncFnOnce(&Cluster, Client)) {
+    with_quota(seed, None, test);
+}
+
+pub(super) fn with_quota(seed: u64, bytes: Option<u64>, test: impl AsyncFnOnce(&Cluster, Client)) {
     let stores = tempfile::tempdir().unwrap();
     in_virtual_time(seed, async {
         let (shared, certificates) = (Arc::new(Shared::new(seed)), Certificates::new());
         let network = LossyUdp::new(Arc::clone(&shared), Conditions::GOOD);
-        let nodes = Arc::new(Nodes::new(&shared, &network, &certificates, &stores, true));
+        let mut nodes = Nodes::new(&shared, &network, &certificates, &stores, true);
+        nodes.services.quota_bytes = bytes;
+        let nodes = Arc::new(nodes);
         for node in nodes.ids() {
             nodes.start(node).await;
         }

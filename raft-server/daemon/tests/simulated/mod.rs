@@ -48,6 +48,7 @@ mod nodes;
 mod pauses;
 mod power_failures;
 mod processes;
+mod quota;
 mod requests;
 mod restart;
 mod run;

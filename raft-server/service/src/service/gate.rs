@@ -92,7 +92,7 @@ impl Services {
             Box::pin(self.catch_up_for(candidate)).await?;
             self.alarm_against(candidate).map_or(Ok(()), |alarm| Err(Refused::Alarm(alarm)))?;
         }
-        if self.exceeds_quota(candidate) {
+        if self.exceeds_quota(candidate).await {
             Box::pin(self.raise_quota_alarm()).await;
             return Err(Refused::Alarm(AlarmType::Nospace));
         }

@@ -1,7 +1,8 @@
 //! The quota on the size of the store.
 //!
 //! Sizes differ between members, so none decides the outcome of a command. A member refuses the writes of its own
-//! clients, and raises the alarm that refuses all others.
+//! clients, and raises the alarm that refuses all others. That lasts until an operator disarms it, so the member first
+//! frees what it can.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use raft_server_protocol::commands::Revision;
 use raft_server_protocol::space::SpaceUse;
 use raft_server_store::KvReader;
 use raft_server_store::etcd_types::etcd::AlarmType;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::gate::Candidate;
 use super::state::{Services, State};
@@ -27,10 +28,18 @@ const OVERHEAD_BYTES: u64 = 256;
 const LAST_PART: u64 = 10;
 /// That reads the whole store, so it must free at least one such part of the quota.
 const FREED_PART: u64 = 50;
+/// While a sweep can bring it back below the quota, the store may exceed that by one such part.
+const EXCESS_PART: u64 = 2;
+/// How long a write waits for the sweep before it uses that part.
+const SWEEP_WAIT: Duration = Duration::from_millis(500);
+/// The same before it is refused. Most clients give up after five seconds, and would never learn the reason.
+const SWEEP_WAIT_MAX: Duration = Duration::from_secs(3);
+/// How often it looks.
+const SWEEP_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Services {
-    /// Whether a command would take the store beyond the quota.
-    pub(super) fn exceeds_quota(&self, candidate: Candidate<'_>) -> bool {
+    /// Whether a command would take the store beyond the quota. May wait for a sweep.
+    pub(super) async fn exceeds_quota(&self, candidate: Candidate<'_>) -> bool {
         let Some(quota) = self.0.config.options.quota_bytes else { return false };
         let (space_use, bytes) = match candidate {
             Candidate::Etcd(_, op) => (op.space_use(), op.encoded_len()),
@@ -40,7 +49,30 @@ impl Services {
         // To measure takes a lock of the database, so the sum of the writes tells when that is needed.
         space_use == SpaceUse::Writes
             && self.0.quota.size_bytes.fetch_add(bytes, Relaxed) + bytes >= quota
-            && self.measure() + bytes >= quota
+            && Box::pin(self.stays_full(bytes, quota)).await
+    }
+
+    /// Whether the store has no room for so many bytes, and no sweep makes it in time.
+    async fn stays_full(&self, bytes: u64, quota: u64) -> bool {
+        let (reader, began) = (&self.0.reader, Instant::now());
+        loop {
+            // A sweep lowers the size first.
+            let freeable = reader.freeable_bytes_max();
+            let size = self.measure() + bytes;
+            if size < quota {
+                return false;
+            }
+            if !sweep_may_make_room(size, freeable, quota) || began.elapsed() >= SWEEP_WAIT_MAX {
+                return true;
+            }
+            if !reader.is_sweeping_fully() {
+                drop(reader.sweep_fully());
+            }
+            if began.elapsed() >= SWEEP_WAIT && size - quota < quota / EXCESS_PART {
+                return false;
+            }
+            sleep(SWEEP_INTERVAL).await;
+        }
     }
 
     /// Raises `NOSPACE`, unless it is raised. The next write repeats an attempt that fails.
@@ -80,7 +112,9 @@ impl Services {
                 swept = reader.compact_revision();
                 drop(reader.sweep_fully());
             }
-            if has_changed && size.is_some_and(|(size, quota)| size >= quota) {
+            if let Some(quota) = quota.filter(|_| has_changed)
+                && self.stays_full(0, quota).await
+            {
                 self.raise_quota_alarm().await;
             }
         }
@@ -116,6 +150,11 @@ pub(crate) fn quota_problem(reader: &KvReader) -> Option<String> {
 const fn needs_full_sweep(size_bytes: u64, used_bytes: u64, quota_bytes: u64) -> bool {
     quota_bytes.saturating_sub(size_bytes) < quota_bytes / LAST_PART
         && size_bytes.saturating_sub(used_bytes) >= quota_bytes / FREED_PART
+}
+
+const fn sweep_may_make_room(size_bytes: u64, freeable_bytes: u64, quota_bytes: u64) -> bool {
+    size_bytes.saturating_sub(freeable_bytes) < quota_bytes
+        && freeable_bytes >= quota_bytes / FREED_PART
 }
 
 #[cfg(test)]

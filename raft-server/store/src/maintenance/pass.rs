@@ -52,9 +52,9 @@ pub(super) struct Pass {
     /// The sum of the totals up to its revision.
     released_bytes_max: u64,
     /// What is released and not freed in the parts so far; `None` once it has not read one.
-    left_bytes: Option<u64>,
+    pub(super) left_bytes: Option<u64>,
     /// What was superseded at the horizon itself, in the parts that were due.
-    pub(super) kept_bytes: u64,
+    kept_bytes: u64,
     /// `None` unless the store lacks totals.
     history: Option<History>,
 }

@@ -12,11 +12,12 @@ use std::time::Duration;
 use raft_server_protocol::commands::Revision;
 
 use super::pass::{Pass, Scope};
-use super::totals::Deletions;
+use super::totals::{self, Deletions};
 use super::{records, samples};
 use crate::error::ReadError;
 use crate::storage::database::Database;
 use crate::storage::sweep_order::Rank;
+use crate::storage::sweep_state::Bounds;
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::state_machine::sweep";
@@ -44,8 +45,6 @@ pub(crate) struct Sweep {
     /// The request that it serves, if it is a full one.
     request: Option<Request>,
     deletions: Deletions,
-    /// The compact revision of the figures that it has published.
-    counted_at: Revision,
     /// Its pauses for readers since the last sweep began.
     held_pauses: u32,
     pass: Option<Pass>,
@@ -73,7 +72,6 @@ impl Sweep {
             step_bytes,
             request: None,
             deletions: Deletions::NONE,
-            counted_at: Revision::ZERO,
             held_pauses: 0,
             pass: None,
             failures: 0,
@@ -101,12 +99,11 @@ impl Sweep {
         let request = database.sweep_state().open_request();
         let compact_revision = database.state(None)?.compact_revision;
         // What is compacted is no longer in use, also while a reader keeps it on the disk.
-        if self.counted_at < compact_revision {
+        if counted_at(database) < compact_revision {
             if !self.deletions.measure(database, compact_revision, self.step_bytes)? {
                 return Ok(Step::AGAIN);
             }
-            samples::estimate(database, compact_revision)?;
-            self.counted_at = compact_revision;
+            count(database, compact_revision, 0)?;
         }
         if let Some(number) = request.filter(|_| self.request.is_none()) {
             self.request = Some(Request { number, compact_revision, has_begun: false });
@@ -175,13 +172,17 @@ impl Sweep {
     fn end_pass(&mut self, database: &Database) -> Result<Step, ReadError> {
         let pass = self.pass.as_ref().expect("a pass is in progress");
         let (revision, next) = (pass.revision, pass.end(database)?);
-        samples::estimate(database, self.counted_at)?;
+        // What a full sweep has left is no reason for another one.
+        let is_full = self.request.is_some() && next.is_none();
+        count(database, counted_at(database), pass.left_bytes.filter(|_| is_full).unwrap_or(0))?;
         if let Some(scope) = next {
             self.pass = Some(Pass::begin(database, revision, scope, self.step_bytes)?);
             return Ok(Step::AGAIN);
         }
-        if self.request.is_some() {
+        if is_full {
             records::free(database)?;
+            let record_bytes = database.record_bytes();
+            database.sweep_state().bounds().record_bytes = record_bytes;
         }
         database.end_sweep(revision)?;
         self.pass = None;
@@ -201,6 +202,26 @@ enum Step {
 
 impl Step {
     const AGAIN: Self = Self::Done(Some(Duration::ZERO));
+}
+
+/// Publishes what is compacted and still on disk. No sweep can free `left_bytes` of that.
+fn count(
+    database: &Database,
+    compact_revision: Revision,
+    left_bytes: u64,
+) -> Result<(), ReadError> {
+    samples::estimate(database, compact_revision)?;
+    let version_bytes =
+        totals::released_bytes_max(database, compact_revision)?.saturating_sub(left_bytes);
+    let record_bytes = database.record_bytes();
+    let mut bounds = database.sweep_state().bounds();
+    let record_bytes = bounds.record_bytes.min(record_bytes);
+    *bounds = Bounds { compact_revision, version_bytes, record_bytes };
+    Ok(())
+}
+
+fn counted_at(database: &Database) -> Revision {
+    database.sweep_state().bounds().compact_revision
 }
 
 /// How long a node waits for its turn; `None` if it has it.

@@ -49,6 +49,27 @@ impl KvReader {
     pub fn sweep_fully(&self) -> impl Future<Output = ()> + Send + use<> {
         self.database().sweep_state().request()
     }
+
+    /// Whether such a sweep is requested and has not ended.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_sweeping_fully(&self) -> bool {
+        self.database().sweep_state().open_request().is_some()
+    }
+
+    /// At least what such a sweep would free of the versions, and what the other records have grown by since the last
+    /// one. It does not depend on estimates, and is `u64::MAX` while it is not known.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn freeable_bytes_max(&self) -> u64 {
+        let database = self.database();
+        let bounds = *database.sweep_state().bounds();
+        if bounds.compact_revision < database.compact_revision() {
+            return u64::MAX;
+        }
+        let grown_bytes = database.record_bytes().saturating_sub(bounds.record_bytes);
+        bounds.version_bytes.saturating_add(grown_bytes)
+    }
 }
 
 impl Database {

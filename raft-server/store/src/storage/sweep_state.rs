@@ -2,8 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::SyncSender;
-use std::sync::{OnceLock, Weak};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
+use raft_server_protocol::commands::Revision;
 use tokio::sync::watch;
 
 /// The figures of the sweep, and the requests for a full one. Requests have ascending numbers.
@@ -11,12 +12,27 @@ use tokio::sync::watch;
 pub(crate) struct SweepState {
     is_sampled: AtomicBool,
     released_bytes: AtomicU64,
+    bounds: Mutex<Bounds>,
     requested: AtomicU64,
     served: watch::Sender<u64>,
     wake: OnceLock<Weak<SyncSender<()>>>,
 }
 
+/// What bounds the space that a full sweep would free.
+#[derive(Clone, Copy, Default, Debug)]
+pub(crate) struct Bounds {
+    pub(crate) compact_revision: Revision,
+    /// It frees at most so much of the versions that this compaction has released.
+    pub(crate) version_bytes: u64,
+    /// The other records had this size after the last full sweep, or less later.
+    pub(crate) record_bytes: u64,
+}
+
 impl SweepState {
+    pub(crate) fn bounds(&self) -> MutexGuard<'_, Bounds> {
+        self.bounds.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Whether the [samples](crate::format::sample) and the [totals](crate::format::total) cover all superseded versions.
     pub(crate) fn is_sampled(&self) -> bool {
         self.is_sampled.load(Ordering::Acquire)
