@@ -52,6 +52,8 @@ mod machine;
 mod maintenance;
 mod options;
 #[cfg(test)]
+mod random_space;
+#[cfg(test)]
 mod random_work;
 mod read;
 mod snapshot;

@@ -45,8 +45,19 @@ impl TestStore {
 
     /// Closes it and opens it again.
     pub(crate) fn reopened(self) -> Self {
+        self.reopened_after(WriteBatch::default())
+    }
+
+    /// The same, with a change of its records in between.
+    pub(crate) fn reopened_after(self, batch: WriteBatch) -> Self {
         let Self { machine, last, dir } = self;
         drop(machine);
+        if !batch.is_empty() {
+            let (_lock, directory) = StoreDirectory::open(dir.path(), &IDENTITY).unwrap();
+            let (database, _) = Database::open(directory, &OPTIONS).unwrap();
+            database.write_samples(batch).unwrap();
+            database.flush().unwrap();
+        }
         let machine = KvStateMachine::open(dir.path(), IDENTITY, &OPTIONS).unwrap();
         Self { machine, last, dir }
     }

@@ -19,6 +19,7 @@
 //! - The runs generate every kind of request, and each of its fields in every class of values ([`coverage`]).
 //! - Followers that lack compacted entries get a snapshot over QUIC, and continue from it.
 //! - After the faults every client writes within [`run::RECOVERY_MAX`], and all nodes have the same state.
+//! - The stores free what is compacted, also automatically, and the quota raises no alarm ([`space`]).
 //! - At last the disks are full, and a new client deletes the keys and compacts the store.
 //!
 //! # What a seed determines
@@ -55,6 +56,7 @@ mod run;
 mod services;
 mod situations;
 mod slow_clients;
+mod space;
 mod virtual_time;
 mod waiting;
 
@@ -136,7 +138,7 @@ fn equal_seeds_have_equal_runs() {
     let digest = |seed| processes.run(&Case::of_seed(seed)).digest;
     assert_eq!(digest(1), digest(1));
     assert_ne!(digest(1), digest(2));
-    for seed in [2, 30] {
+    for seed in [2, 5, 30] {
         let digest = || processes.run(&Case { has_services: true, ..Case::of_seed(seed) }).digest;
         assert_eq!(digest(), digest(), "seed {seed}, with watches and leases");
     }

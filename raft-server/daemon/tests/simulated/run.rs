@@ -19,8 +19,8 @@ use super::effects::{Effects, Observations};
 use super::faults::{Fault, Faults, join};
 use super::nodes::{Certificates, Nodes, client_address, client_ip};
 use super::processes::Case;
-use super::services;
 use super::virtual_time::in_virtual_time;
+use super::{services, space};
 
 /// In this time after the faults every client writes, and then all nodes have the same state.
 pub(super) const RECOVERY_MAX: Duration = Duration::from_secs(10);
@@ -67,9 +67,9 @@ pub(super) fn run(case: &Case) -> Outcome {
         let mut coverage = Counts::new();
         let run = async {
             if case.has_services {
-                coverage = services::run_in(&shared, &mut prng, plan, &stores).await;
+                coverage = services::run_in(&shared, (case.seed, &mut prng), plan, &stores).await;
             } else {
-                run_in(&shared, &mut prng, plan, &stores, &mut coverage).await;
+                run_in(&shared, (case.seed, &mut prng), plan, &stores, &mut coverage).await;
             }
         };
         if timeout(RUN_MAX, run).await.is_err() {
@@ -92,7 +92,7 @@ pub(super) fn run(case: &Case) -> Outcome {
 
 async fn run_in(
     shared: &Arc<Shared>,
-    prng: &mut Prng,
+    (seed, prng): (u64, &mut Prng),
     plan: Vec<Fault>,
     stores: &TempDir,
     coverage: &mut Counts,
@@ -104,6 +104,7 @@ async fn run_in(
     if prng.one_in(5) {
         nodes.keep_small_logs();
     }
+    space::configure(&mut nodes.services, seed);
     let nodes = Arc::new(nodes);
     for node in nodes.ids() {
         nodes.start(node).await;
@@ -151,6 +152,7 @@ async fn run_in(
         shared.violate("histories are linearizable", &contradiction);
     }
     drop(clients);
+    space::require_freed(shared, &nodes);
     nodes.fill_disks();
     let new = self::client(&network, &certificates, &nodes.ids(), 4, Retry::ExactlyOnce);
     if let Err(error) = free_space(&new).await {

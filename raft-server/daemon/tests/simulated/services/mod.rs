@@ -10,6 +10,7 @@
 //!   is deleted, and without faults in the stated time.
 //! - After the faults, a lease that is renewed in time lasts however slowly the leader applies.
 //! - A lock has one holder, and contenders whose calls have all failed leave no key ([`locks`]).
+//! - Space is freed in the end ([`space`]).
 
 mod history;
 mod leases;
@@ -21,9 +22,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use bytes::Bytes;
 use raft_core::{NodeId, Prng};
 use raft_server_service::service::{Caller, Services};
 use raft_server_store::access::Access;
+use raft_server_store::etcd_types::store::Command;
+use raft_server_store::etcd_types::store::command::Op;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
@@ -34,10 +38,11 @@ use self::locks::Locks;
 use self::writers::Workload;
 use super::faults::{Fault, Faults, join};
 use super::nodes::{Certificates, NODES, Nodes, client_ip};
+use super::space::{self, Churn};
 use super::virtual_time::pass;
 
 /// What the runs must reach together.
-pub(super) const SITUATIONS: [&str; 20] = [
+pub(super) const SITUATIONS: [&str; 22] = [
     "event",
     "progress",
     "compacted watch",
@@ -58,6 +63,8 @@ pub(super) const SITUATIONS: [&str; 20] = [
     "abandoned retry of Campaign",
     "transfer",
     "snapshot",
+    "space of ended leases",
+    "space of overwritten values",
 ];
 /// After the faults, all is done in this time.
 const END_MAX: Duration = Duration::from_secs(60);
@@ -75,7 +82,7 @@ struct Run {
 
 pub(super) async fn run_in(
     shared: &Arc<Shared>,
-    prng: &mut Prng,
+    (seed, prng): (u64, &mut Prng),
     plan: Vec<Fault>,
     stores: &TempDir,
 ) -> BTreeMap<String, u64> {
@@ -89,6 +96,7 @@ pub(super) async fn run_in(
     if prng.one_in(2) {
         nodes.services.limits.event_bytes_max = 600;
     }
+    space::configure(&mut nodes.services, seed);
     let nodes = Arc::new(nodes);
     for node in nodes.ids() {
         nodes.start(node).await;
@@ -141,14 +149,34 @@ pub(super) async fn run_in(
     if timeout(END_MAX, end).await.is_err() {
         shared.violate("leases expire and watches catch up after the faults", &nodes.revisions());
     }
-    if let Err((rule, observed)) = run.history().check() {
-        shared.violate(rule, &observed);
-    }
-    (0..shared.statistics().snapshots).for_each(|_| run.count("snapshot"));
-    std::mem::take(&mut *run.situations.lock().unwrap())
+    run.end(seed).await
 }
 
 impl Run {
+    /// Checks the history and the space. Returns the situations.
+    async fn end(&self, seed: u64) -> BTreeMap<String, u64> {
+        if let Err((rule, observed)) = self.history().check() {
+            self.shared.violate(rule, &observed);
+        }
+        (0..self.shared.statistics().snapshots).for_each(|_| self.count("snapshot"));
+        if self.shared.violation().is_none() {
+            match Churn::new(&self.shared, &self.nodes, &self.caller).run(seed).await {
+                Some(kind) => self.count(kind),
+                None => space::require_freed(&self.shared, &self.nodes),
+            }
+        }
+        std::mem::take(&mut *self.situations.lock().unwrap())
+    }
+
+    /// Whether a client or a leader has requested a compaction at this revision.
+    fn has_compaction(&self, history: &History, revision: i64) -> bool {
+        let compacts = |(_, command, _): &(_, Bytes, _)| {
+            let op = Command::from_bytes(command).and_then(|it| it.op);
+            matches!(op, Some(Op::Compact(request)) if request.revision == revision)
+        };
+        history.compactions.contains(&revision) || self.nodes.log().commands().iter().any(compacts)
+    }
+
     fn any_node(&self) -> NodeId {
         NodeId(1 + self.shared.below(NODES))
     }

@@ -125,7 +125,7 @@ impl Run {
         if response.canceled {
             self.count("compacted watch");
             let compacted = response.compact_revision;
-            let is_compacted = self.history().compactions.contains(&compacted);
+            let is_compacted = self.has_compaction(&self.history(), compacted);
             require(
                 is_compacted && Some(compacted) > watch.next,
                 "only a compaction cancels a watch",
@@ -167,7 +167,7 @@ impl Run {
                 let (sent, now) = (event.prev_kv.take(), kv(event));
                 let before = watch.versions.insert(now.key.clone(), now.clone());
                 let fits = match (sent, before) {
-                    (None, _) => now.version == 1 || history.compactions.contains(&revision),
+                    (None, _) => now.version == 1 || self.has_compaction(&history, revision),
                     (Some(sent), Some(before)) => sent == before,
                     (Some(_), None) => now.version != 1,
                 };
