@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use raft_core::Timestamp;
 
+/// A clock jumps no further than this. At the end of its range every deadline would be due, for ever.
+pub(crate) const READING_MAX: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
+
 /// A clock that advances by `rate` thousandths of the virtual time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct NodeClock {

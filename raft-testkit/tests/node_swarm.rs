@@ -37,9 +37,9 @@ fn calm(faults: &str) -> NodePlan {
 fn faults_of_ports_and_transfers_reach_the_node() {
     type IsCounted = fn(&RecordKind) -> bool;
     let count = |fault: &str, is_counted: IsCounted| {
-        let behind = r#"{"at_millis":1000,"node":3,"fault":"fall_behind","millis":2500}"#;
+        let behind = r#"{"at_millis":1000,"node":2,"fault":"fall_behind","millis":2500}"#;
         let plan = calm(&format!(
-            r#"{behind}{}{{"at_millis":1000,"node":3,"millis":7000,{fault}}}"#,
+            r#"{behind}{}{{"at_millis":1000,"node":2,"millis":7000,{fault}}}"#,
             '\n'
         ));
         let records = NodeSwarm::of_seeds(0..0).trace(&plan).records;

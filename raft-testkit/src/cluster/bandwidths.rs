@@ -11,8 +11,8 @@ use crate::network::InFlight;
 use crate::trace::record::RecordKind;
 
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
-    /// From now on the link from `from` to `to` sends so many bytes a second; `None` ends that. The opposite
-    /// direction is not affected.
+    /// From now on the link from `from` to `to` sends so many bytes a second; `None` ends that for later messages,
+    /// which may overtake those that wait. The opposite direction is not affected.
     ///
     /// A message stays on the wire until the link has sent it, so time has to pass ([`Cluster::run_for`]), unless
     /// an action selects the message. What the link cannot begin within half a second is lost. A snapshot takes the

@@ -98,7 +98,8 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         #[cfg(feature = "nodes")]
         if self.is_whole() {
             let at = self.slot(node);
-            return self.release_persists(at, count);
+            self.release_persists(at, count);
+            return self.report_persisted(node);
         }
         self.write_persists(node, count);
         self.report_persisted(node);

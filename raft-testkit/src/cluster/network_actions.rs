@@ -289,6 +289,7 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         };
         copy.id = self.network.next_id();
         copy.held = false;
+        copy.arrives_at = self.arrival_of(&copy).unwrap_or_default().max(copy.arrives_at);
         if let Some(transfer) = &mut copy.transfer {
             transfer.starts = None;
         }

@@ -44,6 +44,9 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         let at = self.slot(node);
         #[cfg(feature = "nodes")]
         if self.is_whole() {
+            if !self.nodes[at].is_up() {
+                self.fail(&format!("node {node} cannot flush: it is not up"));
+            }
             let last = self.host(at).faults().state_at;
             self.nodes[at].snapshots.on_applied(last.unwrap_or(LogId::ORIGIN), None);
         }

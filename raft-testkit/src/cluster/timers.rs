@@ -7,6 +7,7 @@ use raft_core::{Input, Timestamp};
 
 use super::settings::Timers;
 use super::sim_cluster::Cluster;
+use crate::node_clock::READING_MAX;
 use crate::trace::record::RecordKind;
 
 /// An event of the clock at a node, given by its position in the list.
@@ -75,9 +76,14 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Advances the clock of a node at once, as a suspension of its machine does.
     ///
     /// # Panics
-    /// If there is no such node.
+    /// If there is no such node, or the clock would show more than 100 years.
     pub fn clock_jump(&mut self, node: u64, by: Duration) {
         let (at, now) = (self.slot(node), self.now);
+        if self.nodes[at].clock.at(now).after(by) > Timestamp(0).after(READING_MAX) {
+            self.fail(&format!(
+                "the clock of node {node} cannot jump by {by:?}: it would show more than 100 years"
+            ));
+        }
         self.nodes[at].clock.jump(now, by);
         self.observe_lease(at);
         let action = format!("clock jumps by {} ms", by.as_millis());

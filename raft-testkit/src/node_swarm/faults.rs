@@ -52,7 +52,13 @@ impl Faults {
     async fn cause(self, planned: PlannedFault) {
         let PlannedFault { at_millis, node, fault } = planned;
         self.shared.count(|count| count_fault(&mut count.inputs, &fault));
-        let Some(fault) = self.nodes.machines.cause(node, fault).await else { return };
+        let may_stop_node = matches!(fault, Fault::FailNext { .. } | Fault::FullDisk { .. });
+        let Some(fault) = self.nodes.machines.cause(node, fault).await else {
+            if may_stop_node {
+                self.nodes.start(node).await;
+            }
+            return;
+        };
         match fault {
             Fault::Crash { down_millis } => self.crash(node, down_millis).await,
             Fault::ShutDown { down_millis } => self.shut_down(node, down_millis).await,

@@ -16,7 +16,7 @@ use super::observers::Observers;
 use super::plan::Fault;
 use super::settings::has_ample_space;
 use super::shared::Shared;
-use crate::simulation::{Machine, Port};
+use crate::simulation::{AMPLE_BYTES, Machine, Port};
 use crate::trace::record::{Liveness, RecordKind};
 
 /// They are numbered from 1.
@@ -61,13 +61,13 @@ impl Machines {
         Port::new(&self.get(node).with(faults), Some(log.restarted()))
     }
 
-    /// Lets some nodes measure the free space of their disks.
+    /// Lets a node measure the free space of its disk. Some can do so only while that has a limit.
     pub(super) fn measuring(
         &self,
         node: NodeId,
     ) -> impl Fn(SnapshotOptions) -> SnapshotOptions + use<> {
         let machine = Arc::clone(self.get(node));
-        move |it| if has_ample_space(node) { machine.measuring(it, Some(1 << 40)) } else { it }
+        move |it| machine.measuring(it, has_ample_space(node).then_some(AMPLE_BYTES))
     }
 
     /// Kills the process on a machine.

@@ -1,12 +1,14 @@
 //! What happens to the nodes of a run: the faults and their times.
 
 use std::io::{self, BufRead, Write};
+use std::time::Duration;
 
 use raft_core::{NodeId, Prng};
 use serde::{Deserialize, Serialize};
 
 use super::conditions::Conditions;
 use super::planned_change::{PlannedChange, RequiredVersion};
+use crate::node_clock::READING_MAX;
 use crate::port_call::PortCall;
 
 const CLIENTS: u64 = 4;
@@ -315,14 +317,24 @@ impl NodePlan {
         Ok(plan)
     }
 
-    /// Whether the nodes of all faults exist.
+    /// Whether the nodes of all faults exist, and their clocks stay in their range.
     fn check(&self) -> Result<(), String> {
         const NODES_MAX: u64 = 9;
         if !(1..=NODES_MAX).contains(&self.nodes) {
             return Err(format!("a plan has 1 to {NODES_MAX} nodes, not {}", self.nodes));
         }
         let exists = |node: &NodeId| (1..=self.nodes).contains(&node.get());
+        let mut jumps = Duration::ZERO;
         for planned in &self.faults {
+            if let Fault::Clock { jump_millis, .. } = planned.fault {
+                jumps += Duration::from_millis(jump_millis);
+            }
+            if jumps > READING_MAX {
+                return Err(format!(
+                    "at {} ms the clocks have jumped by more than 100 years",
+                    planned.at_millis
+                ));
+            }
             let others = planned.fault.others();
             if let Some(node) = others.iter().chain([&planned.node]).find(|node| !exists(node)) {
                 let at = planned.at_millis;

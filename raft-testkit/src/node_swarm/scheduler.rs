@@ -16,13 +16,15 @@ use crate::simulation::{Machine, Scheduler};
 /// How long a snapshot takes at most, in milliseconds.
 pub(super) const SNAPSHOT_MILLIS: u64 = 1_000;
 
-/// A task that runs so often without any time passing would do so for ever.
+/// Tasks that run so often without any time passing would do so for ever.
 const POLLS_MAX: u64 = 1_000_000;
 
 #[derive(Debug)]
 struct OnRuntime {
     shared: Arc<Shared>,
     tasks: Mutex<Vec<AbortHandle>>,
+    /// When a task ran last, and how often tasks ran at that time.
+    polls: Arc<Mutex<(Timestamp, u64)>>,
 }
 
 impl Machine {
@@ -30,7 +32,7 @@ impl Machine {
     #[must_use]
     pub fn new(shared: Arc<Shared>) -> Self {
         let clock = NodeClock::showing(shared.now(), Timestamp(0).after(Duration::from_secs(1)));
-        Self::on(OnRuntime { shared, tasks: Mutex::default() }, clock)
+        Self::on(OnRuntime { shared, tasks: Mutex::default(), polls: Arc::default() }, clock)
     }
 }
 
@@ -46,11 +48,14 @@ impl Scheduler for OnRuntime {
     }
 
     fn spawn(&self, mut task: NodeTask) {
-        let (shared, mut polled_at, mut polls) = (Arc::clone(&self.shared), Timestamp(0), 0);
+        let (shared, polls) = (Arc::clone(&self.shared), Arc::clone(&self.polls));
         let task = tokio::spawn(poll_fn(move |context| {
-            let now = shared.now();
-            polls = if std::mem::replace(&mut polled_at, now) == now { polls + 1 } else { 0 };
-            if polls < POLLS_MAX {
+            let (now, mut polls) =
+                (shared.now(), polls.lock().unwrap_or_else(PoisonError::into_inner));
+            let count = if polls.0 == now { polls.1 + 1 } else { 0 };
+            *polls = (now, count);
+            drop(polls);
+            if count < POLLS_MAX {
                 return task.as_mut().poll(context);
             }
             shared.violate("nodes wait when there is nothing to do", "one does not");

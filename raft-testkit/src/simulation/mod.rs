@@ -20,7 +20,7 @@ pub(crate) use self::endpoints::{Endpoint, Endpoints, Notice};
 pub(crate) use self::host::{Harness, Host};
 pub use self::machine::Machine;
 pub(crate) use self::machine::Scheduler;
-pub(crate) use self::port_faults::{SIMULATED_FAULT, is_simulated};
+pub(crate) use self::port_faults::{AMPLE_BYTES, SIMULATED_FAULT, is_simulated};
 pub(crate) use self::ports::Port;
 pub(crate) use self::reception::Reception;
 pub(crate) use self::snapshot_store::{Damage, Snapshots};

@@ -12,10 +12,14 @@ use crate::sim_node::CommandFault;
 /// The cause of every error that a simulated port returns.
 pub(crate) const SIMULATED_FAULT: &str = "the test injected a failure";
 
+/// The free space of a disk without a fault.
+pub(crate) const AMPLE_BYTES: u64 = 1 << 40;
+
 /// Whether a fault of the machine has caused an error.
 pub(crate) fn is_simulated(error: &impl Debug) -> bool {
     let with_causes = format!("{error:?}");
-    with_causes.contains(SIMULATED_FAULT) || with_causes.contains("TooLittleSpace")
+    let is_ample = with_causes.contains(&format!("free_bytes: {AMPLE_BYTES}"));
+    with_causes.contains(SIMULATED_FAULT) || (with_causes.contains("TooLittleSpace") && !is_ample)
 }
 
 /// They outlive the processes, except for those that [`PortFaults::on_crashed`] ends.

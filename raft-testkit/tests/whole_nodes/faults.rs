@@ -38,6 +38,8 @@ fn write_is_durable_before_its_report_and_counts_only_after_it() {
             c.expect(first).is_applied_with("1");
             c.write_persists(1, 1);
             c.expect(second).is_pending();
+            c.complete_persists(1, 0);
+            c.expect(second).is_applied_with("3");
             c.disk_at_once(1);
             assert_eq!(c.durable_commands(1), ["add 1", "add 2", "add 4"], "each is written once");
             c.restart(1);
@@ -121,6 +123,7 @@ fn slow_link_delays_messages_and_loses_what_it_cannot_send() {
         |c| {
             c.bandwidth(1, 2, 10_000);
             let write = c.propose(1, format!("add {:0>1000}", 1));
+            c.duplicate(raft_testkit::append());
             c.run_for(Duration::from_millis(99));
             c.expect(write).is_pending();
             c.run_for(Duration::from_millis(20));
@@ -165,6 +168,12 @@ fn leader_whose_clock_jumps_has_no_lease() {
         let read = c.read_leased(1);
         assert!(!matches!(c.outcome(read), Some(raft_testkit::CommandOutcome::ReadReady(_))));
     });
+}
+
+#[test]
+#[should_panic = "more than 100 years"]
+fn clock_does_not_jump_to_the_end_of_its_range() {
+    Cluster::new(1).clock_jump(1, Duration::MAX);
 }
 
 #[test]
