@@ -62,7 +62,7 @@ pub(crate) struct Shared {
     /// The term in which this node leads, once it has applied an entry of it.
     pub(crate) leading: Published<Option<Term>>,
     /// The last entry that the state machine has applied and flushed.
-    applied: Published<LogIndex>,
+    pub(crate) applied: Published<LogIndex>,
     pub(crate) apply_waiters: ApplyWaiters,
     pub(crate) log_holds: Arc<LogHolds>,
     /// The peers whose states differ from that of this node.

@@ -23,7 +23,7 @@ const TTL: Duration = Duration::from_secs(4);
 pub(super) struct Cluster {
     pub(super) shared: Arc<Shared>,
     pub(super) network: LossyUdp,
-    certificates: Certificates,
+    pub(super) certificates: Certificates,
     pub(super) nodes: Arc<Nodes>,
 }
 

@@ -2,14 +2,20 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use raft_core::NodeId;
 use raft_server_client::Retry;
+use raft_server_fixtures::raw_client::put_request;
 use raft_server_protocol::commands::Put;
+use raft_server_protocol::wire::{Response, ResponseBody};
+use raft_server_store::etcd_types::etcd::PutRequest;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::coordination::{Cluster, put, with_cluster};
+use super::slow_clients::connect;
 use super::virtual_time::pass;
+use super::waiting::{at, caller, while_slow};
 
 /// Sends large writes to a node and then a small one. Returns how many of them were applied before it.
 ///
@@ -54,5 +60,60 @@ fn small_write_at_a_follower_does_not_wait_for_the_sessions_of_large_ones() {
         let earlier =
             large_writes_before_a_small_one(cluster, cluster.follower(), 100, 64 << 10).await;
         assert!(earlier <= 24, "{earlier} large writes before the small one");
+    });
+}
+
+/// The burst takes far longer than a single call may.
+#[test]
+fn burst_of_large_writes_waits_while_the_node_applies_others() {
+    for is_at_leader in [true, false] {
+        with_cluster(0, async |cluster, _| {
+            let (term, leader) = cluster.nodes.leader().unwrap();
+            let node = if is_at_leader { leader } else { cluster.follower() };
+            let (services, caller) = (at(cluster, node).await, caller());
+            let put = |bytes| PutRequest {
+                key: "a".into(),
+                value: vec![7; bytes].into(),
+                ..Default::default()
+            };
+            services.put(&caller, put(0)).await.unwrap();
+            let puts = try_join_all((0..12).map(|_| services.put(&caller, put(1_000_000))));
+            while_slow(cluster, node, puts).await.unwrap();
+            assert_eq!(cluster.nodes.leader(), Some((term, leader)));
+        });
+    }
+}
+
+/// The client library would hide a refusal.
+#[test]
+fn burst_at_the_native_port_gets_no_refusal() {
+    with_cluster(0, async |cluster, client| {
+        client.put(put("small", "1")).await.unwrap();
+        let mut client = connect(&cluster.network, &cluster.certificates).await;
+        let burst = async {
+            for id in 1..=12 {
+                client.send_bytes(&put_request(id, 1_000_000)).await;
+            }
+            for _ in 1..=12 {
+                let response: Response = client.read().await;
+                assert!(matches!(response.body, ResponseBody::Output(_)), "{response:?}");
+            }
+        };
+        while_slow(cluster, NodeId(1), burst).await;
+    });
+}
+
+#[test]
+fn burst_fails_in_time_without_a_quorum() {
+    with_cluster(0, async |cluster, _| {
+        let (member, caller) = (cluster.follower(), caller());
+        let services = at(cluster, member).await;
+        let others = cluster.nodes.ids().into_iter().filter(|it| *it != member);
+        others.for_each(|node| assert!(cluster.nodes.crash(node)));
+        let put =
+            PutRequest { key: "a".into(), value: vec![7; 1 << 20].into(), ..Default::default() };
+        let puts = join_all((0..200).map(|_| services.put(&caller, put.clone())));
+        let ended = timeout(Duration::from_secs(30), puts).await.expect("they end together");
+        assert!(ended.iter().all(Result::is_err));
     });
 }

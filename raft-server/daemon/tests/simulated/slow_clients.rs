@@ -26,7 +26,7 @@ fn put() -> Put {
 }
 
 /// Connects to a node after the hello exchange. The connection does not end by itself.
-async fn connect(network: &LossyUdp, certificates: &Certificates) -> RawClient {
+pub(super) async fn connect(network: &LossyUdp, certificates: &Certificates) -> RawClient {
     let ip = client_ip(9);
     let endpoint = network.at(ip).client_endpoint(SocketAddr::new(ip, 0)).unwrap();
     let mut config = tls::client_config(&certificates.client, Protocol::Client).unwrap();

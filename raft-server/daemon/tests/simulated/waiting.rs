@@ -81,6 +81,16 @@ fn short_write_passes_commands_that_read_many_keys() {
 }
 
 #[test]
+fn burst_of_commands_that_read_many_keys_waits() {
+    with_cluster(0, async |cluster, _| {
+        let (leader, caller) = (at_leader(cluster).await, &caller());
+        put_many(&leader, LONG).await;
+        let longs = try_join_all((0..12).map(|_| leader.txn(caller, long_command())));
+        while_slow(cluster, cluster.nodes.leader().unwrap().1, longs).await.unwrap();
+    });
+}
+
+#[test]
 fn long_commands_whose_clients_leave_do_not_pile_up_in_the_log() {
     with_cluster(0, async |cluster, _| {
         let (leader, caller) = (at_leader(cluster).await, &caller());
@@ -93,6 +103,21 @@ fn long_commands_whose_clients_leave_do_not_pile_up_in_the_log() {
         let after = leader.put(caller, put("b".into())).await.unwrap().header.unwrap().revision;
         assert!(after <= before + 2, "{} long commands were applied", after - before - 1);
     });
+}
+
+/// Runs calls while the state machine of a node works only once a second.
+pub(super) async fn while_slow<T>(
+    cluster: &Cluster,
+    node: NodeId,
+    calls: impl Future<Output = T>,
+) -> T {
+    let mut calls = pin!(calls);
+    loop {
+        cluster.nodes.slow_down_apply(node, SECOND);
+        if let Ok(ended) = timeout(SECOND + SECOND / 500, &mut calls).await {
+            return ended;
+        }
+    }
 }
 
 /// Puts 128 keys that begin with `k`, so many times.
@@ -119,7 +144,7 @@ pub(super) fn txn(ops: impl IntoIterator<Item = Request>) -> TxnRequest {
     TxnRequest { success, ..Default::default() }
 }
 
-fn caller() -> Caller {
+pub(super) fn caller() -> Caller {
     Caller::new(Access::default().grants_without_certificate(), client_ip(1), true)
 }
 

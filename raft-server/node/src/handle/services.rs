@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::NotSent;
-use raft_core::{NodeId, ReadConsistency, Term};
+use raft_core::{LogIndex, NodeId, ReadConsistency, Term};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
@@ -33,6 +33,12 @@ impl NodeHandle {
     #[doc(hidden)]
     pub async fn sleep_at_most(&self, time: Duration) {
         self.shared().sleepers.sleep(time).await;
+    }
+
+    /// The last entry that the state machine has applied.
+    #[doc(hidden)]
+    pub fn applied_index(&self) -> LogIndex {
+        self.shared().applied.get()
     }
 
     /// Counts a proposal that was refused as busy before it reached this node.

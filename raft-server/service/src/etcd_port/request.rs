@@ -1,6 +1,8 @@
 //! Tells gRPC, JSON and pages apart, and refuses web pages.
 
+use std::pin::pin;
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use hyper::StatusCode;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, HeaderValue, ORIGIN};
@@ -17,13 +19,14 @@ use super::output::{self, Response, TEXT};
 use super::peer::Peer;
 use super::request_body::RequestBody;
 use super::{pages, routes, timing};
-use crate::service::MethodCounters;
+use crate::service::{MethodCounters, within_callers_time};
 use crate::timing::{TimedRequest, timed};
 
 /// The headers that have each meaning, in gRPC and in JSON.
 static REQUIRES_LEADER: [HeaderName; 2] =
     [HeaderName::from_static("hasleader"), HeaderName::from_static("grpc-metadata-hasleader")];
 static TOKENS: [HeaderName; 2] = [HeaderName::from_static("token"), AUTHORIZATION];
+static TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
 
 /// For each of [`routes::PATHS`].
 static TRAITS: LazyLock<Vec<Traits>> = LazyLock::new(|| {
@@ -87,7 +90,11 @@ pub(super) async fn respond(peer: &Arc<Peer>, head: &Parts, body: RequestBody) -
             });
             let failure =
                 |served: &Result<_, Error>| Some(served.as_ref().err()?.text().to_owned());
-            let served = timed(reporter, services.node(), serve, failure).await;
+            let served = pin!(timed(reporter, services.node(), serve, failure));
+            let served = within_callers_time(served, || time_max(header(head, &TIMEOUT))).await;
+            let served = served.unwrap_or_else(|| {
+                Err(Error::new(Code::DeadlineExceeded, "context deadline exceeded"))
+            });
             counted.end(served.as_ref().map_or_else(Error::code, |_| Code::Ok));
             output::counted(encoding, served, whole)
         }
@@ -171,6 +178,21 @@ fn sign_of_a_web_page(peer: &Peer, head: &Parts) -> Option<&'static str> {
     let is_own = host_names::names_this_node(host, addresses, &clients.tls)
         || peer.port.config.tls().is_valid_for_host(host);
     (!is_own).then_some(host_names::REMEDY)
+}
+
+/// The value of `grpc-timeout`: a number and its unit.
+fn time_max(value: &[u8]) -> Option<Duration> {
+    let (unit, digits) = value.split_last()?;
+    let unit = match unit {
+        b'H' => Duration::from_secs(3600),
+        b'M' => Duration::from_secs(60),
+        b'S' => Duration::from_secs(1),
+        b'm' => Duration::from_millis(1),
+        b'u' => Duration::from_micros(1),
+        b'n' => Duration::from_nanos(1),
+        _ => return None,
+    };
+    unit.checked_mul(str::from_utf8(digits).ok()?.parse().ok()?)
 }
 
 fn header<'a>(head: &'a Parts, name: &HeaderName) -> &'a [u8] {

@@ -110,10 +110,9 @@ impl Commands {
         account: Option<&Account>,
     ) -> Result<Output, CommandError> {
         let _large_place = if bytes >= LARGE_BYTES {
-            let place =
-                self.services.large_commands().wait_for(bytes, self.large_sessions.acquire());
-            let place = place.await.inspect_err(|_| self.services.count_busy_proposal());
-            Some(place.map_err(|busy| CommandError::NoOutput(NoOutput::Crowded(busy)))?)
+            let retry = Retry::InSession(OWN_SESSION_TIME_MAX);
+            let place = self.services.wait_in_turn(retry, self.large_sessions.acquire()).await;
+            Some(place.map_err(CommandError::NoOutput)?)
         } else {
             None
         };

@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use tokio::sync::Notify;
 
+use super::patience::note_queued;
+
 /// A bound on the sum of its shares.
 #[derive(Debug)]
 pub(crate) struct Budget {
@@ -55,6 +57,7 @@ impl Budget {
 
     /// Waits for room, in the order of the calls. The future must be polled whatever a client does.
     pub(crate) async fn wait(self: Arc<Self>, amount: usize, fit: Fit) -> Share {
+        note_queued();
         self.waiting.fetch_add(1, SeqCst);
         let _waiter = Waiter(&self);
         let _turn = self.turn.lock().await;

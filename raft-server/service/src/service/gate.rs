@@ -220,12 +220,10 @@ impl Services {
 
     /// Commands that read more than a short range enter the log one at a time, so that others pass between them.
     async fn turn_of_long_command(&self) -> Result<Share, Refused> {
-        let turn = async {
-            let turn = Arc::clone(&self.0.long_commands).wait(1, Fit::Whole).await;
-            // The client of the one before may have left while that was in the log.
-            self.try_to_catch_up().await.then_some(turn)
-        };
-        timeout_at(self.deadline(), turn).await.ok().flatten().ok_or(Refused::NoTurn)
+        let turn = Arc::clone(&self.0.long_commands).wait(1, Fit::Whole);
+        let turn = self.while_applying(self.call_time_max(), turn).await.ok_or(Refused::NoTurn)?;
+        // The client of the one before may have left while that was in the log.
+        self.try_to_catch_up().await.then_some(turn).ok_or(Refused::NoTurn)
     }
 
     /// Applies what is committed, if a leader says what that is. Returns false if that takes too long.

@@ -40,6 +40,7 @@ mod monitor;
 mod options;
 mod overviews;
 mod passwords;
+mod patience;
 mod peer_calls;
 mod peer_urls;
 mod probes;
@@ -75,6 +76,7 @@ pub(crate) use message_budgets::{Charge, ConnectionBudget, MessageBudgets, Reque
 pub use monitor::{ServicesMonitor, ServicesStatus};
 pub(crate) use options::ServicesConfig;
 pub use options::{ServiceLimits, ServiceOptions};
+pub(crate) use patience::within_callers_time;
 pub use probes::{Check, Probe};
 pub(crate) use proposer::{NoOutput, Proposal, Retry};
 pub(crate) use quota::quota_problem;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::NotSent;
-use raft_core::{NodeId, Refusal, Term};
+use raft_core::{Budget, NodeId, Refusal, Term};
 use raft_server_node::{Leadership, ProposeError};
 use raft_server_protocol::space::{NoSpace, SpaceUse};
 use raft_server_store::etcd_types::Error;
@@ -12,13 +12,18 @@ use raft_server_store::etcd_types::store::call::Call;
 use raft_server_store::etcd_types::store::reply::Reply;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::large_commands::LargeCommands;
+use super::large_commands::LARGE_BYTES;
 use super::leader_calls::{PAUSE, error_of, is_passing};
+use super::patience::while_moving;
 use super::state::Services;
 use crate::timing::{self, Stage};
 
 /// The range from which the pause after an unknown outcome is drawn, in milliseconds.
 const PAUSE_MS: std::ops::Range<u64> = 5..20;
+/// A native command stops waiting when the node has applied nothing for so long: its client may try another node.
+const NATIVE_PATIENCE: Duration = Duration::from_secs(2);
+/// When that client tries again.
+const RETRY_AFTER: Duration = Duration::from_millis(250);
 
 /// An entry for the log.
 #[derive(Debug)]
@@ -54,23 +59,86 @@ pub(crate) struct Proposed {
 #[derive(Debug)]
 pub(crate) enum NoOutput {
     Node(ProposeError),
-    /// Its turn among the large commands has not come.
+    /// It has waited for its turn, and the node applies nothing.
     Crowded(Refusal),
     /// This node leads, and its disk has too little space for such a command.
     NoSpace(NoSpace, SpaceUse),
-    /// The leader could not be called, or no longer leads.
+    /// The leader could not be called, no longer leads, or serves too many calls.
     NotCalled(Error),
     /// The call of the leader has failed, or the time is over.
     Failed(Error),
 }
 
 impl Services {
-    /// Proposes a command, and returns its output.
+    /// Proposes a command, and returns its output. It waits for its turn and for room in the queues of the node, as long
+    /// as that applies other commands. The time limit of `retry` begins afterwards.
     pub(crate) async fn propose_with(
         &self,
         proposal: &Proposal,
         retry: Retry,
     ) -> Result<Proposed, NoOutput> {
+        timing::enter(Stage::Replicate);
+        let (large, bytes) = (&self.0.large_commands, proposal.command.len());
+        // The futures of waits are large, and most commands do not wait.
+        let _admitted = if bytes < LARGE_BYTES {
+            large.note_small();
+            None
+        } else {
+            Some(Box::pin(self.wait_in_turn(retry, large.admit(bytes))).await?)
+        };
+        loop {
+            let proposed = self.attempts_of(proposal, retry).await;
+            let Some(pause) = proposed.as_ref().err().and_then(NoOutput::pause_if_busy) else {
+                return proposed;
+            };
+            if Box::pin(self.wait_for_room(retry, pause)).await.is_none() {
+                return proposed;
+            }
+        }
+    }
+
+    /// Lets a command wait for something that other commands hold.
+    pub(crate) async fn wait_in_turn<T>(
+        &self,
+        retry: Retry,
+        turn: impl Future<Output = T>,
+    ) -> Result<T, NoOutput> {
+        self.while_applying(self.patience(retry), turn).await.ok_or_else(|| {
+            if self.0.node.leadership().leader.is_none() {
+                return NoOutput::Crowded(Refusal::NoLeader);
+            }
+            self.0.node.count_busy_proposal();
+            let budget = Budget::QueuedProposals;
+            NoOutput::Crowded(Refusal::Busy { budget, retry_after: RETRY_AFTER })
+        })
+    }
+
+    /// `None` once the node has applied nothing for the time `patience`.
+    pub(super) fn while_applying<T>(
+        &self,
+        patience: Duration,
+        turn: impl Future<Output = T>,
+    ) -> impl Future<Output = Option<T>> {
+        while_moving(patience, || self.0.node.applied_index(), turn)
+    }
+
+    /// Pauses after a refusal as busy, until the node has applied something.
+    async fn wait_for_room(&self, retry: Retry, pause: Duration) -> Option<()> {
+        let (before, pause) = (self.0.node.applied_index(), pause.max(PAUSE));
+        let has_applied = async {
+            sleep(pause.mul_f64(1.0 + fastrand::f64())).await;
+            while self.0.node.applied_index() == before {
+                sleep(pause).await;
+            }
+        };
+        self.while_applying(self.patience(retry), has_applied).await
+    }
+
+    fn patience(&self, retry: Retry) -> Duration {
+        if retry == Retry::WhileRefused { self.call_time_max() } else { NATIVE_PATIENCE }
+    }
+
+    async fn attempts_of(&self, proposal: &Proposal, retry: Retry) -> Result<Proposed, NoOutput> {
         let once = |output| Proposed { output, is_repeated: false };
         match retry {
             Retry::Never => self.attempt(proposal, false).await.map(once),
@@ -85,14 +153,6 @@ impl Services {
         }
     }
 
-    pub(crate) fn large_commands(&self) -> &LargeCommands {
-        &self.0.large_commands
-    }
-
-    pub(crate) fn count_busy_proposal(&self) {
-        self.0.node.count_busy_proposal();
-    }
-
     /// The end of a command whose outcome this node cannot learn.
     pub(crate) fn unknown_outcome(&self) -> NoOutput {
         NoOutput::Node(ProposeError::Unknown { leader: self.0.node.leadership().leader })
@@ -103,12 +163,6 @@ impl Services {
         let Proposal { command, space_use } = proposal;
         // Forgets the entry of an earlier attempt.
         timing::enter(Stage::Replicate);
-        let (large, bytes) = (&self.0.large_commands, command.len());
-        let admitted =
-            if is_repeated { large.admit_again(bytes).await } else { large.admit(bytes).await };
-        let _admitted = admitted
-            .inspect_err(|_| self.0.node.count_busy_proposal())
-            .map_err(NoOutput::Crowded)?;
         if !is_repeated && let Err(no_space) = self.admit_to_disk(*space_use, command.len()) {
             return Err(NoOutput::NoSpace(no_space, *space_use));
         }
@@ -139,6 +193,7 @@ impl Services {
                 attempted => attempted,
             };
             match attempted {
+                Err(failure) if failure.pause_if_busy().is_some() => return Err(failure),
                 Err(failure) if failure.is_passing() && Instant::now() + 2 * PAUSE < deadline => {}
                 ended => return ended,
             }
@@ -166,7 +221,9 @@ impl Services {
             Ok(Ok(
                 Reply::Failure(_) | Reply::Version(_) | Reply::Times(_) | Reply::EntryTimes(_),
             )) => Err(NoOutput::Failed(Error::TIMED_OUT)),
-            Ok(Err(error)) if error == Error::NO_LEADER => Err(NoOutput::NotCalled(error)),
+            Ok(Err(error)) if error == Error::NO_LEADER || error == Error::TOO_MANY_REQUESTS => {
+                Err(NoOutput::NotCalled(error))
+            }
             Ok(Err(error)) => Err(NoOutput::Failed(error)),
             Err(NotSent::Unreachable) => Err(NoOutput::NotCalled(Error::NO_LEADER)),
             Err(NotSent::Unsupported) => {
@@ -252,9 +309,13 @@ impl NoOutput {
             Self::Node(_) => self.refusal().is_some_and(is_passing),
             Self::NoSpace(_, space_use) => *space_use != SpaceUse::Writes,
             Self::NotCalled(_) => true,
-            // Another attempt could still wait for its turn at the deadline, and its outcome would be unknown.
             Self::Crowded(_) | Self::Failed(_) => false,
         }
+    }
+
+    fn pause_if_busy(&self) -> Option<Duration> {
+        let Refusal::Busy { retry_after, .. } = self.refusal()? else { return None };
+        Some(*retry_after)
     }
 
     const fn refusal(&self) -> Option<&Refusal> {
@@ -265,12 +326,14 @@ impl NoOutput {
 impl From<NoOutput> for Error {
     fn from(failure: NoOutput) -> Self {
         match failure {
-            NoOutput::Node(ProposeError::Refused(refusal)) => error_of(&refusal),
+            NoOutput::Node(ProposeError::Refused(refusal)) | NoOutput::Crowded(refusal) => {
+                error_of(&refusal)
+            }
             NoOutput::Node(ProposeError::Unknown { .. }) => Self::LEADER_FAILED,
             NoOutput::Node(ProposeError::Stopped) => Self::STOPPED,
             NoOutput::Node(error) => Self::unavailable(&error),
             NoOutput::NoSpace(_, SpaceUse::Writes) => Self::NO_SPACE,
-            NoOutput::NoSpace(..) | NoOutput::Crowded(_) => Self::TOO_MANY_REQUESTS,
+            NoOutput::NoSpace(..) => Self::TOO_MANY_REQUESTS,
             NoOutput::NotCalled(error) | NoOutput::Failed(error) => error,
         }
     }
