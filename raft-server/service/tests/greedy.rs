@@ -84,6 +84,25 @@ async fn large_requests_of_a_client_wait_until_there_is_space() {
     assert_eq!(monitor.status().request_waits, 1);
 }
 
+/// Each of these requests could reserve the whole budget for a minute.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_that_never_arrive_hold_up_no_large_one() {
+    let limit = |config: &mut raft_server_service::native_port::ClientApiConfig| {
+        config.identity_request_bytes_max = 1 << 20;
+    };
+    let node = SingleNode::with_log(MemLogStore::default(), limit).await;
+    let (request, mut stopped) = (put_request(1, 1_000_000), Vec::new());
+    for _ in 0..3 {
+        let mut client = node.raw_client().await;
+        client.send_bytes(&request[..100_000]).await;
+        stopped.push(client);
+    }
+    let mut other = node.raw_client().await;
+    within(other.send_bytes(&request)).await;
+    let response: Response = other.read().await;
+    assert!(matches!(response.body, ResponseBody::Output(_)), "{response:?}");
+}
+
 /// A node keeps what it has received of a request, and serves others meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn incomplete_request_delays_no_other_client() {

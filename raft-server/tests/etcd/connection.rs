@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
-use hyper::client::conn::http2::{SendRequest, handshake};
+use hyper::client::conn::http2::{Builder, SendRequest, handshake};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
 use raft_server::kv::messages::etcd::{PutRequest, PutResponse};
@@ -64,6 +64,17 @@ impl Connection {
             handshake(TokioExecutor::new(), TokioIo::new(stream)).await.ok()?;
         tokio::spawn(connection);
         Some(Self(sender))
+    }
+
+    /// Connects to a node in plain text. Responses that are not read stop at the window of their stream.
+    pub(super) async fn plain(nodes: &Nodes, node: u64, window_bytes: u32) -> Self {
+        let stream = TcpStream::connect(nodes.address(node)).await.unwrap();
+        stream.set_nodelay(true).unwrap();
+        let mut builder = Builder::new(TokioExecutor::new());
+        builder.initial_stream_window_size(window_bytes).initial_connection_window_size(1 << 30);
+        let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.unwrap();
+        tokio::spawn(connection);
+        Self(sender)
     }
 
     pub(super) async fn call<M: Message + Default>(

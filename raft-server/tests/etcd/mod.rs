@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod auth;
+mod bursts;
 mod certificates;
 mod connection;
 mod corruption;

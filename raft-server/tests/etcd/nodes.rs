@@ -34,7 +34,12 @@ impl Nodes {
 
     /// Starts nodes that serve plain text, and waits until they do.
     pub(crate) fn started(count: usize) -> Self {
-        let mut nodes = Self::new(count, PLAIN);
+        Self::started_with(count, "")
+    }
+
+    /// The same with further settings.
+    pub(crate) fn started_with(count: usize, settings: &str) -> Self {
+        let mut nodes = Self::new(count, &format!("{PLAIN}{settings}"));
         nodes.cluster.ids().for_each(|node| nodes.cluster.start(node));
         nodes.cluster.ids().for_each(|node| nodes.wait_until_ready(node));
         nodes

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use h2::RecvStream;
 use h2::server::SendResponse;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -227,11 +226,11 @@ async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static
     peer.executor.run(connection, |cx| stream.poll_send(cx)).await;
 }
 
-fn accept(peer: &Arc<Peer>, request: Request<RecvStream>, reply: SendResponse<Bytes>) {
+fn accept(peer: &Arc<Peer>, request: Request<RequestBody>, reply: SendResponse<Bytes>) {
     let ((head, body), own) = (request.into_parts(), Arc::clone(peer));
     peer.executor.execute(Box::pin(async move {
         // A stream does not keep its headers.
-        let response = async move { request::respond(&own, &head, RequestBody::Http2(body)).await };
+        let response = async move { request::respond(&own, &head, body).await };
         http2::answer(reply, pin!(response)).await;
     }));
 }

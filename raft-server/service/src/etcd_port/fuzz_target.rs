@@ -19,7 +19,7 @@ use super::estimate_ping::HeldPing;
 use super::h2_authority_fix::{CONTINUATION, FRAME_HEAD_BYTES, HEADERS};
 use super::input::Input;
 use super::preface::{Begun, PREFACE};
-use crate::service::Budget;
+use crate::service::{RequestBudget, RequestSpace};
 
 /// The name of a function, the function, and valid inputs.
 pub type Target = (&'static str, fn(&[u8]), fn() -> Vec<Vec<u8>>);
@@ -121,7 +121,8 @@ fn body(encoding: Encoding, bytes: &[u8]) {
 fn split(encoding: Encoding, bytes: &[u8], chunk_bytes: usize) -> (Vec<Bytes>, Result<(), Error>) {
     let frame = |chunk| Ok::<_, Error>(Frame::data(Bytes::copy_from_slice(chunk)));
     let body = StreamBody::new(stream::iter(bytes.chunks(chunk_bytes).map(frame)));
-    let mut input = Input::new(body, encoding, Budget::new(usize::MAX), REQUEST_BYTES_MAX);
+    let space = RequestSpace::new(RequestBudget::new(usize::MAX));
+    let mut input = Input::new(body, encoding, space, REQUEST_BYTES_MAX);
     let mut messages = Vec::new();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
     let end = runtime.expect("needs no thread").block_on(async {

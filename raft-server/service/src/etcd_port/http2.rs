@@ -4,13 +4,14 @@
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use h2::server::{Builder, SendResponse};
-use h2::{Ping, PingPong, Reason, RecvStream, SendStream};
+use h2::{Ping, PingPong, Reason, SendStream};
 use hyper::Request;
 use hyper::body::{Body as _, Frame};
 use hyper::header::CONTENT_LENGTH;
@@ -19,6 +20,8 @@ use tokio::time::{sleep_until, timeout};
 
 use super::cork::Corked;
 use super::output::{Body, Response};
+use super::request_body::RequestBody;
+use super::windows::{CONNECTION_WINDOW_BYTES, Sizes, USUAL_BYTES, Windows};
 use crate::service::when_woken;
 
 /// The headers of a request, in both versions of HTTP.
@@ -33,9 +36,6 @@ const RESETS_MAX: usize = 4096;
 /// The same for streams that were reset because their client broke the protocol.
 const FAULTY_STREAMS_MAX: usize = 1024;
 const FRAME_BYTES_MAX: u32 = 16 << 10;
-/// Received bytes that no call has read yet.
-const STREAM_WINDOW_BYTES: u32 = 512 << 10;
-const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 /// While so many bytes of a stream wait for the socket, its next chunk is not passed on.
 const UNSENT_BYTES_MAX: usize = 400 << 10;
 
@@ -44,12 +44,13 @@ const UNSENT_BYTES_MAX: usize = 400 << 10;
 pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &Corked<S>,
     closing: impl Future<Output = ()>,
-    mut accept: impl FnMut(Request<RecvStream>, SendResponse<Bytes>),
+    mut accept: impl FnMut(Request<RequestBody>, SendResponse<Bytes>),
 ) {
     let Ok(mut connection) = builder().handshake(stream.clone()).await else { return };
     let Some(pings) = connection.ping_pong() else { return };
     let (mut closing, mut silent) =
         (pin!(when_woken(closing).fuse()), pin!(when_woken(until_silent(stream, pings))));
+    let (windows, mut sizes) = (Arc::<Windows>::default(), Sizes::FIRST);
     poll_fn(|cx| {
         if closing.as_mut().poll(cx).is_ready() {
             connection.graceful_shutdown();
@@ -62,8 +63,9 @@ pub(super) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
         while let Poll::Ready(accepted) = connection.poll_accept(cx) {
             // Otherwise the client has left, or has broken the protocol.
             let Some(Ok((request, reply))) = accepted else { return Poll::Ready(()) };
-            accept(request, reply);
+            accept(request.map(|body| RequestBody::http2(body, Arc::clone(&windows))), reply);
         }
+        windows.adjust(&mut connection, &mut sizes, cx);
         Poll::Pending
     })
     .await;
@@ -77,7 +79,7 @@ pub(super) fn builder() -> Builder {
         .max_pending_accept_reset_streams(RESETS_MAX)
         .max_local_error_reset_streams(Some(FAULTY_STREAMS_MAX))
         .max_frame_size(FRAME_BYTES_MAX)
-        .initial_window_size(STREAM_WINDOW_BYTES)
+        .initial_window_size(USUAL_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_send_buffer_size(UNSENT_BYTES_MAX);
     builder
@@ -145,7 +147,6 @@ async fn send_body(mut stream: SendStream<Bytes>, mut body: Body) -> Option<()> 
 #[cfg(test)]
 mod tests {
     use std::future::pending;
-    use std::sync::Arc;
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use futures_util::{StreamExt, stream};

@@ -15,14 +15,15 @@ use tokio::time::{Instant, timeout_at};
 use super::encoding::{Encoding, PREFIX_BYTES};
 use super::read_ahead::ReadAhead;
 use super::request_body::RequestBody;
-use crate::service::{Budget, SMALL_BYTES, Share};
+use super::windows::USUAL_BYTES;
+use crate::service::{RequestSpace, SMALL_BYTES, Share, Unreserved};
 
 /// A message may be so much longer than the longest write, as with etcd.
 const OVERHEAD_BYTES: usize = 512 << 10;
 /// The depth of a message in JSON, and the number of its values.
 const JSON_DEPTH_MAX: usize = 100;
 const JSON_VALUES_MAX: usize = 100_000;
-/// The time from the first byte of a message to its last.
+/// The time from the first byte of a message, or from its wait for space, to its last byte.
 const MESSAGE_TIME_MAX: Duration = Duration::from_secs(60);
 /// The buffer of a message is at most so many times as long as what has arrived of it.
 const GROWTH_MAX: usize = 2;
@@ -31,14 +32,14 @@ const GROWTH_MAX: usize = 2;
 pub(super) struct Input<B = RequestBody> {
     body: B,
     encoding: Encoding,
-    budget: Arc<Budget>,
+    space: RequestSpace,
     request_bytes_max: usize,
     /// Received, and not yet in `message`.
     chunk: Bytes,
     /// The bytes of the next message so far.
     message: BytesMut,
-    /// For those bytes, and then for the last message while it is served.
-    shares: Vec<Share>,
+    /// For the last message while it is served, and for those bytes of a stream.
+    share: Option<Share>,
     deadline: Option<Instant>,
     json: JsonScan,
 }
@@ -46,8 +47,59 @@ pub(super) struct Input<B = RequestBody> {
 impl Input {
     /// For a stream of requests, before the first one is read. The future must run whatever the call does.
     pub(super) fn read_ahead(self) -> (Input<ReadAhead>, impl Future<Output = ()> + Send) {
-        let (body, reading) = ReadAhead::new(self.body, Arc::clone(&self.budget));
-        (Input::new(body, self.encoding, self.budget, self.request_bytes_max), reading)
+        let (body, reading) = ReadAhead::new(self.body, Arc::clone(self.space.budget()));
+        (Input::new(body, self.encoding, self.space, self.request_bytes_max), reading)
+    }
+
+    /// The only message of a call. A large one waits for space. An empty body in JSON is an empty message.
+    pub(super) async fn only(&mut self) -> Result<Bytes, Error> {
+        loop {
+            if let Some(message) = self.split()? {
+                if message.len() > SMALL_BYTES {
+                    self.cover(message.len(), message.len()).await?;
+                    self.share = self.space.take(message.len());
+                    self.body.set_wide(false);
+                }
+                return Ok(message);
+            }
+            let arrived = self.message.len();
+            if arrived >= SMALL_BYTES {
+                let whole = self.message_bytes_max();
+                self.cover(arrived, whole).await?;
+                self.body.set_wide(whole > USUAL_BYTES as usize && self.space.is_ample());
+            }
+            let frame = self.frame_in_time().await?;
+            if !self.take_frame(frame)? {
+                return match self.encoding {
+                    Encoding::Json => Ok(Bytes::from_static(b"{}")),
+                    Encoding::Grpc => Err(invalid("the request has no message")),
+                };
+            }
+        }
+    }
+
+    async fn cover(&mut self, arrived: usize, whole: usize) -> Result<(), Error> {
+        if !self.space.try_cover(arrived, whole) {
+            // The future is large, and most requests do not wait.
+            let share = Box::pin(self.body.hold_until(self.space.reservation(whole))).await?;
+            self.space.set_reserved(share);
+            self.deadline = None;
+        }
+        Ok(())
+    }
+
+    /// The length that the message which has begun can reach.
+    fn message_bytes_max(&self) -> usize {
+        let arrived = self.message.len();
+        match (self.encoding, self.message.first_chunk()) {
+            (Encoding::Grpc, Some(&[_, a, b, c, d])) => {
+                PREFIX_BYTES + u32::from_be_bytes([a, b, c, d]) as usize
+            }
+            (Encoding::Grpc | Encoding::Json, _) => {
+                let left = self.body.bytes_left().unwrap_or(usize::MAX);
+                arrived.saturating_add(left).min(self.json_bytes_max())
+            }
+        }
     }
 }
 
@@ -55,59 +107,55 @@ impl<B: Body<Data = Bytes, Error = Error> + Unpin> Input<B> {
     pub(super) fn new(
         body: B,
         encoding: Encoding,
-        budget: Arc<Budget>,
+        space: RequestSpace,
         request_bytes_max: usize,
     ) -> Self {
-        let (chunk, message, json) = Default::default();
-        Self {
-            body,
-            encoding,
-            budget,
-            request_bytes_max,
-            chunk,
-            message,
-            shares: Vec::new(),
-            deadline: None,
-            json,
-        }
+        let (chunk, message, share, deadline, json) = Default::default();
+        Self { body, encoding, space, request_bytes_max, chunk, message, share, deadline, json }
     }
 
-    /// The only message of a call. An empty body in JSON is an empty message.
-    pub(super) async fn only(&mut self) -> Result<Bytes, Error> {
-        let message = self.read(true).await?;
-        match self.encoding {
-            Encoding::Json => Ok(message.unwrap_or_else(|| Bytes::from_static(b"{}"))),
-            Encoding::Grpc => message.ok_or_else(|| invalid("the request has no message")),
-        }
-    }
-
-    /// The next message; `None` at the end of the body. The future may be dropped at any time.
+    /// The next message of a stream; `None` at the end of the body. The future may be dropped at any time.
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Error> {
-        self.read(false).await
-    }
-
-    /// `is_expected`: the time limit begins before the first byte.
-    async fn read(&mut self, is_expected: bool) -> Result<Option<Bytes>, Error> {
         if self.message.is_empty() {
-            self.shares.clear();
+            self.share = None;
         }
         loop {
-            if let Some(message) = self.split()? {
-                self.deadline = None;
-                return Ok(Some(message));
+            let message = self.split()?;
+            let arrived = message.as_ref().map_or(self.message.len(), Bytes::len);
+            if arrived > SMALL_BYTES {
+                self.share = None;
+                if !self.space.budget().has_room(0, Unreserved::OfStream) {
+                    // With another code, clients would give their watches and leases up.
+                    return Err(Error::unavailable(&Error::TOO_MANY_REQUESTS));
+                }
+                self.share = Some(self.space.budget().count(arrived));
             }
-            let frame = if is_expected || !self.message.is_empty() {
-                self.frame_in_time().await?
-            } else {
-                self.body.frame().await
-            };
-            match frame {
-                Some(Ok(frame)) => self.chunk = frame.into_data().unwrap_or_default(),
-                Some(Err(error)) => return Err(error),
-                None if self.message.is_empty() => return Ok(None),
-                None => return Err(invalid("the request ends within a message")),
+            if message.is_some() {
+                self.deadline = None;
+                return Ok(message);
+            }
+            let frame =
+                if arrived == 0 { self.body.frame().await } else { self.frame_in_time().await? };
+            if !self.take_frame(frame)? {
+                return Ok(None);
             }
         }
+    }
+
+    /// Returns false at the end of the body.
+    fn take_frame(&mut self, frame: Option<Result<Frame<Bytes>, Error>>) -> Result<bool, Error> {
+        match frame.transpose()? {
+            Some(frame) => self.chunk = frame.into_data().unwrap_or_default(),
+            None if self.message.is_empty() => return Ok(false),
+            None => return Err(invalid("the request ends within a message")),
+        }
+        Ok(true)
+    }
+
+    /// Base64 makes bytes a third longer.
+    const fn json_bytes_max(&self) -> usize {
+        let bytes_max = self.request_bytes_max.saturating_add(OVERHEAD_BYTES);
+        bytes_max.saturating_add(bytes_max / 2)
     }
 
     /// Most frames have arrived with the headers, and need no timer.
@@ -118,7 +166,14 @@ impl<B: Body<Data = Bytes, Error = Error> + Unpin> Input<B> {
             return Ok(frame);
         }
         let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + MESSAGE_TIME_MAX);
-        Box::pin(timeout_at(deadline, self.body.frame())).await.map_err(|_| Error::TIMED_OUT)
+        Box::pin(async {
+            tokio::select! {
+                biased;
+                frame = timeout_at(deadline, self.body.frame()) => frame.map_err(|_| Error::TIMED_OUT),
+                () = self.space.until_in_the_way(self.message.len()) => Err(Error::TIMED_OUT),
+            }
+        })
+        .await
     }
 
     /// Moves the bytes of the next message out of the chunk. Returns it if it is complete.
@@ -129,15 +184,14 @@ impl<B: Body<Data = Bytes, Error = Error> + Unpin> Input<B> {
                 self.chunk.advance(self.chunk.len() - self.chunk.trim_ascii_start().len());
             }
             let end = self.json.end_in(&self.chunk)?;
-            self.append(end.unwrap_or(self.chunk.len()))?;
-            // Base64 makes bytes a third longer.
-            if self.message.len() > bytes_max.saturating_add(bytes_max / 2) {
+            self.append(end.unwrap_or(self.chunk.len()));
+            if self.message.len() > self.json_bytes_max() {
                 return Err(Error::TOO_LARGE);
             }
             return Ok(end.map(|_| std::mem::take(&mut self.message).freeze()));
         }
         if !self.message.is_empty() || self.chunk.len() < PREFIX_BYTES {
-            self.append(PREFIX_BYTES.saturating_sub(self.message.len()))?;
+            self.append(PREFIX_BYTES.saturating_sub(self.message.len()));
         }
         let begun = if self.message.is_empty() { &self.chunk[..] } else { &self.message[..] };
         let Some(&[is_compressed, a, b, c, d]) = begun.first_chunk() else {
@@ -155,7 +209,7 @@ impl<B: Body<Data = Bytes, Error = Error> + Unpin> Input<B> {
         if self.message.capacity() < whole.min(arrived) {
             self.message.reserve(whole.min(GROWTH_MAX * arrived) - self.message.len());
         }
-        self.append(whole - self.message.len())?;
+        self.append(whole - self.message.len());
         if self.message.len() < whole {
             return Ok(None);
         }
@@ -164,20 +218,14 @@ impl<B: Body<Data = Bytes, Error = Error> + Unpin> Input<B> {
         Ok(Some(message))
     }
 
-    /// A request that waited for the budget would hold the window of its connection, which those with a share need.
-    fn append(&mut self, bytes_max: usize) -> Result<(), Error> {
+    fn append(&mut self, bytes_max: usize) {
         let bytes = bytes_max.min(self.chunk.len());
-        let length = self.message.len() + bytes;
-        while length > SMALL_BYTES * (1 + self.shares.len()) {
-            self.shares.push(self.budget.take(SMALL_BYTES).ok_or(Error::TOO_MANY_REQUESTS)?);
-        }
         self.message.extend_from_slice(&self.chunk[..bytes]);
         self.chunk.advance(bytes);
         if self.chunk.is_empty() {
             // An empty slice would keep the buffer of the connection in memory.
             self.chunk = Bytes::new();
         }
-        Ok(())
     }
 }
 

@@ -28,6 +28,7 @@ mod routes;
 mod socket;
 mod timing;
 mod unsent;
+mod windows;
 
 pub use config::{ClientNames, EtcdApiConfig, MetricsPage, Security};
 pub use listener::EtcdApi;

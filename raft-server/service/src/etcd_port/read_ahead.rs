@@ -2,8 +2,9 @@
 //!
 //! h2 closes a connection on which about 8,000 short frames wait, long before flow control would stop the client. A
 //! call reads no requests while it has too many in progress or its client receives nothing. So they wait here, without
-//! their frames, and only the call of a client that sends too much ends.
+//! their frames. Flow control stops a client that sends too much.
 
+use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
@@ -15,7 +16,7 @@ use raft_server_store::etcd_types::Error;
 use tokio::sync::oneshot;
 
 use super::request_body::RequestBody;
-use crate::service::{Budget, SMALL_BYTES, Share};
+use crate::service::{RequestBudget, SMALL_BYTES, Share, Unreserved};
 
 /// The bytes that may wait for one call. They also count for the budget of large requests.
 const WAITING_BYTES_MAX: usize = 32 << 20;
@@ -35,12 +36,13 @@ struct Waiting {
     share: Option<Share>,
     end: Option<Result<(), Error>>,
     call: Option<Waker>,
+    reading: Option<Waker>,
 }
 
 impl ReadAhead {
     pub(super) fn new(
         body: RequestBody,
-        budget: Arc<Budget>,
+        budget: Arc<RequestBudget>,
     ) -> (Self, impl Future<Output = ()> + Send) {
         let (waiting, (_is_open, closed)) = (Arc::default(), oneshot::channel());
         let filled = Arc::clone(&waiting);
@@ -71,6 +73,7 @@ impl Body for ReadAhead {
         let mut waiting = lock(&this.waiting);
         this.share = waiting.share.take();
         if !waiting.bytes.is_empty() {
+            waiting.reading.take().into_iter().for_each(Waker::wake);
             return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut waiting.bytes).freeze()))));
         }
         if let Some(end) = &waiting.end {
@@ -84,23 +87,32 @@ impl Body for ReadAhead {
 async fn read(
     mut body: RequestBody,
     waiting: &Mutex<Waiting>,
-    budget: &Arc<Budget>,
+    budget: &RequestBudget,
 ) -> Result<(), Error> {
     while let Some(frame) = body.frame().await {
         let data = frame?.into_data().unwrap_or_default();
-        let mut waiting = lock(waiting);
-        let length = waiting.bytes.len() + data.len();
-        if length > SMALL_BYTES {
-            if length > WAITING_BYTES_MAX || budget.is_used_up() {
-                // With another code, clients would give their watches and leases up.
-                return Err(Error::unavailable(&Error::TOO_MANY_REQUESTS));
-            }
-            waiting.share.get_or_insert_with(|| budget.overdraw(0)).resize(length);
+        if !add(&mut lock(waiting), &data, budget) {
+            let taken = poll_fn(|cx| {
+                let mut waiting = lock(waiting);
+                waiting.reading = Some(cx.waker().clone());
+                if waiting.bytes.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+            });
+            Box::pin(body.hold_until(taken)).await?;
         }
-        waiting.bytes.extend_from_slice(&data);
-        waiting.call.take().into_iter().for_each(Waker::wake);
     }
     Ok(())
+}
+
+/// Returns whether there is room for more.
+fn add(waiting: &mut Waiting, data: &[u8], budget: &RequestBudget) -> bool {
+    waiting.bytes.extend_from_slice(data);
+    waiting.call.take().into_iter().for_each(Waker::wake);
+    let length = waiting.bytes.len();
+    if length <= SMALL_BYTES {
+        return true;
+    }
+    waiting.share.get_or_insert_with(|| budget.count(0)).resize(length);
+    length < WAITING_BYTES_MAX && budget.has_room(0, Unreserved::Early)
 }
 
 fn lock(waiting: &Mutex<Waiting>) -> MutexGuard<'_, Waiting> {

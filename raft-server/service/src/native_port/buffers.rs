@@ -16,8 +16,6 @@ use super::config::ClientApiConfig;
 
 /// The most connections with large buffers.
 const LARGE_MAX: usize = 64;
-/// What a client can send on the stream of pings while it fills the buffer of the stream of requests.
-const PINGS_BYTES: u32 = 4 << 10;
 
 /// The buffers of the connections of a port.
 #[derive(Debug)]
@@ -105,8 +103,9 @@ impl Buffers {
 }
 
 impl BufferSizes {
-    /// For all streams of a connection together.
+    /// For all streams of a connection together. Pings and renewals need the quarter while a request waits for space:
+    /// quinn announces freed bytes only once they are an eighth of the window.
     fn receive_window(self) -> VarInt {
-        VarInt::from_u32(self.quic_bytes + PINGS_BYTES)
+        VarInt::from_u32(self.quic_bytes + self.quic_bytes / 4)
     }
 }

@@ -76,7 +76,7 @@ pub(super) async fn serve(
         charges: Vec::new(),
     };
     let served = tokio::select! {
-        served = requests.run(Incoming::new(receive, reader, budget.requests()), &mut stop) => served,
+        served = requests.run(Incoming::new(receive, reader, budget.request_space()), &mut stop) => served,
         error = streams::serve(connection, extensions.calls.then_some(&calls), &stream_budget) => Err(error),
     };
     match served {

@@ -112,6 +112,10 @@ impl Budget {
 }
 
 impl Share {
+    pub(crate) const fn amount(&self) -> usize {
+        self.amount
+    }
+
     pub(crate) fn budget(&self) -> Arc<Budget> {
         Arc::clone(&self.budget)
     }

@@ -14,7 +14,7 @@ use raft_server_store::etcd_types::{Code, Error};
 
 use super::caller::Caller;
 use super::contention::{contenders, if_created};
-use super::room::SMALL_BYTES;
+use super::request_space::SMALL_BYTES;
 use super::state::Services;
 
 impl Services {

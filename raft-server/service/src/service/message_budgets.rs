@@ -8,9 +8,11 @@
 //! Small responses are not charged: the number of requests in flight bounds them.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use super::budgets::{Budget, ByIdentity, Fit, Share};
+use super::request_space::{RequestBudget, RequestSpace};
+use super::usage::Usage;
 
 /// The largest response of the native port that is not charged, in bytes of keys and values.
 const UNCHARGED_BYTES_MAX: u64 = 1 << 10;
@@ -20,7 +22,8 @@ const UNCHARGED_BYTES_MAX: u64 = 1 << 10;
 pub(crate) struct MessageBudgets {
     connection_bytes_max: usize,
     responses: ByIdentity,
-    requests: ByIdentity,
+    /// With and without a reservation.
+    requests: [ByIdentity; 2],
     usage: Arc<Usage>,
 }
 
@@ -28,23 +31,13 @@ pub(crate) struct MessageBudgets {
 #[derive(Debug)]
 pub(crate) struct BudgetExhausted;
 
-/// The bytes that are charged at present, and how often a request waited for the budget of its response
-/// (`waits`) or for space for itself.
-#[derive(Debug, Default)]
-pub(crate) struct Usage {
-    pub(crate) charged_bytes: AtomicU64,
-    pub(crate) charged_bytes_peak: AtomicU64,
-    pub(crate) waits: AtomicU64,
-    pub(crate) request_waits: AtomicU64,
-}
-
 /// The budgets of one connection.
 #[derive(Debug)]
 pub(crate) struct ConnectionBudget {
     /// Its own, and that of its identity. Every caller acquires in this order: a request that holds space of the
     /// second waits for nothing else.
     responses: [Arc<Budget>; 2],
-    requests: RequestBudget,
+    requests: Arc<RequestBudget>,
 }
 
 /// The space of a response in both budgets, until this is dropped.
@@ -52,13 +45,6 @@ pub(crate) struct ConnectionBudget {
 pub(crate) struct Charge {
     shares: [Share; 2],
     bytes: usize,
-    usage: Arc<Usage>,
-}
-
-/// The space for large requests of one identity.
-#[derive(Clone, Debug)]
-pub(crate) struct RequestBudget {
-    pub(crate) space: Arc<Budget>,
     usage: Arc<Usage>,
 }
 
@@ -71,7 +57,7 @@ impl MessageBudgets {
         Self {
             connection_bytes_max: connection_bytes_max.max(1),
             responses: ByIdentity::new(identity_bytes_max.max(1)),
-            requests: ByIdentity::new(identity_request_bytes_max.max(1)),
+            requests: [identity_request_bytes_max.max(1); 2].map(ByIdentity::new),
             usage: Arc::default(),
         }
     }
@@ -82,36 +68,24 @@ impl MessageBudgets {
 
     /// The budgets of a new connection of a client.
     pub(crate) fn connection(&self, identity: &str) -> ConnectionBudget {
-        let (space, usage) = (self.requests.of(identity), Arc::clone(&self.usage));
+        let [reserved, unreserved] = self.requests.each_ref().map(|it| it.of(identity));
+        let usage = Arc::clone(&self.usage);
         ConnectionBudget {
             responses: [Budget::new(self.connection_bytes_max), self.responses.of(identity)],
-            requests: RequestBudget { space, usage },
+            requests: Arc::new(RequestBudget {
+                reserved,
+                unreserved,
+                usage,
+                turn: Default::default(),
+            }),
         }
     }
 }
 
-impl RequestBudget {
-    /// Reserves space for a request if there is enough now.
-    pub(crate) fn try_reserve(&self, bytes: usize) -> Option<Share> {
-        self.space.try_take(bytes, Fit::Whole)
-    }
-
-    /// Waits until there is space, in the order of the calls.
-    pub(crate) fn reserve(&self, bytes: usize) -> impl Future<Output = Share> + Send + use<> {
-        self.usage.request_waits.fetch_add(1, Ordering::Relaxed);
-        Arc::clone(&self.space).wait(bytes, Fit::Whole)
-    }
-}
-
 impl ConnectionBudget {
-    /// The space for large requests of the identity.
-    pub(crate) fn requests(&self) -> RequestBudget {
-        self.requests.clone()
-    }
-
-    /// The same for a port whose requests never wait for it.
-    pub(crate) fn request_space(&self) -> Arc<Budget> {
-        Arc::clone(&self.requests.space)
+    /// The space for a request of the identity.
+    pub(crate) fn request_space(&self) -> RequestSpace {
+        RequestSpace::new(Arc::clone(&self.requests))
     }
 
     /// Waits until the whole of a response of the native port fits. `None` if it is small.
@@ -166,13 +140,6 @@ impl ConnectionBudget {
         let usage = Arc::clone(&self.requests.usage);
         usage.add(bytes);
         Charge { shares, bytes, usage }
-    }
-}
-
-impl Usage {
-    fn add(&self, bytes: usize) {
-        let total = self.charged_bytes.fetch_add(bytes as u64, Ordering::Relaxed) + bytes as u64;
-        self.charged_bytes_peak.fetch_max(total, Ordering::Relaxed);
     }
 }
 

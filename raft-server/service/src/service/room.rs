@@ -9,9 +9,8 @@ use tokio::time::timeout;
 use super::budgets::Fit;
 use super::caller::Caller;
 use super::message_budgets::{Charge, ConnectionBudget};
+use super::request_space::SMALL_BYTES;
 
-/// Requests and responses up to this length count for no budget: the number of streams bounds them.
-pub(crate) const SMALL_BYTES: usize = 16 << 10;
 /// How long a call waits until its client has received earlier responses.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 

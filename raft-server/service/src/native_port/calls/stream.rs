@@ -8,7 +8,7 @@ use raft_server_protocol::wire::{
     Call, FrameError, REQUEST_BYTES_MAX, Reply, WatchRequest, read_message,
 };
 use raft_transport_quic::FrameTooLarge;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::replies::Replies;
 use super::{console, leases, members, recordings, watch};
@@ -16,7 +16,7 @@ use crate::native_port::context::Context;
 use crate::native_port::error::{ConnectionError, REQUEST_TIMEOUT};
 use crate::native_port::timing;
 use crate::service::{Budget, Caller};
-use crate::service::{ConnectionBudget, Share};
+use crate::service::{ConnectionBudget, RequestSpace, Share};
 use crate::timing::{TimedRequest, timed};
 
 /// The space that a call takes at least while it is served.
@@ -121,27 +121,22 @@ impl<'a> Calls<'a> {
             let too_large = FrameTooLarge { bytes, bytes_max: REQUEST_BYTES_MAX };
             return Err(FrameError::TooLarge(too_large).into());
         }
-        let is_short = bytes <= SHORT_CALL_BYTES_MAX;
-        let mut space = if is_short { None } else { self.reserve(bytes).await };
-        let mut frame = vec![0; bytes];
-        let read = timeout(REQUEST_TIMEOUT, read_exact(&mut receive, &mut frame)).await;
-        if !read.map_err(|_| ConnectionError::RequestTimeout { bytes })?? {
-            return Ok(None);
-        }
+        let (mut space, charged) = (self.budget.request_space(), bytes.max(CALL_BYTES_MIN));
+        let frame = if bytes <= SHORT_CALL_BYTES_MAX {
+            let mut frame = vec![0; bytes];
+            let read = timeout(REQUEST_TIMEOUT, read_exact(&mut receive, &mut frame)).await;
+            read.map_err(|_| ConnectionError::RequestTimeout { bytes })??.then_some(frame)
+        } else {
+            cover(&mut space, charged, charged).await;
+            Box::pin(read_within(&mut space, &mut receive, bytes)).await?
+        };
+        let Some(frame) = frame else { return Ok(None) };
         let call = read_message(&frame)?;
-        // Renewals have a budget of their own. Behind large requests they could be too late.
-        if is_short && !matches!(call, Call::Renew(_)) {
-            space = self.reserve(bytes).await;
+        // Renewals have a budget of their own. Behind other requests they could be too late.
+        if !matches!(call, Call::Renew(_)) {
+            cover(&mut space, charged, charged).await;
         }
-        Ok(Some((call, space)))
-    }
-
-    async fn reserve(&self, bytes: usize) -> Option<Share> {
-        let (budget, bytes) = (self.budget.requests(), bytes.max(CALL_BYTES_MIN));
-        match budget.try_reserve(bytes) {
-            Some(space) => Some(space),
-            None => Some(budget.reserve(bytes).await),
-        }
+        Ok(Some((call, space.take(charged))))
     }
 
     async fn watch(
@@ -161,6 +156,41 @@ impl<'a> Calls<'a> {
         let Some(last) = last else { return Ok(()) };
         replies.send(last).await.map(drop)
     }
+}
+
+/// Waits until what has arrived of a call has space. Returns whether it had to wait.
+async fn cover(space: &mut RequestSpace, arrived: usize, whole: usize) -> bool {
+    let waits = !space.try_cover(arrived, whole);
+    if waits {
+        let share = space.reservation(whole).await;
+        space.set_reserved(share);
+    }
+    waits
+}
+
+/// Reads a call of so many bytes; `None` if the stream ends before.
+async fn read_within(
+    space: &mut RequestSpace,
+    receive: &mut RecvStream,
+    bytes: usize,
+) -> Result<Option<Vec<u8>>, ConnectionError> {
+    let (mut frame, mut deadline) = (Vec::new(), Instant::now() + REQUEST_TIMEOUT);
+    while frame.len() < bytes {
+        if cover(space, frame.len(), bytes).await {
+            deadline = Instant::now() + REQUEST_TIMEOUT;
+        }
+        let read = tokio::select! {
+            biased;
+            read = receive.read_chunk(bytes - frame.len(), true) => Some(read?),
+            () = sleep_until(deadline) => None,
+            () = space.until_in_the_way(frame.len()) => None,
+        };
+        let Some(chunk) = read.ok_or(ConnectionError::RequestTimeout { bytes })? else {
+            return Ok(None);
+        };
+        frame.extend_from_slice(&chunk.bytes);
+    }
+    Ok(Some(frame))
 }
 
 /// One of a number, until it is dropped.

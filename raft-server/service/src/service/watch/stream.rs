@@ -21,7 +21,7 @@ use super::requests::too_many_watches;
 use super::watches::{NO_WATCH, Watch, Watches};
 use crate::service::budgets::Share;
 use crate::service::caller::{Authorized, Caller};
-use crate::service::room::SMALL_BYTES;
+use crate::service::request_space::SMALL_BYTES;
 use crate::service::state::Services;
 use crate::service::watchers::queue::{Item, Queue, Serial};
 use crate::service::watchers::response::SharedResponse;

@@ -1,0 +1,85 @@
+//! Many calls at once, which are far more than the budgets.
+
+use std::convert::Infallible;
+use std::io::Write;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
+use hyper::client::conn::http2::handshake;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use serde_json::json;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+use super::connection::Connection;
+use super::nodes::{Nodes, bytes};
+use crate::process::poll::PATIENCE;
+use crate::runtime::runtime;
+
+const SMALL_BUDGET: &str = "limit_identity_request_bytes = \"2MiB\"\n";
+
+/// The puts of one connection are more than its window, so those that wait must leave that to the others.
+#[test]
+fn burst_of_puts_waits_for_the_budget_on_one_connection_and_on_many() {
+    let nodes = Nodes::started_with(1, SMALL_BUDGET);
+    for connections in [1, 30] {
+        runtime().block_on(async {
+            let all =
+                join_all((0..connections).map(|_| Connection::plain(&nodes, 1, 1 << 16))).await;
+            let put = |number: usize| {
+                let mut connection = all[number % connections].clone();
+                async move { connection.put("a".into(), [150_000, 30_000, 1][number % 3]).await }
+            };
+            let puts = timeout(PATIENCE, join_all((0..450).map(put))).await.unwrap();
+            puts.into_iter().for_each(|put| drop(put.unwrap()));
+        });
+    }
+}
+
+#[test]
+fn burst_of_puts_in_json_waits_for_the_budget() {
+    let nodes = Nodes::started_with(1, SMALL_BUDGET);
+    let put = json!({ "key": bytes("a"), "value": bytes(&"v".repeat(300_000)) });
+    std::thread::scope(|scope| {
+        (0..30).for_each(|_| drop(scope.spawn(|| nodes.ok(1, "kv/put", &put))));
+    });
+}
+
+#[test]
+fn requests_that_never_arrive_hold_up_no_other() {
+    let nodes = Nodes::started_with(1, SMALL_BUDGET);
+    let begin = |_| {
+        let mut stream = std::net::TcpStream::connect(nodes.address(1)).unwrap();
+        let head = "POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000000";
+        write!(stream, "{head}\r\n\r\n{{\"key\":\"{}", "A".repeat(50_000)).unwrap();
+        stream
+    };
+    let _begun: Vec<_> = (0..8).map(begin).collect();
+    let put = json!({ "key": bytes("a"), "value": bytes(&"v".repeat(1_000_000)) });
+    (0..3).for_each(|_| drop(nodes.ok(1, "kv/put", &put)));
+}
+
+/// The first request has the whole budget, and cannot give it up.
+#[test]
+fn wait_for_the_budget_ends_at_the_deadline_of_the_caller() {
+    let nodes = Nodes::started_with(1, "limit_identity_request_bytes = 1\n");
+    runtime().block_on(async {
+        let stream = TokioIo::new(TcpStream::connect(nodes.address(1)).await.unwrap());
+        let (mut sender, connection) = handshake(TokioExecutor::new(), stream).await.unwrap();
+        tokio::spawn(connection);
+        let [_first, second] = ["1H", "50m"].map(|time_max| {
+            let begun = Bytes::from([&[0, 0, 8, 0, 0][..], &[0; 20_000]].concat());
+            let body =
+                stream::iter([Ok::<_, Infallible>(Frame::data(begun))]).chain(stream::pending());
+            let request = hyper::Request::post("http://localhost/etcdserverpb.KV/Put")
+                .header("content-type", "application/grpc")
+                .header("grpc-timeout", time_max);
+            sender.send_request(request.body(StreamBody::new(body)).unwrap())
+        });
+        let response = timeout(PATIENCE, second).await.unwrap().unwrap();
+        assert_eq!(response.headers()["grpc-status"], "4");
+    });
+}
