@@ -10,9 +10,11 @@ use http_body_util::StreamBody;
 use hyper::body::Frame;
 use hyper::client::conn::http2::handshake;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use raft_server::kv::messages::etcd::{AuthenticateRequest, LeaseKeepAliveResponse, LeaseRequest};
 use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use tonic::Code;
 
 use super::connection::Connection;
 use super::nodes::{Nodes, bytes};
@@ -31,9 +33,13 @@ fn burst_of_puts_waits_for_the_budget_on_one_connection_and_on_many() {
                 join_all((0..connections).map(|_| Connection::plain(&nodes, 1, 1 << 16))).await;
             let put = |number: usize| {
                 let mut connection = all[number % connections].clone();
-                async move { connection.put("a".into(), [150_000, 30_000, 1][number % 3]).await }
+                async move {
+                    connection
+                        .put("a".into(), [70_000, 70_000, 70_000, 30_000, 1][number % 5])
+                        .await
+                }
             };
-            let puts = timeout(PATIENCE, join_all((0..450).map(put))).await.unwrap();
+            let puts = timeout(PATIENCE, join_all((0..750).map(put))).await.unwrap();
             puts.into_iter().for_each(|put| drop(put.unwrap()));
         });
     }
@@ -81,5 +87,42 @@ fn wait_for_the_budget_ends_at_the_deadline_of_the_caller() {
         });
         let response = timeout(PATIENCE, second).await.unwrap().unwrap();
         assert_eq!(response.headers()["grpc-status"], "4");
+    });
+}
+
+#[test]
+fn burst_of_logins_waits() {
+    let nodes = Nodes::started(1);
+    // With a low cost.
+    let hash = bytes("$2a$04$......................LAtw7/ohmmBAhnXqmkuIz83Rl5Qdjhm");
+    nodes.ok(1, "auth/user/add", &json!({ "name": "root", "hashedPassword": hash }));
+    nodes.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
+    nodes.ok(1, "auth/enable", &json!({}));
+    runtime().block_on(async {
+        let connection = Connection::plain(&nodes, 1, 1 << 16).await;
+        let request = AuthenticateRequest { name: "root".into(), password: "password".into() };
+        let login = async |_| connection.clone().call::<()>("Auth/Authenticate", &request).await;
+        join_all((0..150).map(login)).await.into_iter().for_each(Result::unwrap);
+    });
+}
+
+#[test]
+fn keep_alives_and_snapshots_beyond_their_limits_wait() {
+    let nodes = Nodes::started_with(1, "limit_keep_alives = 4\n");
+    nodes.ok(1, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
+    runtime().block_on(async {
+        let connection = Connection::plain(&nodes, 1, 1 << 16).await;
+        let renew = async |_| {
+            let requests = [LeaseRequest { id: 7 }; 50];
+            let responses = connection.clone().stream("Lease/LeaseKeepAlive", &requests).await;
+            let (responses, status) = responses.unwrap().rest::<LeaseKeepAliveResponse>().await;
+            assert_eq!((responses.len(), status.code()), (requests.len(), Code::Ok));
+        };
+        join_all((0..8).map(renew)).await;
+        let save = async |_| {
+            let parts = connection.clone().stream("Maintenance/Snapshot", &[()]).await;
+            assert_eq!(parts.unwrap().rest::<()>().await.1.code(), Code::Ok);
+        };
+        join_all((0..5).map(save)).await;
     });
 }

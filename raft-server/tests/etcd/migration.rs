@@ -96,8 +96,11 @@ fn clients_that_leave_free_their_places_and_their_files() {
         assert!(reply.next()["result"]["blob"].is_string());
         reply
     });
-    assert_eq!((files(), begin(&nodes, "").0), (2, 429));
+    let mut third = nodes.call(1, "", "maintenance/snapshot", &json!({}));
+    nodes.ok(1, "kv/put", &json!({ "key": bytes("b") }));
+    assert_eq!(files(), 2, "the third one waits");
     drop(clients);
+    assert_eq!(third.status(), 200);
+    drop(third);
     until_blocking(|| (files() == 0).then_some(()), || nodes.cluster.log(1));
-    until_blocking(|| (begin(&nodes, "").0 == 200).then_some(()), || nodes.cluster.log(1));
 }

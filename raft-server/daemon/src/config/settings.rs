@@ -320,8 +320,8 @@ settings! {
         limit_command_bytes: Size, "RAFT_SERVER_LIMIT_COMMAND_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.limits.command_bytes_max)),
             "1 or more; must fit into `limit_unapplied_bytes` and into a frame of the transport";
-        /// Bytes of commands that a leader has accepted and not applied. It refuses further writes
-        /// as `Busy`.
+        /// Bytes of commands that a leader has accepted and not applied. Further writes wait, and are
+        /// refused as `Busy` if the node applies nothing.
         limit_unapplied_bytes: Size, "RAFT_SERVER_LIMIT_UNAPPLIED_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.limits.unapplied_bytes_max)),
             "at least `limit_command_bytes` and the overhead of an entry";
@@ -396,11 +396,13 @@ settings! {
         limit_connections: usize, "RAFT_SERVER_LIMIT_CONNECTIONS", Number,
             value(CONNECTIONS_MAX_DEFAULT), "1 or more";
         /// Bytes of requests above 16 KiB that arrive or are in progress on all connections together whose
-        /// certificates name the same client. Further ones wait before the node receives them.
+        /// certificates name the same client. Further ones wait before the node receives them. Short requests, and
+        /// the beginnings of large ones, may take as much again.
         limit_identity_request_bytes: Size, "RAFT_SERVER_LIMIT_IDENTITY_REQUEST_BYTES", Bytes,
             value(Size(IDENTITY_REQUEST_BYTES_MAX_DEFAULT as u64)), "1 or more";
         /// Bytes of keys and values in responses of one client connection that are being produced or
-        /// that the client has not received. Further requests of the connection wait.
+        /// that the client has not received. Further requests of the connection wait. At the port for clients of etcd,
+        /// short responses and streams may take as much again, and reads first use half of the next setting.
         limit_connection_response_bytes: Size, "RAFT_SERVER_LIMIT_CONNECTION_RESPONSE_BYTES", Bytes,
             value(Size(CONNECTION_RESPONSE_BYTES_MAX_DEFAULT as u64)), "1 or more";
         /// The same for all connections together whose certificates name the same client. Set it to
@@ -436,7 +438,8 @@ settings! {
         /// Leases that one identity has granted, in the whole cluster.
         limit_leases: usize, "RAFT_SERVER_LIMIT_LEASES", Number,
             value(ServiceLimits::default().leases_max), "1 or more";
-        /// Keep-alives of one identity that are in progress at this node.
+        /// Keep-alives of one identity that are in progress at this node. Beyond it, each stream is served one
+        /// keep-alive at a time.
         limit_keep_alives: usize, "RAFT_SERVER_LIMIT_KEEP_ALIVES", Number,
             value(ServiceLimits::default().keep_alives_max), "1 or more";
     }

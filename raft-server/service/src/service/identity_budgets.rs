@@ -6,7 +6,7 @@ use super::budgets::{Budget, ByIdentity};
 use super::options::ServiceLimits;
 
 /// Snapshots for etcd that a node saves at a time. Each takes a thread, and about the size of the store on its disk.
-pub(super) const SNAPSHOTS_MAX: usize = 2;
+const SNAPSHOTS_MAX: usize = 2;
 /// Large revisions that are being sent to the watches of one identity. Each is in memory as a whole.
 const LARGE_REVISIONS_MAX: usize = 3;
 

@@ -8,7 +8,7 @@ use raft_server_store::access::LOCKED;
 use raft_server_store::etcd_types::{Code, Error};
 use tokio::sync::Semaphore;
 
-use super::budgets::ByIdentity;
+use super::budgets::{ByIdentity, Fit};
 use super::read_threads::ReadThreads;
 
 /// The name by which log filters select this file.
@@ -18,8 +18,8 @@ const TARGET: &str = "raft_server::kv::services::passwords";
 const COST: u32 = 10;
 /// The highest cost of a hash that a client provides. Each step doubles the time of a login.
 const COST_MAX: u32 = 14;
-/// Passwords of one identity that may wait.
-const WAITING_MAX: usize = 64;
+/// Passwords of one identity that are ahead of that of another identity. Further ones wait behind these.
+const WAITING_MAX: usize = 2;
 /// Verified for an unknown user, so that the time of a refusal does not show which users exist.
 const NO_HASH: &str = "$2a$10$......................F0XAZ5RHt5UsX7NC5KmrtQK2bX4yXpK";
 
@@ -71,7 +71,7 @@ impl Passwords {
         identity: &str,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
-        let _place = self.waiting.of(identity).take(1).ok_or(Error::TOO_MANY_REQUESTS)?;
+        let _place = self.waiting.of(identity).wait(1, Fit::Whole).await;
         let turn = Arc::clone(&self.turn).acquire_owned().await.map_err(|_| Error::STOPPED)?;
         // The turn lasts as long as the work, even if the caller leaves.
         self.threads.block_on(move || (work(), turn).0).await.ok_or(Error::STOPPED)

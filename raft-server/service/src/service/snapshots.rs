@@ -1,6 +1,7 @@
 //! The method Snapshot: the store as a file that etcd restores.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, stream};
@@ -11,8 +12,8 @@ use raft_server_store::{EtcdSnapshotError, ExportedFile, Waiting};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+use super::budgets::Fit;
 use super::caller::{Authorized, Caller};
-use super::identity_budgets::SNAPSHOTS_MAX;
 use super::state::Services;
 
 /// The name by which log filters select this file.
@@ -37,10 +38,7 @@ impl Services {
             let _ = self.read_barrier().await;
         }
         let authorized = self.permit(caller, may_save).await?;
-        let place = self.0.budgets.snapshots.take(1).ok_or_else(|| {
-            let text = format!("this member is saving {SNAPSHOTS_MAX} snapshots: try again later");
-            Error::new(Code::ResourceExhausted, text)
-        })?;
+        let place = Arc::clone(&self.0.budgets.snapshots).wait(1, Fit::Whole).await;
         let (parts, receiver) = mpsc::channel(1);
         let (services, caller) = (self.clone(), caller.clone());
         // A task of its own removes the file, also while the stream is not read.

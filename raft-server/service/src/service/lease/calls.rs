@@ -1,9 +1,11 @@
 //! The methods of the service Lease.
 
 use std::sync::{Arc, OnceLock};
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::stream::{self, FuturesOrdered};
 use futures_util::{Stream, StreamExt};
 use raft_server_store::access::Right;
 use raft_server_store::etcd_types::etcd::{
@@ -21,6 +23,7 @@ use ring::rand::{SystemRandom, generate};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+use crate::service::budgets::{Budget, Share};
 use crate::service::caller::Caller;
 use crate::service::keys::other_outcome;
 use crate::service::lease_time::clock::TTL_MAX;
@@ -34,6 +37,8 @@ const TTL_MIN: u64 = 2;
 /// The keep-alives of one stream that are in progress at a time, and those in one call to the leader.
 const STREAM_RENEWALS_MAX: usize = 8192;
 const CALL_RENEWALS_MAX: usize = 8192;
+/// The first keep-alive of a stream does not wait for the budget. So many may exceed it.
+const EXCESS_RENEWALS_MAX: usize = 65_536;
 /// The length of a lease in a list.
 const LISTED_LEASE_BYTES: usize = 12;
 /// How long a call waits for the end of a lease with many keys.
@@ -97,14 +102,35 @@ impl Services {
         R: Stream<Item = Result<LeaseRequest, Error>> + Send,
     {
         let stream = Arc::new((self.clone(), caller, OnceLock::new()));
-        let renew = move |request: Result<LeaseRequest, Error>| {
-            let stream = Arc::clone(&stream);
-            async move {
-                let (services, caller, logged_in) = &*stream;
-                services.renew(caller, logged_in, request?.id).await
+        let (mut requests, mut renewals) = (Box::pin(requests.fuse()), FuturesOrdered::new());
+        stream::poll_fn(move |cx| {
+            loop {
+                let budget = stream.2.get().map(|(_, budget): &(Caller, Arc<Budget>)| budget);
+                // Each stream may have one in progress, so those that are not read cannot stop it.
+                while (renewals.is_empty()
+                    || renewals.len() < STREAM_RENEWALS_MAX
+                        && budget.is_some_and(|it| !it.is_used_up()))
+                    && let Poll::Ready(Some(request)) = requests.poll_next_unpin(cx)
+                {
+                    let (mut share, stream) =
+                        (budget.map(|it| it.overdraw(1)), Arc::clone(&stream));
+                    renewals.push_back(async move {
+                        let (services, caller, logged_in) = &*stream;
+                        let renewed = async {
+                            services.renew(caller, logged_in, &mut share, request?.id).await
+                        };
+                        (renewed.await, share)
+                    });
+                }
+                return match renewals.poll_next_unpin(cx) {
+                    // The first one has found the budget, and may take long.
+                    Poll::Pending if budget.is_none() && stream.2.get().is_some() => continue,
+                    Poll::Ready(None) if !requests.is_done() => Poll::Pending,
+                    Poll::Ready(next) => Poll::Ready(next.map(|(renewed, _share)| renewed)),
+                    Poll::Pending => Poll::Pending,
+                };
             }
-        };
-        requests.map(renew).buffered(STREAM_RENEWALS_MAX)
+        })
     }
 
     /// The time that a lease has left; -1 if it does not exist.
@@ -177,16 +203,22 @@ impl Services {
     async fn renew(
         &self,
         caller: &Caller,
-        logged_in: &OnceLock<Caller>,
+        logged_in: &OnceLock<(Caller, Arc<Budget>)>,
+        share: &mut Option<Share>,
         id: i64,
     ) -> Result<LeaseKeepAliveResponse, Error> {
         self.prepare_store().await?;
-        let caller = logged_in.get().unwrap_or(caller);
+        let caller = logged_in.get().map_or(caller, |(caller, _)| caller);
         let authorized = self.permit(caller, |grants| grants.require(Right::WriteSome)).await?;
-        logged_in.get_or_init(|| caller.logged_in(&authorized));
-        let budget = self.0.budgets.keep_alives.of(&caller.identity(authorized.account.as_ref()));
-        // With another code, clients would give the lease up.
-        let _share = budget.take(1).ok_or_else(|| Error::unavailable(&Error::TOO_MANY_REQUESTS))?;
+        let (_, budget) = logged_in.get_or_init(|| {
+            let identity = caller.identity(authorized.account.as_ref());
+            (caller.logged_in(&authorized), self.0.budgets.keep_alives.of(&identity))
+        });
+        share.get_or_insert_with(|| budget.overdraw(1));
+        if budget.used() > Budget::max(budget).saturating_add(EXCESS_RENEWALS_MAX) {
+            // With another code, clients would give the lease up.
+            return Err(Error::unavailable(&Error::TOO_MANY_REQUESTS));
+        }
         let granted_at = || self.0.reader.tables(|it| Some(it.leases.get(id)?.granted_at));
         if !authorized.grants.is_unrestricted() && granted_at().is_none() {
             // The leader checks no rights, and this node may lack the keys of the lease. A longer wait would cost
