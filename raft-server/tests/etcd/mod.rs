@@ -24,3 +24,4 @@ mod released_types;
 mod restart;
 mod slow_clients;
 mod traces;
+mod unread;

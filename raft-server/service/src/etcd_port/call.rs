@@ -8,12 +8,12 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt};
 use raft_server_store::etcd_types::Error;
 
-use super::encoding::{Encoding, Message, StreamItem};
+use super::encoding::{Encoding, Message, PREFIX_BYTES, StreamItem};
 use super::input::Input;
 use super::output::{self, Response};
 use super::peer::Peer;
 use super::read_ahead::ReadAhead;
-use crate::service::{Caller, MethodCounters, Services, Share, WhenWoken};
+use crate::service::{Caller, Class, MethodCounters, Services, Share, UNCHARGED_BYTES, WhenWoken};
 
 /// Responses of a stream that are ready together are written together, up to this length.
 const CHUNK_BYTES_MAX: usize = 64 << 10;
@@ -65,9 +65,21 @@ impl Call {
     }
 
     pub(super) fn respond<M: Message>(&self, response: &M) -> Result<Response, Error> {
+        self.respond_in(Class::Call, response)
+    }
+
+    /// The same for a response that has had its room in another class.
+    pub(super) fn respond_in<M: Message>(
+        &self,
+        class: Class,
+        response: &M,
+    ) -> Result<Response, Error> {
         let mut bytes = Vec::new();
         self.encoding.encode(response, &mut bytes)?;
-        Ok(output::success(self.encoding, Some(self.charged(bytes)), None))
+        // The services know only the length in the binary form.
+        let is_json = self.encoding == Encoding::Json;
+        let length = if is_json { response.encoded_len() } else { bytes.len() - PREFIX_BYTES };
+        Ok(output::success(self.encoding, Some(self.charged(class.of_length(length), bytes)), None))
     }
 
     /// Responds with a stream, which ends with its first error. It is read only as fast as the client receives.
@@ -91,7 +103,11 @@ impl Call {
             {
                 failure = Some(error);
             }
-            while failure.is_none() && !has_ended && chunk.len() < chunk_bytes_max {
+            let is_full = |bytes| {
+                bytes >= chunk_bytes_max
+                    || bytes >= UNCHARGED_BYTES / 2 && self.peer.budget.has_many_streams()
+            };
+            while failure.is_none() && !has_ended && !is_full(chunk.len()) {
                 let Poll::Ready(next) = responses.poll_next_unpin(cx) else { break };
                 has_ended = next.is_none();
                 failure = next.and_then(|next| {
@@ -100,7 +116,12 @@ impl Call {
                 });
             }
             if !chunk.is_empty() {
-                return Poll::Ready(Some(Ok(output::charged(&self.peer, chunk, shares))));
+                return Poll::Ready(Some(Ok(output::charged(
+                    &self.peer,
+                    Class::Stream,
+                    chunk,
+                    shares,
+                ))));
             }
             if failure.is_some() || has_ended {
                 Poll::Ready(failure.clone().map(Err))
@@ -112,8 +133,8 @@ impl Call {
     }
 
     /// A chunk of the response.
-    pub(super) fn charged(&self, bytes: Vec<u8>) -> Bytes {
-        output::charged(&self.peer, bytes, Vec::new())
+    pub(super) fn charged(&self, class: Class, bytes: Vec<u8>) -> Bytes {
+        output::charged(&self.peer, class, bytes, Vec::new())
     }
 
     /// Waits until a call that may last long must end: its client turns to another member then.

@@ -36,8 +36,8 @@ const RESETS_MAX: usize = 4096;
 /// The same for streams that were reset because their client broke the protocol.
 const FAULTY_STREAMS_MAX: usize = 1024;
 const FRAME_BYTES_MAX: u32 = 16 << 10;
-/// While so many bytes of a stream wait for the socket, its next chunk is not passed on.
-const UNSENT_BYTES_MAX: usize = 400 << 10;
+/// While so many bytes of a stream wait for the socket, its next chunk is not made.
+const UNSENT_BYTES_MAX: usize = 4 << 10;
 
 /// Passes each request to `accept` until the connection ends. Once `closing` is ready, the client is told
 /// to begin no further ones.
@@ -117,7 +117,6 @@ pub(super) async fn answer(
 }
 
 async fn send_body(mut stream: SendStream<Bytes>, mut body: Body) -> Option<()> {
-    // The only chunk takes the same memory whether it waits here or in h2.
     let is_stream = body.is_stream();
     loop {
         let frame = poll_fn(|cx| match Pin::new(&mut body).poll_frame(cx) {
@@ -129,17 +128,18 @@ async fn send_body(mut stream: SendStream<Bytes>, mut body: Body) -> Option<()> 
             Some(Err(last)) => return stream.send_trailers(last.into_trailers().ok()?).ok(),
             None => return stream.send_data(Bytes::new(), true).ok(),
         };
-        if is_stream && !chunk.is_empty() {
-            // Not before there is a chunk: what is reserved is missing in the window of the connection.
-            stream.reserve_capacity(1);
-            while stream.capacity() == 0 {
-                poll_fn(|cx| stream.poll_capacity(cx)).await?.ok()?;
-            }
-        }
         let has_ended = body.is_end_stream();
         stream.send_data(chunk, has_ended).ok()?;
         if has_ended {
             return Some(());
+        }
+        if is_stream {
+            stream.reserve_capacity(1);
+            while stream.capacity() == 0 {
+                poll_fn(|cx| stream.poll_capacity(cx)).await?.ok()?;
+            }
+            // What an idle stream reserves is missing in the window of the connection.
+            stream.reserve_capacity(0);
         }
     }
 }
@@ -283,7 +283,7 @@ mod tests {
         let mut client = client(stream).await;
         let mut body = call(&mut client).await.unwrap().into_body();
         until_quiet().await;
-        assert_eq!(made.load(Ordering::Relaxed), 3, "two fill the window, and one waits");
+        assert_eq!(made.load(Ordering::Relaxed), 2, "they fill the window");
         let mut received = 0;
         while let Some(data) = body.data().await {
             let length = data.unwrap().len();

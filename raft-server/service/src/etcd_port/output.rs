@@ -16,7 +16,7 @@ use tonic::Status;
 use super::encoding::{Encoding, http_status, json_error, json_stream_error};
 use super::peer::Peer;
 use super::unsent::UnsentChunk;
-use crate::service::{Charge, CountedCall, SMALL_BYTES, Share};
+use crate::service::{Charge, Class, CountedCall, Share, UNCHARGED_BYTES};
 
 pub(super) type Response = hyper::Response<Body>;
 pub(super) type Chunks = BoxStream<'static, Result<Bytes, Error>>;
@@ -95,21 +95,22 @@ pub(super) fn page(
     response
 }
 
-/// A chunk that counts for the budgets of its client until it is written to the connection. It keeps `shares` as long.
-pub(super) fn charged(peer: &Peer, bytes: Vec<u8>, shares: Vec<Share>) -> Bytes {
-    if bytes.len() <= SMALL_BYTES {
+/// A chunk that counts for the budgets of its client until it is written to the connection. If it has `shares`, it
+/// counts for their budgets instead.
+pub(super) fn charged(peer: &Peer, class: Class, bytes: Vec<u8>, shares: Vec<Share>) -> Bytes {
+    if bytes.len() <= UNCHARGED_BYTES {
         return bytes.into();
     }
-    let charge = peer.budget.overdraw(bytes.len());
-    let budgets = shares.iter().map(Share::budget).chain([charge.shared_budget()]).collect();
-    let _unsent = peer.unsent.add(&bytes, budgets);
+    let charge = shares.is_empty().then(|| peer.budget.overdraw(class, bytes.len()));
+    let budgets = shares.iter().map(Share::budget).chain(charge.iter().map(Charge::shared_budget));
+    let _unsent = peer.unsent.add(&bytes, budgets.collect());
     Bytes::from_owner(Charged { _unsent, bytes, _charge: charge, _shares: shares })
 }
 
 struct Charged {
     _unsent: UnsentChunk,
     bytes: Vec<u8>,
-    _charge: Charge,
+    _charge: Option<Charge>,
     _shares: Vec<Share>,
 }
 

@@ -10,16 +10,16 @@ use raft_server_store::etcd_types::etcd::{
     KeyValue, RangeRequest, RangeResponse, RangeStreamResponse,
 };
 use raft_server_store::etcd_types::{Code, Error, check_range};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
 use super::call::Call;
 use super::encoding::{Encoding, prefix};
 use super::output::{self, Response};
-use crate::service::RangeParts;
+use crate::service::{Class, RangeParts};
 
 /// How long a client may take for one part. Meanwhile no compaction frees space.
-const PART_TIME_MAX: Duration = Duration::from_secs(30);
+const PART_TIME_MAX: Duration = Duration::from_secs(300);
 
 /// How the parts after the first one are written.
 enum Form {
@@ -34,7 +34,7 @@ enum Form {
 impl Call {
     pub(super) async fn range(self, request: RangeRequest) -> Result<Response, Error> {
         let (response, parts) = self.services().range(self.caller(), request).await?;
-        let Some(parts) = parts else { return self.respond(&response) };
+        let Some(parts) = parts else { return self.respond_in(Class::Range, &response) };
         let (encoding, mut first) = (self.encoding, Vec::new());
         if encoding == Encoding::Grpc {
             // Protocol buffers may be concatenated: later keys are appended to the first ones.
@@ -54,32 +54,38 @@ impl Call {
     pub(super) async fn range_stream(self, request: RangeRequest) -> Result<Response, Error> {
         check_stream(&request)?;
         let (mut response, parts) = self.services().range(self.caller(), request).await?;
-        let Some(parts) = parts else { return self.respond(&message(response)) };
+        let Some(parts) = parts else { return self.respond_in(Class::Range, &message(response)) };
         let (kvs, mut first) = (std::mem::take(&mut response.kvs), Vec::new());
         self.encoding.encode(&message(RangeResponse { kvs, ..Default::default() }), &mut first)?;
         Ok(self.respond_in_parts(first, parts, Form::Messages(response)))
     }
 
     fn respond_in_parts(self, first: Vec<u8>, parts: RangeParts, form: Form) -> Response {
-        let (encoding, first) = (self.encoding, self.charged(first));
+        let (encoding, first) = (self.encoding, self.charged(Class::Stream, first));
         // In a task, which gives the revision up if the client reads nothing.
-        let (sender, mut chunks) = mpsc::channel(1);
-        let writing = tokio::spawn(self.write_parts(parts, form, sender));
+        let (demand, demands) = mpsc::channel(1);
+        let writing = tokio::spawn(self.write_parts(parts, form, demands));
         let failure = stream::once(writing)
             .filter_map(|ended| async { ended.unwrap_or(Err(Error::STOPPED)).err().map(Err) });
-        let rest = stream::poll_fn(move |cx| chunks.poll_recv(cx)).map(Ok).chain(failure);
+        let chunks = stream::unfold(demand, |demand| async {
+            let (sender, chunk) = oneshot::channel();
+            demand.send(sender).await.ok()?;
+            Some((Ok(chunk.await.ok()?), demand))
+        });
+        let rest = chunks.chain(failure);
         output::success(encoding, Some(first), Some(rest.boxed()))
     }
 
+    /// Reads each part only when the client has received the one before.
     async fn write_parts(
         self,
         mut parts: RangeParts,
         form: Form,
-        chunks: mpsc::Sender<Bytes>,
+        mut demands: mpsc::Receiver<oneshot::Sender<Bytes>>,
     ) -> Result<(), Error> {
         while !parts.has_ended() {
-            let room = timeout(PART_TIME_MAX, chunks.reserve()).await.ok().and_then(Result::ok);
-            let room = room.ok_or(Error::TIMED_OUT)?;
+            let demand = timeout(PART_TIME_MAX, demands.recv()).await.ok().flatten();
+            let demand = demand.ok_or(Error::TIMED_OUT)?;
             let (kvs, mut chunk) = (parts.next().await?.unwrap_or_default(), Vec::new());
             match &form {
                 Form::Fields => chunk = RangeResponse { kvs, ..Default::default() }.encode_to_vec(),
@@ -96,7 +102,8 @@ impl Call {
                     self.encoding.encode(&message(RangeResponse { kvs, ..others }), &mut chunk)?;
                 }
             }
-            room.send(self.charged(chunk));
+            // It fails only if the client has left.
+            let _ = demand.send(self.charged(Class::Stream, chunk));
         }
         Ok(())
     }

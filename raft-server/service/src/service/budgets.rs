@@ -16,6 +16,8 @@ pub(crate) struct Budget {
     max: usize,
     /// The callers of [`Budget::wait`]. The one that has `turn` waits for `freed`.
     waiting: AtomicUsize,
+    /// How many of them have got their share.
+    served: AtomicUsize,
     turn: tokio::sync::Mutex<()>,
     freed: Notify,
 }
@@ -41,8 +43,8 @@ struct Waiter<'a>(&'a Budget);
 
 impl Budget {
     pub(crate) fn new(max: usize) -> Arc<Self> {
-        let (used, waiting, turn, freed) = Default::default();
-        Arc::new(Self { used, max, waiting, turn, freed })
+        let (used, waiting, served, turn, freed) = Default::default();
+        Arc::new(Self { used, max, waiting, served, turn, freed })
     }
 
     /// `None` if the budget is used up. The last share may exceed it.
@@ -63,6 +65,7 @@ impl Budget {
         let _turn = self.turn.lock().await;
         loop {
             if let Some(share) = self.take_if_free(amount, fit) {
+                self.served.fetch_add(1, SeqCst);
                 return share;
             }
             self.freed.notified().await;
@@ -78,6 +81,11 @@ impl Budget {
     /// The sum of its shares.
     pub(crate) fn used(&self) -> usize {
         self.used.load(SeqCst)
+    }
+
+    /// It rises while the callers of [`Budget::wait`] advance.
+    pub(crate) fn served(&self) -> usize {
+        self.served.load(SeqCst)
     }
 
     pub(crate) const fn max(&self) -> usize {

@@ -27,7 +27,7 @@ impl Services {
         self.permit_administration(caller, PURPOSE).await?;
         let mut room = Room::of(caller);
         if request.lists_leases {
-            room.wait(self.0.reader.tables(|it| it.leases.len()) * LISTED_LEASE_BYTES).await?;
+            room.wait(self.0.reader.tables(|it| it.leases.len()) * LISTED_LEASE_BYTES).await;
         }
         let state = self.0.reader.tables(|tables| {
             let following = tables.following.unwrap_or_default();

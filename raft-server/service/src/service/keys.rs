@@ -23,6 +23,7 @@ use tokio::time::{sleep, timeout};
 
 use super::caller::{Authorized, Caller};
 use super::gate::Candidate;
+use super::message_budgets::Class;
 use super::read_threads::{ReadKind, Turn};
 use super::room::Room;
 use super::state::{Services, ended};
@@ -38,6 +39,8 @@ pub struct RangeParts {
     services: Services,
     rest: Option<RangeRest>,
     bytes: usize,
+    /// The length of the last part. It keeps as much room while it reads the next one.
+    part_bytes: usize,
     room: Room,
     /// Who reads which keys: the right may be revoked between two parts.
     reader: (Caller, Authorized),
@@ -56,7 +59,7 @@ impl Services {
         self.prepare_read(request.serializable).await?;
         let may_read = |grants: &Grants| grants.permit_read(&request.key, &request.range_end);
         let authorized = self.permit(caller, may_read).await?;
-        let mut room = Room::of(caller);
+        let mut room = Room::in_class(caller, Class::Range);
         let in_memory = self.0.reader.etcd_range_in_memory(&request).map_err(CallError::from)?;
         let (mut response, rest) = match in_memory.filter(|it| room.keep(it.encoded_len())) {
             Some(response) => (response, None),
@@ -75,13 +78,15 @@ impl Services {
             RangeParts {
                 services: self.clone(),
                 bytes: rest.bytes(),
+                part_bytes: response.encoded_len(),
                 rest: Some(rest),
                 room,
                 reader: (caller.clone(), authorized),
                 keys: (request.key.clone(), request.range_end.clone()),
             }
         };
-        Ok((response, rest.map(parts)))
+        let parts = rest.map(parts);
+        Ok((response, parts))
     }
 
     /// Sets a key.
@@ -214,8 +219,14 @@ impl Services {
         };
         let (mut turn, mut bytes) = (first_turn().await?, 0);
         loop {
-            let has_room = match &turn {
+            let has_room = match &mut turn {
                 ControlFlow::Break((first, rest)) => {
+                    if let Some(rest) = rest {
+                        room.turn_into_stream();
+                        if room.is_scarce() {
+                            rest.take_back(&mut first.kvs);
+                        }
+                    }
                     bytes = first.encoded_len() + rest.as_ref().map_or(0, RangeRest::kept_bytes);
                     room.keep(bytes)
                 }
@@ -227,7 +238,7 @@ impl Services {
             };
             if !has_room {
                 drop(turn);
-                room.wait(bytes).await?;
+                room.wait(bytes).await;
                 turn = first_turn().await?;
                 continue;
             }
@@ -256,6 +267,9 @@ impl RangeParts {
     /// The next keys; `None` after the last ones.
     pub async fn next(&mut self) -> Result<Option<Vec<KeyValue>>, Error> {
         while let Some(mut rest) = self.rest.take() {
+            // It does not wait: a sorted range holds room, and others may wait for that.
+            self.room.keep(rest.kept_bytes() + self.part_bytes);
+            rest.set_short_parts(self.room.is_scarce());
             let read = self
                 .services
                 .0
@@ -270,6 +284,7 @@ impl RangeParts {
             self.room.keep(rest.kept_bytes());
             self.rest = Some(rest).filter(|rest| !rest.has_ended());
             if !kvs.is_empty() {
+                self.part_bytes = kvs.iter().map(Message::encoded_len).sum();
                 return Ok(Some(kvs));
             }
         }

@@ -5,6 +5,8 @@
 //! largest possible response, and the [gate](super::gate) an estimate for commands of etcd's API. The charge is
 //! corrected once the size is known. While a budget is exhausted, requests wait.
 //!
+//! Responses that a client does not read keep their charge. So the etcd port has [classes](Class) with separate budgets.
+//!
 //! Small responses are not charged: the number of requests in flight bounds them.
 
 use std::sync::Arc;
@@ -17,11 +19,41 @@ use super::usage::Usage;
 /// The largest response of the native port that is not charged, in bytes of keys and values.
 const UNCHARGED_BYTES_MAX: u64 = 1 << 10;
 
+/// The longest response in the class of short ones.
+const SHORT_BYTES_MAX: usize = 128 << 10;
+/// The quarters of the limits that the budgets of calls, of short responses and of streams have.
+const QUARTERS: [usize; 3] = [4, 1, 3];
+
+/// What a response waits behind. No response waits for one that has other budgets.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Class {
+    /// The only response of a call.
+    Call,
+    /// The same budgets for a range, which may exceed that of its connection.
+    Range,
+    /// A short response of either.
+    Short,
+    /// A part of a large range, or a response of a stream.
+    Stream,
+}
+
+/// The budgets of one class of a connection.
+#[derive(Debug)]
+struct ClassBudgets {
+    own: Arc<Budget>,
+    /// Half the size of `shared`. The connections of the identity use it before their own budgets, so that one with
+    /// unread responses goes on, and yet cannot take everything.
+    spare: Arc<Budget>,
+    /// Of the identity. It is acquired last: a request that holds a part of it waits for no other part.
+    shared: Arc<Budget>,
+}
+
 /// The budgets of all connections of a node.
 #[derive(Debug)]
 pub(crate) struct MessageBudgets {
     connection_bytes_max: usize,
-    responses: ByIdentity,
+    /// The spare and the shared budget of each class.
+    responses: [[ByIdentity; 2]; 3],
     /// With and without a reservation.
     requests: [ByIdentity; 2],
     usage: Arc<Usage>,
@@ -34,9 +66,7 @@ pub(crate) struct BudgetExhausted;
 /// The budgets of one connection.
 #[derive(Debug)]
 pub(crate) struct ConnectionBudget {
-    /// Its own, and that of its identity. Every caller acquires in this order: a request that holds space of the
-    /// second waits for nothing else.
-    responses: [Arc<Budget>; 2],
+    responses: [ClassBudgets; 3],
     requests: Arc<RequestBudget>,
 }
 
@@ -56,7 +86,10 @@ impl MessageBudgets {
     ) -> Self {
         Self {
             connection_bytes_max: connection_bytes_max.max(1),
-            responses: ByIdentity::new(identity_bytes_max.max(1)),
+            responses: QUARTERS.map(|quarters| {
+                let bytes_max = part_of(identity_bytes_max, quarters);
+                [bytes_max / 2, bytes_max].map(ByIdentity::new)
+            }),
             requests: [identity_request_bytes_max.max(1); 2].map(ByIdentity::new),
             usage: Arc::default(),
         }
@@ -71,13 +104,27 @@ impl MessageBudgets {
         let [reserved, unreserved] = self.requests.each_ref().map(|it| it.of(identity));
         let usage = Arc::clone(&self.usage);
         ConnectionBudget {
-            responses: [Budget::new(self.connection_bytes_max), self.responses.of(identity)],
+            responses: std::array::from_fn(|class| {
+                let [spare, shared] = self.responses[class].each_ref().map(|it| it.of(identity));
+                let own = Budget::new(part_of(self.connection_bytes_max, QUARTERS[class]));
+                ClassBudgets { own, spare, shared }
+            }),
             requests: Arc::new(RequestBudget {
                 reserved,
                 unreserved,
                 usage,
                 turn: Default::default(),
             }),
+        }
+    }
+}
+
+impl Class {
+    /// The class of such a response with this length.
+    pub(crate) const fn of_length(self, bytes: usize) -> Self {
+        match self {
+            Self::Call | Self::Range if bytes <= SHORT_BYTES_MAX => Self::Short,
+            Self::Call | Self::Range | Self::Short | Self::Stream => self,
         }
     }
 }
@@ -91,46 +138,85 @@ impl ConnectionBudget {
     /// Waits until the whole of a response of the native port fits. `None` if it is small.
     pub(crate) async fn charge(&self, bytes: u64) -> Option<Charge> {
         let bytes = self.chargeable(bytes)?;
-        match self.try_take(bytes, Fit::Whole) {
+        match self.try_take(Class::Call, bytes, Fit::Whole) {
             Some(charge) => Some(charge),
             // The future is large, and most requests do not wait.
-            None => Some(Box::pin(self.wait(bytes, Fit::Whole)).await),
+            None => Some(Box::pin(self.wait(Class::Call, bytes, Fit::Whole)).await),
         }
     }
 
     /// The same without waiting.
     pub(crate) fn try_charge(&self, bytes: u64) -> Result<Option<Charge>, BudgetExhausted> {
         let Some(bytes) = self.chargeable(bytes) else { return Ok(None) };
-        self.try_take(bytes, Fit::Whole).ok_or(BudgetExhausted).map(Some)
+        self.try_take(Class::Call, bytes, Fit::Whole).ok_or(BudgetExhausted).map(Some)
     }
 
     /// `None` if a budget has no room.
-    pub(crate) fn try_take(&self, bytes: usize, fit: Fit) -> Option<Charge> {
-        let [own, shared] = &self.responses;
-        Some(self.charged([own.try_take(bytes, fit)?, shared.try_take(bytes, fit)?], bytes))
+    pub(crate) fn try_take(&self, class: Class, bytes: usize, fit: Fit) -> Option<Charge> {
+        let first = self.try_take_first(class, bytes, fit)?;
+        Some(self.charged([first, self.budgets(class).shared.try_take(bytes, fit)?], bytes))
     }
 
-    /// Waits until both budgets have room, in the order of the calls.
-    pub(crate) async fn wait(&self, bytes: usize, fit: Fit) -> Charge {
-        let take = async |budget: &Arc<Budget>| {
-            if let Some(share) = budget.try_take(bytes, fit) {
-                return share;
+    /// Waits until the budgets have room, in the order of the calls.
+    pub(crate) async fn wait(&self, class: Class, bytes: usize, fit: Fit) -> Charge {
+        let ClassBudgets { own, spare, shared } = self.budgets(class);
+        let count = || self.requests.usage.waits.fetch_add(1, Ordering::Relaxed);
+        let wait = |budget: &Arc<Budget>| Arc::clone(budget).wait(bytes, fit);
+        let first = if let Some(share) = self.try_take_first(class, bytes, fit) {
+            share
+        } else {
+            count();
+            tokio::select! {
+                biased;
+                share = wait(spare), if class != Class::Call => share,
+                share = wait(own) => share,
             }
-            self.requests.usage.waits.fetch_add(1, Ordering::Relaxed);
-            Arc::clone(budget).wait(bytes, fit).await
         };
-        let [own, shared] = &self.responses;
-        self.charged([take(own).await, take(shared).await], bytes)
+        let second = if let Some(share) = shared.try_take(bytes, fit) {
+            share
+        } else {
+            count();
+            wait(shared).await
+        };
+        self.charged([first, second], bytes)
     }
 
     /// Charges a response that is in memory already.
-    pub(crate) fn overdraw(&self, bytes: usize) -> Charge {
-        self.charged(self.responses.each_ref().map(|budget| budget.overdraw(bytes)), bytes)
+    pub(crate) fn overdraw(&self, class: Class, bytes: usize) -> Charge {
+        let ClassBudgets { own, spare, shared } = self.budgets(class);
+        let first = if class == Class::Call || spare.is_used_up() { own } else { spare };
+        self.charged([first, shared].map(|budget| budget.overdraw(bytes)), bytes)
+    }
+
+    /// Whether streams should hold as little as they can: they use a sixteenth of the budget of their identity.
+    pub(crate) fn has_many_streams(&self) -> bool {
+        let shared = &self.budgets(Class::Stream).shared;
+        shared.used() >= Budget::max(shared) / 16
+    }
+
+    /// It changes while the calls that wait in a class advance.
+    pub(crate) fn progress(&self, class: Class) -> [usize; 3] {
+        let ClassBudgets { own, spare, shared } = self.budgets(class);
+        [own, spare, shared].map(|budget| budget.served())
+    }
+
+    fn try_take_first(&self, class: Class, bytes: usize, fit: Fit) -> Option<Share> {
+        let ClassBudgets { own, spare, .. } = self.budgets(class);
+        let spare = (class != Class::Call).then(|| spare.try_take(bytes, fit));
+        spare.flatten().or_else(|| own.try_take(bytes, fit))
+    }
+
+    const fn budgets(&self, class: Class) -> &ClassBudgets {
+        match class {
+            Class::Call | Class::Range => &self.responses[0],
+            Class::Short => &self.responses[1],
+            Class::Stream => &self.responses[2],
+        }
     }
 
     /// The bytes to charge for a response of that size; `None` if it is small.
     fn chargeable(&self, bytes: u64) -> Option<usize> {
-        let [own, shared] = &self.responses;
+        let ClassBudgets { own, shared, .. } = self.budgets(Class::Call);
         let bytes_max = Budget::max(own).min(Budget::max(shared));
         (bytes > UNCHARGED_BYTES_MAX)
             .then(|| usize::try_from(bytes).unwrap_or(usize::MAX).min(bytes_max))
@@ -174,6 +260,10 @@ impl Drop for Charge {
     }
 }
 
+fn part_of(bytes: usize, quarters: usize) -> usize {
+    (bytes - bytes / 4 * (4 - quarters)).max(1)
+}
+
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;
@@ -192,7 +282,8 @@ mod tests {
     fn only_the_largest_charge_grows_beyond_the_budget() {
         let budgets = budgets(10_000, 100_000);
         let connection = budgets.connection("a");
-        let [mut first, second] = [(); 2].map(|()| connection.try_take(2_000, Fit::Any).unwrap());
+        let [mut first, second] =
+            [(); 2].map(|()| connection.try_take(Class::Call, 2_000, Fit::Any).unwrap());
         assert!(first.may_grow() && second.may_grow());
         first.resize(10_000);
         assert!(first.may_grow() && !second.may_grow());
@@ -211,7 +302,8 @@ mod tests {
         assert_eq!(charged(&budgets), 8_000);
         drop((first, second));
         assert_eq!(charged(&budgets), 0);
-        assert_eq!(connection.responses.each_ref().map(|budget| budget.used()), [0, 0]);
+        let ClassBudgets { own, shared, .. } = connection.budgets(Class::Call);
+        assert_eq!([own.used(), shared.used()], [0, 0]);
         assert_eq!(budgets.usage.charged_bytes_peak.load(Ordering::Relaxed), 8_000);
         assert_eq!(budgets.usage.waits.load(Ordering::Relaxed), 1);
     }
@@ -270,14 +362,33 @@ mod tests {
         assert!(connection.try_charge(UNCHARGED_BYTES_MAX + 1).is_err());
     }
 
+    #[test]
+    fn unread_responses_of_one_class_stop_no_other_class_and_no_other_connection() {
+        const CLASSES: [Class; 3] = [Class::Range, Class::Short, Class::Stream];
+        for (class, bytes_max) in CLASSES.into_iter().zip([44_000, 11_000, 33_000]) {
+            let budgets = budgets(4_000, 80_000);
+            let (unread, other) = (budgets.connection("a"), budgets.connection("a"));
+            let _all: Vec<_> =
+                std::iter::from_fn(|| unread.try_take(class, 500, Fit::Any)).collect();
+            assert_eq!(charged(&budgets), bytes_max);
+            let mut waiting = Box::pin(unread.wait(class, 500, Fit::Any));
+            assert!(waiting.as_mut().now_or_never().is_none());
+            assert!(other.try_take(class, 500, Fit::Any).is_some());
+            assert_eq!(
+                CLASSES.map(|it| unread.try_take(it, 1, Fit::Any).is_none()),
+                CLASSES.map(|it| it == class)
+            );
+        }
+    }
+
     /// Otherwise a stream that is not read would keep a large write of its connection waiting for ever.
     #[test]
     fn room_is_found_beside_responses_that_overdraw_the_budget() {
         let budgets = budgets(10_000, 100_000);
         let connection = budgets.connection("a");
-        let _unread = connection.overdraw(9_999);
-        let large = connection.wait(50_000, Fit::Any).now_or_never().unwrap();
-        let mut next = Box::pin(connection.wait(1, Fit::Any));
+        let _unread = connection.overdraw(Class::Call, 9_999);
+        let large = connection.wait(Class::Call, 50_000, Fit::Any).now_or_never().unwrap();
+        let mut next = Box::pin(connection.wait(Class::Call, 1, Fit::Any));
         assert!(next.as_mut().now_or_never().is_none());
         drop(large);
         assert!(next.now_or_never().is_some());

@@ -4,35 +4,55 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use raft_server_store::etcd_types::Error;
-use tokio::time::timeout;
 
 use super::budgets::Fit;
 use super::caller::Caller;
-use super::message_budgets::{Charge, ConnectionBudget};
-use super::request_space::SMALL_BYTES;
+use super::message_budgets::{Charge, Class, ConnectionBudget};
+use super::patience::while_moving;
 
-/// How long a call waits until its client has received earlier responses.
-const WAIT_MAX: Duration = Duration::from_secs(30);
+/// Responses up to this length count for no budget: their streams take as much.
+pub(crate) const UNCHARGED_BYTES: usize = 4 << 10;
+/// A write gives up if its client receives no earlier response for so long: it holds space that other requests need.
+const WRITE_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Holds room until it is dropped. The port charges the encoded response at once after that.
 #[derive(Debug)]
 pub(super) struct Room {
     /// `None` for a caller without a connection.
     budget: Option<Arc<ConnectionBudget>>,
-    charge: Option<Charge>,
+    class: Class,
+    /// With the class for its length.
+    charge: Option<(Class, Charge)>,
 }
 
 impl Room {
     pub(super) fn of(caller: &Caller) -> Self {
-        Self { budget: caller.budget().cloned(), charge: None }
+        Self::in_class(caller, Class::Call)
+    }
+
+    pub(super) fn in_class(caller: &Caller, class: Class) -> Self {
+        Self { budget: caller.budget().cloned(), class, charge: None }
+    }
+
+    /// The response is sent in parts.
+    pub(super) fn turn_into_stream(&mut self) {
+        self.class = Class::Stream;
+        self.charge.take_if(|(class, _)| *class != Class::Stream);
+    }
+
+    /// Whether the parts of a response should be short.
+    pub(super) fn is_scarce(&self) -> bool {
+        self.budget.as_ref().is_some_and(|budget| budget.has_many_streams())
     }
 
     /// Holds so many bytes from now on. Returns false if it has no room yet, and there is none.
     pub(super) fn keep(&mut self, bytes: usize) -> bool {
+        let class = self.class.of_length(bytes);
+        self.charge.take_if(|(before, _)| *before == Class::Short && class != Class::Short);
         match (&mut self.charge, &self.budget) {
-            (Some(charge), _) => charge.resize(bytes),
-            (None, Some(budget)) if bytes > SMALL_BYTES => {
-                self.charge = budget.try_take(bytes, Fit::Any);
+            (Some((_, charge)), _) => charge.resize(bytes),
+            (None, Some(budget)) if bytes > UNCHARGED_BYTES => {
+                self.charge = budget.try_take(class, bytes, Fit::Any).map(|charge| (class, charge));
                 return self.charge.is_some();
             }
             (None, _) => {}
@@ -42,24 +62,32 @@ impl Room {
 
     /// The same for a response that will grow further. It gives its room up if others have used up a budget.
     pub(super) fn grow(&mut self, bytes: usize) -> bool {
-        self.charge.take_if(|charge| !charge.may_grow()).is_none() && self.keep(bytes)
+        self.charge.take_if(|(_, charge)| !charge.may_grow()).is_none() && self.keep(bytes)
     }
 
     /// Waits until it holds so many bytes.
-    pub(super) async fn wait(&mut self, bytes: usize) -> Result<(), Error> {
+    pub(super) async fn wait(&mut self, bytes: usize) {
         if !self.keep(bytes)
             && let Some(budget) = &self.budget
         {
-            let charge = Box::pin(timeout(WAIT_MAX, budget.wait(bytes, Fit::Any))).await;
-            self.charge = Some(charge.map_err(|_| Error::TOO_MANY_REQUESTS)?);
+            let class = self.class.of_length(bytes);
+            self.charge = Some((class, Box::pin(budget.wait(class, bytes, Fit::Any)).await));
         }
-        Ok(())
     }
 
-    /// Waits for room for so many bytes, and hands it over.
+    /// Waits for room for the output of a write, and hands it over.
     pub(super) async fn into_charge(mut self, bytes: u64) -> Result<Option<Charge>, Error> {
-        self.wait(usize::try_from(bytes).unwrap_or(usize::MAX)).await?;
-        Ok(self.charge)
+        let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
+        if !self.keep(bytes)
+            && let Some(budget) = &self.budget
+        {
+            let class = self.class.of_length(bytes);
+            let (progress, charge) =
+                (|| budget.progress(class), || budget.wait(class, bytes, Fit::Any));
+            let charge = Box::pin(while_moving(WRITE_PATIENCE, progress, charge())).await;
+            return charge.ok_or(Error::TOO_MANY_REQUESTS).map(Some);
+        }
+        Ok(self.charge.map(|(_, charge)| charge))
     }
 
     /// Reads once more, in its turn, if there is no room for the result.
@@ -75,7 +103,7 @@ impl Room {
                 return Ok(result);
             }
             drop(result);
-            self.wait(bytes).await?;
+            self.wait(bytes).await;
         }
     }
 }

@@ -19,6 +19,8 @@ use crate::storage::lookup::Record;
 
 /// The memory of one part of a response, approximately.
 const PART_BYTES: usize = if cfg!(test) { 8 << 10 } else { 2 << 20 };
+/// The same while memory is short.
+const SHORT_PART_BYTES: usize = PART_BYTES / 32;
 
 /// A range whose keys are being selected and counted.
 #[doc(hidden)]
@@ -41,6 +43,7 @@ pub struct RangeRest {
     kept_bytes: usize,
     tail_keys: usize,
     bytes: usize,
+    has_short_parts: bool,
 }
 
 type Ended = (RangeResponse, Option<RangeRest>);
@@ -136,6 +139,7 @@ impl RangeRead {
             kept_bytes,
             tail_keys,
             bytes,
+            has_short_parts: false,
         };
         let kvs = rest.next_selected()?;
         rest.bytes -= prost::encoding::message::encoded_len_repeated(2, &kvs);
@@ -156,6 +160,28 @@ impl RangeRest {
         self.kept_bytes
     }
 
+    /// Shortens the first part of a range in the order of the keys. The keys that it loses are read again.
+    pub fn take_back(&mut self, first: &mut Vec<KeyValue>) {
+        let is_next = self.selected.is_empty() && self.tail_keys > 0;
+        let Some(rest) = self.scan.rest.as_mut().filter(|_| is_next) else { return };
+        let mut bytes = 0;
+        let last = first.iter().position(|kv| {
+            bytes += size_of::<KeyValue>() + kv.key.len() + kv.value.len();
+            bytes >= SHORT_PART_BYTES
+        });
+        let lost = first.split_off(last.map_or(first.len(), |last| last + 1));
+        if let Some(next) = lost.first() {
+            rest.start = next.key.clone();
+            self.tail_keys += lost.len();
+            self.bytes += prost::encoding::message::encoded_len_repeated(2, &lost);
+        }
+    }
+
+    /// Whether the next parts of such a range are short.
+    pub const fn set_short_parts(&mut self, has_short_parts: bool) {
+        self.has_short_parts = has_short_parts;
+    }
+
     pub fn has_ended(&self) -> bool {
         self.selected.is_empty() && self.tail_keys == 0
     }
@@ -166,8 +192,9 @@ impl RangeRest {
             return self.next_selected();
         }
         let (mut kvs, mut bytes) = (Vec::new(), 0);
+        let part_bytes = if self.has_short_parts { SHORT_PART_BYTES } else { PART_BYTES };
         let _ = self.scan.read_on(&self.database, work, None, |key, version| {
-            if bytes >= PART_BYTES || self.tail_keys == 0 {
+            if bytes >= part_bytes || self.tail_keys == 0 {
                 return ControlFlow::Break(());
             }
             if let Some(version) = version.filter(|version| self.request.passes(version)) {

@@ -175,7 +175,7 @@ impl Services {
         self.permit(caller, |_| Ok(())).await?;
         let count = self.0.reader.tables(|tables| tables.leases.len());
         let mut room = Room::of(caller);
-        room.wait(count * LISTED_LEASE_BYTES).await?;
+        room.wait(count * LISTED_LEASE_BYTES).await;
         let leases = self.0.reader.tables(|tables| {
             tables.leases.granted_from(0).map(|lease| LeaseStatus { id: lease.id }).collect()
         });

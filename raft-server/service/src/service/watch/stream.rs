@@ -262,7 +262,7 @@ impl WatchStream {
         // After the items are taken: they may have been written after a revocation.
         self.watches.check_rights();
         let has_items = !self.items.is_empty();
-        let mut has_reported = false;
+        let (mut has_reported, mut bytes) = (false, 0);
         for _ in 0..ITEMS_MAX {
             if !has_reported && self.items.front().is_none_or(|item| item.at > self.complete) {
                 has_reported = true;
@@ -271,10 +271,13 @@ impl WatchStream {
             let Some(Item { watch, at, events, shares }) = self.items.pop_front() else { break };
             if let Some(events) = events {
                 let is_large = events.bytes > SMALL_BYTES;
+                bytes += events.bytes;
                 self.watches.send_shared(watch, at, events);
                 if is_large {
                     self.watches
                         .keep_until_sent(shares.map(|[_of_stream, of_identity]| of_identity));
+                }
+                if bytes > SMALL_BYTES {
                     break;
                 }
             } else if let Some(behind) = self.watches.by_serial.get_mut(&watch) {

@@ -235,6 +235,10 @@ fn check_range(reader: &KvReader, model: &Model, rng: &mut Rng) -> bool {
             ControlFlow::Continue(unfinished) => read = unfinished,
         }
     };
+    if let Some(rest) = rest.as_mut().filter(|_| work.keys.is_multiple_of(2)) {
+        rest.take_back(&mut response.kvs);
+        rest.set_short_parts(true);
+    }
     response.header = None;
     let announced = response.encoded_len() + rest.as_ref().map_or(0, |rest| rest.bytes());
     let has_parts = rest.is_some();
