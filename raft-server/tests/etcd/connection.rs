@@ -112,6 +112,12 @@ impl Connection {
             .map_or_else(|| Ok(Responses(body, BytesMut::new())), Err)
     }
 
+    /// The body of a page, once its head has arrived.
+    pub(super) async fn page(&mut self, path: &str) -> Incoming {
+        let request = hyper::Request::get(format!("http://localhost{path}")).body(Full::default());
+        self.0.send_request(request.unwrap()).await.unwrap().into_body()
+    }
+
     pub(super) async fn put(&mut self, key: String, length: usize) -> Result<PutResponse, Status> {
         self.call(
             "KV/Put",

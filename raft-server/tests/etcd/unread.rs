@@ -1,16 +1,18 @@
 //! Responses that their client does not read.
 
 use futures_util::future::join_all;
+use http_body_util::BodyExt;
 use raft_server::kv::messages::etcd::watch_request::Request;
 use raft_server::kv::messages::etcd::{
-    RangeRequest, RangeResponse, RangeStreamResponse, WatchCreateRequest, WatchRequest,
+    LeaderRequest, LeaderResponse, RangeRequest, RangeResponse, RangeStreamResponse,
+    WatchCreateRequest, WatchRequest,
 };
 use tokio::time::timeout;
 use tonic::Code;
 
 use super::connection::Connection;
 use super::nodes::Nodes;
-use crate::process::poll::PATIENCE;
+use crate::process::poll::{PATIENCE, until_blocking};
 use crate::runtime::runtime;
 
 fn range(key: &'static str, range_end: &'static str) -> RangeRequest {
@@ -58,4 +60,66 @@ fn unread_ranges_and_watches_hold_up_no_other_call_of_their_connection() {
         }
     };
     runtime().block_on(async { timeout(PATIENCE, test).await.expect("no call waits") });
+}
+
+/// One connection may have 192 KiB and 768 KiB of them in memory.
+const SMALL_BUDGETS: &str =
+    "limit_connection_response_bytes = \"256KiB\"\nlimit_identity_response_bytes = \"2MiB\"\n";
+
+/// Waits until responses have had to wait, and checks the memory that the others take.
+fn expect_budget_to_be_reached(nodes: &Nodes) {
+    let metric = |name: &str| {
+        let page = nodes.send(1, "GET /metrics HTTP/1.0", "").text();
+        page.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok()).unwrap()
+    };
+    let has_waited = || (metric("raft_client_response_waits_total") > 0).then_some(());
+    until_blocking(has_waited, || nodes.cluster.log(1));
+    let bytes = metric("raft_client_response_bytes ");
+    assert!((512 << 10..3 << 19).contains(&bytes), "{bytes}");
+}
+
+#[test]
+fn unread_pages_wait_for_the_budget_and_arrive_whole() {
+    let (nodes, runtime) = (Nodes::started_with(1, SMALL_BUDGETS), runtime());
+    let pages = runtime.block_on(async {
+        let (mut connection, mut pages) = (Connection::plain(&nodes, 1, 1 << 12).await, Vec::new());
+        for _ in 0..100 {
+            pages.push(connection.page("/metrics").await);
+        }
+        connection.put("a".into(), 1).await.unwrap();
+        pages
+    });
+    expect_budget_to_be_reached(&nodes);
+    for page in runtime.block_on(join_all(pages.into_iter().map(BodyExt::collect))) {
+        assert!(
+            String::from_utf8_lossy(&page.unwrap().to_bytes()).contains("etcd_server_has_leader 1")
+        );
+    }
+}
+
+#[test]
+fn unread_observers_wait_for_the_budget_and_miss_nothing() {
+    const LENGTHS: [usize; 4] = [1, 15_000, 15_001, 2];
+    let (nodes, runtime) = (Nodes::started_with(1, SMALL_BUDGETS), runtime());
+    let observers = runtime.block_on(async {
+        let (mut connection, mut observers) =
+            (Connection::plain(&nodes, 1, 1 << 12).await, Vec::new());
+        connection.put("e/1".into(), 0).await.unwrap();
+        for _ in 0..200 {
+            let request = [LeaderRequest { name: "e".into() }];
+            observers
+                .push(connection.stream("v3electionpb.Election/Observe", &request).await.unwrap());
+            observers.last_mut().unwrap().next::<LeaderResponse>().await;
+        }
+        for length in LENGTHS {
+            connection.put("e/1".into(), length).await.unwrap();
+        }
+        observers
+    });
+    expect_budget_to_be_reached(&nodes);
+    runtime.block_on(join_all(observers.into_iter().map(async |mut observer| {
+        for length in LENGTHS {
+            assert_eq!(observer.next::<LeaderResponse>().await.kv.unwrap().value.len(), length);
+        }
+    })));
 }

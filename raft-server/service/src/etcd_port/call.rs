@@ -87,14 +87,31 @@ impl Call {
         self,
         responses: impl Stream<Item = Result<M, Error>> + Send + 'static,
     ) -> Response {
-        let (encoding, mut responses) = (self.encoding, Box::pin(responses.fuse()));
-        let (mut interruption, mut failure) = (Box::pin(self.interruption()), None);
-        let mut when_woken = WhenWoken::new();
-        let chunk_bytes_max = match encoding {
+        let chunk_bytes_max = match self.encoding {
             Encoding::Grpc => CHUNK_BYTES_MAX,
             // Clients decode each chunk of HTTP as one message.
             Encoding::Json => 1,
         };
+        self.respond_in_chunks(responses, chunk_bytes_max)
+    }
+
+    /// The same for a stream that waits for room. It begins no response before the client has received the last one:
+    /// it would not be polled meanwhile, and would keep its place in the queue.
+    pub(super) fn respond_singly<M: StreamItem>(
+        self,
+        responses: impl Stream<Item = Result<M, Error>> + Send + 'static,
+    ) -> Response {
+        self.respond_in_chunks(responses, 1)
+    }
+
+    fn respond_in_chunks<M: StreamItem>(
+        self,
+        responses: impl Stream<Item = Result<M, Error>> + Send + 'static,
+        chunk_bytes_max: usize,
+    ) -> Response {
+        let (encoding, mut responses) = (self.encoding, Box::pin(responses.fuse()));
+        let (mut interruption, mut failure) = (Box::pin(self.interruption()), None);
+        let mut when_woken = WhenWoken::new();
         let chunks = stream::poll_fn(move |cx| {
             let (mut chunk, mut has_ended) = (Vec::new(), false);
             let mut shares = Vec::new();

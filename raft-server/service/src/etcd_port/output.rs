@@ -95,6 +95,13 @@ pub(super) fn page(
     response
 }
 
+/// A page whose text follows its head later.
+pub(super) fn late_page(content_type: &'static str, text: Chunks) -> Response {
+    let mut response = page(StatusCode::OK, content_type, "");
+    *response.body_mut() = Body { rest: Some(text), ..Body::default() };
+    response
+}
+
 /// A chunk that counts for the budgets of its client until it is written to the connection. If it has `shares`, it
 /// counts for their budgets instead.
 pub(super) fn charged(peer: &Peer, class: Class, bytes: Vec<u8>, shares: Vec<Share>) -> Bytes {

@@ -1,11 +1,19 @@
 //! The pages for probes and monitoring. They need no login.
 
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::{FutureExt, StreamExt};
 use hyper::{StatusCode, Uri};
 use raft_server_store::etcd_types::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 
-use super::output::{JSON, Response, TEXT, page};
-use super::peer::Port;
-use crate::service::Probe;
+use super::config::MetricsPage;
+use super::output::{JSON, Response, TEXT, charged, late_page, page};
+use super::peer::Peer;
+use crate::service::{Charge, Class, Fit, Probe};
+
+/// The room that the metrics take while they are gathered.
+const METRICS_BYTES: usize = 256 << 10;
 
 /// Whether the page says only whether the node works.
 pub(super) fn is_for_probes(path: &str) -> bool {
@@ -22,7 +30,8 @@ pub(super) fn absent() -> Response {
 }
 
 /// `None` if there is no such page.
-pub(super) async fn get(port: &Port, uri: &Uri) -> Option<Response> {
+pub(super) async fn get(peer: &Arc<Peer>, uri: &Uri) -> Option<Response> {
+    let port = &peer.port;
     Some(match uri.path() {
         "/version" => {
             let text = format!(
@@ -30,18 +39,37 @@ pub(super) async fn get(port: &Port, uri: &Uri) -> Option<Response> {
             );
             page(StatusCode::OK, JSON, text)
         }
-        "/metrics" => {
-            let metrics = port.config.metrics.as_ref()?;
-            page(StatusCode::OK, metrics.content_type, (metrics.text)().await?)
-        }
+        "/metrics" => metrics(Arc::clone(peer), port.config.metrics.clone()?).await?,
         path => {
             let is_strict = port.services.options().is_readiness_strict;
             let probe = Probe::of(path, uri.query().unwrap_or_default(), is_strict)?;
             // As with etcd, the type of `/health` is not that of its content. The future is large.
-            match Box::pin(probe.respond(|check| port.services.check(check))).await {
-                Ok(text) => page(StatusCode::OK, TEXT, text),
-                Err(text) => page(StatusCode::SERVICE_UNAVAILABLE, TEXT, text),
-            }
+            let (status, text) = match Box::pin(probe.respond(|it| port.services.check(it))).await {
+                Ok(text) => (StatusCode::OK, text),
+                Err(text) => (StatusCode::SERVICE_UNAVAILABLE, text),
+            };
+            page(status, TEXT, charged(peer, Class::Short, text.into(), Vec::new()))
         }
     })
+}
+
+/// Without room, only the head is sent until the client has received earlier responses.
+async fn metrics(peer: Arc<Peer>, metrics: MetricsPage) -> Option<Response> {
+    let content_type = metrics.content_type;
+    if let Some(room) = peer.budget.try_take(Class::Stream, METRICS_BYTES, Fit::Any) {
+        return Some(page(StatusCode::OK, content_type, gather(&peer, &metrics, room).await?));
+    }
+    let text = async move {
+        let room = peer.budget.wait(Class::Stream, METRICS_BYTES, Fit::Any).await;
+        Ok(gather(&peer, &metrics, room).await.unwrap_or_default())
+    };
+    Some(late_page(content_type, text.into_stream().boxed()))
+}
+
+async fn gather(peer: &Peer, metrics: &MetricsPage, room: Charge) -> Option<Bytes> {
+    let mut text = (metrics.text)().await?.into_bytes();
+    text.shrink_to_fit();
+    // First, so that the text is charged to the same budgets.
+    drop(room);
+    Some(charged(peer, Class::Stream, text, Vec::new()))
 }

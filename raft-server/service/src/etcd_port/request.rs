@@ -55,20 +55,18 @@ pub(super) async fn respond(peer: &Arc<Peer>, head: &Parts, body: RequestBody) -
             format!("requests of web pages are refused: {reason}\n"),
         );
     }
-    let (encoding, method) = match path
-        .strip_prefix("/v3/")
-        .or_else(|| path.strip_prefix("/v3beta/"))
-    {
-        _ if is_grpc => (Encoding::Grpc, routes::method(Encoding::Grpc, path)),
-        Some(path) => (Encoding::Json, routes::method(Encoding::Json, path)),
-        None if !pages::exists(path) => return pages::absent(),
-        None if !matches!(head.method, hyper::Method::GET | hyper::Method::HEAD) => {
-            return plain(StatusCode::METHOD_NOT_ALLOWED);
-        }
-        None => {
-            return Box::pin(pages::get(&peer.port, &head.uri)).await.unwrap_or_else(pages::absent);
-        }
-    };
+    let (encoding, method) =
+        match path.strip_prefix("/v3/").or_else(|| path.strip_prefix("/v3beta/")) {
+            _ if is_grpc => (Encoding::Grpc, routes::method(Encoding::Grpc, path)),
+            Some(path) => (Encoding::Json, routes::method(Encoding::Json, path)),
+            None if !pages::exists(path) => return pages::absent(),
+            None if !matches!(head.method, hyper::Method::GET | hyper::Method::HEAD) => {
+                return plain(StatusCode::METHOD_NOT_ALLOWED);
+            }
+            None => {
+                return Box::pin(pages::get(peer, &head.uri)).await.unwrap_or_else(pages::absent);
+            }
+        };
     match method {
         Some((place, method)) if head.method == hyper::Method::POST => {
             let (services, client) = (&peer.port.services, || peer.caller.identity(None));

@@ -165,7 +165,7 @@ async fn keep_alive(call: Call, input: Input) -> Result<Response, Error> {
 
 async fn observe(call: Call, mut input: Input) -> Result<Response, Error> {
     let responses = call.services().observe(call.caller().clone(), call.request(&mut input).await?);
-    Ok(call.respond_all(responses.map_err(without_code)))
+    Ok(call.respond_singly(responses.map_err(without_code)))
 }
 
 /// The services Lock and Election of etcd report only the text of an error. `Unavailable` stays, because clients

@@ -11,7 +11,7 @@ use raft_server_store::etcd_types::{Code, Error};
 use ring::digest::{SHA256, digest};
 use tokio::time::Instant;
 
-use super::message_budgets::ConnectionBudget;
+use super::message_budgets::{Class, ConnectionBudget};
 use super::read_threads::ReadKind;
 use super::signed_tokens::Claims;
 use super::state::Services;
@@ -32,6 +32,8 @@ pub struct Caller {
     login: Option<Account>,
     /// Of its connection.
     budget: Option<Arc<ConnectionBudget>>,
+    /// In which its ranges wait for room.
+    range_class: Class,
 }
 
 /// What the name in a certificate means.
@@ -67,6 +69,7 @@ impl Caller {
             signed_token: None,
             login: None,
             budget: None,
+            range_class: Class::Range,
         }
     }
 
@@ -90,6 +93,15 @@ impl Caller {
     /// The same client with calls that wait for room for their responses.
     pub(crate) fn with_budget(self, budget: Arc<ConnectionBudget>) -> Self {
         Self { budget: Some(budget), ..self }
+    }
+
+    /// The same client in a call that passes its ranges on as responses of a stream.
+    pub(super) fn in_stream(self) -> Self {
+        Self { range_class: Class::Stream, ..self }
+    }
+
+    pub(super) const fn range_class(&self) -> Class {
+        self.range_class
     }
 
     pub(super) const fn budget(&self) -> Option<&Arc<ConnectionBudget>> {

@@ -30,6 +30,7 @@ use tokio::time::timeout;
 
 use super::caller::Caller;
 use super::state::Services;
+use super::watchers::response::SharedResponse;
 
 /// The time of the lease of a contender that names none, in seconds. Nobody renews it.
 const DEFAULT_TTL: i64 = 60;
@@ -115,14 +116,19 @@ impl Services {
             let create = WatchCreateRequest { start_revision: after + 1, ..create };
             Ok(WatchRequest { request: Some(watch_request::Request::CreateRequest(create)) })
         };
-        let responses = self.watch(caller.clone(), stream::iter(watches).map(request));
+        let responses = self.watch_shared(caller.clone(), stream::iter(watches).map(request));
         let open = responses.try_take_while(|response| {
-            future::ready(match response.cancel_reason.as_str() {
-                "" => Ok(!response.canceled),
+            future::ready(match response.own.cancel_reason.as_str() {
+                "" => Ok(!response.own.canceled),
                 reason => Err(Error::new(Code::Unknown, reason.to_owned())),
             })
         });
-        open.map_ok(|response| stream::iter(response.events).map(Ok)).try_flatten().boxed()
+        let events = |mut response: SharedResponse| {
+            // The events count for their budgets until the last one is taken.
+            let shares = std::mem::take(&mut response.shares);
+            stream::iter(response.into_message().events).map(move |event| Ok((event, &shares).0))
+        };
+        open.map_ok(events).try_flatten().boxed()
     }
 
     async fn enter(

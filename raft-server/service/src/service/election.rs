@@ -14,7 +14,8 @@ use raft_server_store::etcd_types::{Code, Error};
 
 use super::caller::Caller;
 use super::contention::{contenders, if_created};
-use super::request_space::SMALL_BYTES;
+use super::message_budgets::Class;
+use super::room::Room;
 use super::state::Services;
 
 impl Services {
@@ -98,6 +99,7 @@ impl Services {
         caller: Caller,
         request: LeaderRequest,
     ) -> impl Stream<Item = Result<LeaderResponse, Error>> + Send + use<> {
+        let caller = caller.in_stream();
         let observer = Observer { services: self.clone(), caller, name: request.name, known: None };
         stream::try_unfold(observer, |mut observer| async move {
             observer.next().await.map(|leader| Some((leader, observer)))
@@ -166,17 +168,23 @@ impl Observer {
                 continue;
             }
             let kv = match kind {
-                EventType::Put if kv.value.len() <= SMALL_BYTES => Some(kv),
+                EventType::Put if Room::in_class(caller, Class::Stream).keep(kv.value.len()) => {
+                    Ok(Some(kv))
+                }
                 // A range waits for room in the budgets of its client.
                 EventType::Put => {
                     let key = Bytes::copy_from_slice(&kv.key);
                     drop(kv);
                     let request = RangeRequest { key, revision, ..Default::default() };
-                    services.first(caller, request).await?.kv
+                    services.first(caller, request).await.map(|it| it.kv)
                 }
-                EventType::Delete => services.successor(caller, name, revision).await?,
+                EventType::Delete => services.successor(caller, name, revision).await,
             };
-            let next = LeaderResponse { header: services.header_at(revision), kv };
+            if kv.as_ref().is_err_and(|error| *error == Error::COMPACTED) {
+                *known = None;
+                continue;
+            }
+            let next = LeaderResponse { header: services.header_at(revision), kv: kv? };
             *leader = without_value(&next);
             if next.kv.is_some() {
                 return Ok(next);

@@ -23,7 +23,6 @@ use tokio::time::{sleep, timeout};
 
 use super::caller::{Authorized, Caller};
 use super::gate::Candidate;
-use super::message_budgets::Class;
 use super::read_threads::{ReadKind, Turn};
 use super::room::Room;
 use super::state::{Services, ended};
@@ -59,7 +58,7 @@ impl Services {
         self.prepare_read(request.serializable).await?;
         let may_read = |grants: &Grants| grants.permit_read(&request.key, &request.range_end);
         let authorized = self.permit(caller, may_read).await?;
-        let mut room = Room::in_class(caller, Class::Range);
+        let mut room = Room::in_class(caller, caller.range_class());
         let in_memory = self.0.reader.etcd_range_in_memory(&request).map_err(CallError::from)?;
         let (mut response, rest) = match in_memory.filter(|it| room.keep(it.encoded_len())) {
             Some(response) => (response, None),

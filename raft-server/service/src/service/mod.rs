@@ -66,7 +66,7 @@ mod watch;
 mod watchers;
 mod when_woken;
 
-pub(crate) use budgets::{Budget, ByIdentity, Share};
+pub(crate) use budgets::{Budget, ByIdentity, Fit, Share};
 pub use call_counts::MethodStatus;
 pub(crate) use call_counts::{CountedCall, MethodCounters};
 pub use caller::Caller;
