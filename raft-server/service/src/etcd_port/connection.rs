@@ -230,8 +230,9 @@ fn accept(peer: &Arc<Peer>, request: Request<RequestBody>, reply: SendResponse<B
     let ((head, body), own) = (request.into_parts(), Arc::clone(peer));
     peer.executor.execute(Box::pin(async move {
         // A stream does not keep its headers.
-        let response = async move { request::respond(&own, &head, body).await };
-        http2::answer(reply, pin!(response)).await;
+        let peer = &own;
+        let response = async move { request::respond(peer, &head, body).await };
+        http2::answer(reply, pin!(response), &peer.unsent).await;
     }));
 }
 

@@ -21,6 +21,7 @@ use tokio::time::{sleep_until, timeout};
 use super::cork::Corked;
 use super::output::{Body, Response};
 use super::request_body::RequestBody;
+use super::unsent::Unsent;
 use super::windows::{CONNECTION_WINDOW_BYTES, Sizes, USUAL_BYTES, Windows};
 use crate::service::when_woken;
 
@@ -102,6 +103,7 @@ async fn until_silent<S>(stream: &Corked<S>, mut pings: PingPong) {
 pub(super) async fn answer(
     mut reply: SendResponse<Bytes>,
     mut response: Pin<&mut impl Future<Output = Response>>,
+    unsent: &Unsent,
 ) -> Option<()> {
     let (mut head, body) = poll_fn(|cx| match response.as_mut().poll(cx) {
         Poll::Ready(response) => Poll::Ready(Some(response.into_parts())),
@@ -113,10 +115,10 @@ pub(super) async fn answer(
         head.headers.insert(CONTENT_LENGTH, length.into());
     }
     let stream = reply.send_response(hyper::Response::from_parts(head, ()), has_ended).ok()?;
-    if has_ended { Some(()) } else { send_body(stream, body).await }
+    if has_ended { Some(()) } else { send_body(stream, body, unsent).await }
 }
 
-async fn send_body(mut stream: SendStream<Bytes>, mut body: Body) -> Option<()> {
+async fn send_body(mut stream: SendStream<Bytes>, mut body: Body, unsent: &Unsent) -> Option<()> {
     let is_stream = body.is_stream();
     loop {
         let frame = poll_fn(|cx| match Pin::new(&mut body).poll_frame(cx) {
@@ -128,7 +130,7 @@ async fn send_body(mut stream: SendStream<Bytes>, mut body: Body) -> Option<()> 
             Some(Err(last)) => return stream.send_trailers(last.into_trailers().ok()?).ok(),
             None => return stream.send_data(Bytes::new(), true).ok(),
         };
-        let has_ended = body.is_end_stream();
+        let (has_ended, address) = (body.is_end_stream(), chunk.as_ptr().addr());
         stream.send_data(chunk, has_ended).ok()?;
         if has_ended {
             return Some(());
@@ -136,7 +138,16 @@ async fn send_body(mut stream: SendStream<Bytes>, mut body: Body) -> Option<()> 
         if is_stream {
             stream.reserve_capacity(1);
             while stream.capacity() == 0 {
-                poll_fn(|cx| stream.poll_capacity(cx)).await?.ok()?;
+                let mut found = pin!(unsent.until_found(address));
+                let sent = poll_fn(|cx| {
+                    if found.as_mut().poll(cx).is_ready() {
+                        // Clients of etcd continue their watches after this code.
+                        stream.send_reset(Reason::INTERNAL_ERROR);
+                        return Poll::Ready(None);
+                    }
+                    stream.poll_capacity(cx)
+                });
+                sent.await?.ok()?;
             }
             // What an idle stream reserves is missing in the window of the connection.
             stream.reserve_capacity(0);
@@ -171,15 +182,23 @@ mod tests {
         closing: impl Future<Output = ()> + Send + 'static,
         respond: impl Fn() -> F + Send + Sync + 'static,
     ) -> (DuplexStream, JoinHandle<()>) {
+        server_with(Arc::default(), closing, respond)
+    }
+
+    fn server_with<F: Future<Output = Response> + Send + 'static>(
+        unsent: Arc<Unsent>,
+        closing: impl Future<Output = ()> + Send + 'static,
+        respond: impl Fn() -> F + Send + Sync + 'static,
+    ) -> (DuplexStream, JoinHandle<()>) {
         let ((client, stream), ping) = (duplex(1 << 20), HeldPing::default());
         let served = async move {
             let stream = Begun::read(stream, ping.clone()).await.unwrap();
             let (stream, executor) =
                 (Corked::new(stream, Version::HTTP_2, ping), Executor::default());
             let connection = serve(&stream, closing, |_, reply| {
-                let response = respond();
+                let (response, unsent) = (respond(), Arc::clone(&unsent));
                 executor.execute(Box::pin(async move {
-                    answer(reply, pin!(response)).await;
+                    answer(reply, pin!(response), &unsent).await;
                 }));
             });
             executor.run(connection, |cx| stream.poll_send(cx)).await;
@@ -292,6 +311,33 @@ mod tests {
         }
         assert_eq!(received, 100 * 40_000);
         assert_eq!(body.trailers().await.unwrap().unwrap()["grpc-status"], "0");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stream_whose_chunk_is_in_the_way_ends_without_its_connection() {
+        /// A chunk that is unsent until it is dropped.
+        struct Owner {
+            bytes: Vec<u8>,
+            _unsent: super::super::unsent::UnsentChunk,
+        }
+        impl AsRef<[u8]> for Owner {
+            fn as_ref(&self) -> &[u8] {
+                &self.bytes
+            }
+        }
+        let unsent = Arc::<Unsent>::default();
+        let of_calls = Arc::clone(&unsent);
+        let (stream, _server) = server_with(Arc::clone(&unsent), pending(), move || {
+            let bytes = vec![0; 100_000];
+            let _unsent = of_calls.add(&bytes, vec![crate::service::Budget::new(0)]);
+            let first = Some(Bytes::from_owner(Owner { bytes, _unsent }));
+            async move { output::success(Encoding::Grpc, first, Some(stream::pending().boxed())) }
+        });
+        let mut client = client(stream).await;
+        let mut body = call(&mut client).await.unwrap().into_body();
+        assert!(timeout(10 * PING_INTERVAL, unsent.until_in_the_way()).await.is_err());
+        while body.data().await.unwrap().is_ok() {}
+        call(&mut client).await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
