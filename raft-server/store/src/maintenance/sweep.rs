@@ -59,6 +59,8 @@ struct Request {
     /// It is served by a sweep up to here. If that were the newest compact revision, readers could prevent it for ever.
     compact_revision: Revision,
     has_begun: bool,
+    /// Whether the sweep in progress reads everything. Only the first and the last one do, however many readers end.
+    is_full: bool,
 }
 
 impl Sweep {
@@ -106,7 +108,8 @@ impl Sweep {
             count(database, compact_revision, 0)?;
         }
         if let Some(number) = request.filter(|_| self.request.is_none()) {
-            self.request = Some(Request { number, compact_revision, has_begun: false });
+            self.request =
+                Some(Request { number, compact_revision, has_begun: false, is_full: false });
             self.pass = None;
         }
         let Some(pass) = &mut self.pass else { return self.begin(database, compact_revision) };
@@ -147,11 +150,18 @@ impl Sweep {
             return Ok(Step::Done(Some(HELD_PAUSE)));
         };
         database.release_versions(revision)?;
-        let scope = if self.request.is_some() { Scope::Full } else { Scope::Sampled };
+        if let Some(request) = &mut self.request {
+            request.is_full = !request.has_begun || request.compact_revision <= revision;
+        }
+        let scope = if self.is_full() { Scope::Full } else { Scope::Sampled };
         self.pass = Some(Pass::begin(database, revision, scope, self.step_bytes)?);
         self.held_pauses = 0;
         self.request.iter_mut().for_each(|request| request.has_begun = true);
         Ok(Step::AGAIN)
+    }
+
+    fn is_full(&self) -> bool {
+        self.request.is_some_and(|request| request.is_full)
     }
 
     /// The revision up to which a sweep begins now; `None` if it waits for a reader.
@@ -173,7 +183,7 @@ impl Sweep {
         let pass = self.pass.as_ref().expect("a pass is in progress");
         let (revision, next) = (pass.revision, pass.end(database)?);
         // What a full sweep has left is no reason for another one.
-        let is_full = self.request.is_some() && next.is_none();
+        let is_full = self.is_full() && next.is_none();
         count(database, counted_at(database), pass.left_bytes.filter(|_| is_full).unwrap_or(0))?;
         if let Some(scope) = next {
             self.pass = Some(Pass::begin(database, revision, scope, self.step_bytes)?);
@@ -279,6 +289,27 @@ mod tests {
         assert_eq!(steps(&mut sweep, database), None);
         assert_eq!(database.sweep_ended(), Revision(4));
         assert_eq!(first_superseded(database, &Part::ALL, Revision(4)).unwrap(), None);
+    }
+
+    /// Each reads the whole store.
+    #[test]
+    fn request_causes_two_full_sweeps_however_many_readers_end() {
+        let (store, mut sweep) = (TestDatabase::new(), Sweep::new(Rank::new(1)));
+        let database = store.database();
+        (1..=6).for_each(|revision| store.write("a", revision));
+        let holds = [2, 3, 4, 5].map(|revision| database.holds().hold(Revision(revision)));
+        store.write_compaction(6);
+        drop(database.sweep_state().request());
+        let mut full = std::collections::BTreeSet::new();
+        for hold in holds.into_iter().chain([None]) {
+            for _ in 0..4 * HELD_PAUSES {
+                sweep.step(database, TIME);
+                full.extend(sweep.pass.as_ref().filter(|_| sweep.is_full()).map(|it| it.revision));
+            }
+            drop(hold);
+        }
+        assert_eq!(full, [Revision(2), Revision(6)].into());
+        assert_eq!(database.sweep_state().open_request(), None);
     }
 
     /// Readers make steps fail at any point, and processes end before the next attempt.
