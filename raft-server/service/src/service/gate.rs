@@ -86,7 +86,7 @@ impl Services {
             Candidate::Native { budget, .. } => budget.charge(bytes).await,
         };
         let turn = if is_long { Some(Box::pin(self.turn_of_long_command()).await?) } else { None };
-        // Last, since an alarm may be raised during the waits.
+        // After these waits, since an alarm may be raised during them.
         if self.alarm_against(candidate).is_some() {
             // It may have been disarmed at another member.
             Box::pin(self.catch_up_for(candidate)).await?;
@@ -95,6 +95,10 @@ impl Services {
         if self.exceeds_quota(candidate).await {
             Box::pin(self.raise_quota_alarm()).await;
             return Err(Refused::Alarm(AlarmType::Nospace));
+        }
+        // The command may have waited at the quota too.
+        if self.0.config.options.quota_bytes.is_some() {
+            self.alarm_against(candidate).map_or(Ok(()), |alarm| Err(Refused::Alarm(alarm)))?;
         }
         Ok(Passed { user, room, _turn: turn })
     }

@@ -15,7 +15,7 @@ use raft_server_store::etcd_types::etcd::AlarmType;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::gate::Candidate;
-use super::state::{Services, State};
+use super::state::{Look, Services, State};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::services::quota";
@@ -49,30 +49,44 @@ impl Services {
         // To measure takes a lock of the database, so the sum of the writes tells when that is needed.
         space_use == SpaceUse::Writes
             && self.0.quota.size_bytes.fetch_add(bytes, Relaxed) + bytes >= quota
-            && Box::pin(self.stays_full(bytes, quota)).await
+            && Box::pin(self.stays_full(bytes, quota, SWEEP_WAIT_MAX)).await
     }
 
-    /// Whether the store has no room for so many bytes, and no sweep makes it in time.
-    async fn stays_full(&self, bytes: u64, quota: u64) -> bool {
+    /// Whether the store has no room for so many bytes, and no sweep makes it in time. Beyond the permitted excess that is
+    /// `wait_max`.
+    async fn stays_full(&self, bytes: u64, quota: u64, wait_max: Duration) -> bool {
         let (reader, began) = (&self.0.reader, Instant::now());
+        let mut look = self.look();
         loop {
-            // A sweep lowers the size first.
-            let freeable = reader.freeable_bytes_max();
-            let size = self.measure() + bytes;
+            let size = look.size_bytes + bytes;
             if size < quota {
                 return false;
             }
-            if !sweep_may_make_room(size, freeable, quota) || began.elapsed() >= SWEEP_WAIT_MAX {
+            let is_within_excess = size - quota < quota / EXCESS_PART;
+            if !sweep_may_make_room(size, look.freeable_bytes, quota)
+                || (!is_within_excess && began.elapsed() >= wait_max)
+            {
                 return true;
             }
             if !reader.is_sweeping_fully() {
                 drop(reader.sweep_fully());
             }
-            if began.elapsed() >= SWEEP_WAIT && size - quota < quota / EXCESS_PART {
+            if began.elapsed() >= SWEEP_WAIT && is_within_excess {
                 return false;
             }
             sleep(SWEEP_INTERVAL).await;
+            // A thousand writes may wait, and each look takes locks of the database.
+            let latest = self.0.quota.latest.borrow().filter(|it| it.at.elapsed() < SWEEP_INTERVAL);
+            look = latest.unwrap_or_else(|| self.look());
         }
+    }
+
+    fn look(&self) -> Look {
+        // A sweep lowers the size first.
+        let freeable_bytes = self.0.reader.freeable_bytes_max();
+        let look = Look { at: Instant::now(), freeable_bytes, size_bytes: self.measure() };
+        self.0.quota.latest.send_replace(Some(look));
+        look
     }
 
     /// Raises `NOSPACE`, unless it is raised. The next write repeats an attempt that fails.
@@ -113,7 +127,8 @@ impl Services {
                 drop(reader.sweep_fully());
             }
             if let Some(quota) = quota.filter(|_| has_changed)
-                && self.stays_full(0, quota).await
+                // To wait would not slow down the writes of other members.
+                && self.stays_full(0, quota, Duration::ZERO).await
             {
                 self.raise_quota_alarm().await;
             }

@@ -82,6 +82,16 @@ pub(super) struct Quota {
     pub(super) size_bytes: AtomicU64,
     /// Held while the alarm is being raised.
     pub(super) raising: Mutex<()>,
+    /// The last look at a store that has reached its quota.
+    pub(super) latest: watch::Sender<Option<Look>>,
+}
+
+/// The size of the store, and what a sweep may free.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Look {
+    pub(super) at: Instant,
+    pub(super) size_bytes: u64,
+    pub(super) freeable_bytes: u64,
 }
 
 /// What [`readiness`](super::readiness) has found.
@@ -120,7 +130,11 @@ impl Services {
             ReadThreads::new(reader.clone(), config.network.clone(), config.disk_reads_max);
         let state = State {
             budgets: Budgets::new(&config.options.limits),
-            quota: Quota { size_bytes: reader.size_bytes().into(), raising: Mutex::new(()) },
+            quota: Quota {
+                size_bytes: reader.size_bytes().into(),
+                raising: Mutex::new(()),
+                latest: watch::Sender::default(),
+            },
             readiness: Readiness::default(),
             large_commands: LargeCommands::new(),
             long_commands: Budget::new(1),
