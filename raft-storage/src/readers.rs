@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs::{self, Metadata};
+use std::io::{self, ErrorKind};
 use std::path::Path;
 
 /// With more descriptors than this the search takes too long, and is given up.
@@ -13,7 +14,7 @@ const DESCRIPTORS_MAX: usize = 100_000;
 /// The device and the inode of a file. A mapped one has no device: some file systems state another one there.
 type FileId = (Option<u64>, u64);
 
-/// The files that this process has mapped, and those that it or another process has open for reading; `None` if they are not
+/// The files that any process has mapped, or has open for reading; `None` if they are not
 /// known. It lacks the processes that this one may not inspect, such as those of other users.
 #[derive(Debug)]
 pub(crate) struct Readers(Option<BTreeSet<FileId>>);
@@ -35,29 +36,50 @@ impl Readers {
 }
 
 fn files_being_read(is_wanted: impl Fn(&Path) -> bool) -> Option<BTreeSet<FileId>> {
-    let mut files = BTreeSet::new();
-    let processes = fs::read_dir("/proc").ok()?.flatten();
-    let processes = processes.filter(|it| it.file_name().as_encoded_bytes()[0].is_ascii_digit());
-    let descriptors = processes.filter_map(|it| fs::read_dir(it.path().join("fd")).ok());
-    for (count, link) in descriptors.flatten().flatten().map(|it| it.path()).enumerate() {
-        if count == DESCRIPTORS_MAX {
+    let (mut files, mut descriptors_left) = (BTreeSet::new(), DESCRIPTORS_MAX);
+    let processes = fs::read_dir("/proc").ok()?.collect::<io::Result<Vec<_>>>().ok()?;
+    let own = fs::read_link("/proc/self").ok()?;
+    for process in
+        processes.iter().filter(|it| it.file_name().as_encoded_bytes()[0].is_ascii_digit())
+    {
+        let Err(error) =
+            add_files_of(&process.path(), &is_wanted, &mut descriptors_left, &mut files)
+        else {
+            continue;
+        };
+        // Any other failure, such as a lack of descriptors, hides readers.
+        let is_hidden = error.kind() == ErrorKind::PermissionDenied || !process.path().exists();
+        if !is_hidden || process.file_name() == own {
             return None;
         }
+    }
+    Some(files)
+}
+
+fn add_files_of(
+    process: &Path,
+    is_wanted: impl Fn(&Path) -> bool,
+    descriptors_left: &mut usize,
+    files: &mut BTreeSet<FileId>,
+) -> io::Result<()> {
+    for link in fs::read_dir(process.join("fd"))? {
+        let link = link?.path();
+        *descriptors_left = descriptors_left.checked_sub(1).ok_or(ErrorKind::QuotaExceeded)?;
         // The name comes first: to ask for the inode of any file could wait for a remote file system.
         if fs::read_link(&link).is_ok_and(|target| is_wanted(&target))
             && let (Ok(opening), Ok(file)) = (fs::symlink_metadata(&link), fs::metadata(&link))
             // The permissions of the link are the mode in which the file is open.
-            && id_and_mode(&opening)?.1 & 0o400 != 0
+            && id_and_mode(&opening).is_some_and(|(_, mode)| mode & 0o400 != 0)
         {
-            files.insert(id_and_mode(&file)?.0);
+            files.extend(id_and_mode(&file).map(|(id, _)| id));
         }
     }
     // After the descriptors: a reader maps a file before it closes it.
-    let maps = fs::read("/proc/self/maps").ok()?;
+    let maps = fs::read(process.join("maps"))?;
     let maps = String::from_utf8_lossy(&maps);
     let mapped = |line: &str| Some((None, line.split_ascii_whitespace().nth(4)?.parse().ok()?));
     files.extend(maps.lines().filter(|line| is_wanted(Path::new(line))).filter_map(mapped));
-    Some(files)
+    Ok(())
 }
 
 #[cfg(unix)]
@@ -80,5 +102,16 @@ mod tests {
     fn mapped_file_is_found_without_a_descriptor() {
         let program = std::env::current_exe().unwrap();
         assert!(Readers::find(program.file_name()).may_read(&fs::metadata(&program).unwrap()));
+    }
+
+    #[test]
+    fn file_that_another_process_has_mapped_is_found() {
+        let mut shell = std::process::Command::new("sh");
+        let mut shell = shell.stdin(std::process::Stdio::piped()).spawn().unwrap();
+        let program = fs::read_link(format!("/proc/{}/exe", shell.id())).unwrap();
+        let readers = Readers::find(program.file_name());
+        drop(shell.stdin.take());
+        shell.wait().unwrap();
+        assert!(readers.0.is_some() && readers.may_read(&fs::metadata(&program).unwrap()));
     }
 }

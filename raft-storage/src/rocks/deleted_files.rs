@@ -5,7 +5,7 @@
 //! the large files open, and shortens those that have lost their last name and have no reader. Nothing of this is on disk: the end of
 //! the process frees what is left.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -67,13 +67,22 @@ struct OpenFiles {
     spare_bytes: u64,
     /// By the numbers in their names, which rise.
     named: BTreeMap<u64, (PathBuf, File)>,
+    /// Those of them that have had another name. Its reader may be one that this process cannot see.
+    linked: BTreeSet<u64>,
     deleted: VecDeque<File>,
 }
 
 impl OpenFiles {
     fn new(directory: &Path, files_max: usize, spare_bytes: u64) -> Self {
         let directory = directory.to_owned();
-        Self { directory, files_max, spare_bytes, named: BTreeMap::new(), deleted: VecDeque::new() }
+        Self {
+            directory,
+            files_max,
+            spare_bytes,
+            named: BTreeMap::new(),
+            linked: BTreeSet::new(),
+            deleted: VecDeque::new(),
+        }
     }
 
     fn run(mut self, stopped: &Receiver<()>) {
@@ -108,12 +117,16 @@ impl OpenFiles {
     /// Returns whether files may be kept open.
     fn try_look(&mut self) -> io::Result<bool> {
         let mut gone = Vec::new();
-        for (number, (path, _)) in &self.named {
+        for (number, (path, file)) in &self.named {
+            self.linked.extend((rustix::fs::fstat(file)?.st_nlink > 1).then_some(*number));
             gone.extend((!path.try_exists()?).then_some(*number));
         }
         // If somebody has removed the whole directory, RocksDB still reads its files.
         fs::metadata(self.directory.join("CURRENT"))?;
-        let gone = gone.iter().filter_map(|number| Some(self.named.remove(number)?.1));
+        let gone = gone.iter().filter_map(|number| {
+            let (_, file) = self.named.remove(number)?;
+            (!self.linked.remove(number)).then_some(file)
+        });
         // A checkpoint has further names for the files that it shares, and frees them itself.
         let is_nameless = |file: &File| rustix::fs::fstat(file).is_ok_and(|it| it.st_nlink == 0);
         let nameless: Vec<_> = gone.filter(is_nameless).collect();
@@ -123,6 +136,7 @@ impl OpenFiles {
             let is_unread = |file: &File| file.metadata().is_ok_and(|it| !readers.may_read(&it));
             self.deleted.extend(nameless.into_iter().filter(is_unread));
         }
+        self.linked.retain(|number| self.named.contains_key(number));
         let lengths = self.deleted.iter().map(|file| Ok(file.metadata()?.len()));
         let disk = rustix::fs::statvfs(&self.directory)?;
         if disk.f_bavail.saturating_mul(disk.f_frsize) < self.spare_bytes
@@ -214,6 +228,21 @@ mod tests {
         open.look();
         fs::hard_link(path("000007.sst"), path("checkpoint")).unwrap();
         let _reader = File::open(path("checkpoint")).unwrap();
+        fs::remove_file(path("checkpoint")).unwrap();
+        fs::remove_file(path("000007.sst")).unwrap();
+        open.look();
+        open.free_part();
+        assert_eq!(lengths(&files), [3]);
+    }
+
+    #[test]
+    fn file_that_has_had_another_name_keeps_its_data_without_a_known_reader() {
+        let (directory, files) = database(["000007.sst"]);
+        let path = |name| directory.path().join(name);
+        let mut open = OpenFiles::new(directory.path(), 10, 0);
+        open.look();
+        fs::hard_link(path("000007.sst"), path("checkpoint")).unwrap();
+        open.look();
         fs::remove_file(path("checkpoint")).unwrap();
         fs::remove_file(path("000007.sst")).unwrap();
         open.look();
