@@ -116,7 +116,7 @@ fn ending(track: &Track, at: usize) -> Option<Incident> {
     let id = track.node;
     let is_last = track.part.reaches_label && track.rest.is_none();
     let (kind, what, details) = match (&track.ending, is_last.then_some(track.part.label.cause)) {
-        (Ending::Differs(how), _) if track.change().is_none() => {
+        (Ending::Differs(how) | Ending::Fails(how), _) if track.change().is_none() => {
             (IncidentKind::Difference, "differs from its recording", how.as_str())
         }
         (Ending::Differs(_), Some(Cause::Assertion | Cause::Failure)) => (
@@ -137,7 +137,7 @@ fn ending(track: &Track, at: usize) -> Option<Incident> {
             "stopped",
             "because its disk or its state machine failed: its log has the error",
         ),
-        (Ending::Complete | Ending::Differs(_), _) => return None,
+        (Ending::Complete | Ending::Differs(_) | Ending::Fails(_), _) => return None,
     };
     let (title, answer) = (format!("node {id} {what}"), format!("Node {id} {what} {details}."));
     Some(

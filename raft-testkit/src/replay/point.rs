@@ -135,7 +135,9 @@ impl Replay {
                 ));
             }
             (Some(state), Ending::Complete) => state,
-            (_, Ending::Differs(how) | Ending::Assertion(how)) => return Err(unsuitable(how)),
+            (_, Ending::Differs(how) | Ending::Fails(how) | Ending::Assertion(how)) => {
+                return Err(unsuitable(how));
+            }
             (None, Ending::Complete) => {
                 return Err(unsuitable("its recording is empty".to_owned()));
             }

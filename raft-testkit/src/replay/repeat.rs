@@ -26,8 +26,10 @@ pub(super) enum Ending {
     Complete,
     /// The recorded step panicked, and the replayed one does too: its input and the message.
     Assertion(String),
-    /// A call differs from the recording or cannot be decoded: which, and how.
+    /// A call differs from the recording: which, and how.
     Differs(String),
+    /// A call cannot be decoded, or its replay panics. That is a defect, whichever release has recorded it.
+    Fails(String),
 }
 
 impl Repeated<'_> {
@@ -43,7 +45,7 @@ pub(super) fn repeat(
     mut visit: impl FnMut(Repeated<'_>) -> ControlFlow<()>,
 ) -> Ending {
     let mut current: Option<(usize, Call)> = None;
-    let repeated = panic::catch_unwind(AssertUnwindSafe(|| -> Result<(), String> {
+    let repeated = panic::catch_unwind(AssertUnwindSafe(|| -> Result<Option<String>, String> {
         let (mut node, mut calls) = part.open().map_err(|error| error.to_string())?;
         let first = Repeated { step: 0, now: part.began, call: None, effects: &[], node: &node };
         let (mut flow, mut effects) = (visit(first), Vec::new());
@@ -51,18 +53,21 @@ pub(super) fn repeat(
             current = None;
             let Some(call) = calls.next().filter(|_| flow.is_continue()) else { break };
             let (_, call) = current.insert((step, call.map_err(|error| error.to_string())?));
-            call.repeat(&mut node, &mut effects).map_err(|difference| difference.to_string())?;
+            if let Err(difference) = call.repeat(&mut node, &mut effects) {
+                return Ok(Some(difference.to_string()));
+            }
             let (now, call) = (call.now, Some(&call.kind));
             flow = visit(Repeated { step, now, call, effects: &effects, node: &node });
         }
-        Ok(())
+        Ok(None)
     }));
     let place =
         current.as_ref().map(|(step, call)| format!("at call {step}, {}: ", text(&call.kind)));
     let place = place.unwrap_or_default();
     match repeated {
-        Ok(Ok(())) => Ending::Complete,
-        Ok(Err(how)) => Ending::Differs(place + &how),
+        Ok(Ok(None)) => Ending::Complete,
+        Ok(Ok(Some(how))) => Ending::Differs(place + &how),
+        Ok(Err(how)) => Ending::Fails(place + &how),
         Err(panic) => {
             let message = panic.downcast_ref::<String>().map(String::as_str);
             let message =
@@ -70,7 +75,7 @@ pub(super) fn repeat(
             if current.is_some_and(|(_, call)| !call.has_returned()) {
                 Ending::Assertion(place + message)
             } else {
-                Ending::Differs(format!("{place}the replay panics: {message}"))
+                Ending::Fails(format!("{place}the replay panics: {message}"))
             }
         }
     }

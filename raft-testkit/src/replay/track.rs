@@ -140,7 +140,7 @@ impl Track {
     }
 
     fn reaches_label(&self) -> bool {
-        self.part.reaches_label && !matches!(self.ending, Ending::Differs(_))
+        self.part.reaches_label && !matches!(self.ending, Ending::Differs(_) | Ending::Fails(_))
     }
 
     /// The other release that wrote it, if it ends where this release acts differently, and how.
