@@ -54,6 +54,20 @@ fn burst_of_puts_in_json_waits_for_the_budget() {
     });
 }
 
+/// The last ones that are refused may find everything applied, and no further entry follows.
+#[test]
+fn puts_beyond_the_unapplied_bytes_are_all_served() {
+    let limits = "limit_unapplied_bytes = \"128KiB\"\nlimit_command_bytes = \"100KiB\"\n\
+        etcd_request_bytes_max = \"70KiB\"\n";
+    let nodes = &Nodes::started_with(3, limits);
+    let put = &json!({ "key": bytes("a"), "value": bytes(&"v".repeat(60_000)) });
+    for node in (1..=3).cycle().take(15) {
+        std::thread::scope(|scope| {
+            (0..6).for_each(|_| drop(scope.spawn(move || nodes.ok(node, "kv/put", put))));
+        });
+    }
+}
+
 #[test]
 fn requests_that_never_arrive_hold_up_no_other() {
     let nodes = Nodes::started_with(1, SMALL_BUDGET);

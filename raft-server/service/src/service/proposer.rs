@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::NotSent;
-use raft_core::{Budget, NodeId, Refusal, Term};
+use raft_core::{Budget, LogIndex, NodeId, Refusal, Term};
 use raft_server_node::{Leadership, ProposeError};
 use raft_server_protocol::space::{NoSpace, SpaceUse};
 use raft_server_store::etcd_types::Error;
@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::large_commands::LARGE_BYTES;
 use super::leader_calls::{PAUSE, error_of, is_passing};
-use super::patience::while_moving;
+use super::patience::{note_queued, while_moving};
 use super::state::Services;
 use crate::timing::{self, Stage};
 
@@ -86,12 +86,13 @@ impl Services {
         } else {
             Some(Box::pin(self.wait_in_turn(retry, large.admit(bytes))).await?)
         };
+        let mut stall = None;
         loop {
             let proposed = self.attempts_of(proposal, retry).await;
             let Some(pause) = proposed.as_ref().err().and_then(NoOutput::pause_if_busy) else {
                 return proposed;
             };
-            if Box::pin(self.wait_for_room(retry, pause)).await.is_none() {
+            if Box::pin(self.wait_for_room(retry, pause, &mut stall)).await.is_none() {
                 return proposed;
             }
         }
@@ -122,16 +123,25 @@ impl Services {
         while_moving(patience, || self.0.node.applied_index(), turn)
     }
 
-    /// Pauses after a refusal as busy, until the node has applied something.
-    async fn wait_for_room(&self, retry: Retry, pause: Duration) -> Option<()> {
-        let (before, pause) = (self.0.node.applied_index(), pause.max(PAUSE));
-        let has_applied = async {
-            sleep(pause.mul_f64(1.0 + fastrand::f64())).await;
-            while self.0.node.applied_index() == before {
-                sleep(pause).await;
-            }
-        };
-        self.while_applying(self.patience(retry), has_applied).await
+    /// Pauses after a refusal as busy. `None` once the node has applied nothing for too long: `stall` has its last entry,
+    /// and when that time ends.
+    ///
+    /// The pause does not wait for an entry: those that filled the queue may be applied here already.
+    async fn wait_for_room(
+        &self,
+        retry: Retry,
+        pause: Duration,
+        stall: &mut Option<(LogIndex, Instant)>,
+    ) -> Option<()> {
+        let (applied, now) = (self.0.node.applied_index(), Instant::now());
+        stall.take_if(|(before, _)| *before != applied);
+        let (_, end) = *stall.get_or_insert((applied, now + self.patience(retry)));
+        if now >= end {
+            return None;
+        }
+        note_queued();
+        sleep(pause.max(PAUSE).mul_f64(1.0 + fastrand::f64()).min(end - now)).await;
+        Some(())
     }
 
     fn patience(&self, retry: Retry) -> Duration {
