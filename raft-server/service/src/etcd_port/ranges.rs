@@ -68,9 +68,15 @@ impl Call {
         let failure = stream::once(writing)
             .filter_map(|ended| async { ended.unwrap_or(Err(Error::STOPPED)).err().map(Err) });
         let chunks = stream::unfold(demand, |demand| async {
-            let (sender, chunk) = oneshot::channel();
+            let (sender, mut chunk) = oneshot::channel::<Bytes>();
             demand.send(sender).await.ok()?;
-            Some((Ok(chunk.await.ok()?), demand))
+            // A demand that is sent just as the task ends stays in the channel.
+            let sent = tokio::select! {
+                biased;
+                sent = &mut chunk => sent.ok(),
+                () = demand.closed() => chunk.try_recv().ok(),
+            };
+            Some((Ok(sent?), demand))
         });
         let rest = chunks.chain(failure);
         output::success(encoding, Some(first), Some(rest.boxed()))
