@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StateMachine, StorageFailure};
-use raft_core::{Identity, LogId, LogIndex};
+use raft_core::{Identity, LogId, LogIndex, NodeId};
 use raft_testkit::node_swarm::{NodePlan, NodeSwarm, Workload};
 use raft_testkit::trace::record::RecordKind;
 
@@ -33,37 +33,41 @@ fn calm(faults: &str) -> NodePlan {
     NodePlan::read(&mut format!("{CALM}\n{faults}").as_bytes()).expect("it is a plan")
 }
 
+/// The records of node 2 during a fault that lasts from 1 to 8 seconds, in six runs in which it falls behind.
+fn count_during(fault: &str, is_counted: impl Fn(&RecordKind) -> bool) -> usize {
+    let behind = r#"{"at_millis":1000,"node":2,"fault":"fall_behind","millis":2500}"#;
+    let lasting = format!(r#"{{"at_millis":1000,"node":2,"millis":7000,{fault}}}"#);
+    let plan = calm(&[behind, &lasting].join("\n"));
+    let trace = |seed| NodeSwarm::of_seeds(0..0).trace(&NodePlan { seed, ..plan.clone() });
+    let records: Vec<_> = (0..6).flat_map(|seed| trace(seed).records).collect();
+    assert!(!records.iter().any(|it| matches!(it.kind, RecordKind::Violation { .. })));
+    let during = records.iter().filter(|it| it.node == Some(NodeId(2)) && it.time <= 8_000_000_000);
+    during.filter(|record| is_counted(&record.kind)).count()
+}
+
+const AMPLE_SPACE: &str = r#""fault":"full_disk","free_bytes":1048576"#;
+
 #[test]
-fn faults_of_ports_and_transfers_reach_the_node() {
-    type IsCounted = fn(&RecordKind) -> bool;
-    let count = |fault: &str, is_counted: IsCounted| {
-        let behind = r#"{"at_millis":1000,"node":2,"fault":"fall_behind","millis":2500}"#;
-        let plan = calm(&format!(
-            r#"{behind}{}{{"at_millis":1000,"node":2,"millis":7000,{fault}}}"#,
-            '\n'
-        ));
-        let records = NodeSwarm::of_seeds(0..0).trace(&plan).records;
-        assert!(!records.iter().any(|it| matches!(it.kind, RecordKind::Violation { .. })));
-        records.iter().filter(|record| is_counted(&record.kind)).count()
-    };
-    let restarts = |kind: &RecordKind| *kind == RecordKind::Restarted;
-    let failed_transfers =
-        |kind: &RecordKind| matches!(kind, RecordKind::SnapshotSent { delivered: false, .. });
-    let reports = |kind: &RecordKind| matches!(kind, RecordKind::PersistDone { .. });
-    let cases: [(&str, IsCounted); 4] = [
-        (r#""fault":"fail_next","call":"flush""#, restarts),
-        (r#""fault":"full_disk","free_bytes":0"#, restarts),
-        (r#""fault":"corrupt_transfers""#, failed_transfers),
-        (r#""fault":"report_again""#, reports),
-    ];
-    for (fault, is_counted) in cases {
-        let without = count(r#""fault":"hold_back","to":[]"#, is_counted);
-        assert!(2 * count(fault, is_counted) > 3 * without, "{fault}: {without} without it");
-    }
-    let installs = |kind: &RecordKind| matches!(kind, RecordKind::SnapshotInstalled { .. });
-    let with_space =
-        |bytes| count(&format!(r#""fault":"full_disk","free_bytes":{bytes}"#), installs);
-    assert_eq!([1, 1 << 20].map(with_space), [0, 1]);
+fn no_snapshot_is_installed_without_space_or_from_altered_data() {
+    let installs =
+        |fault| count_during(fault, |it| matches!(it, RecordKind::SnapshotInstalled { .. }));
+    assert!(installs(AMPLE_SPACE) > 0);
+    assert_eq!(installs(r#""fault":"full_disk","free_bytes":1"#), 0);
+    assert_eq!(installs(r#""fault":"corrupt_transfers""#), 0);
+}
+
+#[test]
+fn node_that_a_failing_call_has_stopped_starts_again_when_the_fault_ends() {
+    let restarts = |fault| count_during(fault, |it| *it == RecordKind::Restarted);
+    assert_eq!(restarts(AMPLE_SPACE), 0);
+    assert!(restarts(r#""fault":"fail_next","call":"flush""#) > 0);
+    assert!(restarts(r#""fault":"full_disk","free_bytes":0"#) > 0);
+}
+
+#[test]
+fn writes_are_reported_again() {
+    let reports = |fault| count_during(fault, |it| matches!(it, RecordKind::PersistDone { .. }));
+    assert!(2 * reports(r#""fault":"report_again""#) > 3 * reports(AMPLE_SPACE));
 }
 
 /// If a leader is held back, another node leads meanwhile. What arrives from the first one afterwards changes nothing.
