@@ -168,7 +168,8 @@ impl Writer {
         let shown: &dyn std::error::Error = &error;
         tracing::error!(target: TARGET, error = shown, "the shared log has failed: all groups stop");
         let error = Arc::new(error);
-        queue.failure.send_replace(Some(Arc::clone(&error)));
+        // The groups come first. The host shuts them down when it learns of the failure, and that would be their reason.
         self.open.values().for_each(|open| open.reports.fail(Arc::clone(&error)));
+        queue.failure.send_replace(Some(error));
     }
 }
