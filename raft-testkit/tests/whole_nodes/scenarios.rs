@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use raft_testkit::node_swarm::{NodePlan, NodeSwarm};
 use raft_testkit::script::Scenario;
 use raft_testkit::{Cluster, Crash, Timers};
 
@@ -53,6 +54,8 @@ fn examples_of_the_document_pass() {
     let shown: Vec<String> =
         block("```rust\n").lines().map(|line| format!("    {line}\n")).collect();
     assert!(include_str!("scenarios.rs").contains(&shown.concat()), "it shows another test");
+    let plan = NodePlan::read(&mut block("```json\n").as_bytes()).unwrap();
+    assert_eq!(NodeSwarm::of_seeds(0..0).carry_out(plan).unwrap().inputs.full_disk, 1);
     let text = block("```raft\n");
     Scenario::parse(text)
         .unwrap()
