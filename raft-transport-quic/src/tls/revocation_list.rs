@@ -65,6 +65,8 @@ impl List {
         if let Err(error) = OwnedCertRevocationList::from_der(der) {
             let form = if list.version().is_none() {
                 "is of version 1".to_owned()
+            } else if list.extensions().is_empty() {
+                "has no extensions".to_owned()
             } else if error == webpki::Error::UnsupportedDeltaCrl {
                 "is a delta list".to_owned()
             } else if error == webpki::Error::UnsupportedIndirectCrl {

@@ -168,12 +168,17 @@ fn list_that_the_authority_of_its_name_has_not_signed_is_not_loaded() {
 
 #[test]
 fn list_of_a_form_that_is_not_supported_is_refused_with_the_remedy() {
-    // Of `openssl ca -gencrl`: without a CRL number, and with the extensions of the other two forms.
+    // Of `openssl ca -gencrl`. Only Python's `cryptography` makes a list of version 2 without extensions.
     for (form, lines) in [
         (
             "is of version 1",
             "MIGRMDkwCgYIKoZIzj0EAwIwDTELMAkGA1UEAwwCY2EXDTI2MTIzMDAxNDEzOVoXDTI3MDEwODAxNDEzOVowCgYIKoZIzj0EAwID\
              SAAwRQIgS2K7Wvse93oFdFtzLckrHzaTnlR61xIDo55i+BiWUOUCIQCmvmYnm9vLgH7fbL3KRv+GvBsPx5fcBWZzTkhxhY/2QA==",
+        ),
+        (
+            "has no extensions",
+            "MIGTMDwCAQEwCgYIKoZIzj0EAwIwDTELMAkGA1UEAwwCY2EXDTI2MTIzMDAwMDAwMFoXDTI3MDEwODAwMDAwMFowCgYIKoZIzj0E\
+             AwIDRwAwRAIgKljzmWh/GL1oyqXxsfZevrzvOuLj8IDWfChDEypWR5QCIHZP98YMQE73hHSelLhn54sJapECDfP6mWXZrZ+rzDiD",
         ),
         (
             "is a delta list",
