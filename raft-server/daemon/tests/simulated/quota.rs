@@ -20,7 +20,7 @@ async fn fill(
     key: impl Fn(usize) -> String,
     pause: Duration,
 ) -> usize {
-    for number in 0..2 * QUOTA_BYTES / VALUE_BYTES {
+    for number in 0..3 * QUOTA_BYTES / VALUE_BYTES {
         let value = vec![7; VALUE_BYTES].into();
         let Ok(written) = client.put(Put { value, ..put(&key(number), "") }).await else {
             let reader = cluster.nodes.reader(cluster.nodes.leader().unwrap().1).unwrap();
@@ -35,7 +35,7 @@ async fn fill(
             wait_until(|| reader.freeable_bytes_max() < u64::MAX);
         }
     }
-    panic!("twice the quota is accepted")
+    panic!("three times the quota is accepted")
 }
 
 #[test]
@@ -50,13 +50,13 @@ fn compacted_versions_that_a_reader_holds_may_exceed_the_quota_by_half() {
 
 /// No write waits at that node.
 #[test]
-fn follower_raises_the_alarm_soon_after_it_exceeds_the_quota_by_half() {
+fn follower_raises_the_alarm_soon_after_it_has_twice_the_quota() {
     with_quota(0, Some(QUOTA_BYTES as u64), async |cluster, client| {
         let leader = cluster.nodes.leader().unwrap().1;
         let follower = cluster.nodes.ids().into_iter().find(|&node| node != leader).unwrap();
         let _hold = cluster.nodes.reader(follower).unwrap().hold(Revision::ZERO).unwrap();
         let bytes = fill(cluster, &client, |_| "a".to_owned(), Duration::from_millis(250)).await;
-        assert!(bytes > QUOTA_BYTES, "{bytes}");
+        assert!((QUOTA_BYTES * 3 / 2..=QUOTA_BYTES * 5 / 2).contains(&bytes), "{bytes}");
     });
 }
 

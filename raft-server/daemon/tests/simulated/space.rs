@@ -79,11 +79,12 @@ impl<'a> Churn<'a> {
         Self { shared, nodes, caller, readers: BTreeMap::new() }
     }
 
-    /// Fills the stores and checks the rules, for one seed in ten. Returns the kind of work.
+    /// Fills the stores and checks the rules, for three seeds in twenty. Returns the kind of work.
     pub(super) async fn run(mut self, seed: u64) -> Option<&'static str> {
         let kind = match seed % 20 {
             1 => self.end_leases().await,
             3 => self.overwrite().await,
+            7 => self.catch_up().await,
             _ => return None,
         };
         self.put("quiet".to_owned(), 1, 0).await;
@@ -127,6 +128,26 @@ impl<'a> Churn<'a> {
             self.pause().await;
         }
         "space of overwritten values"
+    }
+
+    /// A member is away while twice the quota is overwritten, and a reader keeps it from freeing that as it catches up.
+    async fn catch_up(&mut self) -> &'static str {
+        let leader = self.leader().await;
+        let node = self.nodes.ids().into_iter().find(|it| *it != leader).unwrap();
+        self.nodes.crash(node);
+        for _ in 0..2 * QUOTA_BYTES / (2 * MIB as u64) {
+            self.put("hot".to_owned(), MIB, 0).await;
+            self.put("hot".to_owned(), MIB, 0).await;
+            self.pause().await;
+        }
+        self.nodes.start(node).await;
+        let reader = self.nodes.reader(node).unwrap();
+        let held = reader.hold(reader.revision());
+        self.nodes.agree().await;
+        pass(3 * PERIOD).await;
+        drop(held);
+        self.pause().await;
+        "space of a member that catches up"
     }
 
     async fn put(&self, key: String, bytes: usize, lease: i64) {

@@ -15,7 +15,7 @@ use raft_server_store::etcd_types::etcd::AlarmType;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::gate::Candidate;
-use super::state::{Look, Services, State};
+use super::state::{Look, Overrun, Services, State};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::kv::services::quota";
@@ -36,6 +36,8 @@ const SWEEP_WAIT: Duration = Duration::from_millis(500);
 const SWEEP_WAIT_MAX: Duration = Duration::from_secs(3);
 /// How often it looks.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(10);
+/// After so long a member that is still behind counts as caught up.
+const CATCH_UP_TIME_MAX: Duration = Duration::from_secs(300);
 
 impl Services {
     /// Whether a command would take the store beyond the quota. May wait for a sweep.
@@ -62,7 +64,12 @@ impl Services {
             if size < quota {
                 return false;
             }
-            let is_within_excess = size - quota < quota / EXCESS_PART;
+            let excess = match *self.0.quota.overrun.borrow() {
+                Overrun::None => size - quota,
+                Overrun::CatchingUp { .. } => 0,
+                Overrun::CaughtUp { size_bytes } => size.saturating_sub(size_bytes.max(quota)),
+            };
+            let is_within_excess = excess < quota / EXCESS_PART;
             if !sweep_may_make_room(size, look.freeable_bytes, quota)
                 || (!is_within_excess && began.elapsed() >= wait_max)
             {
@@ -126,13 +133,43 @@ impl Services {
                 swept = reader.compact_revision();
                 drop(reader.sweep_fully());
             }
-            if let Some(quota) = quota.filter(|_| has_changed)
-                // To wait would not slow down the writes of other members.
-                && self.stays_full(0, quota, Duration::ZERO).await
+            if let Some((size, quota)) = size
+                && self.is_overrun(size, quota, has_changed).await
             {
                 self.raise_quota_alarm().await;
             }
         }
+    }
+
+    /// Whether the writes of other members must end.
+    ///
+    /// A member that catches up applies old writes faster than it frees their versions, and no alarm would stop those. So it
+    /// decides once it has caught up, and counts the permitted excess from its size then.
+    async fn is_overrun(&self, size: u64, quota: u64, has_changed: bool) -> bool {
+        // To wait would not slow down the writes of other members.
+        let is_full = async || self.stays_full(0, quota, Duration::ZERO).await;
+        let overrun = &self.0.quota.overrun;
+        let before = *overrun.borrow();
+        let since = match before {
+            _ if size < quota => {
+                overrun.send_replace(Overrun::None);
+                return false;
+            }
+            Overrun::CaughtUp { size_bytes } => {
+                overrun.send_replace(Overrun::CaughtUp { size_bytes: size_bytes.min(size) });
+                return has_changed && is_full().await;
+            }
+            Overrun::CatchingUp { since } => since,
+            Overrun::None if has_changed && is_full().await => Instant::now(),
+            Overrun::None => return false,
+        };
+        overrun.send_replace(Overrun::CatchingUp { since });
+        if self.read_barrier().await.is_err() && has_changed && since.elapsed() < CATCH_UP_TIME_MAX
+        {
+            return false;
+        }
+        overrun.send_replace(Overrun::CaughtUp { size_bytes: self.measure() });
+        is_full().await
     }
 
     fn measure(&self) -> u64 {

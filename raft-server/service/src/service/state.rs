@@ -84,6 +84,18 @@ pub(super) struct Quota {
     pub(super) raising: Mutex<()>,
     /// The last look at a store that has reached its quota.
     pub(super) latest: watch::Sender<Option<Look>>,
+    pub(super) overrun: watch::Sender<Overrun>,
+}
+
+/// How the writes of other members have taken the store beyond its quota.
+#[derive(Clone, Copy, Default, Debug)]
+pub(super) enum Overrun {
+    #[default]
+    None,
+    /// They may be old ones, with which this member catches up.
+    CatchingUp { since: Instant },
+    /// It has caught up, and this is the least size since then.
+    CaughtUp { size_bytes: u64 },
 }
 
 /// The size of the store, and what a sweep may free.
@@ -134,6 +146,7 @@ impl Services {
                 size_bytes: reader.size_bytes().into(),
                 raising: Mutex::new(()),
                 latest: watch::Sender::default(),
+                overrun: watch::Sender::default(),
             },
             readiness: Readiness::default(),
             large_commands: LargeCommands::new(),

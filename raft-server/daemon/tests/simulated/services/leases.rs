@@ -12,7 +12,6 @@ use raft_server_store::etcd_types::etcd::{LeaseGrantRequest, LeaseRequest, PutRe
 use tokio::time::timeout;
 
 use super::Run;
-use crate::simulated::nodes::node_ip;
 use crate::simulated::virtual_time::pass;
 
 const TTL: Duration = Duration::from_secs(2);
@@ -108,13 +107,7 @@ impl Run {
         match self.shared.below(3) {
             0 => self.nodes.slow_down_apply(node, time),
             1 => self.nodes.pause(node, time).await,
-            _ => {
-                let others = self.nodes.ids().into_iter().filter(|other| *other != node);
-                let links: Vec<_> = others.flat_map(|it| [(node, it), (it, node)]).collect();
-                links.iter().for_each(|&(from, to)| self.network.cut(node_ip(from), node_ip(to)));
-                pass(time).await;
-                links.iter().for_each(|&(from, to)| self.network.heal(node_ip(from), node_ip(to)));
-            }
+            _ => self.cut_off(node, pass(time)).await,
         }
     }
 

@@ -37,12 +37,12 @@ use self::history::History;
 use self::locks::Locks;
 use self::writers::Workload;
 use super::faults::{Fault, Faults, join};
-use super::nodes::{Certificates, NODES, Nodes, client_ip};
+use super::nodes::{Certificates, NODES, Nodes, client_ip, node_ip};
 use super::space::{self, Churn};
 use super::virtual_time::pass;
 
 /// What the runs must reach together.
-pub(super) const SITUATIONS: [&str; 22] = [
+pub(super) const SITUATIONS: [&str; 24] = [
     "event",
     "progress",
     "compacted watch",
@@ -63,11 +63,15 @@ pub(super) const SITUATIONS: [&str; 22] = [
     "abandoned retry of Campaign",
     "transfer",
     "snapshot",
+    "watch across a snapshot",
     "space of ended leases",
     "space of overwritten values",
+    "space of a member that catches up",
 ];
+/// If the first writes take longer, the others get a good network, so that time remains for the run.
+const BEGINNING_MAX: Duration = Duration::from_secs(100);
 /// After the faults, all is done in this time.
-const END_MAX: Duration = Duration::from_secs(60);
+const END_MAX: Duration = Duration::from_secs(75);
 
 struct Run {
     shared: Arc<Shared>,
@@ -86,7 +90,8 @@ pub(super) async fn run_in(
     plan: Vec<Fault>,
     stores: &TempDir,
 ) -> BTreeMap<String, u64> {
-    let network = LossyUdp::new(Arc::clone(shared), Conditions::random(prng));
+    let conditions = Conditions::random(prng);
+    let network = LossyUdp::new(Arc::clone(shared), conditions);
     let forwards = !prng.one_in(4);
     let mut nodes = Nodes::new(shared, &network, &Certificates::new(), stores, forwards);
     if prng.one_in(3) {
@@ -113,8 +118,12 @@ pub(super) async fn run_in(
     });
     // The store is upgraded while all members run.
     for _ in 0..20 {
+        if shared.elapsed() > BEGINNING_MAX {
+            network.set_conditions(Conditions::GOOD);
+        }
         run.write().await;
     }
+    network.set_conditions(conditions);
     let (mut writers, mut watchers) = (JoinSet::new(), JoinSet::new());
     // Otherwise followers serve no reads, and so no locks.
     if forwards {
@@ -138,6 +147,7 @@ pub(super) async fn run_in(
         run.renew_beside_slow_apply().await;
         run.renew_at_disturbed_leader().await;
         nodes.agree().await;
+        run.watch_across_snapshot().await;
         if forwards {
             run.require_withdrawals().await;
         }
@@ -192,6 +202,15 @@ impl Run {
 
     fn count(&self, situation: &str) {
         *self.situations.lock().unwrap().entry(situation.to_owned()).or_default() += 1;
+    }
+
+    /// Cuts all links of a node until `meanwhile` ends.
+    async fn cut_off(&self, node: NodeId, meanwhile: impl Future<Output = ()>) {
+        let others = self.nodes.ids().into_iter().filter(|other| *other != node);
+        let links: Vec<_> = others.flat_map(|it| [(node, it), (it, node)]).collect();
+        links.iter().for_each(|&(from, to)| self.network.cut(node_ip(from), node_ip(to)));
+        meanwhile.await;
+        links.iter().for_each(|&(from, to)| self.network.heal(node_ip(from), node_ip(to)));
     }
 
     async fn disturb_leaders(self: Arc<Self>) {

@@ -1,8 +1,10 @@
 //! Clients with several watches on one stream. They are slow at times, and continue at another node every few seconds.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
@@ -65,6 +67,46 @@ impl Run {
             };
             self.nodes.call(node, watch).await;
             pass(self.shared.millis(1..300)).await;
+        }
+    }
+
+    /// A watch is current at a follower that is cut off, and then catches up with a snapshot.
+    pub(super) async fn watch_across_snapshot(&self) {
+        let Some((_, leader)) = self.nodes.leader() else { return };
+        let follower = self.any_node();
+        if follower == leader {
+            return;
+        }
+        let fall_behind = async {
+            pass(Duration::from_millis(100)).await;
+            let write = async |services: Services| {
+                for _ in 0..40 {
+                    self.write_at(&services).await;
+                }
+            };
+            let advance = async {
+                // The connection ends first. Otherwise it would deliver the entries later.
+                pass(Duration::from_secs(7)).await;
+                self.nodes.call(leader, write).await;
+                self.nodes.compact(leader).await;
+            };
+            self.cut_off(follower, advance).await;
+            let before = self.shared.statistics().snapshots;
+            self.nodes.agree().await;
+            self.nodes.call(leader, async |services| self.write_at(&services).await).await;
+            pass(Duration::from_secs(2)).await;
+            if self.shared.statistics().snapshots > before {
+                self.count("watch across a snapshot");
+            }
+        };
+        let (filter, versions) = (FILTERS[0], BTreeMap::new());
+        let mut watches = [Watch { id: 1, filter, next: None, is_created: false, versions }];
+        let watch = async |services| self.watch(&services, &mut watches, 0).await;
+        let watch = self.nodes.call(follower, watch).then(|_| pending::<()>());
+        tokio::select! {
+            biased;
+            () = fall_behind => {}
+            () = watch => {}
         }
     }
 

@@ -43,21 +43,22 @@ impl Run {
     }
 
     pub(super) async fn write(&self) {
-        self.at_any_node(async |services| {
-            let acknowledged = match self.shared.below(10) {
-                0 => self.delete(&services).await,
-                1 | 2 => self.put_several(&services).await,
-                _ => self.put(&services).await,
-            };
-            let Some((revision, written)) = acknowledged else { return };
-            self.history().acknowledged.insert(revision, written);
-            if self.shared.one_in(self.workload.writes_per_compaction) {
-                self.history().compactions.insert(revision);
-                let compaction = CompactionRequest { revision, physical: false };
-                let _ = services.compact(&self.caller, compaction).await;
-            }
-        })
-        .await;
+        self.at_any_node(async |services| self.write_at(&services).await).await;
+    }
+
+    pub(super) async fn write_at(&self, services: &Services) {
+        let acknowledged = match self.shared.below(10) {
+            0 => self.delete(services).await,
+            1 | 2 => self.put_several(services).await,
+            _ => self.put(services).await,
+        };
+        let Some((revision, written)) = acknowledged else { return };
+        self.history().acknowledged.insert(revision, written);
+        if self.shared.one_in(self.workload.writes_per_compaction) {
+            self.history().compactions.insert(revision);
+            let compaction = CompactionRequest { revision, physical: false };
+            let _ = services.compact(&self.caller, compaction).await;
+        }
     }
 
     async fn put(&self, services: &Services) -> Option<(i64, Written)> {
