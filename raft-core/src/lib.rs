@@ -296,7 +296,8 @@ pub use input::{
 pub use log::TermRuns;
 pub use membership::{
     ADDRESS_BYTES_MAX, MemberInfo, Membership, MembershipChange, MembershipError,
-    MembershipRefusal, MembershipRequest, Participation, Priority, PromoteWhen,
+    MembershipRefusal, MembershipRequest, Participation, Priority, PromoteWhen, RECORD_BYTES_MAX,
+    Record, RecordError,
 };
 pub use message::{
     AppendEntries, AppendEntriesResponse, AppendOutcome, Body, DeclineReason, InstallSnapshot,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::configuration::{MemberInfo, Membership};
 use super::priority::Priority;
+use super::record::{HOLDER, Record};
 use super::refusal::MembershipRefusal;
 use crate::config::ClusterSettings;
 use crate::types::{Incarnation, LogIndex, NodeId, RequestId};
@@ -127,6 +128,9 @@ impl MembershipChange {
     /// When the change does not fit the configuration, or makes an invalid one of it.
     pub(crate) fn target(&self, current: &Membership) -> Result<Membership, MembershipRefusal> {
         let mut target = current.clone();
+        if let Some(record) = self.record() {
+            return Ok(target.with_record(&record));
+        }
         match self {
             Self::AddLearner { node, info } => {
                 if current.contains(*node) {
@@ -167,7 +171,7 @@ impl MembershipChange {
             Self::Set { voters, learners, nodes } => {
                 target.voters.clone_from(voters);
                 target.learners.clone_from(learners);
-                for (&node, info) in nodes {
+                for (&node, info) in nodes.iter().filter(|it| *it.0 != HOLDER) {
                     let incarnation = info.incarnation.or_else(|| current.incarnation(node));
                     target.nodes.insert(node, MemberInfo { incarnation, ..info.clone() });
                 }
@@ -184,13 +188,18 @@ impl Membership {
     /// must be members.
     fn check_described(&mut self, change: &MembershipChange) -> Result<(), MembershipRefusal> {
         if let MembershipChange::Set { nodes, .. } = change
-            && let Some(&other) = nodes.keys().find(|&&node| !self.contains(node))
+            && let Some(&other) =
+                nodes.keys().find(|&&node| !self.contains(node) && !is_record(node, nodes))
         {
             return Err(MembershipRefusal::NotAMember(other));
         }
         self.retain_members();
         Ok(self.check()?)
     }
+}
+
+fn is_record(node: NodeId, nodes: &BTreeMap<NodeId, MemberInfo>) -> bool {
+    node == HOLDER && nodes.get(&node).is_some_and(|it| Record::decode(&it.peer_address).is_some())
 }
 
 fn known_member(current: &Membership, node: NodeId) -> Result<(), MembershipRefusal> {

@@ -7,6 +7,7 @@ use alloc::string::String;
 use serde::{Deserialize, Serialize};
 
 use super::priority::Priority;
+use super::record::HOLDER;
 use crate::config::{ClusterSettings, ConfigError};
 use crate::quorum::{self, MEMBERS_MAX};
 use crate::types::{Incarnation, LogIndex, NodeId};
@@ -26,7 +27,8 @@ pub struct Membership {
     /// Members that receive the log and do not vote (thesis §4.2.1).
     pub learners: BTreeSet<NodeId>,
     /// What is known of the members. A member without an entry has the default one: its
-    /// incarnation is not pinned, and it has no addresses. Other nodes have no entry.
+    /// incarnation is not pinned, and it has no addresses. Other nodes have no entry. In a log
+    /// or a snapshot the entry 0 is the [record](Self::record).
     pub nodes: BTreeMap<NodeId, MemberInfo>,
     /// Settings that replace those of each node. Boxed, since configurations are parts of messages
     /// and effects that are mostly smaller.
@@ -240,7 +242,7 @@ impl Membership {
     /// Removes what is known of nodes that are not members.
     pub(super) fn retain_members(&mut self) {
         let mut nodes = core::mem::take(&mut self.nodes);
-        nodes.retain(|&node, _| self.contains(node));
+        nodes.retain(|&node, _| node == HOLDER || self.contains(node));
         self.nodes = nodes;
     }
 
@@ -262,6 +264,9 @@ impl Membership {
             return Err(MembershipError::VoterAndLearner(both));
         }
         for (&node, info) in &self.nodes {
+            if node == HOLDER && info.client_address.is_empty() && self.record().is_some() {
+                continue;
+            }
             if !self.contains(node) {
                 return Err(MembershipError::NotAMember(node));
             }

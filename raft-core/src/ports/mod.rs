@@ -31,4 +31,7 @@ pub use state_machine::{
     ApplyError, DigestSink, QueryError, STATE_CHECK_BYTES, SnapshotSource, StateCheck, StateDigest,
     StateMachine, StorageFailure,
 };
-pub use transport::{HOST_MESSAGE_BYTES_MAX, Inbox, NotSent, PeerAddress, PeerRefusal, Transport};
+pub use transport::{
+    HOST_MESSAGE_BYTES_MAX, INTRODUCTION_BYTES_MAX, Inbox, NotSent, PeerAddress, PeerRefusal,
+    Transport,
+};

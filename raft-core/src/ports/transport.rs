@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::pin::Pin;
+use core::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -50,10 +51,15 @@ pub enum PeerRefusal {
     OtherBootstrap,
     /// The two nodes support no common version of the transport's protocol.
     Version,
+    /// The two nodes belong to different histories: each bootstrap, restore and recovery begins one.
+    OtherHistory,
 }
 
 /// The length of the longest payload of [`Transport::send_to_host`].
 pub const HOST_MESSAGE_BYTES_MAX: usize = 256 << 10;
+
+/// The length of the longest [`Inbox::introduction`].
+pub const INTRODUCTION_BYTES_MAX: usize = 768;
 
 /// Why a host message was not sent. It certainly does not arrive.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -149,6 +155,13 @@ pub trait Transport: Send + Sync + 'static {
         None
     }
 
+    /// How long it takes at most until the peers that dial a node reach it after its start. A node that begins a cluster
+    /// implicitly listens for this long before it campaigns. The default is zero; a transport that wraps another one
+    /// passes it on.
+    fn redial_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// The node has stopped. Ends once another transport can take the place of this one: its address is free, and
     /// it holds no data of a snapshot. The default ends at once; a transport that wraps another one passes it on.
     fn free_resources(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
@@ -188,6 +201,10 @@ impl<T: Transport + ?Sized> Transport for Arc<T> {
 
     fn message_bytes_max(&self) -> Option<u64> {
         T::message_bytes_max(self)
+    }
+
+    fn redial_time(&self) -> Duration {
+        T::redial_time(self)
     }
 
     fn free_resources(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
@@ -235,6 +252,35 @@ pub trait Inbox: Send + Sync + 'static {
     /// inbox that wraps another one passes it on.
     fn bootstrap_fingerprint(&self) -> Option<BootstrapFingerprint> {
         None
+    }
+
+    /// What this node tells the node `to` about itself although one of them refuses the other: at most
+    /// [`INTRODUCTION_BYTES_MAX`], which no transport reads. A transport that refuses peers passes it to
+    /// [`deliver_introduction`](Self::deliver_introduction) there, in both directions, with each refusal. Without that, a node
+    /// does not learn from such a peer that it was removed or has lost its data.
+    ///
+    /// The default is none. An inbox that wraps another one passes on this method and the next three.
+    fn introduction(&self, to: NodeId) -> Option<Bytes> {
+        let _ = to;
+        None
+    }
+
+    /// Takes the [introduction](Self::introduction) of a node that is authenticated as peers are. It may be of another
+    /// cluster. Never blocks.
+    fn deliver_introduction(&self, from: NodeId, introduction: Bytes) {
+        let _ = (from, introduction);
+    }
+
+    /// Whether the node with this introduction is connected although its fingerprint differs. The default is `false`.
+    fn accepts_other_bootstrap(&self, introduction: &[u8]) -> bool {
+        let _ = introduction;
+        false
+    }
+
+    /// Whether peers of release 0.1.2 and earlier are refused. A transport that recognises them tells them to upgrade. The
+    /// default is `false`.
+    fn refuses_earlier_releases(&self) -> bool {
+        false
     }
 
     /// Takes several messages that arrived together. Override it to wake the host once for all.

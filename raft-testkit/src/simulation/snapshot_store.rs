@@ -107,6 +107,10 @@ impl SnapshotStore for Snapshots {
     }
 
     /// Also removes the snapshots that are not listed.
+    fn set_aside(&self, _: LogId) -> Result<Option<String>, SnapshotError> {
+        Ok(None)
+    }
+
     fn remove_before(&self, index: LogIndex) -> Result<(), SnapshotError> {
         self.begin(PortCall::RemoveSnapshot)?;
         self.store.remove_before(index)

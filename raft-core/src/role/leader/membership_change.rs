@@ -312,7 +312,7 @@ fn requested_configuration(
     change: &MembershipChange,
 ) -> Result<Membership, MembershipRefusal> {
     let current = state.membership();
-    let target = change.target(current)?;
+    let mut target = change.target(current)?;
     if target == *current {
         let version = state.memberships.version();
         return Err(MembershipRefusal::AlreadyInForce { version });
@@ -333,8 +333,13 @@ fn requested_configuration(
         target.voters.contains(&node) && named.is_some_and(|named| named != met)
     };
     let met = state.incarnations.to_pin(identity, state.membership());
-    if let Some((node, _)) = met.into_iter().find(contradicts) {
+    if let Some((node, _)) = met.iter().copied().find(contradicts) {
         return Err(MembershipRefusal::IncarnationOfVoter(node));
+    }
+    if change.record().is_some() {
+        for (node, incarnation) in met {
+            target.nodes.entry(node).or_default().incarnation = Some(incarnation);
+        }
     }
     let mut replaced = current.clone();
     while let Some(next) = replaced.with_next_replacement(&target) {
