@@ -12,7 +12,7 @@ use raft_core::ports::{
 use raft_core::{LogIndex, Message, NodeId};
 
 use crate::link::Link;
-use crate::network::{MemNode, Network, PeerSet};
+use crate::network::{MemNode, Network, Notice, PeerSet};
 use crate::snapshots::{self, Running};
 
 /// A network inside this process. Clones refer to the same network.
@@ -118,7 +118,7 @@ impl Hub {
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Network> {
-        // No inbox runs while the lock is held, and every change is complete before anything can
+        // No inbox takes anything while the lock is held, and every change is complete before anything can
         // panic.
         self.network.read().unwrap_or_else(PoisonError::into_inner)
     }
@@ -135,14 +135,33 @@ impl MemTransport {
         let connects = network.is_current(self.node, self.join) && network.connects(self.node, to);
         network.endpoints.get(&to).filter(|_| connects).map(|endpoint| endpoint.link.clone())
     }
+
+    /// A message was dropped. If that is because of a refusal, the sender learns of it and the two nodes introduce
+    /// themselves, as at a dial.
+    fn introduce_to(&self, to: NodeId) {
+        let links = {
+            let network = self.hub.read();
+            network.is_current(self.node, self.join).then(|| network.uncut(self.node, to)).flatten()
+        };
+        let Some([own, other]) = links else { return };
+        let notice = self.hub.write().refusal_notice(self.node, to);
+        notice.into_iter().for_each(Notice::deliver);
+        for ((from, sender), (to, receiver)) in
+            [((self.node, &own), (to, &other)), ((to, &other), (self.node, &own))]
+        {
+            if let Some(introduction) = sender.inbox().introduction(to) {
+                receiver.inbox().deliver_introduction(from, introduction);
+            }
+        }
+    }
 }
 
 impl Transport for MemTransport {
     fn send(&self, message: Message) {
-        if message.from == self.node
-            && let Some(link) = self.link_to(message.to)
-        {
-            link.push(message);
+        match self.link_to(message.to) {
+            _ if message.from != self.node => {}
+            Some(link) => link.push(message),
+            None => self.introduce_to(message.to),
         }
     }
 

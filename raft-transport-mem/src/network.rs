@@ -117,6 +117,13 @@ impl Network {
         accepted && !self.cuts.contains(&(from, to))
     }
 
+    /// The links of two nodes that have joined, unless a direction between them is cut.
+    pub(crate) fn uncut(&self, one: NodeId, other: NodeId) -> Option<[Arc<Link>; 2]> {
+        let is_cut = self.cuts.contains(&(one, other)) || self.cuts.contains(&(other, one));
+        let link = |node| self.endpoints.get(&node).filter(|_| !is_cut).map(|it| it.link.clone());
+        Some([link(one)?, link(other)?])
+    }
+
     /// The links of the nodes whose messages reach this node.
     pub(crate) fn connected_to(&self, node: NodeId) -> Vec<Arc<Link>> {
         let reaching = self.endpoints.iter().filter(|&(&other, _)| self.connects(other, node));
@@ -183,8 +190,9 @@ impl Network {
         notices
     }
 
-    /// The notice for `node` if the refusal by `by` has changed.
-    fn refusal_notice(&mut self, node: NodeId, by: NodeId) -> Option<Notice> {
+    /// The notice for `node` if the refusal by `by` has changed. None crosses a cut.
+    pub(crate) fn refusal_notice(&mut self, node: NodeId, by: NodeId) -> Option<Notice> {
+        self.uncut(node, by)?;
         let (refused, refusing) = (self.endpoints.get(&node)?, self.endpoints.get(&by)?);
         let refusal = refused.peers.nodes.get(&by).and_then(|_| refusing.refusal_of(refused));
         let endpoint = self.endpoints.get_mut(&node)?;
@@ -222,8 +230,12 @@ impl Endpoint {
             );
             return Some((PeerRefusal::WrongIncarnation, reason));
         }
+        let is_excused = || {
+            let introduction = other.link.inbox().introduction(own.node);
+            introduction.is_some_and(|it| self.link.inbox().accepts_other_bootstrap(&it))
+        };
         match (own.bootstrap_fingerprint, other.identity.bootstrap_fingerprint) {
-            (Some(ours), Some(theirs)) if ours != theirs => {
+            (Some(ours), Some(theirs)) if ours != theirs && !is_excused() => {
                 let reason = format!("nodes {} and {node} were bootstrapped differently", own.node);
                 Some((PeerRefusal::OtherBootstrap, reason))
             }

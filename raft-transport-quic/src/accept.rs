@@ -156,8 +156,8 @@ async fn establish_accepted(
             return Ok(());
         }
         Err(error) => {
-            connection.close(error.code().into(), error.to_string().as_bytes());
-            if matches!(error, HelloError::Claims(ClaimsRefusal::NotAPeer { .. })) {
+            error.close(connection);
+            if matches!(error, HelloError::Claims(ClaimsRefusal::NotAPeer { .. }, _)) {
                 increment(&shared.accepts.refused_not_a_peer);
             }
             if let Some(refusal) = error.refusal_by_peer() {

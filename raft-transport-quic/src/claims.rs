@@ -1,7 +1,7 @@
 //! Compares what two nodes state about each other in their hellos.
 
 use raft_core::ports::PeerRefusal;
-use raft_core::{Incarnation, NodeId};
+use raft_core::{Incarnation, LogId, NodeId};
 
 use crate::close::CloseCode;
 use crate::hello::Claims;
@@ -30,6 +30,10 @@ pub(crate) enum ClaimsRefusal {
          recovered without one of them (fingerprints {ours:016x} and {theirs:016x})"
     )]
     OtherBootstrap { own: NodeId, peer: NodeId, ours: u64, theirs: u64 },
+    #[error(
+        "node {node} runs release 0.1.2 or an earlier one, which cannot read the log of this cluster: upgrade it"
+    )]
+    EarlierRelease { node: NodeId },
 }
 
 impl ClaimsRefusal {
@@ -40,13 +44,16 @@ impl ClaimsRefusal {
             Self::PeerNotAdmitted { .. } => CloseCode::WrongIncarnation,
             Self::NotAdmittedByPeer { .. } => CloseCode::NotAdmitted,
             Self::OtherBootstrap { .. } => CloseCode::OtherBootstrap,
+            Self::EarlierRelease { .. } => CloseCode::Version,
         }
     }
 
     /// The refusal of this node by the peer; `None` if this node refuses the peer.
     pub(crate) const fn refusal_by_peer(&self) -> Option<PeerRefusal> {
         match self {
-            Self::NotAPeer { .. } | Self::PeerNotAdmitted { .. } => None,
+            Self::NotAPeer { .. } | Self::PeerNotAdmitted { .. } | Self::EarlierRelease { .. } => {
+                None
+            }
             Self::NotAdmittedByPeer { .. } => Some(PeerRefusal::WrongIncarnation),
             Self::OtherBootstrap { .. } => Some(PeerRefusal::OtherBootstrap),
         }
@@ -72,10 +79,19 @@ pub(crate) fn ours(shared: &Shared, peer: &Peer) -> Claims {
 ///
 /// # Errors
 /// When the peer is not in the set, or both sides state a value and the values differ.
-pub(crate) fn check(shared: &Shared, peer: &Peer, theirs: &Claims) -> Result<(), ClaimsRefusal> {
+pub(crate) fn check(
+    shared: &Shared,
+    peer: &Peer,
+    theirs: &Claims,
+    introduction: Option<&[u8]>,
+) -> Result<(), ClaimsRefusal> {
     let (config, ours) = (&shared.config, ours(shared, peer));
+    if introduction.is_none() && shared.inbox.refuses_earlier_releases() {
+        return Err(ClaimsRefusal::EarlierRelease { node: peer.node });
+    }
     if let (Some(ours), Some(theirs)) = (ours.bootstrap_fingerprint, theirs.bootstrap_fingerprint)
         && ours != theirs
+        && !introduction.is_some_and(|it| shared.inbox.accepts_other_bootstrap(it))
     {
         let (own, peer) = (config.node, peer.node);
         return Err(ClaimsRefusal::OtherBootstrap { own, peer, ours, theirs });
@@ -83,7 +99,11 @@ pub(crate) fn check(shared: &Shared, peer: &Peer, theirs: &Claims) -> Result<(),
     let ours_is_later = ours.membership_version > theirs.membership_version;
     let versions = shared.membership_versions();
     let may_be_later = versions.may_lack(theirs.membership_version);
-    if !peer.is_in_set() && !versions.accepts_outsider(theirs.membership_version) {
+    // A founder learns from any node that it has lost its data.
+    let is_lost = ours.membership_version <= Some(LogId::FIRST_STATE.index)
+        && !ours_is_later
+        && theirs.admitted.zip(ours.incarnation).is_some_and(|(admitted, own)| admitted != own);
+    if !peer.is_in_set() && !is_lost && !versions.accepts_outsider(theirs.membership_version) {
         return Err(ClaimsRefusal::NotAPeer { node: peer.node, refused_by: config.node });
     }
     if let (Some(admitted), Some(found)) = (peer.admitted(), theirs.incarnation)

@@ -1,6 +1,7 @@
 //! Close codes of connections, and descriptions of why a connection was closed.
 
-use quinn::{ConnectionError, TransportErrorCode, VarInt};
+use bytes::Bytes;
+use quinn::{Connection, ConnectionError, TransportErrorCode, VarInt};
 use raft_core::ports::PeerRefusal;
 
 /// What helps if connections time out. QUIC cannot tell a node that has stopped from packets that are dropped.
@@ -104,6 +105,23 @@ pub(crate) fn refusal_in(close: &ConnectionError) -> Option<PeerRefusal> {
     found.map(|(_, refusal)| refusal)
 }
 
+/// Closes a connection. An introduction follows the text after a zero byte.
+pub(crate) fn close_with(
+    connection: &Connection,
+    code: CloseCode,
+    text: &str,
+    introduction: Option<&[u8]>,
+) {
+    let parts = [text.as_bytes()].into_iter().chain(introduction);
+    connection.close(code.into(), &parts.collect::<Vec<_>>().join(&0));
+}
+
+/// The introduction in a close by the peer.
+pub(crate) fn introduction_in(close: &ConnectionError) -> Option<Bytes> {
+    let ConnectionError::ApplicationClosed(close) = close else { return None };
+    Some(close.reason.slice(close.reason.iter().position(|&byte| byte == 0)? + 1..))
+}
+
 /// Describes why a connection was closed, and by which side.
 pub(crate) fn describe_close(close: &ConnectionError) -> String {
     match close {
@@ -175,7 +193,7 @@ fn tls_reason(reason: &str) -> &str {
 /// logged.
 fn printable(reason: &[u8]) -> String {
     const SHOWN_CHARS_MAX: usize = 400;
-    let text = String::from_utf8_lossy(reason);
+    let text = String::from_utf8_lossy(reason.split(|&byte| byte == 0).next().unwrap_or_default());
     text.chars().take(SHOWN_CHARS_MAX).map(|c| if c.is_control() { '?' } else { c }).collect()
 }
 

@@ -1,6 +1,6 @@
 //! The members of a cluster, as a node lists them for one that is to join.
 
-use bytes::{Buf, BufMut};
+use bytes::{Buf, BufMut, Bytes};
 use raft_core::{ClusterId, LogIndex, MEMBERS_MAX, Membership, NodeId};
 
 /// The response to a [`MembersQuestion`](crate::MembersQuestion).
@@ -13,6 +13,8 @@ pub struct ClusterMembers {
     pub version: LogIndex,
     /// The members, with ascending ids.
     pub members: Vec<ClusterMember>,
+    /// The [introduction](raft_core::ports::Inbox::introduction) of the node that has responded; empty if it has none.
+    pub introduction: Bytes,
 }
 
 /// One member of a cluster.
@@ -62,9 +64,10 @@ impl ClusterMembers {
             buffer.put_u16(length);
             buffer.put_slice(&member.peer_address.as_bytes()[..usize::from(length)]);
         }
+        buffer.put_slice(&self.introduction);
     }
 
-    /// Decodes a list; `None` if the bytes are none. Bytes after the last member are ignored.
+    /// Decodes a list; `None` if the bytes are none. The introduction follows the last member.
     pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
         let cluster = ClusterId(bytes.try_get_u128().ok()?);
         let version = LogIndex(bytes.try_get_u64().ok()?);
@@ -88,6 +91,6 @@ impl ClusterMembers {
                 has_started: flags & 2 != 0,
             });
         }
-        Some(Self { cluster, version, members })
+        Some(Self { cluster, version, members, introduction: Bytes::copy_from_slice(bytes) })
     }
 }

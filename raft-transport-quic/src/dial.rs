@@ -124,7 +124,9 @@ async fn dial_at(
             _ = connected.wait_for(|connected| *connected) => return Ok(()),
         };
         handshake.complete();
-        establish_dialled(shared, peer, &connection).await
+        establish_dialled(shared, peer, &connection)
+            .await
+            .inspect_err(|_| shared.on_closed_by(peer.node, &connection))
     });
     match established.await {
         Ok(Ok(())) => Ok(()),
@@ -143,7 +145,7 @@ async fn establish_dialled(
     peer: &Arc<Peer>,
     connection: &Connection,
 ) -> Result<(), DialError> {
-    match introduction::dialled(&shared.config, connection, peer.node).await {
+    match introduction::dialled(shared, connection, peer.node).await {
         Ok(()) => {}
         Err(Unidentified::Refused(refusal)) => {
             refusal.close(connection);
@@ -181,7 +183,7 @@ async fn establish_dialled(
             if let Some(close) = connection.close_reason() {
                 return Err(DialError::from(&close));
             }
-            connection.close(error.code().into(), error.to_string().as_bytes());
+            error.close(connection);
             return Err(DialError { text: error.to_string(), refusal: error.refusal_by_peer() });
         }
     };

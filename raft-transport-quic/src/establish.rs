@@ -141,6 +141,7 @@ async fn watch_close(shared: Arc<Shared>, peer: Arc<Peer>, peer_connection: Arc<
         }
     };
     peer_connection.close_queues();
+    shared.on_closed_by(peer.node, quic);
     if peer.connection_lost(&peer_connection, reason.clone()) {
         tracing::warn!(
             node = %shared.config.node, peer = %peer.node,

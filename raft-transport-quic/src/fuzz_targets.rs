@@ -164,7 +164,12 @@ fn member_lists() -> Vec<Vec<u8>> {
     let peer_address = "node-2.example:7001".to_owned();
     let members =
         vec![ClusterMember { node: NodeId(2), peer_address, is_learner: true, has_started: false }];
-    vec![encoded_members(&ClusterMembers { cluster: ClusterId(1), version: LogIndex(9), members })]
+    vec![encoded_members(&ClusterMembers {
+        cluster: ClusterId(1),
+        version: LogIndex(9),
+        members,
+        introduction: Bytes::new(),
+    })]
 }
 
 fn offers() -> Vec<Vec<u8>> {

@@ -13,6 +13,7 @@
 //! can read which versions the other one supports.
 
 use bytes::{Buf, BufMut, Bytes};
+use raft_core::ports::INTRODUCTION_BYTES_MAX;
 use raft_core::{Incarnation, LogIndex};
 
 use crate::version::VersionRange;
@@ -78,6 +79,22 @@ impl Hello {
         if self.versions.highest() >= SNAPSHOT_STREAMS {
             self.claims.encode(if self.has_host_messages { HOST_MESSAGES } else { 0 }, buffer);
         }
+    }
+
+    /// Appends the introduction of the sender's inbox to an encoded hello. It may be empty.
+    pub(crate) fn encode_introduction(introduction: &[u8], buffer: &mut Vec<u8>) {
+        let length = u16::try_from(introduction.len())
+            .ok()
+            .filter(|&it| usize::from(it) <= INTRODUCTION_BYTES_MAX);
+        buffer.put_u16(length.unwrap_or_default());
+        buffer.put_slice(&introduction[..length.map_or(0, usize::from)]);
+    }
+
+    /// The introduction after a hello; `None` if its sender runs release 0.1.2 or an earlier one.
+    pub(crate) fn introduction_in(frame: &Bytes) -> Option<Bytes> {
+        let mut rest = frame.get(BYTES + BYTES_ADDED..)?;
+        let length = usize::from(rest.try_get_u16().ok()?);
+        rest.get(..length).map(Bytes::copy_from_slice)
     }
 
     /// Decodes a hello; `None` if the bytes are none.

@@ -1,10 +1,11 @@
 //! Sends and receives the hellos on a new connection.
 
+use bytes::Bytes;
 use quinn::{Connection, RecvStream, SendStream};
 use raft_core::ports::PeerRefusal;
 
 use crate::claims::{self, ClaimsRefusal};
-use crate::close::{CloseCode, describe_close};
+use crate::close::{CloseCode, close_with, describe_close};
 use crate::frame::{FrameReader, FrameTooLarge, write_frame};
 use crate::hello::{Hello, SUPPORTED};
 use crate::peer::Peer;
@@ -32,17 +33,23 @@ pub(crate) enum HelloError {
     NoHello,
     #[error(transparent)]
     Version(#[from] NoCommonVersion),
-    #[error(transparent)]
-    Claims(#[from] ClaimsRefusal),
+    /// With the introduction of this node, for a peer that reads one.
+    #[error("{0}")]
+    Claims(ClaimsRefusal, Option<Bytes>),
 }
 
 impl HelloError {
-    /// The code to close the connection with.
-    pub(crate) const fn code(&self) -> CloseCode {
+    /// Closes the connection with the code and the text of this error.
+    pub(crate) fn close(&self, connection: &Connection) {
+        let introduction = if let Self::Claims(_, own) = self { own.as_deref() } else { None };
+        close_with(connection, self.code(), &self.to_string(), introduction);
+    }
+
+    const fn code(&self) -> CloseCode {
         match self {
             Self::Closed(_) | Self::NoHello => CloseCode::Protocol,
             Self::Version(_) => CloseCode::Version,
-            Self::Claims(refusal) => refusal.code(),
+            Self::Claims(refusal, _) => refusal.code(),
         }
     }
 
@@ -51,7 +58,7 @@ impl HelloError {
         match self {
             Self::Closed(_) | Self::NoHello => None,
             Self::Version(_) => Some(PeerRefusal::Version),
-            Self::Claims(refusal) => refusal.refusal_by_peer(),
+            Self::Claims(refusal, _) => refusal.refusal_by_peer(),
         }
     }
 }
@@ -81,6 +88,7 @@ pub(crate) async fn send_hello(
     let mut buffer = Vec::new();
     write_frame(&mut buffer, Hello::FRAME_BYTES_MAX, |to| {
         hello.encode(to);
+        Hello::encode_introduction(&shared.inbox.introduction(peer.node).unwrap_or_default(), to);
         Ok::<_, FrameTooLarge>(())
     })
     .expect("a hello is shorter than the limit");
@@ -112,9 +120,13 @@ pub(crate) async fn receive_hello(
             break frame;
         }
     };
+    let introduction = Hello::introduction_in(&frame);
     let hello = Hello::decode(frame).ok_or(HelloError::NoHello)?;
     let version = SUPPORTED.agree(hello.versions)?;
-    claims::check(shared, peer, &hello.claims)?;
+    if let Err(refusal) = claims::check(shared, peer, &hello.claims, introduction.as_deref()) {
+        let own = introduction.and_then(|theirs| shared.exchange_introductions(peer.node, theirs));
+        return Err(HelloError::Claims(refusal, own));
+    }
     // A peer that is behind may be a new member that was bootstrapped by mistake.
     if hello.claims.membership_version >= shared.membership_versions().stated() {
         shared.adopt_fingerprint(hello.claims.bootstrap_fingerprint);

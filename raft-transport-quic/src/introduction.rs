@@ -6,10 +6,12 @@
 
 use std::net::IpAddr;
 
-use bytes::{Buf, BufMut};
+use bytes::{Buf, BufMut, Bytes};
 use quinn::{Connection, ConnectionError};
+use raft_core::ports::INTRODUCTION_BYTES_MAX;
 use raft_core::{ClusterId, NodeId};
 
+use crate::close::close_with;
 use crate::cluster_members::ClusterMembers;
 use crate::config::QuicConfig;
 use crate::shared::Shared;
@@ -18,6 +20,8 @@ use crate::tls::{self, IdentityError, PeerIdentity, PeerRules, Protocol, Refusal
 
 /// The tag of the stream with the identity of its sender.
 const IDENTITY: u8 = 4;
+/// The length of an identity. The introduction of the dialling node's inbox may follow.
+const IDENTITY_BYTES: usize = 16 + 8;
 /// The tag of the stream with the question for the members, and of that with the response.
 const MEMBERS: u8 = 5;
 /// The most bytes after the tag, except in that response.
@@ -62,7 +66,15 @@ pub(crate) async fn accepted(
         return Ok(Caller::Joining);
     }
     let found = stated(&config.peer_rules, connection, &content)?;
-    tls::check_node(found.clone(), config.cluster, None)?;
+    if let Err(refusal) = tls::check_node(found.clone(), config.cluster, None) {
+        // A node that has lost its data may have computed the id of another cluster. A certificate of one is no peer's.
+        if let (Some(node), None) = (found.node(), certified(&config.peer_rules, connection)?) {
+            let theirs = Bytes::copy_from_slice(content.get(IDENTITY_BYTES..).unwrap_or_default());
+            let own = shared.exchange_introductions(node, theirs);
+            close_with(connection, refusal.code(), &refusal.to_string(), own.as_deref());
+        }
+        return Err(refusal.into());
+    }
     let node = other_node(config, found)?;
     send(connection, &identity_of(config)).await?;
     Ok(Caller::Node(node))
@@ -70,12 +82,16 @@ pub(crate) async fn accepted(
 
 /// Checks that the other side of a dialled connection is this node of the cluster.
 pub(crate) async fn dialled(
-    config: &QuicConfig,
+    shared: &Shared,
     connection: &Connection,
     expected: NodeId,
 ) -> Result<(), Unidentified> {
+    let config = &shared.config;
     let found = if config.peer_rules.has_introductions() {
-        send(connection, &identity_of(config)).await?;
+        let introduction =
+            shared.inbox.introduction(expected).filter(|it| it.len() <= INTRODUCTION_BYTES_MAX);
+        send(connection, &[&identity_of(config)[..], &introduction.unwrap_or_default()].concat())
+            .await?;
         let content = receive_only(connection, IDENTITY, BYTES_MAX).await?;
         stated(&config.peer_rules, connection, &content)?
     } else {

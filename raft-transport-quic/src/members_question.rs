@@ -218,6 +218,7 @@ mod tests {
             cluster: ClusterId(cluster),
             version: LogIndex(version),
             members: Vec::new(),
+            introduction: <_>::default(),
         };
         assert_eq!(later(Some(of(1, 3)), of(1, 4)).unwrap(), of(1, 4));
         assert_eq!(later(Some(of(1, 4)), of(1, 3)).unwrap(), of(1, 4));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 
+use bytes::Bytes;
 use quinn::Endpoint;
 use raft_core::ports::{Inbox, MembershipVersions, PeerRefusal};
 use raft_core::{LogIndex, NodeId};
@@ -12,7 +13,7 @@ use tokio::sync::Semaphore;
 
 use crate::admission::{Admission, Source};
 use crate::bound_socket::BoundSocket;
-use crate::close::CloseCode;
+use crate::close::{CloseCode, introduction_in};
 use crate::cluster_members::{ClusterMember, ClusterMembers};
 use crate::config::QuicConfig;
 use crate::metrics::{AcceptMetrics, increment};
@@ -105,6 +106,7 @@ impl Shared {
             cluster: self.config.cluster,
             version,
             members,
+            introduction: self.inbox.introduction(NodeId(0)).unwrap_or_default(),
         })
     }
 
@@ -127,6 +129,22 @@ impl Shared {
     pub(crate) fn refused_by_peer(&self, peer: &Peer, refusal: PeerRefusal, reason: &str) {
         if peer.mark_refused(refusal) {
             self.inbox.refused_by_peer(peer.node, refusal, reason);
+        }
+    }
+
+    /// Passes on the introduction of a node that is refused, and returns that of this node for it.
+    pub(crate) fn exchange_introductions(&self, node: NodeId, theirs: Bytes) -> Option<Bytes> {
+        if theirs.is_empty() {
+            return None;
+        }
+        self.inbox.deliver_introduction(node, theirs);
+        self.inbox.introduction(node)
+    }
+
+    /// Passes on the introduction with which a peer has closed a connection, if it has one.
+    pub(crate) fn on_closed_by(&self, peer: NodeId, connection: &quinn::Connection) {
+        if let Some(introduction) = connection.close_reason().as_ref().and_then(introduction_in) {
+            self.inbox.deliver_introduction(peer, introduction);
         }
     }
 

@@ -192,6 +192,11 @@ impl Transport for QuicTransport {
         self.send_on(StreamKind::Control, message);
     }
 
+    /// The longest pause between two dials, and a part of it for the handshake.
+    fn redial_time(&self) -> Duration {
+        self.shared.config.redial_max.saturating_mul(5) / 4
+    }
+
     fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {
         let connection = self.shared.peers().get(&to).and_then(|peer| peer.connection());
         let connection = connection.ok_or(NotSent::Unreachable)?;

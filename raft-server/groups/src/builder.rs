@@ -235,6 +235,8 @@ impl GroupHostBuilder {
             registry,
             watcher,
             scheduler: Arc::new(scheduler),
+            started: tokio::time::Instant::now(),
+            confirmed: Mutex::default(),
             recoveries: Arc::default(),
             shutdown: tokio::sync::Notify::new(),
             stopped: tokio::sync::watch::Sender::new(None),

@@ -51,6 +51,11 @@ pub enum GroupError {
         "group {0} was destroyed on this host: it can only join as a new member; found a new group under another id"
     )]
     Destroyed(GroupId),
+    /// The proof of a removal does not hold, or no longer.
+    #[error(
+        "the member of group {0} on this host is not known to be removed: it was added again, or does not run; keep it"
+    )]
+    NotRemoved(GroupId),
     /// The founders are other hosts.
     #[error("this host is not among the founders of group {0}: name it, or use `Start::join()`")]
     NotAFounder(GroupId),

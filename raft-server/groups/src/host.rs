@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::{StreamExt, stream};
 use raft_core::ports::{PeerAddress, StateMachine};
 use raft_core::{BrokenMark, GroupId, Identity, Settings};
-use raft_server_node::{BoxError, NodeHandle, StopReason};
+use raft_server_node::{BoxError, HistoryId, NodeHandle, Removal, StopReason};
 
 use crate::connections::UnknownGroup;
 use crate::error::GroupError;
@@ -109,10 +109,25 @@ impl GroupHost {
     /// When the host does not have the group, another call changes it, a call of its state machine does not return, or a
     /// store fails.
     pub async fn destroy(&self, group: GroupId) -> Result<(), GroupError> {
-        let parts = self.parts();
-        let (identity, phase) = parts.registry.begin_change(group, |_| true)?;
-        let destroyed = life::destroy(Arc::clone(parts), identity, phase);
-        parts.machine.complete(destroyed).await.unwrap_or(Err(GroupError::HostStopped))
+        self.destroy_if(group, None).await
+    }
+
+    /// As [`destroy`](Self::destroy), if this proof of a removal still holds: for a task that follows
+    /// [`HostEvent::GroupRemoved`](crate::HostEvent::GroupRemoved).
+    ///
+    /// # Errors
+    /// [`GroupError::NotRemoved`] if the member was added again or does not run, and those of `destroy`.
+    pub async fn destroy_removed(&self, group: GroupId, proof: Removal) -> Result<(), GroupError> {
+        if self.group(group).is_none_or(|handle| handle.history_now().removal != Some(proof)) {
+            return Err(GroupError::NotRemoved(group));
+        }
+        self.destroy_if(group, Some(proof)).await
+    }
+
+    /// Establishes this history of a group when that is next [recovered](Self::recover): for one that has
+    /// [yielded](raft_server_node::Yielded) and is to go on.
+    pub fn confirm_history(&self, group: GroupId, history: HistoryId) {
+        lock(&self.parts().confirmed).insert(group, history);
     }
 
     /// Removes the mark that a failure of its state machine has left in the log of a group, and returns it. The group can be
@@ -135,6 +150,13 @@ impl GroupHost {
         let mut stopped = self.parts().stopped.subscribe();
         let reason = stopped.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone());
         reason.unwrap_or(StopReason::RuntimeEnded)
+    }
+
+    async fn destroy_if(&self, group: GroupId, proof: Option<Removal>) -> Result<(), GroupError> {
+        let parts = self.parts();
+        let (identity, phase) = parts.registry.begin_change(group, |_| true)?;
+        let destroyed = life::destroy(Arc::clone(parts), identity, phase, proof);
+        parts.machine.complete(destroyed).await.unwrap_or(Err(GroupError::HostStopped))
     }
 
     async fn recover_one(&self, group: GroupId, open: Open) -> (GroupId, Result<(), GroupError>) {

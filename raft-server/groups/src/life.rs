@@ -8,8 +8,8 @@ use raft_core::ports::{SnapshotError, StateMachine, Transport};
 use raft_core::{Config, GroupId, Identity, Recovered};
 use raft_server_node::hosted::{Hosting, LogOpening};
 use raft_server_node::{
-    BoxError, Node, NodeBuilder, NodeHandle, NodeThread, RecordingOptions, SnapshotOptions,
-    StartError,
+    BoxError, Node, NodeBuilder, NodeHandle, NodeThread, RecordingOptions, Removal,
+    SnapshotOptions, StartError,
 };
 use raft_storage::SnapshotStores;
 use tokio::task::coop::unconstrained;
@@ -81,12 +81,17 @@ pub(crate) async fn destroy(
     parts: Arc<Parts>,
     identity: Identity,
     phase: Phase,
+    proof: Option<Removal>,
 ) -> Result<(), GroupError> {
     let Identity { group, incarnation, .. } = identity;
     if let Some(handle) = phase.handle() {
         handle.shutdown().await;
     }
     let destroyed = async {
+        // It may have been added again before it stopped.
+        if proof.is_some_and(|proof| !phase.is_removed_by(proof)) {
+            return Err(GroupError::NotRemoved(group));
+        }
         // A state machine that is still called would write its data again.
         check_workers(&parts, group).await?;
         Ok(parts.log.destroy(group).await?)
@@ -127,17 +132,22 @@ async fn start_node(
         schedule: Box::new(|doorbell| Box::new(GroupSchedule::new(scheduler, scheduled, doorbell))),
     };
     let (watcher, linked) = (Arc::clone(&parts.watcher), Arc::clone(&slot));
+    let listening_time = parts.listening_time(group, transport.redial_time());
     let mut node = node
         .config(config)
         .queues(parts.limits.queues)
         .snapshots((parts.snapshot_options)(SnapshotOptions::shared(snapshots)))
         .shutdown_time_max(parts.limits.shutdown_time_max)
         .hosted(hosting)
-        .transport(|inbox| {
-            Ok(Arc::new(Link::open(linked, inbox, transport, watcher)) as Arc<dyn Transport>)
+        .transport(move |inbox| {
+            Ok(Arc::new(Link::open(linked, inbox, transport, watcher, listening_time))
+                as Arc<dyn Transport>)
         });
     if let Some(bytes) = parts.scheduler.budget.ring_bytes() {
         node = node.recording(RecordingOptions::in_memory().memory_bytes_max(bytes));
+    }
+    if let Some(&history) = lock(&parts.confirmed).get(&group) {
+        node = node.confirm_history(history);
     }
     if let Some(time_max) = parts.limits.response_time_max {
         node = node.response_time_max(time_max);

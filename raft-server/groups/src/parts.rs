@@ -1,11 +1,12 @@
 //! What the handles of a host, its tasks and its groups share.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::{GroupId, Identity, Prng, Settings};
-use raft_server_node::{NodeThread, SnapshotOptions, StopReason};
+use raft_server_node::{HistoryId, NodeThread, SnapshotOptions, StopReason};
 use raft_storage::SnapshotStores;
 use tokio::sync::{Notify, watch};
 
@@ -43,6 +44,9 @@ pub(crate) struct Parts {
     pub(crate) unknown: Arc<UnknownGroups>,
     pub(crate) watcher: Arc<Watcher>,
     pub(crate) scheduler: Arc<Scheduler>,
+    pub(crate) started: tokio::time::Instant,
+    /// The histories that are confirmed when their groups start.
+    pub(crate) confirmed: Mutex<BTreeMap<GroupId, HistoryId>>,
     /// Each call of `recover` holds a clone.
     pub(crate) recoveries: Arc<()>,
     pub(crate) shutdown: Notify,
@@ -56,6 +60,14 @@ impl Parts {
         self.is_recovering()
             || self.scheduler.hopeful_queued() > 0
             || self.machine.ready_drivers() >= LONG_QUEUE
+    }
+
+    /// How long a group that starts now listens before it campaigns: until the other hosts have reached this one, or a leader
+    /// that has sent for the group sends again.
+    pub(crate) fn listening_time(&self, group: GroupId, redial_time: Duration) -> Duration {
+        let for_leader =
+            self.settings.election_timeout_min * u32::from(self.unknown.has_leader(group));
+        redial_time.saturating_sub(self.started.elapsed()).max(for_leader)
     }
 
     fn is_recovering(&self) -> bool {
@@ -163,5 +175,10 @@ fn findings_of_groups(
         (status.snapshots_queued, Finding::SnapshotsQueued(status.snapshots_queued)),
     ];
     let counted = counted.into_iter().filter_map(|(count, finding)| (count > 0).then_some(finding));
-    stopped.take(Finding::GROUPS_MAX).chain(counted).chain(refused).collect()
+    let conflicts = groups.iter().filter_map(|(group, phase)| {
+        let (peer, conflict) = phase.handle()?.history_now().others.pop_first()?;
+        Some(Finding::GroupRefused(*group, peer, conflict.to_string()))
+    });
+    let conflicts = conflicts.take(Finding::GROUPS_MAX);
+    stopped.take(Finding::GROUPS_MAX).chain(counted).chain(refused).chain(conflicts).collect()
 }

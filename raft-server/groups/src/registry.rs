@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::Mutex;
 
 use raft_core::{GroupId, Identity, Incarnation};
-use raft_server_node::{NodeHandle, StopReason};
+use raft_server_node::{NodeHandle, Removal, StopReason};
 use raft_storage::shared_log::HOST_GROUP;
 
 use crate::error::{GroupError, describe};
@@ -180,6 +180,10 @@ impl Registry {
 impl Phase {
     pub(crate) const fn is_stored(&self) -> bool {
         matches!(self, Self::Stored(_))
+    }
+
+    pub(crate) fn is_removed_by(&self, proof: Removal) -> bool {
+        self.handle().is_some_and(|handle| handle.history_now().removal == Some(proof))
     }
 
     pub(crate) const fn handle(&self) -> Option<&NodeHandle> {

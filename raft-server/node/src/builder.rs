@@ -24,6 +24,7 @@ use crate::error::{BoxError, StartError};
 use crate::handle::NodeHandle;
 use crate::host::{Host, SimulatedHost};
 use crate::hosted::{Hosting, StartSchedule};
+use crate::life::{LifeOptions, Surroundings};
 use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::queue_limits::QueueLimits;
 use crate::peers::peer_set::{Connections, PeerSet};
@@ -138,6 +139,7 @@ pub struct NodeBuilder {
     bootstrap: Option<Bootstrap>,
     digest_interval: Option<NonZeroU64>,
     kept_at_start: Option<Retention>,
+    pub(crate) life: LifeOptions,
     peers: Vec<PeerAddress>,
     queues: QueueLimits,
     recording: Option<RecordingOptions>,
@@ -363,10 +365,8 @@ impl NodeBuilder {
         if let Some(bootstrap) = &self.bootstrap {
             bootstrap.membership.check().map_err(RecoveryError::from)?;
         }
-
-        if config.lease.is_some() && !Clock::COUNTS_SUSPENSION {
-            return Err(StartError::LeaseWithoutClock);
-        }
+        self.life.check()?;
+        Clock::check(&config)?;
         let span = span_of(config.identity(), &self.host);
         let end_time = EndTime::new(self.shutdown_time_max.unwrap_or(SHUTDOWN_TIME_MAX));
         let starter = Starter::new(&config, self.host, self.queues, self.snapshots, end_time);
@@ -377,14 +377,16 @@ impl NodeBuilder {
             let clock = Clock::start(starter.host.clone());
             let fingerprint = BootstrapFingerprint::of_log(&opened.recovered);
             let mut core = starter.create_core(config.clone(), opened, &clock)?;
-            let transport = starter.start_transport(transport, &config, fingerprint)?;
+            let life = starter.create_life(self.life, &core);
+            let transport =
+                starter.start_transport(transport, &config, fingerprint, life.porter())?;
             if let Some(message_bytes_max) = transport.message_bytes_max() {
                 core.limit_messages(message_bytes_max);
             }
             self.recording.iter().for_each(|it| core.start_recording(it.memory_bytes_max));
-            Ok((core, clock, transport))
+            Ok((core, clock, transport, life))
         });
-        let (core, clock, transport) = match started {
+        let (core, clock, transport, mut life) = match started {
             Ok(started) => started,
             Err(error) => {
                 threads.finish().await;
@@ -413,7 +415,13 @@ impl NodeBuilder {
         let peers = PeerSet::new(Arc::clone(&transport), own, self.peers, membership, is_committed);
         let drain_time_max = config.election_timeout_min.saturating_mul(2);
         let handle = NodeHandle::new(Arc::clone(&shared));
-        let connections = Connections { transport, peers };
+        life.begin(Surroundings {
+            core: &core,
+            transport: &*transport,
+            shared: &shared,
+            now: clock.now(),
+        });
+        let connections = Connections { transport, peers, life };
         let driver =
             Driver::new(shared, core, clock, connections, threads, requests, drain_time_max);
         host.drive(Box::new(driver.scheduled_by(self.schedule)).run().instrument(span));

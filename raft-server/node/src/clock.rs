@@ -4,9 +4,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use raft_core::Timestamp;
+use raft_core::{Config, Timestamp};
 use tokio::time::{Instant, Sleep};
 
+use crate::error::StartError;
 use crate::host::Host;
 
 /// Measures the core's time, which begins when the node starts. It counts the time in which the
@@ -21,6 +22,12 @@ pub(crate) struct Clock {
 impl Clock {
     /// Whether the time advances while the machine is suspended.
     pub(crate) const COUNTS_SUSPENSION: bool = cfg!(target_os = "linux");
+
+    /// Checks that this system has the clock that the settings need.
+    pub(crate) fn check(config: &Config) -> Result<(), StartError> {
+        let is_usable = config.lease.is_none() || Self::COUNTS_SUSPENSION;
+        is_usable.then_some(()).ok_or(StartError::LeaseWithoutClock)
+    }
 
     pub(crate) fn start(host: Host) -> Self {
         Self { start: host.now(), host }

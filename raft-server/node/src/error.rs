@@ -203,6 +203,11 @@ pub enum StartError {
     /// A required part was not set at the builder.
     #[error("the node needs {0} before it can start")]
     Missing(&'static str),
+    /// A name of [`NodeBuilder::supports`](crate::NodeBuilder::supports) cannot be used.
+    #[error(
+        "{0:?} cannot be supported: a node has at most 8 names, each of 1 to 32 letters, digits and `-_.`"
+    )]
+    Supports(String),
     /// The settings are invalid, or the transport does not deliver every message that the limits permit.
     #[error(transparent)]
     Config(#[from] ConfigError),
@@ -321,6 +326,9 @@ pub enum StopReason {
         /// The version found, and the versions supported.
         reason: String,
     },
+    /// Its history has yielded to an earlier one.
+    #[error(transparent)]
+    Yielded(crate::life::Yielded),
     /// The core halted.
     #[error(transparent)]
     Halted(#[from] HaltReason),

@@ -86,6 +86,12 @@ pub trait SimulatedHost: Send + Sync + 'static {
         measured
     }
 
+    /// Whether the node introduces itself to its peers, and begins a history with an identity as a leader. By default it does.
+    /// A test that names each message and entry turns it off.
+    fn has_history(&self) -> bool {
+        true
+    }
+
     /// Runs a task until it ends, or until the machine crashes: then the task is dropped.
     fn spawn(&self, task: NodeTask);
 
@@ -127,6 +133,10 @@ impl SimulatedHost for Arc<dyn SimulatedHost> {
 
     fn log_bytes_max(&self, measured: Option<u64>) -> Option<u64> {
         (**self).log_bytes_max(measured)
+    }
+
+    fn has_history(&self) -> bool {
+        (**self).has_history()
     }
 
     fn spawn(&self, task: NodeTask) {

@@ -8,6 +8,7 @@ use raft_core::ports::{
 };
 use raft_core::{Message, NodeId};
 
+use crate::life::Porter;
 use crate::mailbox::Mailbox;
 use crate::observation::counters::Counters;
 use crate::observation::peer_refusals::{PeerRefusals, RefusedBy};
@@ -28,6 +29,7 @@ pub(crate) struct NodeInbox {
     /// `None` in a node without a snapshot store. A transport that outlives the node must not keep the store locked.
     pub(crate) snapshots: Option<Weak<Snapshots>>,
     pub(crate) fingerprint: Option<BootstrapFingerprint>,
+    pub(crate) porter: Arc<Porter>,
 }
 
 impl Inbox for NodeInbox {
@@ -54,6 +56,27 @@ impl Inbox for NodeInbox {
         self.fingerprint
     }
 
+    fn introduction(&self, to: NodeId) -> Option<Bytes> {
+        self.porter.introduction(to)
+    }
+
+    fn deliver_introduction(&self, from: NodeId, introduction: Bytes) {
+        self.mailbox.post(|arrivals| {
+            // A peer that is refused dials again.
+            if arrivals.introductions.len() < HOST_MESSAGES_MAX {
+                arrivals.introductions.push((from, introduction));
+            }
+        });
+    }
+
+    fn accepts_other_bootstrap(&self, introduction: &[u8]) -> bool {
+        self.porter.accepts_other_bootstrap(introduction)
+    }
+
+    fn refuses_earlier_releases(&self) -> bool {
+        self.porter.is_strict()
+    }
+
     fn deliver_from_host(&self, from: NodeId, payload: Bytes) {
         self.mailbox.post(|arrivals| {
             if arrivals.host_messages.len() < HOST_MESSAGES_MAX {
@@ -66,6 +89,9 @@ impl Inbox for NodeInbox {
 
     fn snapshot_offered(&self, from: NodeId, offer: &SnapshotOffer) -> SnapshotResponse {
         let reason = match self.snapshots.as_ref().map(Weak::upgrade) {
+            _ if !self.porter.accepts_snapshot(&offer.message) => {
+                "the sender is not known to be of this node's history"
+            }
             Some(Some(snapshots)) => return snapshots.offered(from, offer),
             Some(None) => "the node has stopped",
             None => "this node has no snapshot store",
@@ -126,6 +152,7 @@ mod tests {
             refusals: Arc::default(),
             snapshots: None,
             fingerprint: None,
+            porter: Arc::default(),
         }
     }
 

@@ -82,6 +82,7 @@ mod host;
 #[doc(hidden)]
 pub mod hosted;
 mod inbox;
+mod life;
 mod log_task;
 mod mailbox;
 #[cfg(feature = "metrics")]
@@ -112,6 +113,10 @@ pub use error::{
 };
 pub use handle::{CommandStream, Leading, NodeHandle, RecordingError};
 pub use host::{NodeTask, NodeThread, SimulatedHost};
+pub use life::{
+    Agreement, Conflict, HistoryId, HistoryStatus, Origin, Removal, ReplacedState, Yielded,
+    has_other_token,
+};
 pub use mailbox::apply_waiters::PromptApply;
 pub use mailbox::queue_limits::QueueLimits;
 pub use observation::counters::NodeCounters;

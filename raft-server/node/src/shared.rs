@@ -6,18 +6,20 @@
 //! before the request. Without requests the status costs nothing, however short the cycles are, and
 //! a status is as recent as one that was read from the core itself.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
-use raft_core::ports::SnapshotMetadata;
+use raft_core::ports::{PeerRefusal, SnapshotMetadata};
 use raft_core::{
-    Config, Contradiction, Explanation, Identity, LogIndex, NodeId, Recovered, RoleKind, Round,
-    Settings, Term, Timestamp,
+    Config, Contradiction, Explanation, Identity, LogIndex, Membership, NodeId, Recovered,
+    RoleKind, Round, Settings, Term, Timestamp,
 };
 
 use crate::error::StopReason;
 use crate::host::Host;
+use crate::life::{Conflict, HistoryStatus};
 use crate::mailbox::Mailbox;
 use crate::mailbox::apply_waiters::ApplyWaiters;
 use crate::mailbox::log_holds::LogHolds;
@@ -27,7 +29,7 @@ use crate::observation::divergence::{Divergence, StateDigests};
 use crate::observation::entry_times::EntryJournal;
 use crate::observation::event_stream::EventSource;
 use crate::observation::explanation::HostInsight;
-use crate::observation::peer_refusals::PeerRefusals;
+use crate::observation::peer_refusals::{PeerRefusals, RefusedBy};
 use crate::observation::status::Leadership;
 use crate::peers::in_force::PublishedMembership;
 use crate::published::Published;
@@ -72,6 +74,7 @@ pub(crate) struct Shared {
     pub(crate) contradiction: Published<Option<Contradiction>>,
     /// The configuration in force.
     pub(crate) membership: Arc<PublishedMembership>,
+    pub(crate) history: Published<HistoryStatus>,
     /// The peers that refuse this node.
     pub(crate) refusals: Arc<PeerRefusals>,
     /// The last status that the driver has published. One of many groups has none before the first request.
@@ -134,6 +137,7 @@ impl Shared {
             digests: Published::default(),
             contradiction: Published::new(None),
             membership: Arc::new(PublishedMembership::of(core)),
+            history: Published::default(),
             refusals,
             status: Published::new(Some(Box::new(PublishedStatus::of(core, Timestamp(0))))),
             started: Instant::now(),
@@ -201,6 +205,21 @@ impl Shared {
         }
     }
 
+    /// The refusals that the transport reports, and the peers of other histories.
+    pub(crate) fn refused_by(&self) -> BTreeMap<NodeId, RefusedBy> {
+        let refused = |conflict: Conflict| RefusedBy {
+            refusal: match conflict {
+                Conflict::EarlierRelease | Conflict::Unsupported(_) => PeerRefusal::Version,
+                Conflict::OtherHistory(_) | Conflict::OtherOrigin | Conflict::RefusedByPeer => {
+                    PeerRefusal::OtherHistory
+                }
+            },
+            reason: conflict.to_string(),
+        };
+        let others = self.history.get().others.into_iter().map(|(peer, it)| (peer, refused(it)));
+        self.refusals.current().into_iter().chain(others).collect()
+    }
+
     /// `None` in a node that has no snapshot store, or has stopped.
     pub(crate) fn snapshots(&self) -> Option<Arc<Snapshots>> {
         self.snapshots.lock().unwrap_or_else(PoisonError::into_inner).clone()
@@ -233,8 +252,12 @@ impl fmt::Debug for Shared {
 impl PublishedStatus {
     /// The state at the core's time `now`.
     pub(crate) fn of(core: &raft_core::Node, now: Timestamp) -> Self {
+        let mut raft = core.status();
+        if raft.membership.has_record() {
+            raft.membership = Arc::new(Membership::clone(&raft.membership).without_record());
+        }
         Self {
-            raft: core.status(),
+            raft,
             explanation: core.explain(now),
             leader_in_contact: core.leader_in_contact(),
             heartbeat_rounds: core.heartbeat_rounds(),

@@ -12,6 +12,7 @@ use crate::error::{BoxError, StartError, StopReason};
 use crate::host::{Host, NodeThread};
 use crate::hosted::{LogOpening, LogReports, Pending};
 use crate::inbox::NodeInbox;
+use crate::life::{Life, LifeOptions, Porter};
 use crate::mailbox::Mailbox;
 use crate::mailbox::arrivals::ApplierReport;
 use crate::mailbox::queue_limits::QueueLimits;
@@ -160,6 +161,12 @@ impl Starter {
         Ok(core)
     }
 
+    pub(crate) fn create_life(&self, options: LifeOptions, core: &raft_core::Node) -> Box<Life> {
+        let snapshots = self.snapshots.as_deref().map(Snapshots::list).unwrap_or_default();
+        let begins_history = self.host.simulation().is_none_or(|host| host.has_history());
+        Box::new(Life::new(options, core, &snapshots, begins_history))
+    }
+
     fn report(&self, position: &Position) {
         let (last, durable) = (position.applied.index, position.durable);
         self.mailbox.post(|arrivals| {
@@ -181,11 +188,12 @@ impl Starter {
         start: StartTransport,
         config: &Config,
         fingerprint: Option<BootstrapFingerprint>,
+        porter: Arc<Porter>,
     ) -> Result<Arc<dyn Transport>, StartError> {
         let (mailbox, counters) = (Arc::clone(&self.mailbox), Arc::clone(&self.counters));
         let refusals = Arc::clone(&self.refusals);
         let snapshots = self.snapshots.as_ref().map(Arc::downgrade);
-        let inbox = NodeInbox { mailbox, counters, refusals, snapshots, fingerprint };
+        let inbox = NodeInbox { mailbox, counters, refusals, snapshots, fingerprint, porter };
         let transport = start(Arc::new(inbox)).map_err(StartError::Transport)?;
         if let Some(message_bytes_max) = transport.message_bytes_max() {
             config.check_transport(message_bytes_max)?;
@@ -245,8 +253,12 @@ impl Starter {
         let (snapshots, compaction) = (self.snapshots.clone(), self.compaction);
         let worker =
             self.start_worker(NodeThread::Apply, move |queue: Arc<WorkQueue<_>>| async move {
+                // A leader may have replaced the first state, so the state machine gets that in the store.
+                let is_first = |applied| applied == LogId::FIRST_STATE.index;
                 let mut applied = state_machine.applied();
+                let mut is_doubtful = applied.as_ref().is_ok_and(|&applied| is_first(applied));
                 if let Ok(FirstStateRequest { open, membership, installed }) = first_state.await {
+                    is_doubtful = false;
                     let before = std::mem::replace(&mut applied, Ok(LogId::FIRST_STATE.index));
                     let _ = installed.send(before.map_err(StartError::from).and_then(|before| {
                         let snapshots =
@@ -257,6 +269,10 @@ impl Starter {
                 // Without the log the start has failed or was cancelled.
                 let Ok(terms) = terms.await else { return };
                 let position = applied.map_err(StartError::from).and_then(|applied| {
+                    let held = snapshots.as_deref().map(Snapshots::list).unwrap_or_default();
+                    let is_held = held.iter().any(|held| held.last == LogId::FIRST_STATE);
+                    let is_restored = is_doubtful && is_held && terms.base() == LogId::FIRST_STATE;
+                    let applied = if is_restored { LogIndex::ZERO } else { applied };
                     recovery::recover(applied, &terms, snapshots.as_deref(), &mut *state_machine)
                 });
                 let found = position.as_ref().ok().copied();

@@ -208,7 +208,7 @@ async fn a_panic_of_the_state_machine_stops_the_node_and_names_the_entry() {
     let StopReason::StateMachinePanicked { index, message } = reason else {
         panic!("{reason:?}");
     };
-    assert_eq!((index, message.as_str()), (LogIndex(2), "injected panic"));
+    assert_eq!((index, message.as_str()), (LogIndex(3), "injected panic"));
     assert_eq!(ports.machine.commands(), [""; 0]);
     within(ports.disk.is_closed()).await;
 }

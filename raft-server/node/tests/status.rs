@@ -19,9 +19,9 @@ async fn a_status_covers_every_response_before_it() {
     for count in 1..=100 {
         propose(&node, "add").await.expect("acknowledged");
         let status = node.status().await;
-        // Entry 1 is the empty one with which the leader began its term.
-        assert_eq!(status.raft.commit_index, LogIndex(count + 1));
-        assert_eq!(status.raft.applied_index, LogIndex(count + 1));
+        // The leader began its term with an empty entry, and with the identity.
+        assert_eq!(status.raft.commit_index, LogIndex(count + 2));
+        assert_eq!(status.raft.applied_index, LogIndex(count + 2));
         assert_eq!(status.counters.proposals, count);
     }
 }

@@ -7,9 +7,10 @@
 //! | `INDEX-TERM.snapshot` | a complete snapshot; the name is its last entry |
 //! | `INDEX-TERM.received` | the beginning of a snapshot that another node sends |
 //! | `files-N` | the files of a snapshot that is a [set of files](crate::file_set) |
+//! | `INDEX-TERM-CHECKSUM.aside` | a copy that the store never reads or removes, in the form of a saved snapshot |
 //! | `INDEX-TERM.draft` | an incomplete snapshot of the local state machine |
 //!
-//! A draft is removed when the store is opened. All three have the same form (numbers
+//! A draft is removed when the store is opened. All have the same form (numbers
 //! little-endian). `removed-N` is a large file that is being removed
 //! ([`Removals`](crate::removals::Removals)).
 //! ```text
@@ -221,6 +222,27 @@ impl SnapshotStore for FileSnapshotStore {
         }
         lock(&self.shared.contents).complete.remove(&last);
         Ok(())
+    }
+
+    fn set_aside(&self, last: LogId) -> Result<Option<String>, SnapshotError> {
+        let Some(mut reader) = self.open(last)? else { return Ok(None) };
+        let SnapshotMetadata { membership: (version, membership), checksum, .. } =
+            reader.metadata().clone();
+        let path = self
+            .shared
+            .directory
+            .join(format!("{}-{}-{checksum:08x}.aside", last.index, last.term));
+        let mut copy =
+            SnapshotFileWriter::create(&path, last, (version, membership.without_record()))?;
+        let mut buffer = vec![0; 1 << 16];
+        while let length @ 1.. = reader
+            .read(&mut buffer)
+            .map_err(|error| failed("copying", &path, io::Error::other(error)))?
+        {
+            copy.write(&buffer[..length])?;
+        }
+        copy.finish()?;
+        Ok(Some(path.display().to_string()))
     }
 
     fn remove_before(&self, index: LogIndex) -> Result<(), SnapshotError> {

@@ -129,6 +129,10 @@ impl SimulatedHost for Host {
         self.machine.faults().log_bytes_max.or(measured)
     }
 
+    fn has_history(&self) -> bool {
+        false
+    }
+
     fn spawn(&self, task: NodeTask) {
         self.machine.spawn(task);
     }

@@ -72,7 +72,16 @@ fn with_other_sources(mut given: Given) -> Result<Given, String> {
 
 fn serve(translated: &Translated) -> Result<(), Failure> {
     let settings = translated.settings.settings().map_err(invalid)?.or(of_native_variables()?);
-    let settings = place(translated, &settings)?.settings().or(settings);
+    let (initial, place) = (&translated.initial, place(translated, &settings)?);
+    // A member that has joined, or was imported, has flags with a token that its cluster may never have had.
+    let has_token =
+        initial.listed().is_ok_and(|it| Place::first(&it, &initial.token).cluster == place.cluster);
+    let defaults = Settings {
+        bootstrap_by_majority: Some(true),
+        cluster_token: has_token.then(|| initial.token.clone()),
+        ..Settings::default()
+    };
+    let settings = place.settings().or(settings).or(defaults);
     let (config, warnings) =
         config::load(settings, None).map_err(|error| Failure::new(Exit::Config, error))?;
     if let Some(auto_tls) = &translated.auto_tls {

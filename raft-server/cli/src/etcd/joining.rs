@@ -6,6 +6,7 @@ use raft_server_daemon::config::Settings;
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::process::supervisor;
 use raft_server_daemon::server::ask_for_members;
+use raft_server_node::has_other_token;
 use raft_transport_quic::ClusterMembers;
 
 use super::place::{Listed, Place, member};
@@ -26,7 +27,9 @@ pub(super) fn begin(listed: &Listed, token: &str, settings: &Settings) -> Result
     let mut running = None;
     if !others.is_empty() {
         let response = wait_for(ask_for_members(settings, &others, FIRST_QUESTION_TIME_MAX))?;
-        running = response.ok().filter(has_begun);
+        // With another token the members are emptied one by one, for a new cluster.
+        running =
+            response.ok().filter(|it| has_begun(it) && !has_other_token(&it.introduction, token));
     }
     running.map_or_else(|| Ok(Place::first(listed, token)), |it| place_in(&it, &listed.own))
 }

@@ -30,6 +30,10 @@ pub struct Config {
     pub(crate) log_store: LogStoreKind,
     /// Whether an empty data directory becomes that of a member of a new cluster.
     pub bootstrap: bool,
+    /// Names the installation.
+    pub(crate) cluster_token: Option<String>,
+    /// The history that is established at the start.
+    pub(crate) confirmed_history: Option<raft_server_node::HistoryId>,
     /// The members, ascending, with distinct ids and addresses; this node is one of them.
     pub members: Vec<Member>,
     /// The addresses of the sockets.

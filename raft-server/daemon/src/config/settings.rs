@@ -111,10 +111,18 @@ settings! {
         /// The directory of the log, the key-value store and the snapshots. The node creates it with mode 0700.
         data_dir: PathBuf, "RAFT_SERVER_DATA_DIR", Directory, required, "-";
         /// Make a node with an empty data directory a member of a new cluster, which consists of
-        /// `members`. Set it for the first start of each of these nodes: all of them have to start before
-        /// one can lead. Without it, such a node waits until a leader adds it.
+        /// `members`. Set it for the first start of each of these nodes. Without it, such a node waits until a leader adds it.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         bootstrap: bool, "RAFT_SERVER_BOOTSTRAP", Boolean, value(bool::default()), "-";
+        /// Let a majority of `members` elect the first leader; otherwise all of them have to start once. Under etcd's
+        /// flags it is on by default. A majority that has lost its data then begins a new cluster, which yields when it
+        /// meets a member of the earlier one.
+        #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        bootstrap_by_majority: bool, "RAFT_SERVER_BOOTSTRAP_BY_MAJORITY", Boolean, value(bool::default()), "-";
+        /// Names the installation. A new cluster does not yield to an earlier one that has recorded another token.
+        cluster_token: String, "RAFT_SERVER_CLUSTER_TOKEN", Name, text("none"), "-";
+        /// Go on with this history, which has yielded to an earlier cluster. The error of the node names it.
+        confirm_history: String, "RAFT_SERVER_CONFIRM_HISTORY", ClusterId, text("none"), "16 hexadecimal digits";
         /// The members of a new cluster, this node included; later, addresses to try. The members
         /// of a running cluster are changed with `raft-server members`, not here. In the file each is
         /// a table

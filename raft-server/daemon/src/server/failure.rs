@@ -81,6 +81,14 @@ pub(super) fn start_failure(error: &StartError, data_dir: &Path) -> Failure {
 /// A node that has stopped by itself.
 pub(super) fn stop_failure(reason: &StopReason) -> Failure {
     let exit = match reason {
+        // A restart does not help.
+        StopReason::Yielded(yielded) => {
+            let setting = format!("RAFT_SERVER_CONFIRM_HISTORY={}", yielded.history);
+            return Failure::new(
+                Exit::Config,
+                format!("the node has stopped: {yielded}, with {setting}"),
+            );
+        }
         StopReason::Storage(_)
         | StopReason::StateMachineStorage(_)
         | StopReason::Restore { .. } => Exit::Storage,

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use raft_core::ports::PeerRefusal;
-use raft_core::{Identity, Membership, NodeId, Participation};
-use raft_server_node::{NodeHandle, RefusedBy};
+use raft_core::{Identity, Membership, NodeId};
+use raft_server_node::{Exclusion, HistoryStatus, NodeHandle, RefusedBy};
 
 use crate::process::exit::{Exit, Failure};
 use crate::terminal::printable::printable;
@@ -35,14 +35,14 @@ pub(super) async fn watch(node: NodeHandle, identity: Identity, has_native_port:
     let mut membership = node.membership();
     let mut refusals = node.refusals();
     let mut leadership = node.subscribe();
+    let mut history = node.history();
     let mut logged = None;
     loop {
         let in_force = membership.borrow_and_update().clone();
         let refused_by = refusals.borrow_and_update().clone();
         leadership.mark_unchanged();
-        // A member that lags may refuse a node that the leader has admitted.
-        let found = obstacle(&in_force.membership, in_force.participation, &refused_by)
-            .filter(|&found| found == Obstacle::OtherBootstrap || node.exclusion().is_some());
+        let known = history.borrow_and_update().clone();
+        let found = obstacle(&in_force.membership, node.exclusion(), &refused_by, &known);
         if found != logged {
             logged = found;
             match found {
@@ -56,6 +56,7 @@ pub(super) async fn watch(node: NodeHandle, identity: Identity, has_native_port:
             changed = membership.changed() => changed,
             changed = leadership.changed() => changed,
             changed = refusals.changed() => changed,
+            changed = history.changed() => changed,
         };
         if changed.is_err() {
             // The node has stopped; this task ends with the process.
@@ -66,22 +67,28 @@ pub(super) async fn watch(node: NodeHandle, identity: Identity, has_native_port:
 
 fn obstacle(
     membership: &Membership,
-    participation: Participation,
+    exclusion: Option<Exclusion>,
     refused_by: &BTreeMap<NodeId, RefusedBy>,
+    history: &HistoryStatus,
 ) -> Option<Obstacle> {
     let refuses = |wanted| refused_by.values().any(|refused| refused.refusal == wanted);
     let differs = |node: NodeId| {
         refused_by.get(&node).is_some_and(|refused| refused.refusal == PeerRefusal::OtherBootstrap)
     };
-    if refuses(PeerRefusal::OtherBootstrap) && !membership.is_quorum(|node| !differs(node)) {
+    // No peer stops an established history.
+    let may_stop = history.id.is_none() || !history.is_established;
+    if may_stop
+        && refuses(PeerRefusal::OtherBootstrap)
+        && !membership.is_quorum(|node| !differs(node))
+    {
         return Some(Obstacle::OtherBootstrap);
     }
-    let is_other_incarnation = matches!(participation, Participation::NotAdmitted { .. });
-    if is_other_incarnation || refuses(PeerRefusal::WrongIncarnation) {
+    if matches!(exclusion?, Exclusion::DataLost { .. }) {
         return Some(Obstacle::NotAdmitted);
     }
-    let is_removed = participation == Participation::Removed;
-    (is_removed || refuses(PeerRefusal::NotAPeer)).then_some(Obstacle::NotAMember)
+    // A member that lags refuses a new one too. Only a node without any data acts on that.
+    let is_unknown = membership.size() == 0 && refuses(PeerRefusal::NotAPeer);
+    (history.removal.is_some() || is_unknown).then_some(Obstacle::NotAMember)
 }
 
 fn log(obstacle: Obstacle, identity: &Identity) {
@@ -131,21 +138,33 @@ mod tests {
 
     #[test]
     fn obstacles_are_distinguished() {
-        use PeerRefusal::{NotAPeer, OtherBootstrap, Version, WrongIncarnation};
+        use PeerRefusal::{NotAPeer, OtherBootstrap, Version};
         let voters = Membership::of_voters([1, 2, 3].map(NodeId));
-        let found =
-            |participation, peers: &[_]| obstacle(&voters, participation, &refused_by(peers));
-        let voter = Participation::Voter;
-        assert_eq!(found(voter, &[]), None);
-        assert_eq!(found(voter, &[(1, Version)]), None, "a rolling upgrade");
-        assert_eq!(found(voter, &[(1, OtherBootstrap)]), None, "nodes 2 and 3 are a quorum");
+        let found = |exclusion, peers: &[_]| {
+            obstacle(&voters, exclusion, &refused_by(peers), &<_>::default())
+        };
+        assert_eq!(found(None, &[]), None);
+        assert_eq!(found(None, &[(1, Version)]), None, "a rolling upgrade");
+        assert_eq!(found(None, &[(1, OtherBootstrap)]), None, "nodes 2 and 3 are a quorum");
         let both = [(1, OtherBootstrap), (2, OtherBootstrap)];
-        assert_eq!(found(voter, &both), Some(Obstacle::OtherBootstrap));
-        assert_eq!(found(voter, &[(1, WrongIncarnation)]), Some(Obstacle::NotAdmitted));
-        let admitted = Incarnation(1);
-        let not_admitted = Participation::NotAdmitted { admitted };
-        assert_eq!(found(not_admitted, &[]), Some(Obstacle::NotAdmitted));
-        assert_eq!(found(voter, &[(2, NotAPeer)]), Some(Obstacle::NotAMember));
-        assert_eq!(found(Participation::Removed, &[]), Some(Obstacle::NotAMember));
+        assert_eq!(found(None, &both), Some(Obstacle::OtherBootstrap));
+        let (node, incarnation) = (NodeId(3), Incarnation(1));
+        assert_eq!(
+            found(Some(Exclusion::DataLost { node, incarnation }), &[]),
+            Some(Obstacle::NotAdmitted)
+        );
+        let (unknown, refusal) = (Some(Exclusion::NotAMember { node }), [(2, NotAPeer)]);
+        assert_eq!(found(unknown, &refusal), None, "it has data, and no proof");
+        let waiting =
+            obstacle(&Membership::default(), unknown, &refused_by(&refusal), &<_>::default());
+        assert_eq!(waiting, Some(Obstacle::NotAMember));
+
+        let mut established = HistoryStatus::default();
+        (established.id, established.is_established) = (Some(raft_server_node::HistoryId(1)), true);
+        assert_eq!(
+            obstacle(&voters, None, &refused_by(&both), &established),
+            None,
+            "no peer stops it"
+        );
     }
 }

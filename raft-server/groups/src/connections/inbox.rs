@@ -8,6 +8,8 @@ use raft_core::ports::{
 };
 use raft_core::{Body, GroupId, Identity, Message, NodeId, wire};
 
+use raft_server_node::hosted::Occasion;
+
 use super::notes::{self, Note};
 use super::unknown_groups::UnknownGroups;
 use super::watcher::Watcher;
@@ -113,20 +115,26 @@ impl HostInbox {
             }
             return;
         };
+        // A host that is no member may know that this one was removed, or has lost its data.
+        let is_introduction = Occasion::of(&message).is_some();
         let is_admitted = {
             let mut state = slot.state();
             // The node forgets a refusal with the next message of that peer.
             state.refused_by.retain(|&peer| peer != message.from);
             state.admits(message.from)
         };
-        if is_admitted {
-            if let Some(inbox) = slot.inbox.get() {
-                inbox.deliver(message);
-            }
-        } else if matches!(message.body(), Body::AppendEntries(_)) {
+        let Some(inbox) = slot.inbox.get() else { return };
+        let is_from_leader = matches!(message.body(), Body::AppendEntries(_))
+            || Occasion::of(&message) == Some(Occasion::Leading);
+        if !is_admitted && is_from_leader {
             // A member that has missed the addition of its leader accepts outsiders after a time without one.
             slot.signal(Signal::Wake);
-        } else if matches!(message.body(), Body::PreVote(_) | Body::RequestVote(_)) {
+        }
+        if is_admitted || is_introduction {
+            return inbox.deliver(message);
+        }
+        inbox.deliver_introduction(message.from, Bytes::new());
+        if matches!(message.body(), Body::PreVote(_) | Body::RequestVote(_)) {
             refuse(watcher, &message, PeerRefusal::NotAPeer);
         }
     }
@@ -158,8 +166,11 @@ impl HostInbox {
 
     fn on_first_vote(&self, watcher: &Watcher, theirs: BootstrapFingerprint, message: Message) {
         let slot = watcher.slots.get(message.group);
-        let own = slot.and_then(|slot| slot.inbox.get()?.bootstrap_fingerprint());
-        if own.is_none_or(|own| own == theirs) {
+        let own = slot.as_ref().and_then(|slot| slot.inbox.get()?.bootstrap_fingerprint());
+        // A member that has joined in place of a destroyed one knows that the group has had its first election.
+        let has_returned =
+            slot.is_some_and(|slot| slot.identity.incarnation != self.identity.incarnation);
+        if own.map_or(!has_returned, |own| own == theirs) {
             self.route(watcher, message);
         } else {
             refuse(watcher, &message, PeerRefusal::OtherBootstrap);
@@ -179,7 +190,7 @@ fn refuse(watcher: &Watcher, message: &Message, refusal: PeerRefusal) {
 
 fn on_refused(slot: &Slot, by: NodeId, refusal: PeerRefusal) {
     let reason = if refusal == PeerRefusal::OtherBootstrap {
-        "its member of this group was created with other founders, or with another kind of start"
+        "its member of this group was created with other founders or another kind of start, or has had a leader"
     } else {
         "its member of this group does not have this host as a member"
     };

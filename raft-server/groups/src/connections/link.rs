@@ -3,6 +3,7 @@
 use std::mem;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{
@@ -19,6 +20,7 @@ pub(crate) struct Link {
     slot: Arc<Slot>,
     transport: Arc<dyn Transport>,
     watcher: Arc<Watcher>,
+    redial_time: Duration,
 }
 
 impl Link {
@@ -28,10 +30,11 @@ impl Link {
         inbox: Arc<dyn Inbox>,
         transport: Arc<dyn Transport>,
         watcher: Arc<Watcher>,
+        redial_time: Duration,
     ) -> Self {
         slot.inbox.get_or_init(|| inbox);
         watcher.slots.insert(Arc::clone(&slot));
-        Self { slot, transport, watcher }
+        Self { slot, transport, watcher, redial_time }
     }
 
     fn close(&self) {
@@ -104,6 +107,10 @@ impl Transport for Link {
 
     fn cancel_snapshot(&self, to: NodeId) {
         self.watcher.wires.cancel_transfers(self.slot.identity.group, Some(to));
+    }
+
+    fn redial_time(&self) -> Duration {
+        self.redial_time
     }
 
     fn message_bytes_max(&self) -> Option<u64> {

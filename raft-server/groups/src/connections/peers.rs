@@ -18,6 +18,10 @@ impl Peers {
         self.listed = peers.into_iter().map(|peer| (peer.node, peer.address)).collect();
     }
 
+    pub(super) fn listed(&self) -> Vec<NodeId> {
+        self.listed.keys().copied().collect()
+    }
+
     /// A group has other peers. Returns whether the set may have changed.
     pub(super) fn replace(&mut self, before: &[PeerAddress], after: &[PeerAddress]) -> bool {
         let mut may_differ = false;

@@ -1,10 +1,11 @@
 //! Messages for groups that a host does not have.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use raft_core::{Body, GroupId, Message, NodeId};
+
+use raft_server_node::hosted::Occasion;
 
 use crate::registry::{Absence, Registry};
 use crate::threads::catch_panic;
@@ -37,8 +38,8 @@ pub(crate) struct UnknownGroups {
     registry: Arc<Registry>,
     pub(crate) callback: Mutex<Option<UnknownGroupCallback>>,
     reported: Mutex<BTreeSet<(GroupId, bool)>>,
-    /// For how many groups leaders have sent in the last election timeout.
-    with_leaders: AtomicUsize,
+    /// The groups for which leaders have sent in the last election timeout.
+    with_leaders: Mutex<BTreeSet<GroupId>>,
 }
 
 impl UnknownGroups {
@@ -47,18 +48,26 @@ impl UnknownGroups {
             registry,
             callback: Mutex::default(),
             reported: Mutex::default(),
-            with_leaders: AtomicUsize::new(0),
+            with_leaders: Mutex::default(),
         }
     }
 
     pub(crate) fn on_election_timeout(&self) {
         let reported = std::mem::take(&mut *lock(&self.reported));
-        let count = reported.into_iter().filter(|&(_, is_from_leader)| is_from_leader).count();
-        self.with_leaders.store(count, Ordering::Relaxed);
+        let led = reported
+            .into_iter()
+            .filter_map(|(group, is_from_leader)| is_from_leader.then_some(group));
+        *lock(&self.with_leaders) = led.collect();
     }
 
     pub(crate) fn with_leaders(&self) -> usize {
-        self.with_leaders.load(Ordering::Relaxed)
+        lock(&self.with_leaders).len()
+    }
+
+    /// Whether a leader has lately sent for this group.
+    pub(crate) fn has_leader(&self, group: GroupId) -> bool {
+        let is_reported = lock(&self.reported).contains(&(group, true));
+        is_reported || lock(&self.with_leaders).contains(&group)
     }
 
     pub(super) fn on_message(&self, message: &Message) {
@@ -69,8 +78,11 @@ impl UnknownGroups {
             Absence::Destroyed(_) => true,
             Absence::Unknown => false,
         };
-        let is_from_leader =
-            matches!(message.body(), Body::AppendEntries(_) | Body::InstallSnapshot(_));
+        let is_from_leader = match Occasion::of(message) {
+            Some(Occasion::Other) => return,
+            Some(occasion) => occasion == Occasion::Leading,
+            None => matches!(message.body(), Body::AppendEntries(_) | Body::InstallSnapshot(_)),
+        };
         let is_new = {
             let mut reported = lock(&self.reported);
             reported.len() < REPORTS_MAX && reported.insert((group, is_from_leader))

@@ -75,6 +75,10 @@ impl Wires {
         self.due.notify_one();
     }
 
+    pub(crate) fn listed_peers(&self) -> Vec<NodeId> {
+        self.state().peers.listed()
+    }
+
     pub(crate) fn lacks_address(&self, peer: NodeId) -> bool {
         self.state().addresses.iter().flatten().any(|it| it.node == peer && it.address.is_empty())
     }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Mutex;
 
 use raft_core::{GroupId, NodeId, Term};
-use raft_server_node::StopReason;
+use raft_server_node::{Removal, StopReason};
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
@@ -22,6 +22,9 @@ pub enum HostEvent {
     GroupStarted(GroupId),
     /// A group has stopped, and the host goes on. [`recover`](crate::GroupHost::recover) starts it again.
     GroupStopped(GroupId, StopReason),
+    /// The member of a group on this host has proof of its removal.
+    /// [`destroy_removed`](crate::GroupHost::destroy_removed) takes it.
+    GroupRemoved(GroupId, Removal),
     /// A group was destroyed.
     GroupDestroyed(GroupId),
     /// A group knows another leader, or none.
@@ -98,6 +101,9 @@ impl fmt::Display for HostEvent {
         match self {
             Self::GroupStarted(group) => write!(f, "group {group} has started"),
             Self::GroupStopped(group, reason) => write!(f, "group {group} has stopped: {reason}"),
+            Self::GroupRemoved(group, removal) => {
+                write!(f, "version {} of group {group} lacks this host", removal.version)
+            }
             Self::GroupDestroyed(group) => write!(f, "group {group} is destroyed"),
             Self::LeaderChanged { group, leader: Some(leader), term } => {
                 write!(f, "node {leader} leads group {group} in term {term}")

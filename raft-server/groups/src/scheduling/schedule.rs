@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use raft_core::{Body, GroupId, Input, Node, NodeId, Payload, RoleKind, Timestamp};
+use raft_server_node::Removal;
 use raft_server_node::hosted::{Doorbell, Schedule, Turn};
 
 use super::budget::Share;
@@ -35,6 +36,7 @@ pub(crate) struct GroupSchedule {
     /// As they are published.
     leader: Option<NodeId>,
     membership: usize,
+    removal: Option<Removal>,
     share: Share,
 }
 
@@ -61,6 +63,7 @@ impl GroupSchedule {
             last_request: None,
             leader: None,
             membership: 0,
+            removal: None,
             share: Share::default(),
         }
     }
@@ -85,6 +88,10 @@ impl Schedule for GroupSchedule {
         if input.is_none() {
             self.has_ticked = false;
             self.publish(core);
+            if let Some(removal) = turn.removal.filter(|_| self.removal != turn.removal) {
+                self.scheduler.watcher.events.send(HostEvent::GroupRemoved(self.group(), removal));
+            }
+            self.removal = turn.removal;
             self.slot.is_wanted.store(self.is_wanted(core, turn), Ordering::Relaxed);
             self.scheduler.budget.settle(&mut self.share, core, self.mode == Mode::Asleep);
         }
@@ -97,6 +104,10 @@ impl Schedule for GroupSchedule {
 
     fn is_asleep(&self) -> bool {
         self.mode == Mode::Asleep
+    }
+
+    fn listed_hosts(&self) -> Vec<NodeId> {
+        self.scheduler.watcher.wires.listed_peers()
     }
 
     fn is_over_budget(&self) -> bool {
@@ -182,7 +193,8 @@ impl GroupSchedule {
         }
         self.is_early &= core.leader_in_contact().is_none();
         let is_timed_out = core.campaign_deadline().is_some_and(|deadline| deadline <= turn.now);
-        let wants_election = !self.has_ticked && (is_timed_out || self.campaigns_early(core));
+        let wants_election =
+            turn.may_campaign && !self.has_ticked && (is_timed_out || self.campaigns_early(core));
         let campaigns = matches!(core.role(), RoleKind::PreCandidate | RoleKind::Candidate);
         let has_ended = match self.mode {
             // For another attempt it queues again.
@@ -196,7 +208,8 @@ impl GroupSchedule {
         if wants_election {
             return self.begin_election(core, turn, is_timed_out);
         }
-        let is_due = !self.has_ticked && core.deadline() <= turn.now;
+        let is_muted = is_timed_out && !turn.may_campaign;
+        let is_due = !self.has_ticked && !is_muted && core.deadline() <= turn.now;
         if !is_due || core.role() == RoleKind::Leader && self.fall_asleep(core, turn) {
             return None;
         }

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::digests::DigestComparison;
 use super::forwarding::Forwarding;
 use super::incidents::Incidents;
+use super::life::{Waiting, surroundings};
 use super::next_apply::{LogProgress, NextApply};
 use super::next_batch::NextBatch;
 use super::pauses::Pauses;
@@ -25,6 +26,7 @@ use crate::clock::{Clock, Timer};
 use crate::error::StopReason;
 use crate::host::yield_turn;
 use crate::hosted::Schedule;
+use crate::life::Life;
 use crate::mailbox::arrivals::{ApplierReport, Arrivals};
 use crate::observation::counters::Counters;
 use crate::observation::event_log::EventLog;
@@ -68,7 +70,9 @@ pub(crate) struct Driver {
     forwarding: Forwarding,
     digests: DigestComparison,
     pub(super) transport: Arc<dyn Transport>,
-    peers: PeerSet,
+    pub(super) peers: PeerSet,
+    pub(super) life: Box<Life>,
+    pub(super) waiting: Option<Box<Waiting>>,
     pub(super) threads: Threads,
     pub(super) snapshots: SnapshotDispatch,
     events: EventLog,
@@ -96,7 +100,7 @@ impl Driver {
         requests: PendingRequests,
         drain_time_max: Duration,
     ) -> Self {
-        let Connections { transport, peers } = connections;
+        let Connections { transport, peers, life } = connections;
         if let Some(simulation) = clock.host().simulation() {
             simulation.core_started(&core);
         }
@@ -121,6 +125,8 @@ impl Driver {
             digests: DigestComparison::new(Arc::clone(&shared)),
             transport,
             peers,
+            life,
+            waiting: None,
             threads,
             snapshots: SnapshotDispatch::new(shared.snapshots(), Arc::clone(&shared.mailbox)),
             events: EventLog::new(Arc::clone(&counters), shared.events.publisher()),
@@ -156,9 +162,17 @@ impl Driver {
 
     /// Waits until the mailbox has content or the core's deadline has passed.
     async fn receive(&mut self) {
-        let others = [self.requests.deadline(), self.peers.deadline(), self.next_batch.deadline()];
-        let of_core =
-            if self.is_resting() { Timestamp(u64::MAX) } else { self.pauses.deadline(&self.core) };
+        let others = [
+            self.requests.deadline(),
+            self.peers.deadline(),
+            self.next_batch.deadline(),
+            self.life.deadline(),
+        ];
+        let of_core = if self.is_resting() || self.is_muted() {
+            Timestamp(u64::MAX)
+        } else {
+            self.pauses.deadline(&self.core)
+        };
         let deadline = self.clock.instant(others.into_iter().flatten().fold(of_core, Ord::min));
         self.timer.set(self.drain_deadline.map_or(deadline, |drain| drain.min(deadline)));
         if self.schedule.is_some() && (self.timer.is_elapsed() || self.shared.mailbox.has_content())
@@ -188,8 +202,9 @@ impl Driver {
     /// and messages come before requests, so that one append carries the consequences of all.
     fn cycle(&mut self) -> ControlFlow<StopReason> {
         let mut arrivals = self.arrivals.take().unwrap_or_default();
+        let was_muted = self.is_muted();
         self.now = self.clock.now();
-        if self.is_resting() {
+        if self.is_resting() || was_muted {
             self.pauses.excuse(self.now);
         }
         let has_paused = self.pauses.on_cycle(self.now, &mut self.core);
@@ -203,6 +218,7 @@ impl Driver {
         self.step_completions(&mut arrivals);
         self.step_snapshots(&mut arrivals);
         self.step_messages(&mut arrivals);
+        self.step_life(&mut arrivals);
         self.forwarding.take(&mut arrivals, &self.core, &*self.transport);
         self.digests.take(&mut arrivals, self.now, &self.core, &*self.transport);
         self.snapshots.on_files_messages(&mut arrivals.files_messages, self.now, &*self.transport);
@@ -247,6 +263,7 @@ impl Driver {
         if let Some((simulation, input)) = observed {
             simulation.core_stepped(&input, &self.effects, &self.core);
         }
+        self.life.on_step(surroundings!(self));
         if self.effects.iter().any(|effect| matches!(effect, Effect::Respond(_))) {
             // A caller on another thread may look at the leadership before this cycle ends.
             self.shared.publish_progress(&self.core);
@@ -256,11 +273,11 @@ impl Driver {
             match effect {
                 Effect::Send(message) => {
                     sent += 1;
-                    self.transport.send(message);
+                    self.life.send(message, false, surroundings!(self));
                 }
                 Effect::SendUrgent(message) => {
                     sent += 1;
-                    self.transport.send_urgent(message);
+                    self.life.send(message, true, surroundings!(self));
                 }
                 Effect::Persist(persist) => {
                     self.shared.journal.on_persist(persist.id, &persist.entries);
@@ -326,7 +343,11 @@ impl Driver {
         for report in arrivals.snapshot_reports.drain(..) {
             let received = report.received();
             for input in self.snapshots.complete(report, &self.core, &mut self.threads) {
-                self.step(input);
+                if let Input::Message(message) = input {
+                    self.step_message(message);
+                } else {
+                    self.step(input);
+                }
             }
             if let Some(last) = received {
                 self.snapshots.on_handled(last, &self.core, &mut self.threads);
@@ -343,7 +364,7 @@ impl Driver {
         for message in arrivals.messages.drain(..) {
             // A snapshot is installed once this host holds its data: `SnapshotReport::Received`.
             if !matches!(message.body(), Body::InstallSnapshot(_)) {
-                self.step(Input::Message(message));
+                self.step_message(message);
             }
         }
         for peer in arrivals.unreachable.drain(..) {
@@ -359,7 +380,10 @@ impl Driver {
             return;
         }
         let simulation = self.clock.host().simulation();
-        if self.core.deadline() <= self.now && simulation.is_none_or(|host| host.may_tick()) {
+        if self.core.deadline() <= self.now
+            && !self.is_muted()
+            && simulation.is_none_or(|host| host.may_tick())
+        {
             self.step_in_turn(Input::Tick);
         }
     }

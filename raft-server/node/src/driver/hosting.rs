@@ -44,8 +44,12 @@ impl Driver {
     }
 
     pub(super) fn scheduled_input(&mut self) -> Option<Input> {
-        let has_requests = !self.requests.is_empty() || self.next_batch.deadline().is_some();
-        self.schedule.as_mut()?.next_input(&mut self.core, Turn { now: self.now, has_requests })
+        let has_requests = !self.requests.is_empty()
+            || self.next_batch.deadline().is_some()
+            || self.life.is_opening();
+        let (may_campaign, removal) = (self.life.may_campaign(), self.life.removal());
+        let turn = Turn { now: self.now, has_requests, may_campaign, removal };
+        self.schedule.as_mut()?.next_input(&mut self.core, turn)
     }
 
     pub(super) fn drop_entries_over_budget(&self, arrivals: &mut Arrivals) {

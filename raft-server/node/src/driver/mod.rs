@@ -7,6 +7,7 @@ mod files_questions;
 mod forwarding;
 mod hosting;
 mod incidents;
+mod life;
 mod next_apply;
 mod next_batch;
 mod pauses;

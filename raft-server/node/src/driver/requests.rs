@@ -15,6 +15,7 @@ impl Driver {
     /// Proposals may wait for a later cycle. No transfer, change of the membership, admin command, status or
     /// shutdown overtakes them.
     pub(super) fn step_requests(&mut self, arrivals: &mut Arrivals) {
+        self.hold_requests(arrivals);
         if !arrivals.transfers.is_empty()
             || !arrivals.membership_changes.is_empty()
             || !arrivals.admin_commands.is_empty()
@@ -62,7 +63,9 @@ impl Driver {
 
     fn step_admin_commands(&mut self, arrivals: &mut Arrivals) {
         for command in arrivals.admin_commands.drain(..) {
-            self.step(command.input);
+            if command.input != Input::Campaign || !self.life.is_excluded() {
+                self.step(command.input);
+            }
             self.taken_commands.push(command.taken);
         }
     }

@@ -318,7 +318,8 @@ impl SnapshotDispatch {
         match (captured.purpose, membership) {
             (CapturePurpose::Caller(outcome), membership) => {
                 let state = match membership {
-                    Some(membership) => {
+                    Some((version, membership)) => {
+                        let membership = (version, membership.without_record());
                         Ok(CapturedState { last, membership, source: captured.source })
                     }
                     None => {

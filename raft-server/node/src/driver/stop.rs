@@ -60,6 +60,7 @@ impl Driver {
         self.counters.pending.set(0);
         self.counters.pending_proposals.set(0);
         remaining.proposals.extend(self.next_batch.take());
+        self.waiting.iter_mut().for_each(|waiting| waiting.return_to(&mut remaining));
         remaining.refuse_requests();
         let reason = match (reason, left_behind) {
             (StopReason::Shutdown, Some(thread)) => {

@@ -30,6 +30,14 @@ impl NodeHandle {
         }
         host.extend(shared.divergences.get().into_iter().map(HostFinding::Diverged));
         host.extend(self.exclusion().map(HostFinding::Excluded));
+        let history = self.history_now();
+        host.extend(
+            history
+                .others
+                .into_iter()
+                .map(|(node, conflict)| HostFinding::Conflict { node, conflict }),
+        );
+        host.extend(history.replaced_state.map(HostFinding::ReplacedState));
         if let Some(write) = shared.counters.log_write() {
             let (elapsed, changes, bytes) = (write.began.elapsed(), write.changes, write.bytes);
             host.push(HostFinding::LogWrite { elapsed, changes, bytes });
@@ -70,7 +78,10 @@ impl NodeHandle {
         let shared = self.shared();
         let participation = shared.membership.known().participation;
         let leader = self.leadership().leader;
-        Exclusion::of(shared.identity, participation, leader, &shared.refusals.current())
+        let refusals = shared.refusals.current();
+        shared
+            .history
+            .read(|it| Exclusion::of(shared.identity, participation, leader, &refusals, it))
     }
 
     /// A receiver for the members whose state differs from that of this node, as their

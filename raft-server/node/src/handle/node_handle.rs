@@ -203,7 +203,7 @@ impl NodeHandle {
             raft_age: status.at.elapsed(),
             queues: QueueDepths { inbox, proposals, reads, pending, pending_proposals },
             counters: shared.counters.values(),
-            refused_by: shared.refusals.current(),
+            refused_by: shared.refused_by(),
             snapshots: shared.list_snapshots(),
             transfers: shared.snapshots().map(|own| own.transfers()).unwrap_or_default(),
             stopped: shared.stopped.get(),
@@ -373,7 +373,7 @@ impl NodeHandle {
         self.shared().is_simulated
     }
 
-    pub(super) fn shared(&self) -> &Arc<Shared> {
+    pub(crate) fn shared(&self) -> &Arc<Shared> {
         &self.inner.shared
     }
 }

@@ -4,6 +4,7 @@ mod log;
 mod schedule;
 
 pub use crate::host::WorkerPool;
+pub use crate::life::Occasion;
 pub use crate::log_task::LogTask;
 pub use crate::panic_message::panic_message;
 pub use log::{GroupLog, LogOpening, LogReports, Pending};

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use raft_core::{Input, Node, Timestamp};
+use raft_core::{Input, Node, NodeId, Timestamp};
 
+use crate::life::Removal;
 use crate::mailbox::Mailbox;
 
 /// The side of a host in the driver of one group. The driver calls it with its core.
@@ -23,6 +24,9 @@ pub trait Schedule: Send {
 
     /// Whether the group takes no further entries, because the host lacks the memory.
     fn is_over_budget(&self) -> bool;
+
+    /// The hosts that are listed beside the members.
+    fn listed_hosts(&self) -> Vec<NodeId>;
 }
 
 /// Creates the schedule of a driver.
@@ -35,6 +39,10 @@ pub struct Turn {
     pub now: Timestamp,
     /// Whether callers wait for the node.
     pub has_requests: bool,
+    /// Whether the life cycle permits a campaign.
+    pub may_campaign: bool,
+    /// The proof that the node was removed.
+    pub removal: Option<Removal>,
 }
 
 /// Makes a driver run a cycle.

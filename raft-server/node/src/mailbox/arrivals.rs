@@ -37,7 +37,11 @@ pub(crate) struct Arrivals {
     pub(crate) leader_requests: Vec<QueuedLeaderRequest>,
     /// From the hosts of peers.
     pub(crate) host_messages: Vec<(NodeId, Bytes)>,
-    /// Those of them that concern snapshots, once they are decoded.
+    /// What transports have passed on with refusals.
+    pub(crate) introductions: Vec<(NodeId, Bytes)>,
+    /// Whether a caller has confirmed the history.
+    pub(crate) confirms_history: bool,
+    /// The host messages that concern snapshots, once they are decoded.
     pub(crate) files_messages: Vec<(NodeId, FilesMessage)>,
     pub(crate) admin_commands: Vec<AdminCommand>,
     pub(crate) entries_requests: Vec<EntriesRequest>,

@@ -170,6 +170,14 @@ fn membership(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
         "raft_not_admitted",
         "1 if this node has a new data directory that the cluster has not admitted",
         u64::from(is_not_admitted(status)),
+    )?;
+    let is_foreign =
+        |refusal| matches!(refusal, PeerRefusal::OtherHistory | PeerRefusal::OtherBootstrap);
+    let foreign = status.refused_by.values().filter(|by| is_foreign(by.refusal)).count();
+    page.gauge(
+        "raft_peers_of_other_history",
+        "Peers that are refused because they belong to another history",
+        foreign as u64,
     )
 }
 

@@ -37,7 +37,10 @@ impl EventLog {
         }
     }
 
-    pub(crate) fn record(&mut self, event: Event) {
+    pub(crate) fn record(&mut self, mut event: Event) {
+        if let Event::MembershipInForce { membership, .. } = &mut event {
+            *membership = std::mem::take(membership).without_record();
+        }
         self.publisher.publish(&event);
         match event {
             Event::RoleChanged { role, term, cause } => self.record_role(role, term, cause),

@@ -7,6 +7,7 @@ use raft_core::ports::PeerRefusal;
 use raft_core::{Identity, Incarnation, NodeId, Participation};
 
 use super::peer_refusals::RefusedBy;
+use crate::life::HistoryStatus;
 
 /// Why a node takes no part in its cluster. Displayed with the command that ends it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
@@ -29,12 +30,14 @@ pub enum Exclusion {
 
 impl Exclusion {
     /// What the configuration in force and the peers make of a node. A node that knows a leader is refused
-    /// only if that leader refuses it: what other followers think may be older than its admission.
+    /// only if that leader refuses it: what other followers think may be older than its admission. No refusal
+    /// shows a removal: that needs proof.
     pub(crate) fn of(
         identity: Identity,
         participation: Participation,
         leader: Option<NodeId>,
         refused_by: &BTreeMap<NodeId, RefusedBy>,
+        history: &HistoryStatus,
     ) -> Option<Self> {
         let Identity { node, incarnation, .. } = identity;
         let refuses = |wanted| {
@@ -43,13 +46,15 @@ impl Exclusion {
         };
         // A node without data knows no membership, or only that of its bootstrap: its peers know more.
         let is_lost = matches!(participation, Participation::NotAdmitted { .. });
-        if is_lost || refuses(PeerRefusal::WrongIncarnation) {
+        // The refusal of another history says nothing about the data of this one.
+        let is_refused = history.others.is_empty() && refuses(PeerRefusal::WrongIncarnation);
+        if is_lost || history.has_lost_data || is_refused {
             return Some(Self::DataLost { node, incarnation });
         }
         let is_member = match participation {
             Participation::Removed | Participation::NotAMember => false,
             Participation::Voter | Participation::Learner | Participation::NotAdmitted { .. } => {
-                !refuses(PeerRefusal::NotAPeer)
+                history.removal.is_none()
             }
         };
         (!is_member).then_some(Self::NotAMember { node })
@@ -86,12 +91,14 @@ mod tests {
         let (node, incarnation) = (NodeId(3), Incarnation(9));
         let (cluster, group) = (ClusterId(1), GroupId(0));
         let identity = Identity { cluster, group, node, incarnation };
+        let none = HistoryStatus::default();
         let found = |participation, refusal: Option<PeerRefusal>| {
             let refused = |refusal| (NodeId(1), RefusedBy { refusal, reason: String::new() });
             let refused_by = refusal.map(refused).into_iter().collect();
             let [known, other] = [None, Some(NodeId(2))]
-                .map(|leader| Exclusion::of(identity, participation, leader, &refused_by));
-            let of_leader = Exclusion::of(identity, participation, Some(NodeId(1)), &refused_by);
+                .map(|leader| Exclusion::of(identity, participation, leader, &refused_by, &none));
+            let of_leader =
+                Exclusion::of(identity, participation, Some(NodeId(1)), &refused_by, &none);
             assert_eq!(known, of_leader);
             if matches!(participation, Participation::Voter | Participation::Learner) {
                 assert_eq!(other, None, "the leader has admitted it");
@@ -105,8 +112,12 @@ mod tests {
         assert_eq!(found(Participation::NotAdmitted { admitted }, None), lost);
         for participation in [Participation::NotAMember, Participation::Voter] {
             assert_eq!(found(participation, Some(PeerRefusal::WrongIncarnation)), lost);
-            assert_eq!(found(participation, Some(PeerRefusal::NotAPeer)), unknown);
         }
+        assert_eq!(
+            found(Participation::Voter, Some(PeerRefusal::NotAPeer)),
+            None,
+            "a peer may lag"
+        );
         assert_eq!(found(Participation::Removed, None), unknown);
         assert_eq!(found(Participation::NotAMember, None), unknown);
         assert_eq!(found(Participation::Voter, None), None);

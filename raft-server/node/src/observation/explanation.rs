@@ -75,6 +75,15 @@ pub enum HostFinding {
     },
     /// The state of a peer differs from that of this node.
     Diverged(Divergence),
+    /// Nothing is exchanged with a peer.
+    Conflict {
+        /// The peer.
+        node: NodeId,
+        /// Why.
+        conflict: crate::life::Conflict,
+    },
+    /// This founder has taken the first state of its leader.
+    ReplacedState(crate::life::ReplacedState),
     /// The group is idle, and its host watches the hosts of the other members in its place.
     Asleep,
     /// The group would campaign, but its host has as many elections as it permits.
@@ -102,7 +111,8 @@ impl HostFinding {
             Self::QueueFills { .. } => "queues",
             Self::SnapshotTransfer(_) => "snapshots",
             Self::PeerUnconnected { .. } => "peers",
-            Self::Diverged(_) => "state",
+            Self::Diverged(_) | Self::ReplacedState(_) => "state",
+            Self::Conflict { .. } => "history",
         }
     }
 }
@@ -116,6 +126,10 @@ impl fmt::Display for HostFinding {
             }
             Self::Asleep => f.write_str("the group sleeps: the next request or message wakes it"),
             Self::ElectionQueued => f.write_str("its election waits for those of other groups"),
+            Self::Conflict { node, conflict } => {
+                write!(f, "nothing is exchanged with node {node}: {conflict}")
+            }
+            Self::ReplacedState(replaced) => write!(f, "{replaced}"),
             Self::Diverged(divergence) => write!(f, "{divergence}"),
             Self::Excluded(exclusion) => write!(f, "{exclusion}"),
             Self::LogWrite { elapsed, changes, bytes } => write!(

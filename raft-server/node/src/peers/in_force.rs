@@ -59,7 +59,7 @@ impl InForce {
         let Self { version, participation, .. } = *self;
         MembershipInForce {
             version,
-            membership: Membership::clone(&self.membership),
+            membership: Membership::clone(&self.membership).without_record(),
             participation,
         }
     }

@@ -9,6 +9,7 @@ use raft_core::{Event, LogIndex, Membership, NodeId, Participation, Timestamp};
 
 use super::in_force::{InForce, PublishedMembership};
 use super::outsiders::Outsiders;
+use crate::life::Life;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::peer_set";
@@ -44,6 +45,9 @@ pub(crate) struct PeerSet {
     outsiders: Outsiders,
     /// The leader that was observed last, and whether it is in the peer set or this node.
     leader: Option<(Option<NodeId>, bool)>,
+    /// Whether the listed nodes are peers beside the members.
+    asks_listed: bool,
+    has_lost_data: bool,
 }
 
 /// A former member.
@@ -53,10 +57,11 @@ struct Removed {
     until: Option<Timestamp>,
 }
 
-/// The transport and its peers.
+/// The transport, its peers, and what decides whom the node talks to.
 pub(crate) struct Connections {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) peers: PeerSet,
+    pub(crate) life: Box<Life>,
 }
 
 impl PeerSet {
@@ -86,9 +91,31 @@ impl PeerSet {
             is_settled: false,
             outsiders: if waits { Outsiders::Accepted } else { Outsiders::Refused },
             leader: None,
+            asks_listed: false,
+            has_lost_data: false,
         };
         set.apply();
         set
+    }
+
+    pub(crate) fn listed(&self) -> Vec<NodeId> {
+        self.listed.keys().copied().collect()
+    }
+
+    /// A founder that has had no leader also connects to the listed nodes, and so does a node that has had none for long: one of
+    /// them may know that it has lost its data, or was removed. A founder that has lost its data accepts the leader that admits
+    /// it, which its bootstrap may not name.
+    pub(crate) fn follow_life(&mut self, life: &Life) {
+        let asks =
+            life.is_listening() || life.is_searching() && self.outsiders == Outsiders::Accepted;
+        let now = (
+            asks && self.listed.keys().any(|&it| !self.current.contains(it)),
+            life.has_lost_data(),
+        );
+        if (self.asks_listed, self.has_lost_data) != now {
+            (self.asks_listed, self.has_lost_data) = now;
+            self.apply();
+        }
     }
 
     /// Notices that another configuration is in force.
@@ -192,6 +219,7 @@ impl PeerSet {
         let committed = self.committed.as_ref().map(|&(version, _)| version);
         let versions = MembershipVersions::in_force(in_force).with_committed(committed);
         let versions = match self.outsiders {
+            _ if self.has_lost_data => versions,
             Outsiders::Accepted => versions,
             Outsiders::Refused | Outsiders::RefusedUntil(_) => versions.without_outsiders(),
         };
@@ -205,7 +233,8 @@ impl PeerSet {
         }
         let members = self.current.members().into_iter().map(|node| self.peer(&self.current, node));
         let removed = self.removed.values().map(|removed| removed.peer.clone());
-        let others = members.chain(removed).filter(|peer| peer.node != self.own);
+        let listed = self.listed.values().filter(|_| self.asks_listed).cloned();
+        let others = listed.chain(members).chain(removed).filter(|peer| peer.node != self.own);
         let mut peers: BTreeMap<_, _> = others.map(|peer| (peer.node, peer)).collect();
         // The change may be rolled back, and another incarnation may lead until then.
         for peer in peers.values_mut().filter(|peer| !self.is_admission_committed(peer)) {

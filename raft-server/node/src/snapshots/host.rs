@@ -10,6 +10,7 @@ use raft_core::ports::{SnapshotMetadata, SnapshotStore, StateCheck};
 use super::deliveries::Deliveries;
 use super::options::SnapshotOptions;
 use super::reception::Receptions;
+use super::replacement::Replacement;
 use super::spare_space::SpareSpace;
 use crate::host::Host;
 use crate::mailbox::Mailbox;
@@ -25,6 +26,7 @@ pub(crate) struct Snapshots {
     pub(super) counters: Arc<Counters>,
     pub(super) receptions: Arc<Receptions>,
     pub(crate) deliveries: Deliveries,
+    pub(crate) replacement: Replacement,
     pub(super) transfers: Arc<Transfers>,
     /// `None` if the options name no disk.
     spare_space: Option<Arc<SpareSpace>>,
@@ -53,6 +55,7 @@ impl Snapshots {
             counters,
             receptions,
             deliveries: Deliveries::default(),
+            replacement: Replacement::default(),
             transfers,
             spare_space,
             applied,

@@ -22,6 +22,7 @@ mod options;
 mod receive;
 mod reception;
 pub(crate) mod recovery;
+mod replacement;
 mod restore;
 mod send;
 mod spare_space;

@@ -52,8 +52,9 @@ impl Snapshots {
         if message.from != from || install.last != offer.last {
             return Err(not_wanted("the message of the offer is that of another snapshot"));
         }
-        let is_applied = offer.last.index <= self.applied();
-        let is_held = self.store().list().iter().any(|held| held.last == offer.last);
+        let replaces = self.replacement.prepare(self.store()).map_err(|error| refusal(&error))?;
+        let is_applied = !replaces && offer.last.index <= self.applied();
+        let is_held = !replaces && self.store().list().iter().any(|held| held.last == offer.last);
         if is_held && !is_applied {
             self.check_held(offer.last)?;
         }
@@ -150,6 +151,7 @@ impl IncomingSnapshot for Incoming {
         beginning.finish(&snapshots)?;
         tracing::info!(target: TARGET, last = %metadata.last, size_bytes = metadata.size_bytes, "snapshot received");
         snapshots.counters.snapshots_received.add(1);
+        snapshots.replacement.on_received();
         snapshots.deliver(metadata.last, message)
     }
 }

@@ -1,15 +1,18 @@
 //! The version of the command rules that each member supports. A member stops at a command of a later one.
+//!
+//! The members agree on it in the record of the node library. Only a cluster with a member of release 0.1.2 or earlier has no
+//! record, and asks.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use raft_core::NodeId;
 use raft_core::ports::NotSent;
-use raft_server_store::Version4;
 use raft_server_store::etcd_types::etcd::Empty;
 use raft_server_store::etcd_types::store::call::Call;
 use raft_server_store::etcd_types::store::reply::Reply;
-use tokio::time::{sleep, timeout};
+use raft_server_store::{COMMAND_RULES, Version4};
+use tokio::time::timeout;
 
 use super::state::Services;
 
@@ -20,7 +23,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(2);
 impl Services {
     /// `None` if the member does not respond; 0 if it runs release 0.1.0.
     pub(super) async fn version_of(&self, member: NodeId) -> Option<u64> {
-        if member == self.0.config.node {
+        if member == self.0.config.node || self.is_version4_agreed() {
             return Some(Version4::VERSION.into());
         }
         let call = self.0.peers.call(member, Call::Version(Empty {}));
@@ -31,17 +34,24 @@ impl Services {
         }
     }
 
-    /// Whether every member has confirmed version 4 in its last answer to this process.
+    /// Whether the members have agreed on version 4, or each has confirmed it in its last answer to this process.
     pub(super) fn all_support_version4(&self) -> bool {
         let (membership, confirmed) = (self.0.membership.borrow(), self.0.with_version4.borrow());
         membership.membership.members().into_iter().all(|member| confirmed.contains(&member))
+            || self.is_version4_agreed()
+    }
+
+    fn is_version4_agreed(&self) -> bool {
+        let agreed = self.0.node.history_now().agreements.remove(COMMAND_RULES);
+        agreed.is_some_and(|it| it.version >= Version4::VERSION.into())
     }
 
     /// Asks in advance, because a command is repeated when a member has just failed. And asks again, because a member
     /// may return to an earlier release. One that does not respond keeps its last answer.
     pub(super) async fn follow_versions(self) {
         let mut pause = PAUSE_MIN;
-        loop {
+        let mut history = self.0.node.history();
+        while !self.is_version4_agreed() {
             let members: Vec<_> =
                 self.0.membership.borrow().membership.members().into_iter().collect();
             let versions = join_all(members.iter().map(|member| self.version_of(*member))).await;
@@ -53,7 +63,11 @@ impl Services {
                 *confirmed = members.into_iter().zip(versions).filter_map(supports).collect();
             });
             pause = if self.all_support_version4() { PAUSE_MAX } else { PAUSE_MAX.min(2 * pause) };
-            sleep(pause).await;
+            // A node that has stopped has no further history.
+            if let Ok(Err(_)) = timeout(pause, history.changed()).await {
+                return;
+            }
         }
+        self.0.with_version4.send_modify(|_| {});
     }
 }

@@ -1,7 +1,7 @@
 //! Checks merged settings and fills in the defaults.
 
 use raft_core::ClusterId;
-use raft_server_node::QueueLimits;
+use raft_server_node::{HistoryId, QueueLimits};
 use raft_server_protocol::space::RESERVE_BYTES_DEFAULT;
 
 use super::findings::{Findings, Problem, Warning};
@@ -41,6 +41,7 @@ pub(in crate::config) fn check(
     let token_keys = tokens::keys(&settings, &mut services, &mut findings);
     let requests = requests(&settings, &mut findings);
     let cluster = cluster(&settings, &mut findings);
+    let confirmed_history = confirmed_history(&settings, &mut findings);
     let access = access(settings.roles.take(), settings.client_identity, &mut findings);
     optional_files(&settings, &mut findings);
     let (peer_rules, tls) = peers::certificate(&settings, &mut findings);
@@ -55,6 +56,8 @@ pub(in crate::config) fn check(
         data_dir,
         log_store: settings.log_store.unwrap_or_default(),
         bootstrap: settings.bootstrap.unwrap_or_default(),
+        cluster_token: settings.cluster_token,
+        confirmed_history,
         members,
         listen,
         etcd,
@@ -125,6 +128,13 @@ fn cluster(settings: &Settings, findings: &mut Findings) -> ClusterId {
             ClusterId::default()
         }
     }
+}
+
+fn confirmed_history(settings: &Settings, findings: &mut Findings) -> Option<HistoryId> {
+    let text = settings.confirm_history.as_ref()?;
+    let history = text.parse().ok().filter(|_| text.len() == 16);
+    findings.problems.extend(history.is_none().then(|| Problem::History(text.clone())));
+    history
 }
 
 fn clients(settings: &Settings, findings: &mut Findings) -> ClientSettings {

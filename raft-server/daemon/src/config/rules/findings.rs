@@ -60,6 +60,10 @@ pub enum Problem {
     TwoListsOfPeers,
     #[error("cluster_id `{0}` is not 32 hexadecimal digits: write the same id on every node")]
     ClusterId(String),
+    #[error(
+        "confirm_history `{0}` is not 16 hexadecimal digits: copy it from the error of the node"
+    )]
+    History(String),
     #[error("node_id 0 is not valid: number the nodes from 1")]
     NodeIdZero,
     #[error(

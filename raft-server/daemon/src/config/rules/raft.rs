@@ -45,7 +45,9 @@ fn mapped(settings: &Settings) -> RaftSettings {
         raft.follower_proposals = FollowerProposals::Forward;
     }
     // A data directory can be lost while `bootstrap` is still in the configuration.
-    raft.first_election = FirstElection::EveryVoter;
+    if settings.bootstrap_by_majority != Some(true) {
+        raft.first_election = FirstElection::EveryVoter;
+    }
     if settings.lease == Some(true) {
         let drift = settings.lease_clock_drift_max.map(|span| span.0);
         let clock_drift_max = drift.unwrap_or(raft.election_timeout_min / 10);

@@ -1,0 +1,154 @@
+//! The driver's side of the life cycle: it steps the core with what may pass, and holds requests while the record changes.
+
+use std::mem;
+
+use raft_core::{Body, Input, LogId, Message, Refusal, RoleKind, Timestamp};
+use tokio::sync::oneshot;
+
+use super::cycle::Driver;
+use crate::error::StopReason;
+use crate::life::Surroundings;
+use crate::mailbox::arrivals::Arrivals;
+use crate::mailbox::request::{QueuedMembershipChange, QueuedProposal};
+
+/// For so many election timeouts requests wait for the identity of a history. Later ones are refused.
+const WAITING_TIMEOUTS: u32 = 4;
+/// The forwarded messages and the changes that may wait.
+const WAITING_MAX: usize = 64;
+
+/// The parts of a driver that its life cycle uses. A method would borrow the life cycle too.
+macro_rules! surroundings {
+    ($driver:ident) => {
+        crate::life::Surroundings {
+            core: &$driver.core,
+            transport: &*$driver.transport,
+            shared: &$driver.shared,
+            now: $driver.now,
+        }
+    };
+}
+pub(super) use surroundings;
+
+/// The requests that wait at a leader until its change of the record is committed.
+#[derive(Debug, Default)]
+pub(super) struct Waiting {
+    since: Option<Timestamp>,
+    proposals: Vec<QueuedProposal>,
+    changes: Vec<QueuedMembershipChange>,
+    forwarded: Vec<Message>,
+}
+
+impl Waiting {
+    /// Puts the requests of callers before those that have arrived since.
+    pub(super) fn return_to(&mut self, arrivals: &mut Arrivals) {
+        arrivals.proposals.splice(..0, mem::take(&mut self.proposals));
+        arrivals.membership_changes.splice(..0, mem::take(&mut self.changes));
+    }
+}
+
+impl Driver {
+    /// Steps the core with a message of a peer, and with those that have waited for it.
+    pub(super) fn step_message(&mut self, message: Message) {
+        match self.life.receive(message, surroundings!(self)) {
+            Some(message)
+                if self.life.is_opening() && matches!(message.body(), Body::Propose(_)) =>
+            {
+                // A follower repeats what is dropped.
+                let forwarded = &mut self.waiting.get_or_insert_default().forwarded;
+                forwarded.extend((forwarded.len() < WAITING_MAX).then_some(message));
+            }
+            Some(message) => {
+                let last = if let Body::InstallSnapshot(install) = message.body() {
+                    Some(install.last)
+                } else {
+                    None
+                };
+                if last.is_some_and(|last| self.life.on_snapshot(last, surroundings!(self))) {
+                    self.threads.restore(LogId::FIRST_STATE);
+                }
+                self.step(Input::Message(message));
+            }
+            None => {}
+        }
+        for message in mem::take(&mut self.life.released) {
+            self.step_message(message);
+        }
+    }
+
+    /// Takes what has arrived for the life cycle, and carries out its decisions. Comes before the requests of callers.
+    pub(super) fn step_life(&mut self, arrivals: &mut Arrivals) {
+        let around: Surroundings<'_> = surroundings!(self);
+        for (from, introduction) in arrivals.introductions.drain(..) {
+            self.life.receive_refused(from, &introduction, around);
+        }
+        if mem::take(&mut arrivals.confirms_history) {
+            self.life.confirm(around);
+        }
+        arrivals.host_messages.retain(|&(from, _)| !self.life.refuses(from));
+        let listed =
+            || self.schedule.as_ref().map_or_else(|| self.peers.listed(), |it| it.listed_hosts());
+        let has_leader = self.leader_in_contact().is_some();
+        self.life.search(has_leader, listed, around);
+        if let Some(change) = self.life.on_cycle(around) {
+            // The record shows the outcome.
+            let queued =
+                QueuedMembershipChange { change, if_version: None, outcome: oneshot::channel().0 };
+            if let Some(input) = self.requests.admit_membership_change(queued) {
+                self.step(input);
+            }
+        }
+        if let Some(yielded) = self.life.yielded.take() {
+            arrivals.failure.get_or_insert(StopReason::Yielded(yielded));
+        }
+        let steps_down = self.life.has_lost_data() || self.core.role() != RoleKind::Leader;
+        if self.life.is_excluded() && self.core.role() != RoleKind::Follower && steps_down {
+            self.step(Input::StepDown);
+        }
+        self.peers.follow_life(&self.life);
+    }
+
+    /// Holds the requests that the core must not get yet, or lets them go on.
+    pub(super) fn hold_requests(&mut self, arrivals: &mut Arrivals) {
+        // Only this node's life cycle changes the record.
+        for queued in arrivals.membership_changes.extract_if(.., |it| it.change.record().is_some())
+        {
+            let refusal = raft_core::MembershipRefusal::NotAMember(raft_core::NodeId(0));
+            let _ = queued.outcome.send(Err(Refusal::Membership(refusal).into()));
+        }
+        if !self.life.is_changing(&self.core, self.now) {
+            if let Some(mut waiting) = self.waiting.take() {
+                waiting.return_to(arrivals);
+                waiting.forwarded.into_iter().for_each(|message| self.step_message(message));
+            }
+            return;
+        }
+        let waiting = self.waiting.get_or_insert_default();
+        waiting.changes.append(&mut arrivals.membership_changes);
+        if self.life.is_opening() {
+            waiting.proposals.append(&mut arrivals.proposals);
+        }
+        let time_max = self.core.election_timeout_min().saturating_mul(WAITING_TIMEOUTS);
+        let is_late = self.now.since(*waiting.since.get_or_insert(self.now)) > time_max;
+        let limits = self.shared.mailbox.limits();
+        let mut bytes = 0;
+        let fitting = waiting.proposals.iter().take(limits.pending_max).take_while(|proposal| {
+            bytes += proposal.command.len() as u64;
+            !is_late && bytes <= limits.proposals_bytes_max
+        });
+        for proposal in waiting.proposals.split_off(fitting.count()) {
+            let _ = proposal.outcome.send(Err(Refusal::NotReady.into()));
+        }
+        for change in waiting.changes.split_off(if is_late {
+            0
+        } else {
+            waiting.changes.len().min(WAITING_MAX)
+        }) {
+            let _ = change.outcome.send(Err(Refusal::NotReady.into()));
+        }
+    }
+
+    /// Whether a tick is due that would begin a campaign, and the node must not campaign.
+    pub(super) fn is_muted(&self) -> bool {
+        !self.life.may_campaign() && self.core.campaign_deadline().is_some_and(|at| at <= self.now)
+    }
+}

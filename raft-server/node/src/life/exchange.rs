@@ -1,0 +1,289 @@
+//! The messages of a node pass here: it exchanges introductions, and holds or drops the others.
+
+use std::time::Duration;
+
+use raft_core::{Body, Incarnation, LogId, Message, NodeId, Term};
+
+use super::adoption::{self, Adoption};
+use super::gate::{Held, Knowledge, Passage, Peer, Way, leads};
+use super::introduction::{self, Introduction, Kind, Occasion};
+use super::node_life::{Life, Surroundings};
+use super::origin::Origin;
+use super::own::position;
+use super::standing::Standing;
+use super::status::ReplacedState;
+
+/// A peer of an earlier release is asked again after so many election timeouts. After an upgrade it asks by itself.
+const EARLIER_RELEASE_PAUSE: u32 = 100;
+
+impl Life {
+    /// Takes a message of a peer, and returns what the core gets now.
+    pub(crate) fn receive(
+        &mut self,
+        message: Message,
+        around: Surroundings<'_>,
+    ) -> Option<Message> {
+        let own = around.shared.identity;
+        let is_addressed =
+            (message.cluster, message.group, message.to) == (own.cluster, own.group, own.node);
+        if !self.has_history || !is_addressed || message.from == own.node {
+            return Some(message);
+        }
+        match Kind::of(&message) {
+            Kind::Raft => return self.admit(message, around),
+            Kind::Introduction(Some(introduction)) => {
+                self.on_introduction(message.from, introduction, Way::Message, around);
+            }
+            Kind::ProbeResponse => {
+                let peer = self.gate.entry(message.from, Way::Message, &self.own.in_force.1);
+                (peer.knowledge, peer.heard_at) = (Knowledge::EarlierRelease, around.now);
+                self.conclude(around);
+                self.release(message.from, around);
+            }
+            Kind::Introduction(None) | Kind::Probe => {}
+        }
+        None
+    }
+
+    /// Takes what a transport has passed on with a refusal. Without an introduction in it, the peer is asked for one.
+    pub(crate) fn receive_refused(&mut self, from: NodeId, bytes: &[u8], around: Surroundings<'_>) {
+        match Introduction::decode(bytes) {
+            _ if !self.has_history => {}
+            Some(introduction) => {
+                self.on_introduction(from, Box::new(introduction), Way::Refusal, around)
+            }
+            None => self.ask_each([from], around.core.election_timeout_min(), around),
+        }
+    }
+
+    /// Sends a message of the core, now or once its receiver is known.
+    pub(crate) fn send(&mut self, message: Message, is_urgent: bool, around: Surroundings<'_>) {
+        if self.has_history {
+            if self.adoption.is_some() && matches!(message.body(), Body::AppendEntriesResponse(_)) {
+                return;
+            }
+            let peer = self.gate.entry(message.to, Way::Message, &self.own.in_force.1);
+            let passage = peer.passage(message.to_incarnation, false, self.own.is_strict);
+            if passage != Passage::Open && peer.asks(around.now, pause(peer, passage, around)) {
+                self.introduce(
+                    (message.to, message.to_incarnation),
+                    Occasion::before(&message),
+                    true,
+                    around,
+                );
+            }
+            match passage {
+                Passage::Open | Passage::Unchecked => {}
+                Passage::Held => {
+                    let peer = self.gate.entry(message.to, Way::Message, &self.own.in_force.1);
+                    return peer.hold(Held::Outgoing { message, is_urgent });
+                }
+                Passage::Refused => return,
+            }
+        }
+        if is_urgent {
+            around.transport.send_urgent(message)
+        } else {
+            around.transport.send(message)
+        }
+    }
+
+    /// Whether the host messages of a peer are dropped.
+    pub(crate) fn refuses(&self, peer: NodeId) -> bool {
+        self.gate.get(peer).is_some_and(|peer| peer.conflict(self.own.is_strict).is_some())
+    }
+
+    /// The core is about to get the message of this received snapshot. Returns whether the state machine has to be restored
+    /// to it although the core has that entry.
+    pub(crate) fn on_snapshot(&mut self, last: LogId, around: Surroundings<'_>) -> bool {
+        let Some(Adoption { leader, first_state }) = self.adoption else { return false };
+        let Some(kept_at) = around.shared.snapshots().and_then(|it| it.replacement.end()) else {
+            return false;
+        };
+        self.adoption = None;
+        self.known.first_state = Some(first_state);
+        self.replaced_state = Some(ReplacedState { leader, kept_at });
+        self.renew(around);
+        last == LogId::FIRST_STATE
+    }
+
+    pub(super) fn ask_each(
+        &mut self,
+        peers: impl IntoIterator<Item = NodeId>,
+        pause: Duration,
+        around: Surroundings<'_>,
+    ) {
+        for node in peers.into_iter().filter(|&node| node != around.shared.identity.node) {
+            if self.gate.entry(node, Way::Message, &self.own.in_force.1).asks(around.now, pause) {
+                self.introduce((node, None), Occasion::Other, true, around);
+            }
+        }
+    }
+
+    pub(super) fn introduce(
+        &self,
+        to: (NodeId, Option<Incarnation>),
+        occasion: Occasion,
+        asks: bool,
+        around: Surroundings<'_>,
+    ) {
+        let peer = self.gate.get(to.0);
+        let introduction = Introduction {
+            refuses: peer
+                .and_then(Peer::introduced)
+                .is_some_and(|it| matches!(it.1, Standing::Refused(_))),
+            wants_answer: asks || !peer.is_some_and(Peer::is_current),
+            ..self.own.introduction(to.0, position(around.core, self.own.description.is_bound))
+        };
+        around.transport.send(introduction::message(
+            around.shared.identity,
+            to,
+            introduction.body(occasion),
+        ));
+    }
+
+    fn admit(&mut self, message: Message, around: Surroundings<'_>) -> Option<Message> {
+        let (from, own) = ((message.from, Some(message.from_incarnation)), &self.own.description);
+        let is_append = matches!(message.body(), Body::AppendEntries(_));
+        let has_first_state = own.is_unused && own.origin == Some(Origin::STATE);
+        let peer = self.gate.entry(from.0, Way::Message, &self.own.in_force.1);
+        peer.has_sent = true;
+        let is_earlier = matches!(peer.knowledge, Knowledge::EarlierRelease);
+        let mut passage = peer.passage(from.1, leads(&message), self.own.is_strict);
+        if passage == Passage::Unchecked && has_first_state && is_append && !is_earlier {
+            // The leader may have another first state.
+            passage = Passage::Held;
+        }
+        let asks = passage != Passage::Open && peer.asks(around.now, pause(peer, passage, around));
+        let needs_probe = !peer.is_current() && !is_earlier && message.term() > Term(0);
+        if needs_probe && peer.probes(around.now, around.core.config().heartbeat_interval) {
+            around.transport.send(introduction::message(
+                around.shared.identity,
+                from,
+                introduction::probe(),
+            ));
+        }
+        if is_earlier {
+            peer.heard_at = around.now;
+        }
+        if asks {
+            self.introduce((from.0, None), Occasion::Other, true, around);
+        }
+        match passage {
+            Passage::Held if !matches!(message.body(), Body::InstallSnapshot(_)) => {
+                self.gate
+                    .entry(from.0, Way::Message, &self.own.in_force.1)
+                    .hold(Held::Incoming(message));
+                None
+            }
+            Passage::Held | Passage::Refused => None,
+            Passage::Open | Passage::Unchecked
+                if self.has_lost_data() && is_first_vote(&message) =>
+            {
+                None
+            }
+            Passage::Open | Passage::Unchecked if has_first_state && is_append => {
+                self.compare_state(message, around)
+            }
+            Passage::Open | Passage::Unchecked => Some(message),
+        }
+    }
+
+    /// An append reaches a founder that has only its first state.
+    fn compare_state(&mut self, append: Message, around: Surroundings<'_>) -> Option<Message> {
+        if append.term() < around.core.term() {
+            return Some(append);
+        }
+        let theirs = self
+            .gate
+            .get(append.from)
+            .and_then(Peer::introduced)
+            .and_then(|it| it.0.sender.first_state);
+        let other =
+            theirs.filter(|&theirs| self.known.first_state.is_some_and(|own| own != theirs));
+        let snapshots = around.shared.snapshots()?;
+        // Once a reception has begun, the snapshot in the store may no longer be the state of the state machine.
+        let first_state =
+            other.or_else(|| theirs.or(self.known.first_state).filter(|_| self.adoption.is_some()));
+        let Some(first_state) = first_state else { return Some(append) };
+        self.adoption = Some(Adoption { leader: append.from, first_state });
+        snapshots.replacement.begin();
+        let (response, heartbeat) = adoption::reject(around.shared.identity, &append)?;
+        around.transport.send(response);
+        Some(heartbeat)
+    }
+
+    fn on_introduction(
+        &mut self,
+        from: NodeId,
+        introduction: Box<Introduction>,
+        way: Way,
+        around: Surroundings<'_>,
+    ) {
+        // At the address of a peer there may be a node of another cluster, with an id of its own.
+        let is_foreign =
+            way == Way::Refusal && introduction.sender.cluster != around.shared.identity.cluster;
+        if introduction.sender.node != from && !is_foreign {
+            return;
+        }
+        let wants_answer = introduction.wants_answer && way == Way::Message;
+        self.gate.forget_superseded(&introduction, way, around.shared.identity.cluster);
+        let peer = self.gate.entry(from, way, &self.own.in_force.1);
+        peer.heard_at = around.now;
+        peer.knowledge =
+            Knowledge::Introduced { introduction, standing: Standing::Follower, is_current: true };
+        self.judge_peers(around.core);
+        self.conclude(around);
+        if wants_answer {
+            self.introduce((from, None), Occasion::Other, false, around);
+        }
+        if way == Way::Message {
+            self.release(from, around);
+        }
+    }
+
+    /// Passes on the messages that have waited for this peer, or drops them.
+    fn release(&mut self, node: NodeId, around: Surroundings<'_>) {
+        let is_strict = self.own.is_strict;
+        let peer = self.gate.entry(node, Way::Message, &self.own.in_force.1);
+        for held in peer.take_held() {
+            let passes = |passage| matches!(passage, Passage::Open | Passage::Unchecked);
+            match held {
+                Held::Incoming(message) => {
+                    if passes(peer.passage(
+                        Some(message.from_incarnation),
+                        leads(&message),
+                        is_strict,
+                    )) {
+                        self.released.push(message);
+                    }
+                }
+                Held::Outgoing { message, .. }
+                    if !passes(peer.passage(message.to_incarnation, false, is_strict)) => {}
+                Held::Outgoing { message, is_urgent: true } => {
+                    around.transport.send_urgent(message)
+                }
+                Held::Outgoing { message, is_urgent: false } => around.transport.send(message),
+            }
+        }
+    }
+}
+
+/// The least time between two questions to a peer whose messages do not pass freely.
+fn pause(peer: &Peer, passage: Passage, around: Surroundings<'_>) -> Duration {
+    let config = around.core.config();
+    match passage {
+        Passage::Refused => config.election_timeout_min,
+        Passage::Unchecked if matches!(peer.knowledge, Knowledge::EarlierRelease) => {
+            config.election_timeout_min.saturating_mul(EARLIER_RELEASE_PAUSE)
+        }
+        Passage::Open | Passage::Unchecked | Passage::Held => config.heartbeat_interval / 2,
+    }
+}
+
+/// Whether it requests a vote for a founder that has had no leader.
+fn is_first_vote(message: &Message) -> bool {
+    let is_first = |last: LogId| last.index <= LogId::FIRST_STATE.index;
+    matches!(message.body(), Body::PreVote(request) if is_first(request.last_log))
+        || matches!(message.body(), Body::RequestVote(request) if is_first(request.last_log))
+}

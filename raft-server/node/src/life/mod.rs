@@ -1,0 +1,30 @@
+//! The life cycle of a cluster: which history a node belongs to, with whom it may talk, when it yields, and when it was
+//! removed. Single nodes, the groups of a host and the server all leave these decisions to this module.
+//!
+//! [`Life`] stands between the core and the transport. It keeps the introduction of each peer in a
+//! gate, judges it, and draws conclusions about this node. At a leader it
+//! writes the record. Decision 22 has the reasons.
+
+mod adoption;
+mod evidence;
+mod exchange;
+mod gate;
+mod history;
+mod introduction;
+mod leading;
+mod node_life;
+mod options;
+mod origin;
+mod own;
+mod porter;
+mod search;
+mod standing;
+mod status;
+
+pub use history::{Agreement, HistoryId};
+pub use introduction::{Occasion, has_other_token};
+pub(crate) use node_life::{Life, Surroundings};
+pub(crate) use options::LifeOptions;
+pub use origin::Origin;
+pub(crate) use porter::Porter;
+pub use status::{Conflict, HistoryStatus, Removal, ReplacedState, Yielded};

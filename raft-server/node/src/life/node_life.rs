@@ -1,0 +1,365 @@
+//! The life cycle of one node, as its driver runs it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::ports::{PeerRefusal, SnapshotMetadata, Transport};
+use raft_core::{MembershipChange, Node, NodeId, RoleKind, Timestamp};
+
+use super::adoption::{Adoption, first_state_in};
+use super::evidence::{Evidence, Verdict};
+use super::gate::{Gate, Knowledge};
+use super::history::{Agreement, HistoryId};
+use super::introduction::Occasion;
+use super::leading::{Duty, Leading, View};
+use super::options::LifeOptions;
+use super::own::{Known, Own, has_term};
+use super::porter::{Briefing, Porter};
+use super::search::Search;
+use super::standing::Judge;
+use super::status::{HistoryStatus, Removal, ReplacedState, Yielded};
+use crate::shared::Shared;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::life";
+
+/// A conflict is reported for so long after the last contact.
+const CONFLICT_TIME: Duration = Duration::from_secs(60);
+
+/// Decides about the history of one node.
+#[derive(Debug)]
+pub(crate) struct Life {
+    /// Otherwise it introduces itself to nobody, and passes all messages.
+    pub(super) has_history: bool,
+    pub(super) known: Known,
+    pub(super) own: Arc<Own>,
+    pub(super) gate: Gate,
+    evidence: Evidence,
+    leading: Option<Leading>,
+    search: Search,
+    porter: Arc<Porter>,
+    /// Messages that have waited for an introduction, and now go to the core.
+    pub(crate) released: Vec<raft_core::Message>,
+    pub(super) adoption: Option<Adoption>,
+    pub(super) replaced_state: Option<ReplacedState>,
+    /// Until then a node of a young history does not campaign.
+    listens_until: Option<Timestamp>,
+    /// When this process has served a young history for long enough.
+    established_at: Option<Timestamp>,
+    /// When the oldest conflict is reported no longer.
+    conflict_ends_at: Option<Timestamp>,
+    pub(crate) yielded: Option<Yielded>,
+}
+
+/// The parts of a driver that the life cycle uses.
+#[derive(Clone, Copy)]
+pub(crate) struct Surroundings<'a> {
+    pub(crate) core: &'a Node,
+    pub(crate) transport: &'a dyn Transport,
+    pub(crate) shared: &'a Shared,
+    pub(crate) now: Timestamp,
+}
+
+impl Life {
+    /// For a core that has not made a step, and has these snapshots. `begins_history` is false in some simulations.
+    pub(crate) fn new(
+        options: LifeOptions,
+        core: &Node,
+        snapshots: &[SnapshotMetadata],
+        begins_history: bool,
+    ) -> Self {
+        let known = Known { options, is_confirmed: false, first_state: first_state_in(snapshots) };
+        let own = Arc::new(Own::of(core, &known));
+        let life = Self {
+            has_history: begins_history || own.is_strict,
+            known,
+            own,
+            gate: Gate::default(),
+            evidence: Evidence::default(),
+            leading: None,
+            search: Search::default(),
+            porter: Arc::default(),
+            released: Vec::new(),
+            adoption: None,
+            replaced_state: None,
+            listens_until: None,
+            established_at: None,
+            conflict_ends_at: None,
+            yielded: None,
+        };
+        life.brief_porter();
+        life
+    }
+
+    pub(crate) fn porter(&self) -> Arc<Porter> {
+        Arc::clone(&self.porter)
+    }
+
+    /// The transport has started.
+    pub(crate) fn begin(&mut self, around: Surroundings<'_>) {
+        let own = &self.own.description;
+        if self.has_history && !own.is_established && (own.is_unused || own.history.is_some()) {
+            self.listens_until = Some(around.now.after(around.transport.redial_time()));
+        }
+        self.conclude(around);
+    }
+
+    /// The core has made a step. Called before its messages are sent.
+    pub(crate) fn on_step(&mut self, around: Surroundings<'_>) {
+        if self.own.is_outdated(around.core) {
+            self.renew(around);
+        }
+        let core = around.core;
+        if !self.has_history || core.role() != RoleKind::Leader {
+            self.leading = None;
+        } else if self.leading.as_ref().is_none_or(|it| it.term != core.term()) {
+            self.leading = Some(Leading::begin(core, &self.own, around.now));
+        }
+    }
+
+    /// Returns the change of the record that a leader makes now.
+    pub(crate) fn on_cycle(&mut self, around: Surroundings<'_>) -> Option<MembershipChange> {
+        let Surroundings { core, shared, now, .. } = around;
+        self.listens_until.take_if(|until| now >= *until);
+        if self.established_at.take_if(|at| now >= *at).is_some() {
+            self.confirm(around);
+        }
+        if self.conflict_ends_at.take_if(|at| now >= *at).is_some() {
+            self.gate.forget_refused(|heard_at| now.since(heard_at) >= CONFLICT_TIME);
+            self.conclude(around);
+        }
+        if self.has_history && self.own.description.is_unused {
+            self.weigh_refusals(around);
+        }
+        let view =
+            View { core, own: &self.own, gate: &self.gate, now, is_simulated: shared.is_simulated };
+        match self.leading.as_mut()?.next_duty(view)? {
+            Duty::Propose(change) => return Some(change),
+            Duty::Ask(members) => self.ask_each(members, core.election_timeout_min() / 2, around),
+        }
+        None
+    }
+
+    /// Asks the members and the `listed` hosts, if that is due: one of them may know that this node was removed, or has lost
+    /// its data. A follower also tells its leader so that the history is established.
+    pub(crate) fn search(
+        &mut self,
+        has_leader: bool,
+        listed: impl FnOnce() -> Vec<NodeId>,
+        around: Surroundings<'_>,
+    ) {
+        let own = &self.own.description;
+        let is_unrecorded =
+            own.is_established && self.own.recorded.as_ref().is_some_and(|it| !it.is_established);
+        let is_wanted = self.has_history
+            && (is_unrecorded
+                || !has_leader
+                    && self.evidence.removal.is_none()
+                    && self.own.in_force.1.size() > 0);
+        let is_listening = own.is_unused && !own.is_established;
+        if self.search.is_due(
+            is_wanted,
+            is_listening,
+            around.now,
+            around.core.election_timeout_min(),
+        ) {
+            let mut hosts = self.own.in_force.1.members();
+            hosts.extend(listed());
+            self.ask_each(hosts, around.core.config().heartbeat_interval, around);
+        }
+    }
+
+    /// Establishes the history.
+    pub(crate) fn confirm(&mut self, around: Surroundings<'_>) {
+        if !self.own.description.is_established {
+            self.known.is_confirmed = true;
+            self.renew(around);
+        }
+    }
+
+    /// When [`on_cycle`](Self::on_cycle) or [`search`](Self::search) has something to do.
+    pub(crate) fn deadline(&self) -> Option<Timestamp> {
+        let all = [
+            self.listens_until,
+            self.established_at,
+            self.conflict_ends_at,
+            self.search.deadline(),
+        ];
+        all.into_iter().flatten().min()
+    }
+
+    /// Whether the election timeout of the core may expire.
+    pub(crate) fn may_campaign(&self) -> bool {
+        self.listens_until.is_none() && !self.is_excluded()
+    }
+
+    /// Whether the node must not campaign even on request.
+    pub(crate) fn is_excluded(&self) -> bool {
+        self.has_history && (self.has_lost_data() || self.evidence.removal.is_some())
+    }
+
+    pub(crate) fn has_lost_data(&self) -> bool {
+        self.evidence.has_lost_data()
+    }
+
+    pub(crate) const fn removal(&self) -> Option<Removal> {
+        self.evidence.removal
+    }
+
+    /// Whether it is a founder that has not had a leader, and asks the hosts that it knows.
+    pub(crate) fn is_listening(&self) -> bool {
+        self.has_history && self.own.description.is_unused && !self.own.description.is_established
+    }
+
+    pub(crate) fn is_searching(&self) -> bool {
+        self.search.deadline().is_some()
+    }
+
+    /// Whether it leads, and accepts no command because the identity is not committed.
+    pub(crate) fn is_opening(&self) -> bool {
+        !self.own.description.is_bound && self.leading.as_ref().is_some_and(|it| it.is_opening)
+    }
+
+    /// Whether a change of the membership would be refused only because of one of the record.
+    pub(crate) fn is_changing(&self, core: &Node, now: Timestamp) -> bool {
+        self.is_opening()
+            || self.leading.as_ref().is_some_and(|it| it.is_changing(&self.own, now, core))
+    }
+
+    /// Reads the log again, and judges the peers by that.
+    pub(super) fn renew(&mut self, around: Surroundings<'_>) {
+        let before = std::mem::replace(&mut self.own, Arc::new(Own::of(around.core, &self.known)));
+        let own = Arc::clone(&self.own);
+        self.has_history |= own.is_strict;
+        let state =
+            |own: &Own| (own.id(), own.description.is_bound, own.description.is_established);
+        let has_changed = state(&before) != state(&own);
+        for peer in self.gate.iter_mut() {
+            // One that is added learns of that before it replays its earlier removal.
+            let is_added =
+                own.in_force.1.contains(peer.node) && !before.in_force.1.contains(peer.node);
+            let is_added = is_added && self.leading.is_some();
+            if let Knowledge::Introduced { introduction, is_current, .. } = &mut peer.knowledge {
+                let theirs = introduction.sender.history.as_ref().map(|history| history.id);
+                let is_same = theirs.is_some() && theirs == own.id();
+                if is_added || !is_same && (has_changed || before.last_term != own.last_term) {
+                    (*is_current, peer.asked_at) = (false, None);
+                }
+            }
+        }
+        self.judge_peers(around.core);
+        self.conclude(around);
+        if has_changed && self.has_history {
+            for member in
+                own.in_force.1.members().into_iter().filter(|&it| it != own.description.node)
+            {
+                self.introduce((member, None), Occasion::Other, false, around);
+            }
+        }
+    }
+
+    pub(super) fn judge_peers(&mut self, core: &Node) {
+        let judge = Judge {
+            own: &self.own.description,
+            commit: core.commit_index(),
+            is_strict: self.own.is_strict,
+            agreements: &self.own.agreements,
+            has_term: &|term, from| has_term(core, term, from),
+        };
+        for peer in self.gate.iter_mut() {
+            if let Knowledge::Introduced { introduction, standing, .. } = &mut peer.knowledge {
+                *standing = judge.standing(introduction);
+            }
+        }
+    }
+
+    /// Draws the conclusions from what is known now, and publishes them.
+    pub(super) fn conclude(&mut self, around: Surroundings<'_>) {
+        let own = Arc::clone(&self.own);
+        let is_established_by_member = self.gate.introduced().any(|(peer, _)| {
+            peer.sender.is_established
+                && own.id().is_some()
+                && peer.sender.history.as_ref().map(|it| it.id) == own.id()
+        });
+        let verdict = self.evidence.weigh(&own, &self.gate, around.core);
+        if !own.description.is_established
+            && (is_established_by_member || verdict == Some(Verdict::Established))
+        {
+            return self.confirm(around);
+        }
+        if let Some(Verdict::Yields(yielded)) = verdict {
+            self.yielded = Some(yielded);
+        }
+        let is_young = own.description.is_bound && !own.description.is_established;
+        let after = around.now.after(self.known.options.established_after);
+        self.established_at = is_young.then(|| self.established_at.unwrap_or(after));
+        if own.description.is_established {
+            self.listens_until = None;
+        }
+        self.brief_porter();
+        self.publish(around);
+    }
+
+    /// Release 0.1.2 introduces nobody, but its transport says which incarnation it admits.
+    fn weigh_refusals(&mut self, around: Surroundings<'_>) {
+        for (peer, refused) in around.shared.refusals.current() {
+            if refused.refusal == PeerRefusal::WrongIncarnation
+                && !self.has_lost_data()
+                && !self.gate.knows(peer)
+            {
+                self.evidence.on_refused(peer, &self.own);
+                self.conclude(around);
+            }
+        }
+    }
+
+    fn brief_porter(&self) {
+        if self.has_history {
+            let peers = self.gate.leaders(self.own.is_strict);
+            self.porter.brief(Briefing { own: Arc::clone(&self.own), peers });
+        }
+    }
+
+    fn publish(&mut self, around: Surroundings<'_>) {
+        let (own, now) = (&self.own, around.now);
+        let recent = self.gate.iter().filter(|peer| now.since(peer.heard_at) < CONFLICT_TIME);
+        let conflicts: Vec<_> =
+            recent.filter_map(|peer| Some((peer, peer.conflict(own.is_strict)?))).collect();
+        self.conflict_ends_at = conflicts.iter().map(|it| it.0.heard_at.after(CONFLICT_TIME)).min();
+        let committed = own.committed.as_ref().and_then(|it| it.1.record());
+        let status = HistoryStatus {
+            id: own.id().filter(|_| own.description.is_bound).map(HistoryId),
+            is_established: own.description.is_established,
+            others: conflicts.into_iter().map(|(peer, conflict)| (peer.node, conflict)).collect(),
+            removal: self.evidence.removal,
+            has_lost_data: self.has_lost_data(),
+            replaced_state: self.replaced_state.clone(),
+            agreements: committed.as_ref().map(Agreement::all_in).unwrap_or_default(),
+        };
+        around.shared.history.send_if_modified(|known| {
+            log_changes(known, &status);
+            std::mem::replace(known, status.clone()) != status
+        });
+    }
+}
+
+fn log_changes(before: &HistoryStatus, now: &HistoryStatus) {
+    if let Some(history) =
+        now.id.filter(|_| (before.id, before.is_established) != (now.id, now.is_established))
+    {
+        tracing::info!(target: TARGET, %history, is_established = now.is_established, "history known");
+    }
+    for (peer, conflict) in now.others.iter().filter(|it| before.others.get(it.0) != Some(it.1)) {
+        tracing::error!(target: TARGET, %peer, "nothing is exchanged with node {peer}: {conflict}");
+    }
+    if let Some(removal) = now.removal.filter(|_| before.removal != now.removal) {
+        tracing::warn!(target: TARGET, version = %removal.version, "a committed membership proves that this node was removed");
+    }
+    if now.has_lost_data && !before.has_lost_data {
+        tracing::error!(target: TARGET, "a peer knows an earlier incarnation of this node: it begins no cluster, and waits until it is admitted");
+    }
+    if let Some(replaced) = now.replaced_state.as_ref().filter(|_| before.replaced_state.is_none())
+    {
+        tracing::warn!(target: TARGET, "{replaced}");
+    }
+}

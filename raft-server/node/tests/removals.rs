@@ -1,0 +1,97 @@
+//! A removal needs proof.
+
+use raft_core::{MemberInfo, MembershipChange, NodeId, RoleKind};
+use raft_server_node::Exclusion;
+use tokio::time::sleep;
+
+use super::site::{LONG, Site};
+
+const fn remove(node: u64) -> MembershipChange {
+    MembershipChange::Remove { node: NodeId(node) }
+}
+
+async fn three() -> Site {
+    let mut site = Site::default();
+    site.found(&[1, 2, 3], &[1, 2, 3]).await;
+    site.write(1, "a").await;
+    sleep(LONG).await;
+    site
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusal_of_a_lagging_peer_is_no_removal() {
+    let mut site = three().await;
+    site.part(&[3]);
+    site.start(4, |node| node).await;
+    site.add(1, 4).await;
+    site.hub.heal(NodeId(3), NodeId(4));
+    site.stop(&[1, 2]).await;
+    let mut history = site.nodes[&4].history();
+    assert!(tokio::time::timeout(LONG, history.wait_for(|it| it.removal.is_some())).await.is_err());
+    assert_eq!(site.nodes[&4].exclusion(), None);
+}
+
+/// The hosts of its own membership have all left.
+#[tokio::test(start_paused = true)]
+async fn member_that_was_removed_while_down_learns_of_it_from_a_listed_host_and_stops_campaigning()
+{
+    let mut site = three().await;
+    site.stop(&[3]).await;
+    let removed_in = site.change(1, remove(3)).await;
+    site.start(4, |node| node).await;
+    site.add(1, 4).await;
+    for id in [1, 2] {
+        site.change(4, remove(id)).await;
+    }
+    site.stop(&[1, 2]).await;
+    sleep(LONG).await;
+    let three = site.start(3, |node| node).await;
+    assert!(site.until(3, |it| it.removal.is_some()).await.removal.unwrap().version >= removed_in);
+    assert_eq!(three.exclusion(), Some(Exclusion::NotAMember { node: NodeId(3) }));
+    sleep(LONG).await;
+    three.campaign().await;
+    assert_eq!(three.leadership().role, RoleKind::Follower);
+
+    site.add(4, 3).await;
+    assert_eq!((site.count(3).await, site.history(3).removal), ("1".to_owned(), None));
+}
+
+/// The node is named, removed and added again, and a peer has only the removal.
+#[tokio::test(start_paused = true)]
+async fn peer_that_lags_at_an_earlier_removal_proves_none() {
+    let mut site = three().await;
+    site.start(4, |node| node).await;
+    let add = || MembershipChange::AddLearner { node: NodeId(4), info: MemberInfo::default() };
+    site.change(1, add()).await;
+    site.change(1, remove(4)).await;
+    site.until(4, |it| it.removal.is_some()).await;
+    sleep(LONG).await;
+    site.part(&[3]);
+    site.change(1, add()).await;
+    site.until(4, |it| it.removal.is_none()).await;
+    site.count(4).await;
+    site.stop(&[1, 2, 4]).await;
+    site.hub.heal_all();
+    let mut history = site.start(4, |node| node).await.history();
+    assert!(tokio::time::timeout(LONG, history.wait_for(|it| it.removal.is_some())).await.is_err());
+}
+
+/// The log names the id without an incarnation and removes it, long before it adds this node.
+#[tokio::test(start_paused = true)]
+async fn node_that_replays_an_earlier_removal_of_its_id_is_not_removed() {
+    let mut site = three().await;
+    let add = || MembershipChange::AddLearner { node: NodeId(4), info: MemberInfo::default() };
+    site.change(1, add()).await;
+    site.change(1, remove(4)).await;
+    // So that the replay takes several appends.
+    for _ in 0..8 {
+        site.write(1, &"x".repeat(900_000)).await;
+    }
+    sleep(LONG).await;
+    let mut history = site.start(4, |node| node).await.history();
+    tokio::select! {
+        biased;
+        _ = history.wait_for(|it| it.removal.is_some()) => panic!("it takes the old removal for its own"),
+        count = async { site.change(1, add()).await; site.count(4).await } => assert_eq!(count, "9"),
+    }
+}
