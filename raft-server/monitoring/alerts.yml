@@ -167,6 +167,16 @@ groups:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} has a new data directory, and does not vote until it is admitted"
           runbook: docs/runbooks.md#lost-disk
 
+      - alert: RaftOtherHistory
+        expr: |
+          max by (cluster) (raft_peers_of_other_history{job="raft-server"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Nodes of cluster {{ $labels.cluster }} belong to different histories, and refuse each other"
+          runbook: docs/life-cycle.md#after-an-accident
+
       - alert: RaftStoreCorrupt
         expr: |
           raft_state_differs{job="raft-server"} == 1

@@ -114,7 +114,7 @@ class Faults:
     # The growth of the store is predicted from all samples since the start, so it comes first.
     NAMES = ["full_store", "crashes", "partition", "certificate", "authority", "file_descriptors", "slow_network",
              "slow_disk", "slow_store", "stalled_disk", "failing_snapshots", "lost_disk", "old_copy", "elections",
-             "damaged_store", "full_disk"]
+             "other_history", "damaged_store", "full_disk"]
 
     def __init__(self, trial, cluster, single):
         self.trial, self.cluster, self.nodes, self.single = trial, cluster, cluster.nodes, single
@@ -285,6 +285,15 @@ class Faults:
         self.nodes[3].shell(f"systemctl stop raft-server; rm -r {DATA}/*; cp -a copy/. {DATA}; "
                             "systemctl start raft-server")
         self.fires("RaftEntriesLost")
+        self.nodes[3].crash()
+        self.start_empty(3)
+        self.admit(3)
+
+    def other_history(self):
+        self.nodes[3].shell("systemctl stop raft-server; "
+                            "raft-server recover --config /etc/raft-server/node.toml --apply --force; "
+                            "systemctl start raft-server")
+        self.fires("RaftOtherHistory")
         self.nodes[3].crash()
         self.start_empty(3)
         self.admit(3)

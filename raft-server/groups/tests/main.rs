@@ -4,6 +4,7 @@
 mod admission;
 mod cluster;
 mod elections;
+mod histories;
 mod life;
 mod machine;
 mod sharing;

@@ -245,6 +245,10 @@ async fn cluster_with_a_founder_of_an_earlier_release_gets_its_identity_after_th
 
     site.earlier_release.clear();
     site.stop(&[3]).await;
+    site.start(3, |node| node.allow_rollback(true)).await;
+    sleep(LONG).await;
+    assert_eq!(site.history(1).id, None);
+    site.stop(&[3]).await;
     site.found(&[3], ALL).await;
     assert!(site.until(3, |it| it.id.is_some()).await.is_established);
 }

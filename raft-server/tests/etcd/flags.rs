@@ -271,6 +271,53 @@ fn cluster_grows_from_one_member_by_a_learner_which_moves_and_exits_when_it_is_r
 }
 
 #[test]
+fn majority_begins_a_cluster_and_a_new_token_begins_another() {
+    let mut members = Members::new(3);
+    let flags = |members: &Members, token| {
+        format!("--initial-cluster {} --initial-cluster-token {token}", members.list(&[0, 1, 2]))
+    };
+    (0..2).for_each(|member| members.start(member, &flags(&members, "old")));
+    members.put(0, "old");
+    members.start(2, &flags(&members, "old"));
+    members.assert_value(2, "", "old");
+    for member in 0..2 {
+        members.kill(member);
+        fs::remove_dir_all(members.path(&format!("m{member}.etcd"))).unwrap();
+        members.start(member, &flags(&members, "new"));
+    }
+    members.put(1, "new");
+    let alerts = || members.log(0).contains("another history").then_some(());
+    until_blocking(alerts, || members.log(0));
+    members.assert_value(0, "", "new");
+}
+
+/// Its flags list only itself, so it computes another cluster id than the founders had.
+#[test]
+fn wiped_member_that_begins_alone_yields_to_its_cluster_until_it_is_confirmed() {
+    let mut members = Members::new(2);
+    let both = format!("--initial-cluster {}", members.list(&[0, 1]));
+    (0..2).for_each(|member| members.start(member, &both));
+    members.put(0, "first");
+    members.assert_value(1, "", "first");
+    // The next entry stores the commit index.
+    members.put(1, "first");
+    (0..2).for_each(|member| members.kill(member));
+    fs::remove_dir_all(members.path("m0.etcd")).unwrap();
+    members.start(0, "");
+    members.put(0, "second");
+
+    members.start(1, &both);
+    let log = members.refusal(0);
+    let (variable, id) =
+        log.split_whitespace().find_map(|word| word.split_once("_HISTORY=")).unwrap();
+    let flags = members.flags(0).map(|(flag, value)| format!("--{flag}={value}"));
+    members.spawn(0, members.etcd().args(flags).env(format!("{variable}_HISTORY"), id));
+    until_blocking(|| members.log(0).contains("another history").then_some(()), || members.log(0));
+    members.assert_value(0, "", "second");
+    assert!(!members.log(1).contains("permanently removed"));
+}
+
+#[test]
 fn directory_of_etcd_is_refused_with_the_command_after_which_the_same_flags_start() {
     let source = Nodes::started(1);
     source.ok(1, "kv/put", &json!({ "key": bytes("a"), "value": bytes("1") }));

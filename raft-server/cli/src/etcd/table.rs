@@ -29,7 +29,7 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
         flag("initial-advertise-peer-urls", Text, Honoured("the address of this member at its first start, and `etcd_peer_url`")),
         flag("initial-cluster", Text, Honoured("`members`, `node_id` and `cluster_id` at the first start")),
         flag("initial-cluster-state", Text, Honoured("`new` is `bootstrap`, unless the cluster runs already; with `existing` the node asks the other members for its id")),
-        flag("initial-cluster-token", Text, Honoured("a part of `cluster_id`")),
+        flag("initial-cluster-token", Text, Honoured("a part of `cluster_id`, and `cluster_token`")),
         flag("strict-reconfig-check", Switch, NoEffect("a removal that would cost the quorum is always refused")),
         flag("force-new-cluster", Switch, Refused(&["false"], "run `raft-server recover` on the data directory, and start without the flag")),
         flag("max-learners", Number, NoEffect("learners count only for the limit on all members")).or("experimental-max-learners"),

@@ -30,6 +30,8 @@ pub struct Config {
     pub(crate) log_store: LogStoreKind,
     /// Whether an empty data directory becomes that of a member of a new cluster.
     pub bootstrap: bool,
+    /// Whether the node begins no history.
+    pub(crate) allows_rollback: bool,
     /// Names the installation.
     pub(crate) cluster_token: Option<String>,
     /// The history that is established at the start.

@@ -123,6 +123,10 @@ settings! {
         cluster_token: String, "RAFT_SERVER_CLUSTER_TOKEN", Name, text("none"), "-";
         /// Go on with this history, which has yielded to an earlier cluster. The error of the node names it.
         confirm_history: String, "RAFT_SERVER_CONFIRM_HISTORY", ClusterId, text("none"), "16 hexadecimal digits";
+        /// After an upgrade from release 0.1.2 or earlier, keep the way back open: the cluster gets no identity while one
+        /// member has this, and so lacks the guards against a second history.
+        #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        allow_rollback: bool, "RAFT_SERVER_ALLOW_ROLLBACK", Boolean, value(bool::default()), "-";
         /// The members of a new cluster, this node included; later, addresses to try. The members
         /// of a running cluster are changed with `raft-server members`, not here. In the file each is
         /// a table

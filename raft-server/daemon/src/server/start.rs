@@ -224,7 +224,9 @@ fn configure(
     let core = raft_core::Config::new(identity, seed, config.raft.clone())
         .map_err(|error| Failure::new(Exit::Config, error))?;
     let peers = config.members.iter().map(|it| PeerAddress::new(NodeId(it.id), it.peer.clone()));
-    let mut builder = builder.supports(COMMAND_RULES, Version4::VERSION.into());
+    let mut builder = builder
+        .supports(COMMAND_RULES, Version4::VERSION.into())
+        .allow_rollback(config.allows_rollback);
     if let Some(token) = &config.cluster_token {
         builder = builder.token(token);
     }

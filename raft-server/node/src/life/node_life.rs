@@ -71,7 +71,7 @@ impl Life {
         let known = Known { options, is_confirmed: false, first_state: first_state_in(snapshots) };
         let own = Arc::new(Own::of(core, &known));
         let life = Self {
-            has_history: begins_history || own.is_strict,
+            has_history: begins_history && !known.options.allows_rollback || own.is_strict,
             known,
             own,
             gate: Gate::default(),

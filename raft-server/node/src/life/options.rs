@@ -27,12 +27,20 @@ pub(crate) struct LifeOptions {
     pub(super) established_after: Duration,
     pub(super) supports: BTreeMap<String, u64>,
     pub(super) origin: Option<Origin>,
+    pub(super) allows_rollback: bool,
 }
 
 impl Default for LifeOptions {
     fn default() -> Self {
-        let (token, confirmed, supports, origin) = Default::default();
-        Self { token, confirmed, established_after: ESTABLISHED_AFTER, supports, origin }
+        let (token, confirmed, supports, origin, allows_rollback) = Default::default();
+        Self {
+            token,
+            confirmed,
+            established_after: ESTABLISHED_AFTER,
+            supports,
+            origin,
+            allows_rollback,
+        }
     }
 }
 
@@ -80,6 +88,14 @@ impl NodeBuilder {
     #[must_use]
     pub fn supports(mut self, name: &str, version: u64) -> Self {
         self.life.supports.insert(name.to_owned(), version);
+        self
+    }
+
+    /// While its log has no record, the node acts as one of release 0.1.2, which cannot read a record. So its cluster gets no
+    /// identity and can return to that release, but has none of the guards of a history.
+    #[must_use]
+    pub const fn allow_rollback(mut self, allows: bool) -> Self {
+        self.life.allows_rollback = allows;
         self
     }
 

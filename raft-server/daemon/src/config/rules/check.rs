@@ -56,6 +56,7 @@ pub(in crate::config) fn check(
         data_dir,
         log_store: settings.log_store.unwrap_or_default(),
         bootstrap: settings.bootstrap.unwrap_or_default(),
+        allows_rollback: settings.allow_rollback.unwrap_or_default(),
         cluster_token: settings.cluster_token,
         confirmed_history,
         members,
