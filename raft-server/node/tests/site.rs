@@ -124,7 +124,9 @@ impl Site {
     pub(crate) async fn change(&self, at: u64, change: MembershipChange) -> LogIndex {
         // By then the leader has pinned the last member.
         sleep(LONG).await;
-        self.nodes[&at]
+        // A plain transport passes no change on to the leader.
+        let leader = self.nodes[&at].leadership().leader.map_or(at, NodeId::get);
+        self.nodes[&leader]
             .change_membership_within(change, None, WAIT_MAX)
             .await
             .expect("the test has provided for it")
