@@ -192,9 +192,9 @@ impl Transport for QuicTransport {
         self.send_on(StreamKind::Control, message);
     }
 
-    /// The longest pause between two dials, and a part of it for the handshake.
+    /// The longest pause between two dials, after the silent end of a dial that was not answered.
     fn redial_time(&self) -> Duration {
-        self.shared.config.redial_max.saturating_mul(5) / 4
+        self.shared.config.redial_max.saturating_add(self.shared.config.handshake_timeout / 3)
     }
 
     fn send_to_host(&self, to: NodeId, payload: Bytes) -> Result<(), NotSent> {

@@ -8,7 +8,9 @@ use raft_core::{LogId, LogIndex, MembershipChange, NodeId, Payload, Record, Role
 use raft_server_node::{
     Conflict, Exclusion, Node, Origin, SnapshotOptions, StartError, StopReason, Yielded,
 };
-use raft_storage::{FileSnapshotStore, MemLogStore, new_identity, open_snapshot_file};
+use raft_storage::{
+    FileSnapshotStore, MemLogStore, MemSnapshotStore, new_identity, open_snapshot_file,
+};
 use raft_transport_mem::Hub;
 use tokio::time::sleep;
 
@@ -297,6 +299,53 @@ async fn members_agree_on_the_version_that_all_support_and_refuse_one_that_goes_
     assert_eq!(site.history(1).others[&NodeId(3)], Conflict::Unsupported("rules".to_owned()));
     let unusable = site.builder(4).supports("two words", 1).start().await;
     assert!(matches!(unusable, Err(StartError::Supports(_))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_allows_a_rollback_joins_a_cluster_with_an_identity() {
+    let mut site = Site::default();
+    site.found(&[1], &[1]).await;
+    site.write(1, "a").await;
+    site.start(2, |node| node.allow_rollback(true)).await;
+    site.add(1, 2).await;
+    assert_eq!(site.count(2).await, "1");
+}
+
+/// It was elected, and has stopped before another node got the first entry of its term.
+#[tokio::test]
+async fn founder_with_an_uncommitted_entry_takes_the_state_of_the_leader() {
+    let (hub, log, snapshots) = (Hub::new(), MemLogStore::new(), MemSnapshotStore::new());
+    let founder = |id, state: &'static str, log: MemLogStore, snapshots: MemSnapshotStore| {
+        let (hub, machine) = (hub.clone(), Machine::default());
+        let node = Node::builder()
+            .config(super::threaded::config(id, |it| it.pre_vote = false))
+            .bootstrap_from(voters(ALL), move |_| Ok(Box::new(bytes(state))))
+            .store(log)
+            .state_machine(machine.clone())
+            .snapshots(SnapshotOptions::new(snapshots))
+            .connect(move |inbox| Ok(hub.join(NodeId(id), inbox)));
+        async { (node.start().await.unwrap(), machine) }
+    };
+    founder(1, "own\n", log.restarted(), snapshots.restarted()).await.0.shutdown().await;
+    let term = log.hard_state().term.next();
+    let entry = raft_core::Entry::empty(LogId::new(term, LogIndex(2)));
+    let mut elected = raft_core::Persist::bootstrap(voters(ALL));
+    (elected.reset, elected.entries) = (None, vec![entry].into());
+    elected.hard_state = Some(raft_core::HardState { term, ..log.hard_state() });
+    log.restarted().persist(&[elected]).unwrap();
+
+    let (two, _) = founder(2, "common\n", MemLogStore::new(), MemSnapshotStore::new()).await;
+    let _three = founder(3, "common\n", MemLogStore::new(), MemSnapshotStore::new()).await;
+    // Its term must be later than that of the entry.
+    while two.leadership().term <= term {
+        two.step_down().await;
+        two.campaign().await;
+        within(two.leading()).await.unwrap();
+    }
+    let (one, machine) = founder(1, "own\n", log.restarted(), snapshots.restarted()).await;
+    within(one.history().wait_for(|it| it.id.is_some())).await.unwrap();
+    one.wait_for_applied(LogIndex(2), WAIT_MAX).await.unwrap();
+    assert_eq!(machine.commands(), ["common"]);
 }
 
 /// On real threads: the hub sends snapshots on its own.

@@ -31,6 +31,18 @@ async fn refusal_of_a_lagging_peer_is_no_removal() {
     assert_eq!(site.nodes[&4].exclusion(), None);
 }
 
+/// The earlier installation has removed this id at a later index than the new one ever names it.
+#[tokio::test(start_paused = true)]
+async fn founder_takes_no_proof_from_an_earlier_installation() {
+    let mut site = three().await;
+    site.change(1, remove(3)).await;
+    site.wipe(&[3]).await;
+    sleep(LONG).await;
+    site.found(&[3], &[1, 2, 3]).await;
+    sleep(LONG).await;
+    assert_eq!(site.history(3).removal, None);
+}
+
 /// The hosts of its own membership have all left.
 #[tokio::test(start_paused = true)]
 async fn member_that_was_removed_while_down_learns_of_it_from_a_listed_host_and_stops_campaigning()

@@ -152,7 +152,9 @@ fn probes_may_name_any_host_and_other_requests_the_machine() {
 fn store_is_upgraded_only_once_every_member_has_responded() {
     let mut nodes = Nodes::new(3, PLAIN);
     for node in 1..=3 {
-        std::fs::write(nodes.cluster.config(node), nodes.cluster.config_text(node)).unwrap();
+        // Otherwise the members agree on their rules at once.
+        let text = format!("allow_rollback = true\n{}", nodes.cluster.config_text(node));
+        std::fs::write(nodes.cluster.config(node), text).unwrap();
         nodes.cluster.start(node);
     }
     let put = Put { key: "a".into(), value: "old".into(), prev_kv: false };

@@ -77,7 +77,7 @@ fn serve(translated: &Translated) -> Result<(), Failure> {
     let has_token =
         initial.listed().is_ok_and(|it| Place::first(&it, &initial.token).cluster == place.cluster);
     let defaults = Settings {
-        bootstrap_by_majority: Some(true),
+        majority_bootstrap: Some(true),
         cluster_token: has_token.then(|| initial.token.clone()),
         ..Settings::default()
     };

@@ -118,7 +118,7 @@ settings! {
         /// flags it is on by default. A majority that has lost its data then begins a new cluster, which yields when it
         /// meets a member of the earlier one.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
-        bootstrap_by_majority: bool, "RAFT_SERVER_BOOTSTRAP_BY_MAJORITY", Boolean, value(bool::default()), "-";
+        majority_bootstrap: bool, "RAFT_SERVER_MAJORITY_BOOTSTRAP", Boolean, value(bool::default()), "-";
         /// Names the installation. A new cluster does not yield to an earlier one that has recorded another token.
         cluster_token: String, "RAFT_SERVER_CLUSTER_TOKEN", Name, text("none"), "-";
         /// Go on with this history, which has yielded to an earlier cluster. The error of the node names it.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use raft_core::{Body, Input, Message, NodeId};
 
 use super::cycle::Driver;
-use crate::hosted::{Doorbell, StartSchedule, Turn};
+use crate::hosted::{Doorbell, Occasion, StartSchedule, Turn};
 use crate::mailbox::arrivals::Arrivals;
 
 impl Driver {
@@ -63,6 +63,6 @@ impl Driver {
 
 fn has_entries(message: &Message) -> bool {
     let body = message.body();
-    matches!(body, Body::Propose(_))
+    matches!(body, Body::Propose(_)) && Occasion::of(message).is_none()
         || matches!(body, Body::AppendEntries(append) if !append.entries().is_empty())
 }

@@ -49,6 +49,7 @@ impl Waiting {
 impl Driver {
     /// Steps the core with a message of a peer, and with those that have waited for it.
     pub(super) fn step_message(&mut self, message: Message) {
+        self.end_adoption();
         match self.life.receive(message, surroundings!(self)) {
             Some(message)
                 if self.life.is_opening() && matches!(message.body(), Body::Propose(_)) =>
@@ -58,14 +59,6 @@ impl Driver {
                 forwarded.extend((forwarded.len() < WAITING_MAX).then_some(message));
             }
             Some(message) => {
-                let last = if let Body::InstallSnapshot(install) = message.body() {
-                    Some(install.last)
-                } else {
-                    None
-                };
-                if last.is_some_and(|last| self.life.on_snapshot(last, surroundings!(self))) {
-                    self.threads.restore(LogId::FIRST_STATE);
-                }
                 self.step(Input::Message(message));
             }
             None => {}
@@ -77,6 +70,7 @@ impl Driver {
 
     /// Takes what has arrived for the life cycle, and carries out its decisions. Comes before the requests of callers.
     pub(super) fn step_life(&mut self, arrivals: &mut Arrivals) {
+        self.end_adoption();
         let around: Surroundings<'_> = surroundings!(self);
         for (from, introduction) in arrivals.introductions.drain(..) {
             self.life.receive_refused(from, &introduction, around);
@@ -103,6 +97,10 @@ impl Driver {
         let steps_down = self.life.has_lost_data() || self.core.role() != RoleKind::Leader;
         if self.life.is_excluded() && self.core.role() != RoleKind::Follower && steps_down {
             self.step(Input::StepDown);
+        }
+        if let Some(leader) = self.core.leader_in_contact().filter(|_| self.is_muted()) {
+            // Without its ticks the core would not notice that its leader is silent.
+            self.step(Input::PeerUnreachable(leader));
         }
         self.peers.follow_life(&self.life);
     }
@@ -144,6 +142,12 @@ impl Driver {
             waiting.changes.len().min(WAITING_MAX)
         }) {
             let _ = change.outcome.send(Err(Refusal::NotReady.into()));
+        }
+    }
+
+    fn end_adoption(&mut self) {
+        if self.life.end_adoption(surroundings!(self)) {
+            self.threads.restore(LogId::FIRST_STATE);
         }
     }
 

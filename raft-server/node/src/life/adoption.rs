@@ -9,11 +9,64 @@ use raft_core::{
     Message, NodeId, Rpc,
 };
 
+use super::node_life::{Life, Surroundings};
+use super::status::ReplacedState;
+
 /// The state that is awaited.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Adoption {
-    pub(super) leader: NodeId,
-    pub(super) first_state: u64,
+    leader: NodeId,
+    first_state: u64,
+}
+
+impl Life {
+    /// Ends an adoption whose state has arrived, or whose leader is gone. Returns whether the state machine has to be restored to
+    /// the first state.
+    pub(crate) fn end_adoption(&mut self, around: Surroundings<'_>) -> bool {
+        let Some(adoption) = self.adoption else { return false };
+        let Some(snapshots) = around.shared.snapshots() else { return false };
+        let (core, replacement) = (around.core, &snapshots.replacement);
+        let sender = replacement.take_received();
+        let has_later_snapshot = core.log_base() != LogId::FIRST_STATE;
+        let is_timed_out = core.campaign_deadline().is_some_and(|at| at <= around.now);
+        if sender.is_none() && !((has_later_snapshot || is_timed_out) && replacement.cancel()) {
+            return false;
+        }
+        self.adoption = None;
+        if sender.is_some() || has_later_snapshot {
+            let leader = sender.unwrap_or(adoption.leader);
+            self.known.first_state = self.first_state_of(leader).or(Some(adoption.first_state));
+            self.replaced_state = Some(ReplacedState { leader, kept_at: replacement.kept_at() });
+            self.renew(around);
+        }
+        sender.is_some() && !has_later_snapshot
+    }
+
+    /// An append reaches a founder that has applied only its first state. Returns what its core gets.
+    pub(super) fn compare_state(
+        &mut self,
+        append: Message,
+        around: Surroundings<'_>,
+    ) -> Option<Message> {
+        let snapshots = around.shared.snapshots().filter(|_| append.term() >= around.core.term());
+        let Some(snapshots) = snapshots else { return Some(append) };
+        let theirs = self.first_state_of(append.from);
+        let Some(first_state) =
+            theirs.filter(|&theirs| self.known.first_state.is_some_and(|own| own != theirs))
+        else {
+            self.adoption.take_if(|_| snapshots.replacement.cancel());
+            return self.adoption.is_none().then_some(append);
+        };
+        self.adoption = Some(Adoption { leader: append.from, first_state });
+        snapshots.replacement.begin();
+        let (response, heartbeat) = reject(around.shared.identity, &append)?;
+        around.transport.send(response);
+        Some(heartbeat)
+    }
+
+    fn first_state_of(&self, peer: NodeId) -> Option<u64> {
+        self.gate.get(peer)?.introduced()?.0.sender.first_state
+    }
 }
 
 /// Identifies the bytes of the first state among these snapshots.
@@ -23,7 +76,7 @@ pub(super) fn first_state_in(snapshots: &[SnapshotMetadata]) -> Option<u64> {
 }
 
 /// The response of an empty log to an append, and a heartbeat from which the core learns only who leads.
-pub(super) fn reject(own: Identity, message: &Message) -> Option<(Message, Message)> {
+fn reject(own: Identity, message: &Message) -> Option<(Message, Message)> {
     let Body::AppendEntries(append) = message.body() else { return None };
     let (prev_index, round) = (append.prev().index, append.round);
     let outcome =

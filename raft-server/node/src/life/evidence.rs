@@ -101,7 +101,8 @@ impl Evidence {
         let of_own = own.committed.as_ref().filter(|it| !it.1.contains(node)).map(|it| it.0);
         let lacking = of_peers.filter_map(|(peer, _)| peer.receiver.committed).chain(of_own).max();
         // The first proof stays while it holds: a caller names it.
-        let mut versions = [self.removal.map(|it| it.version), lacking].into_iter().flatten();
+        let first = self.removal.map(|it| it.version).filter(|&version| Some(version) <= lacking);
+        let mut versions = [first, lacking].into_iter().flatten();
         let proof = versions.find(|&version| named_at.is_some_and(|it| it < version));
         self.removal = proof.map(|version| Removal { version, incarnation });
     }
@@ -119,11 +120,20 @@ fn knows_earlier_incarnation(peer: &Introduction, own: &Own) -> bool {
     })
 }
 
-/// Without an identity, all that is known is that nothing tells the two apart.
+/// For a member of release 0.1.2 all that is known is that nothing tells the two apart. A founder before its first leader may be
+/// one of another installation.
 fn is_same_history(own: &Own, peer: &Introduction, standing: &Standing) -> bool {
     let theirs = peer.sender.history.as_ref().map(|history| history.id);
     match own.id() {
-        Some(_) if own.description.is_bound => theirs == own.id(),
-        Some(_) | None => *standing == Standing::Equal && !peer.refuses,
+        Some(id) => {
+            theirs == Some(id)
+                || *standing == Standing::Equal
+                    && !own.description.is_pinned
+                    && own.description.is_bound
+        }
+        None if own.is_strict || own.description.is_unused && own.description.origin.is_some() => {
+            false
+        }
+        None => *standing == Standing::Equal && !peer.refuses,
     }
 }

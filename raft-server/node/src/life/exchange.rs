@@ -4,14 +4,12 @@ use std::time::Duration;
 
 use raft_core::{Body, Incarnation, LogId, Message, NodeId, Term};
 
-use super::adoption::{self, Adoption};
 use super::gate::{Held, Knowledge, Passage, Peer, Way, leads};
 use super::introduction::{self, Introduction, Kind, Occasion};
 use super::node_life::{Life, Surroundings};
 use super::origin::Origin;
 use super::own::position;
 use super::standing::Standing;
-use super::status::ReplacedState;
 
 /// A peer of an earlier release is asked again after so many election timeouts. After an upgrade it asks by itself.
 const EARLIER_RELEASE_PAUSE: u32 = 100;
@@ -26,6 +24,12 @@ impl Life {
         let own = around.shared.identity;
         let is_addressed =
             (message.cluster, message.group, message.to) == (own.cluster, own.group, own.node);
+        if !self.has_history && self.known.options.allows_rollback {
+            // A cluster with an identity has no way back.
+            let has_identity = |it: &Introduction| it.sender.history.is_some();
+            self.has_history =
+                matches!(Kind::of(&message), Kind::Introduction(Some(it)) if has_identity(&it));
+        }
         if !self.has_history || !is_addressed || message.from == own.node {
             return Some(message);
         }
@@ -93,20 +97,6 @@ impl Life {
         self.gate.get(peer).is_some_and(|peer| peer.conflict(self.own.is_strict).is_some())
     }
 
-    /// The core is about to get the message of this received snapshot. Returns whether the state machine has to be restored
-    /// to it although the core has that entry.
-    pub(crate) fn on_snapshot(&mut self, last: LogId, around: Surroundings<'_>) -> bool {
-        let Some(Adoption { leader, first_state }) = self.adoption else { return false };
-        let Some(kept_at) = around.shared.snapshots().and_then(|it| it.replacement.end()) else {
-            return false;
-        };
-        self.adoption = None;
-        self.known.first_state = Some(first_state);
-        self.replaced_state = Some(ReplacedState { leader, kept_at });
-        self.renew(around);
-        last == LogId::FIRST_STATE
-    }
-
     pub(super) fn ask_each(
         &mut self,
         peers: impl IntoIterator<Item = NodeId>,
@@ -145,7 +135,8 @@ impl Life {
     fn admit(&mut self, message: Message, around: Surroundings<'_>) -> Option<Message> {
         let (from, own) = ((message.from, Some(message.from_incarnation)), &self.own.description);
         let is_append = matches!(message.body(), Body::AppendEntries(_));
-        let has_first_state = own.is_unused && own.origin == Some(Origin::STATE);
+        let has_first_state = own.origin == Some(Origin::STATE)
+            && around.core.commit_index() == LogId::FIRST_STATE.index;
         let peer = self.gate.entry(from.0, Way::Message, &self.own.in_force.1);
         peer.has_sent = true;
         let is_earlier = matches!(peer.knowledge, Knowledge::EarlierRelease);
@@ -187,30 +178,6 @@ impl Life {
             }
             Passage::Open | Passage::Unchecked => Some(message),
         }
-    }
-
-    /// An append reaches a founder that has only its first state.
-    fn compare_state(&mut self, append: Message, around: Surroundings<'_>) -> Option<Message> {
-        if append.term() < around.core.term() {
-            return Some(append);
-        }
-        let theirs = self
-            .gate
-            .get(append.from)
-            .and_then(Peer::introduced)
-            .and_then(|it| it.0.sender.first_state);
-        let other =
-            theirs.filter(|&theirs| self.known.first_state.is_some_and(|own| own != theirs));
-        let snapshots = around.shared.snapshots()?;
-        // Once a reception has begun, the snapshot in the store may no longer be the state of the state machine.
-        let first_state =
-            other.or_else(|| theirs.or(self.known.first_state).filter(|_| self.adoption.is_some()));
-        let Some(first_state) = first_state else { return Some(append) };
-        self.adoption = Some(Adoption { leader: append.from, first_state });
-        snapshots.replacement.begin();
-        let (response, heartbeat) = adoption::reject(around.shared.identity, &append)?;
-        around.transport.send(response);
-        Some(heartbeat)
     }
 
     fn on_introduction(

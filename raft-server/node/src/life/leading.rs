@@ -24,6 +24,8 @@ pub(super) struct Leading {
     since: Timestamp,
     /// Whether it is the first leader of its history, and accepts no command before the identity is committed.
     pub(super) is_opening: bool,
+    /// Whether an earlier leader has appended a membership without an identity: the cluster has run before.
+    has_served: bool,
     /// When it has last proposed a record.
     proposed_at: Option<Timestamp>,
 }
@@ -50,7 +52,8 @@ impl Leading {
     pub(super) fn begin(core: &Node, own: &Own, now: Timestamp) -> Self {
         let is_explicit = own.is_strict && own.description.origin.is_some();
         let is_opening = !own.description.is_bound && (is_explicit || has_no_commands(core));
-        Self { term: core.term(), since: now, is_opening, proposed_at: None }
+        let has_served = !own.is_strict && own.in_force.0 > core.log_base().index;
+        Self { term: core.term(), since: now, is_opening, has_served, proposed_at: None }
     }
 
     /// Whether the record in force is one that this leader has proposed a moment ago, and is not committed.
@@ -80,7 +83,11 @@ impl Leading {
         let stale: Vec<_> =
             view.members().filter(|&(_, peer)| !view.is_recent(peer)).map(|it| it.0).collect();
         let recorded = match own.recorded.clone() {
-            None if self.is_opening && self.may_open(view) => view.new_history(true),
+            None if self.is_opening && self.may_open(view) => {
+                let founded = view.new_history(true);
+                let is_upgrade = self.has_served && stale.is_empty();
+                Recorded { is_established: founded.is_established || is_upgrade, ..founded }
+            }
             None if self.is_opening || !view.members().all(|(_, peer)| view.is_accepted(peer)) => {
                 return None;
             }
@@ -104,8 +111,16 @@ impl Leading {
     fn may_open(&mut self, view: View<'_>) -> bool {
         let (config, waited) = (view.core.config(), view.now.since(self.since));
         let is_earlier = |peer: &Peer| matches!(peer.knowledge, Knowledge::EarlierRelease);
-        if !view.own.is_strict && view.members().any(|(_, peer)| peer.is_some_and(is_earlier)) {
-            tracing::info!(target: TARGET, "a founder runs an earlier release: the history gets an identity once all are upgraded");
+        // One that has run and is silent may be of that release too.
+        let may_be_earlier = |(node, peer): (NodeId, Option<&Peer>)| {
+            let has_run = self.has_served && view.own.in_force.1.incarnation(node).is_some();
+            peer.is_some_and(is_earlier)
+                || has_run
+                    && !view.is_accepted(peer)
+                    && waited >= config.heartbeat_interval.saturating_mul(PATIENCE)
+        };
+        if !view.own.is_strict && view.members().any(may_be_earlier) {
+            tracing::info!(target: TARGET, "a founder may run an earlier release: the history gets an identity once all are upgraded");
             self.is_opening = false;
             return false;
         }

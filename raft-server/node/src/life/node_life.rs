@@ -99,7 +99,10 @@ impl Life {
     pub(crate) fn begin(&mut self, around: Surroundings<'_>) {
         let own = &self.own.description;
         if self.has_history && !own.is_established && (own.is_unused || own.history.is_some()) {
-            self.listens_until = Some(around.now.after(around.transport.redial_time()));
+            // One that needs other founders dials them itself.
+            let is_alone = self.own.in_force.1.is_quorum(|voter| voter == own.node);
+            let time = around.transport.redial_time() / if is_alone { 1 } else { 2 };
+            self.listens_until = Some(around.now.after(time));
         }
         self.conclude(around);
     }
@@ -110,6 +113,10 @@ impl Life {
             self.renew(around);
         }
         let core = around.core;
+        if self.adoption.is_some() && core.log_base() != raft_core::LogId::FIRST_STATE {
+            // Before the core responds to the snapshot. It restores that by itself.
+            self.end_adoption(around);
+        }
         if !self.has_history || core.role() != RoleKind::Leader {
             self.leading = None;
         } else if self.leading.as_ref().is_none_or(|it| it.term != core.term()) {
@@ -165,7 +172,9 @@ impl Life {
         ) {
             let mut hosts = self.own.in_force.1.members();
             hosts.extend(listed());
-            self.ask_each(hosts, around.core.config().heartbeat_interval, around);
+            for host in hosts.into_iter().filter(|&host| host != own.node) {
+                self.introduce((host, None), Occasion::Other, true, around);
+            }
         }
     }
 
@@ -190,12 +199,15 @@ impl Life {
 
     /// Whether the election timeout of the core may expire.
     pub(crate) fn may_campaign(&self) -> bool {
+        // The core itself begins no campaign of another node.
         self.listens_until.is_none() && !self.is_excluded()
+            || !self.own.in_force.1.is_voter(self.own.description.node)
     }
 
     /// Whether the node must not campaign even on request.
     pub(crate) fn is_excluded(&self) -> bool {
-        self.has_history && (self.has_lost_data() || self.evidence.removal.is_some())
+        self.has_history
+            && (self.has_lost_data() || self.evidence.removal.is_some() || self.adoption.is_some())
     }
 
     pub(crate) fn has_lost_data(&self) -> bool {

@@ -80,7 +80,7 @@ impl Own {
                 implicit_origin(core)
             },
             token: recorded.as_ref().map_or(options.token, |it| it.token),
-            first_state: recorded.as_ref().map_or(known.first_state, |it| it.first_state),
+            first_state: known.first_state.or_else(|| recorded.as_ref()?.first_state),
             supports: options.supports.clone().into_iter().collect(),
         };
         Self {

@@ -26,6 +26,8 @@ struct Incoming {
     progress: TransferGuard,
     beginning: Beginning,
     snapshots: Arc<Snapshots>,
+    /// Whether it replaces the first state of this node.
+    replaces: bool,
 }
 
 impl Snapshots {
@@ -81,6 +83,7 @@ impl Snapshots {
             .map_err(|error| SnapshotRefusal::Failed(error.to_string()))?;
         let writer = self.store().receive(&metadata).map_err(|error| refusal(&error))?;
         let beginning = Beginning::of(&metadata);
+        let replaces = replaces && offer.last == LogId::FIRST_STATE;
         let (message, snapshots) = (message.clone(), Arc::clone(self));
         let receiving = TransferDirection::Receiving;
         let progress = TransferProgress::new(from, receiving, offer.last.index, offer.size_bytes);
@@ -88,7 +91,15 @@ impl Snapshots {
         progress.reached(writer.offset());
         Ok(SnapshotResponse::Receive {
             offset: writer.offset(),
-            into: Box::new(Incoming { writer, message, reception, progress, beginning, snapshots }),
+            into: Box::new(Incoming {
+                writer,
+                message,
+                reception,
+                progress,
+                beginning,
+                snapshots,
+                replaces,
+            }),
         })
     }
 }
@@ -146,12 +157,19 @@ impl IncomingSnapshot for Incoming {
             progress: _progress,
             beginning,
             snapshots,
+            replaces,
         } = *self;
-        let metadata = writer.finish().map_err(|error| refusal(&error))?;
+        let finish = || writer.finish();
+        let finished = if replaces {
+            snapshots.replacement.publish(message.from, finish)
+        } else {
+            Some(finish())
+        };
+        let finished = finished.ok_or_else(|| not_wanted("this node keeps its first state"))?;
+        let metadata = finished.map_err(|error| refusal(&error))?;
         beginning.finish(&snapshots)?;
         tracing::info!(target: TARGET, last = %metadata.last, size_bytes = metadata.size_bytes, "snapshot received");
         snapshots.counters.snapshots_received.add(1);
-        snapshots.replacement.on_received();
         snapshots.deliver(metadata.last, message)
     }
 }

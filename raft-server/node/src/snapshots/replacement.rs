@@ -2,58 +2,85 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use raft_core::LogId;
 use raft_core::ports::{SnapshotError, SnapshotStore};
+use raft_core::{LogId, NodeId};
 
 /// How far the replacement has come. The driver begins and ends it, and the threads of the transport do the rest.
 #[derive(Debug, Default)]
-pub(crate) struct Replacement(Mutex<Stage>);
+pub(crate) struct Replacement(Mutex<State>);
 
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
+struct State {
+    stage: Stage,
+    /// Set once the own state is set aside, with the place of the copy if the store has kept one.
+    kept_at: Option<Option<String>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 enum Stage {
     #[default]
     None,
     Wanted,
-    /// With the place of the copy, if the store has kept one.
-    SetAside(Option<String>),
-    Received(Option<String>),
+    /// The store is about to publish another first state.
+    Publishing,
+    /// It has that of this node, and the state machine does not.
+    Received(NodeId),
 }
 
 impl Replacement {
     pub(crate) fn begin(&self) {
-        let mut stage = self.stage();
-        if matches!(*stage, Stage::None) {
-            *stage = Stage::Wanted;
-        }
+        self.advance(Stage::None, Stage::Wanted);
+    }
+
+    /// Returns false if it is too late.
+    pub(crate) fn cancel(&self) -> bool {
+        self.advance(Stage::Wanted, Stage::None)
+    }
+
+    /// Ends it if a first state has arrived, and returns its sender.
+    pub(crate) fn take_received(&self) -> Option<NodeId> {
+        let Stage::Received(from) = self.state().stage else { return None };
+        self.advance(Stage::Received(from), Stage::None).then_some(from)
+    }
+
+    pub(crate) fn kept_at(&self) -> Option<String> {
+        self.state().kept_at.clone().flatten()
     }
 
     /// Called before a snapshot is received. Returns whether the first state waits to be replaced.
     pub(super) fn prepare(&self, store: &dyn SnapshotStore) -> Result<bool, SnapshotError> {
-        let stage = self.stage().clone();
-        if matches!(stage, Stage::Wanted) {
+        let is_wanted = self.state().stage == Stage::Wanted;
+        if is_wanted && self.state().kept_at.is_none() {
             let kept_at = store.set_aside(LogId::FIRST_STATE)?;
-            *self.stage() = Stage::SetAside(kept_at);
+            self.state().kept_at = Some(kept_at);
         }
-        Ok(matches!(stage, Stage::Wanted | Stage::SetAside(_)))
+        Ok(is_wanted)
     }
 
-    /// A snapshot of the leader is in the store.
-    pub(super) fn on_received(&self) {
-        let mut stage = self.stage();
-        if let Stage::SetAside(kept_at) = &mut *stage {
-            *stage = Stage::Received(kept_at.take());
+    /// Publishes the first state of the node `from`; `None` if it is not wanted any more.
+    pub(super) fn publish<T>(
+        &self,
+        from: NodeId,
+        publish: impl FnOnce() -> Result<T, SnapshotError>,
+    ) -> Option<Result<T, SnapshotError>> {
+        let published = self.advance(Stage::Wanted, Stage::Publishing).then(publish)?;
+        self.advance(
+            Stage::Publishing,
+            if published.is_ok() { Stage::Received(from) } else { Stage::Wanted },
+        );
+        Some(published)
+    }
+
+    fn advance(&self, from: Stage, to: Stage) -> bool {
+        let mut state = self.state();
+        let is_there = state.stage == from;
+        if is_there {
+            state.stage = to;
         }
+        is_there
     }
 
-    /// Returns where the first state is kept, if a snapshot has arrived.
-    pub(crate) fn end(&self) -> Option<Option<String>> {
-        let mut stage = self.stage();
-        let Stage::Received(kept_at) = stage.clone() else { return None };
-        *stage = Stage::None;
-        Some(kept_at)
-    }
-
-    fn stage(&self) -> MutexGuard<'_, Stage> {
+    fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -45,7 +45,7 @@ fn mapped(settings: &Settings) -> RaftSettings {
         raft.follower_proposals = FollowerProposals::Forward;
     }
     // A data directory can be lost while `bootstrap` is still in the configuration.
-    if settings.bootstrap_by_majority != Some(true) {
+    if settings.majority_bootstrap != Some(true) {
         raft.first_election = FirstElection::EveryVoter;
     }
     if settings.lease == Some(true) {
