@@ -19,7 +19,7 @@
 //! ```
 //! use raft_core::{ClusterId, Membership, NodeId};
 //! use raft_server::typed::{InMemory, TypedHandle, TypedMachine};
-//! use raft_server::{BoxError, Node};
+//! use raft_server::{BoxError, NewCluster, Node};
 //! use raft_storage::{MemLogStore, new_identity};
 //! use raft_transport_mem::Hub;
 //!
@@ -44,11 +44,11 @@
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), BoxError> {
-//! // A cluster of one node, with its log in memory.
+//! // A new cluster of one node, with its log in memory. A node with a log on disk creates its cluster only once.
 //! let identity = new_identity(ClusterId(1), NodeId(1));
 //! let node = Node::builder()
 //!     .identity(identity, Node::settings())
-//!     .bootstrap(Membership::of_voters([NodeId(1)]))
+//!     .create_cluster(NewCluster::empty(Membership::of_voters([NodeId(1)])))
 //!     .state_machine(InMemory(Sum(0)))
 //!     .store(MemLogStore::new())
 //!     .connect(move |inbox| Ok(Hub::new().join(identity, inbox)));

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_core::ports::{SnapshotError, StoreError};
 use raft_core::{ConfigError, GroupId};
-use raft_server_node::{BoxError, StartError};
+use raft_server_node::{BackupError, BoxError, StartError};
 
 /// Why a host has not started.
 #[derive(Debug, thiserror::Error)]
@@ -48,7 +48,7 @@ pub enum GroupError {
     Unknown(GroupId),
     /// A second bootstrap could begin a second history.
     #[error(
-        "group {0} was destroyed on this host: it can only join as a new member; found a new group under another id"
+        "group {0} was destroyed on this host: it can only join as a new member, or be restored from a backup; found a new group under another id"
     )]
     Destroyed(GroupId),
     /// The founders are other hosts.
@@ -80,6 +80,9 @@ pub enum GroupError {
     /// The snapshots of the group cannot be opened or removed.
     #[error("the snapshots of the group could not be opened or removed")]
     Snapshots(#[from] SnapshotError),
+    /// The data of the member gives no backup.
+    #[error(transparent)]
+    Salvage(#[from] BackupError),
 }
 
 /// An error with all its causes.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::{StreamExt, stream};
 use raft_core::ports::{PeerAddress, StateMachine};
 use raft_core::{BrokenMark, GroupId, Identity, Settings};
-use raft_server_node::{BoxError, NodeHandle, StopReason};
+use raft_server_node::{BoxError, CapturedState, NodeHandle, StopReason};
 
 use crate::connections::UnknownGroup;
 use crate::error::GroupError;
@@ -15,6 +15,7 @@ use crate::limits::group_settings;
 use crate::observation::{HostEvents, HostExplanation, HostStatus};
 use crate::parts::Parts;
 use crate::registry::{Absence, Phase};
+use crate::salvage;
 use crate::start::Start;
 use crate::unpoisoned::lock;
 
@@ -60,8 +61,8 @@ impl GroupHost {
     /// [recovered](Self::recover). Calls that overlap share their syncs.
     ///
     /// # Errors
-    /// When the group exists, when it does not [join](Start::join) although it was destroyed or this host is no founder, or
-    /// when its node does not start. If [`groups`](Self::groups) has it after the last of these, recover or destroy it.
+    /// When the group exists, when it was destroyed and neither [joins](Start::join) nor is restored, when this host is
+    /// no founder, or when its node does not start. If [`groups`](Self::groups) has it after the last of these, recover or destroy it.
     pub async fn create(
         &self,
         group: GroupId,
@@ -72,7 +73,7 @@ impl GroupHost {
         if start.founders().is_some_and(|founders| !founders.contains(parts.identity.node)) {
             return Err(GroupError::NotAFounder(group));
         }
-        let identity = parts.registry.begin_create(group, start.founders().is_none())?;
+        let identity = parts.registry.begin_create(group, start.may_return())?;
         let created = life::create(Arc::clone(parts), identity, start, Box::new(machine));
         parts.machine.complete(created).await.unwrap_or(Err(GroupError::HostStopped))
     }
@@ -103,7 +104,7 @@ impl GroupHost {
 
     /// Stops the member of a group on this host, and removes its log and its snapshots. Remove it from the membership
     /// first, and its state machine's data afterwards. Only a tombstone stays: the group can come back to this host only as
-    /// a new member that [joins](Start::join), with a later incarnation.
+    /// a new member with a later incarnation, which [joins](Start::join) or is [restored](Start::create).
     ///
     /// # Errors
     /// When the host does not have the group, another call changes it, a call of its state machine does not return, or a
@@ -113,6 +114,27 @@ impl GroupHost {
         let (identity, phase) = parts.registry.begin_change(group, |_| true)?;
         let destroyed = life::destroy(Arc::clone(parts), identity, phase);
         parts.machine.complete(destroyed).await.unwrap_or(Err(GroupError::HostStopped))
+    }
+
+    /// Makes a backup of a group that has lost its quorum for good, from the whole log of its member on this host: see
+    /// [`Survivor::salvage`](raft_server_node::Survivor::salvage). The member is stopped first, and its data is not changed:
+    /// [`recover`](Self::recover) would start it again. `open` then returns its state machine; `scratch` is another, empty one.
+    ///
+    /// Take the backup with the highest `last` of all survivors, and save it. Restore it with [`Start::create`] under a new
+    /// id, or under the same id once the survivors are destroyed.
+    ///
+    /// # Errors
+    /// When the host does not have the group, another call changes it, or its data cannot be read.
+    pub async fn salvage<M: StateMachine>(
+        &self,
+        group: GroupId,
+        open: impl FnOnce(Identity) -> Result<M, BoxError> + Send + 'static,
+        scratch: M,
+    ) -> Result<CapturedState, GroupError> {
+        let parts = self.parts();
+        let (identity, phase) = parts.registry.begin_change(group, |_| true)?;
+        let salvaged = salvage::salvage(Arc::clone(parts), identity, phase, open, scratch);
+        parts.machine.complete(salvaged).await.unwrap_or(Err(GroupError::HostStopped))
     }
 
     /// Removes the mark that a failure of its state machine has left in the log of a group, and returns it. The group can be

@@ -6,8 +6,8 @@
 //! ```
 //! use raft_core::{ClusterId, GroupId, Membership, NodeId};
 //! use raft_server_groups::{GroupHost, Start};
-//! use raft_server_node::BoxError;
 //! use raft_server_node::typed::{InMemory, TypedHandle, TypedMachine};
+//! use raft_server_node::{BoxError, NewCluster};
 //! use raft_storage::{MemLogStore, MemSnapshotStores, new_identity};
 //! use raft_transport_mem::Hub;
 //!
@@ -39,8 +39,9 @@
 //!     .connect(move |inbox| Ok(Hub::new().join(identity, inbox)))
 //!     .start()
 //!     .await?;
+//! // A host with a log on disk creates each group only once, and recovers it at later starts.
 //! for group in (0..100).map(GroupId) {
-//!     let start = Start::empty(Membership::of_voters([NodeId(1)]));
+//!     let start = Start::create(NewCluster::empty(Membership::of_voters([NodeId(1)])));
 //!     let sum = TypedHandle::<Sum>::new(host.create(group, start, InMemory(Sum(0))).await?);
 //!     assert_eq!(sum.propose(&group.get()).await?, group.get());
 //! }
@@ -61,6 +62,7 @@ mod observation;
 mod over_quic;
 mod parts;
 mod registry;
+mod salvage;
 mod scheduling;
 mod slots;
 mod start;

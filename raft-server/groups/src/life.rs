@@ -192,12 +192,12 @@ fn notice_stop(parts: &Parts, group: GroupId) {
     }
 }
 
-async fn check_workers(parts: &Parts, group: GroupId) -> Result<(), GroupError> {
+pub(crate) async fn check_workers(parts: &Parts, group: GroupId) -> Result<(), GroupError> {
     let have_ended = parts.machine.workers_have_ended(group).await;
     have_ended.then_some(()).ok_or(GroupError::StillInCall(group))
 }
 
-async fn with_snapshots<T: Send + 'static>(
+pub(crate) async fn with_snapshots<T: Send + 'static>(
     parts: &Parts,
     identity: Identity,
     call: impl FnOnce(&dyn SnapshotStores) -> Result<T, SnapshotError> + Send + 'static,

@@ -62,14 +62,18 @@ impl Registry {
         }
     }
 
-    pub(crate) fn begin_create(&self, group: GroupId, joins: bool) -> Result<Identity, GroupError> {
+    pub(crate) fn begin_create(
+        &self,
+        group: GroupId,
+        may_return: bool,
+    ) -> Result<Identity, GroupError> {
         let mut state = lock(&self.state);
         match state.groups.get(&group) {
             _ if state.is_closed => return Err(GroupError::HostStopped),
             _ if group == HOST_GROUP => return Err(GroupError::Reserved(group)),
             Some((_, Phase::Changing)) => return Err(GroupError::Busy(group)),
             Some(_) => return Err(GroupError::Exists(group)),
-            None if !joins && state.tombstones.contains_key(&group) => {
+            None if !may_return && state.tombstones.contains_key(&group) => {
                 return Err(GroupError::Destroyed(group));
             }
             None => {}

@@ -4,7 +4,7 @@ use std::fmt;
 
 use raft_core::Membership;
 use raft_core::ports::{SnapshotSource, StateMachine, StorageFailure};
-use raft_server_node::NodeBuilder;
+use raft_server_node::{NewCluster, NodeBuilder};
 
 type OpenState = Box<
     dyn FnOnce(&mut dyn StateMachine) -> Result<Box<dyn SnapshotSource>, StorageFailure> + Send,
@@ -14,21 +14,33 @@ type OpenState = Box<
 ///
 /// Every founder of a group passes the same membership; those that differ refuse each other their votes. With the default
 /// settings the first election needs all founders ([`FirstElection`](raft_core::FirstElection)).
-pub struct Start {
-    /// `None` for a member that joins.
-    founders: Option<Membership>,
-    state: Option<OpenState>,
+pub struct Start(Way);
+
+enum Way {
+    Explicit(NewCluster),
+    Implicit(Membership, Option<OpenState>),
+    Join,
 }
 
 impl Start {
-    /// A founder of a group whose state machine is empty.
+    /// A founder of a new group, or of one that is restored from a backup. It is a step that an operator takes **once** at each
+    /// founder. Never take it because the host lacks the group: so does a host that has lost its disk.
+    ///
+    /// Only a [restore](NewCluster::from_backup) may use the id of a group that was destroyed on this host.
     #[must_use]
-    pub const fn empty(founders: Membership) -> Self {
-        Self { founders: Some(founders), state: None }
+    pub const fn create(group: NewCluster) -> Self {
+        Self(Way::Explicit(group))
     }
 
-    /// A founder of a group that begins with data, as after a split. `state` returns a captured state, the same at every
-    /// founder: see [`NodeBuilder::bootstrap_from`].
+    /// A founder of a group whose state machine is empty. It begins *implicitly*, as with [`NodeBuilder::bootstrap`]. Prefer
+    /// [`create`](Self::create).
+    #[must_use]
+    pub const fn empty(founders: Membership) -> Self {
+        Self(Way::Implicit(founders, None))
+    }
+
+    /// A founder of a group that begins with data, and *implicitly*: for a group that a program founds by itself, as after a
+    /// split. `state` returns a captured state, the same at every founder: see [`NodeBuilder::bootstrap_from`].
     #[must_use]
     pub fn from_state(
         founders: Membership,
@@ -36,34 +48,48 @@ impl Start {
         + Send
         + 'static,
     ) -> Self {
-        Self { founders: Some(founders), state: Some(Box::new(state)) }
+        Self(Way::Implicit(founders, Some(Box::new(state))))
     }
 
     /// A member that waits until the leader of the group adds it.
     #[must_use]
     pub const fn join() -> Self {
-        Self { founders: None, state: None }
+        Self(Way::Join)
     }
 
     pub(crate) const fn founders(&self) -> Option<&Membership> {
-        self.founders.as_ref()
+        match &self.0 {
+            Way::Explicit(group) => Some(group.founders()),
+            Way::Implicit(founders, _) => Some(founders),
+            Way::Join => None,
+        }
+    }
+
+    /// Whether it may follow a member that was destroyed.
+    pub(crate) const fn may_return(&self) -> bool {
+        match &self.0 {
+            Way::Explicit(group) => group.is_restore(),
+            Way::Implicit(..) => false,
+            Way::Join => true,
+        }
     }
 
     pub(crate) fn configure(self, node: NodeBuilder) -> NodeBuilder {
-        match (self.founders, self.state) {
-            (Some(founders), Some(state)) => node.bootstrap_from(founders, state),
-            (Some(founders), None) => node.bootstrap(founders),
-            (None, _) => node,
+        match self.0 {
+            Way::Explicit(group) => node.create_cluster(group),
+            Way::Implicit(founders, Some(state)) => node.bootstrap_from(founders, state),
+            Way::Implicit(founders, None) => node.bootstrap(founders),
+            Way::Join => node,
         }
     }
 }
 
 impl fmt::Debug for Start {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let has_state = self.state.is_some();
+        let is_explicit = matches!(self.0, Way::Explicit(_));
         f.debug_struct("Start")
-            .field("founders", &self.founders)
-            .field("has_state", &has_state)
-            .finish()
+            .field("founders", &self.founders())
+            .field("is_explicit", &is_explicit)
+            .finish_non_exhaustive()
     }
 }

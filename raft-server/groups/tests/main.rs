@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "tests stop at the first surprise")]
 
 mod admission;
+mod backups;
 mod cluster;
 mod elections;
 mod life;

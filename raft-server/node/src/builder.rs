@@ -12,7 +12,7 @@ use raft_core::ports::{
 };
 use raft_core::{
     Config, ConfigError, FirstElection, FollowerProposals, FollowerReads, Identity, LogIndex,
-    Membership, RecoveryError, Retention, Settings,
+    Membership, Retention, Settings,
 };
 use tracing::{Instrument, Span};
 
@@ -26,6 +26,7 @@ use crate::host::{Host, SimulatedHost};
 use crate::hosted::{Hosting, StartSchedule};
 use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::queue_limits::QueueLimits;
+use crate::new_cluster::NewCluster;
 use crate::peers::peer_set::{Connections, PeerSet};
 use crate::recordings::{Keeper, RecordingOptions};
 use crate::shared::Shared;
@@ -56,23 +57,27 @@ impl Node {
     /// # use std::sync::Arc;
     /// # use raft_core::ports::{Inbox, LogStore, StateMachine, Transport};
     /// # use raft_core::{Identity, Membership, NodeId};
-    /// # use raft_server_node::{BoxError, Node, NodeHandle};
+    /// # use raft_server_node::{BoxError, NewCluster, Node, NodeHandle};
     /// # async fn example(
     /// #     log: (impl LogStore, Identity),
     /// #     state_machine: impl StateMachine,
     /// #     connect: fn(Arc<dyn Inbox>) -> Result<Arc<dyn Transport>, BoxError>,
+    /// #     creates: bool,
     /// # ) -> Result<(), BoxError> {
     /// // Both come from `open_node` of a log store of the crate `raft-storage`. An identity that is a
     /// // constant lets a node vote that has lost its data.
     /// let (store, identity) = log;
-    /// let node: NodeHandle = Node::builder()
+    /// let mut builder = Node::builder()
     ///     .identity(identity, Node::settings())
-    ///     .bootstrap(Membership::of_voters([NodeId(1), NodeId(2), NodeId(3)]))
     ///     .store(store)
     ///     .state_machine(state_machine)
-    ///     .transport(connect)
-    ///     .start()
-    ///     .await?;
+    ///     .transport(connect);
+    /// // The operator asks for this once, with an argument of the program.
+    /// if creates {
+    ///     let founders = Membership::of_voters([1, 2, 3].map(NodeId));
+    ///     builder = builder.create_cluster(NewCluster::empty(founders));
+    /// }
+    /// let node: NodeHandle = builder.start().await?;
     /// let output = node.propose("add 1".into()).await?;
     /// # drop(output);
     /// node.shutdown().await;
@@ -119,7 +124,7 @@ impl Node {
     }
 
     /// The settings that most embedders want: every node serves commands and linearizable reads, and the
-    /// first election needs every voter, so that [`NodeBuilder::bootstrap`] is safe at every start.
+    /// first election needs every founder.
     #[must_use]
     pub fn settings() -> Settings {
         let mut settings = Settings::default();
@@ -168,36 +173,38 @@ impl NodeBuilder {
         self
     }
 
-    /// Makes an empty log store that of a member of a new cluster, whose first configuration is this
-    /// one: the same at every initial member ([`Persist::bootstrap`](raft_core::Persist::bootstrap)).
-    /// A store that holds anything is not changed: the configuration in the log counts. Nodes that were
-    /// bootstrapped differently refuse each other ([`BootstrapFingerprint::of_log`]).
+    /// Makes this node a founder of a new cluster. It is a step that an operator takes **once** at each founder, for example
+    /// with an argument of the program. Never take it because the store is empty: so is that of a node which has lost its
+    /// disk. Without it, a node with an empty store waits for a leader that adds or admits it.
     ///
-    /// Without this, a node with an empty store waits for a leader that adds it. The store of a node
-    /// that has lost its data is empty, too: it needs a later incarnation, which the members admit.
+    /// On a store that is not empty the start fails with [`StartError::NotEmpty`]. Only the same creation may be repeated,
+    /// until the node has an entry of the first leader: a crash may have interrupted it.
     ///
-    /// If this is called at every start, set [`Settings::first_election`](raft_core::Settings) to
-    /// [`FirstElection::EveryVoter`](raft_core::FirstElection): otherwise a majority that has lost its
-    /// data elects a leader again.
-    ///
-    /// The state machine is empty, or every node that ever joins begins with the same state: the log does not carry
-    /// it. For a cluster that begins with data there is [`bootstrap_from`](Self::bootstrap_from).
+    /// Nodes with different founders refuse each other ([`BootstrapFingerprint::of_log`]). The last call of this,
+    /// [`bootstrap`](Self::bootstrap) and [`bootstrap_from`](Self::bootstrap_from) counts.
     #[must_use]
-    pub fn bootstrap(mut self, membership: Membership) -> Self {
-        self.bootstrap = Some(Bootstrap { membership, first_state: None });
+    pub fn create_cluster(mut self, cluster: NewCluster) -> Self {
+        self.bootstrap = Some(cluster.bootstrap);
         self
     }
 
-    /// As [`bootstrap`](Self::bootstrap), for a cluster that begins with data, as after an import or a split. It
-    /// needs [`snapshots`](Self::snapshots).
+    /// Begins an [empty cluster](NewCluster::empty) *implicitly*: whenever the log store is empty. A store that holds
+    /// anything is not changed. Prefer [`create_cluster`](Self::create_cluster): a node that has lost its disk takes this
+    /// step again, and only its peers can tell it so.
     ///
-    /// If the log is empty, `state` is called on the thread of the state machine, and returns a captured state:
-    /// that of a backup, or with `|machine| machine.capture()` what the state machine holds at index 0. This becomes
-    /// the snapshot up to entry 1, to which the state machine is restored. Nodes that join receive it.
+    /// If this is called at every start, keep [`Settings::first_election`](raft_core::Settings) at
+    /// [`FirstElection::EveryVoter`](raft_core::FirstElection), as [`Node::settings`] has it.
+    #[must_use]
+    pub fn bootstrap(mut self, membership: Membership) -> Self {
+        self.bootstrap = Some(Bootstrap::implicit(membership, None));
+        self
+    }
+
+    /// As [`bootstrap`](Self::bootstrap), for a cluster that [begins with a state](NewCluster::from_state). `state` is called
+    /// only if the log is empty. It may return a backup, so terms begin at [a floor](crate::recovery::clock_floor).
     ///
-    /// Every founder passes the same state; [`NodeHandle::divergences`] reports those that do not, if the state
-    /// machine has digests. A founder that lacks the state calls neither this nor `bootstrap`. A node that replaces
-    /// a founder may call it: the leader replaces its state by a snapshot.
+    /// Every founder passes the same state. A node that replaces a founder may call it: the leader replaces its state by a
+    /// snapshot.
     #[must_use]
     pub fn bootstrap_from(
         mut self,
@@ -206,7 +213,7 @@ impl NodeBuilder {
         + Send
         + 'static,
     ) -> Self {
-        self.bootstrap = Some(Bootstrap { membership, first_state: Some(Box::new(state)) });
+        self.bootstrap = Some(Bootstrap::implicit(membership, Some(Box::new(state))));
         self
     }
 
@@ -360,9 +367,8 @@ impl NodeBuilder {
         let log = self.log.ok_or(StartError::Missing("a log store"))?;
         let state_machine = self.state_machine.ok_or(StartError::Missing("a state machine"))?;
         let transport = self.transport.ok_or(StartError::Missing("a transport"))?;
-        if let Some(bootstrap) = &self.bootstrap {
-            bootstrap.membership.check().map_err(RecoveryError::from)?;
-        }
+        let (node, is_simulated) = (config.identity().node, self.host.is_simulated());
+        let bootstrap = self.bootstrap.map(|it| it.at(node, is_simulated)).transpose()?;
 
         if config.lease.is_some() && !Clock::COUNTS_SUSPENSION {
             return Err(StartError::LeaseWithoutClock);
@@ -372,7 +378,7 @@ impl NodeBuilder {
         let starter = Starter::new(&config, self.host, self.queues, self.snapshots, end_time);
         let digests = DigestSchedule::new(self.digest_interval.unwrap_or(DIGEST_INTERVAL));
         let (mut threads, opened) =
-            starter.start_threads(log, self.bootstrap, state_machine, digests).await?;
+            starter.start_threads(log, bootstrap, state_machine, digests).await?;
         let started = span.in_scope(|| {
             let clock = Clock::start(starter.host.clone());
             let fingerprint = BootstrapFingerprint::of_log(&opened.recovered);

@@ -42,7 +42,7 @@ pub(crate) struct Captured {
 /// A captured state that no caller reads. Dropping it may take long: it may have files.
 pub(crate) struct Unwanted(pub(crate) Box<dyn SnapshotSource>);
 
-/// A captured state of the state machine, with what a snapshot of it carries.
+/// A captured state of the state machine, with what a snapshot of it carries. A backup is one too.
 pub struct CapturedState {
     /// The last entry that it covers.
     pub last: LogId,

@@ -252,6 +252,18 @@ pub enum StartError {
     /// the state, and start again.
     #[error("the cluster cannot begin with this state: {0}")]
     FirstState(String),
+    /// A cluster is to be [created](crate::NodeBuilder::create_cluster), and the log is not empty. It is unchanged.
+    #[error(
+        "this node has data, and a cluster is created only once: start it without that step. To create or restore \
+         another cluster, use empty stores, and keep these"
+    )]
+    NotEmpty,
+    /// A cluster is to be created whose founders are other nodes.
+    #[error("node {0} is not among the founders: name it, or start it without creating a cluster")]
+    NotAFounder(NodeId),
+    /// The [term floor](crate::NewCluster::term_floor) is too high.
+    #[error("the term floor {0} leaves too few terms: choose at most 2^52")]
+    TermFloor(Term),
     /// The transport could not be started.
     #[error("the transport could not be started")]
     Transport(#[source] BoxError),

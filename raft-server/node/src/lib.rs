@@ -5,7 +5,7 @@
 //! ```
 //! use raft_core::{ClusterId, Membership, NodeId};
 //! use raft_server_node::typed::{InMemory, TypedHandle, TypedMachine};
-//! use raft_server_node::{BoxError, Node};
+//! use raft_server_node::{BoxError, NewCluster, Node};
 //! use raft_storage::{MemLogStore, new_identity};
 //! use raft_transport_mem::Hub;
 //!
@@ -30,11 +30,11 @@
 //!
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), BoxError> {
-//! // A cluster of one node, with its log in memory.
+//! // A new cluster of one node, with its log in memory. A node with a log on disk creates its cluster only once.
 //! let identity = new_identity(ClusterId(1), NodeId(1));
 //! let node = Node::builder()
 //!     .identity(identity, Node::settings())
-//!     .bootstrap(Membership::of_voters([NodeId(1)]))
+//!     .create_cluster(NewCluster::empty(Membership::of_voters([NodeId(1)])))
 //!     .state_machine(InMemory(Sum(0)))
 //!     .store(MemLogStore::new())
 //!     .connect(move |inbox| Ok(Hub::new().join(identity, inbox)));
@@ -68,6 +68,7 @@
 //! No other task reads the core. The driver publishes what others need to see: the
 //! leadership and the membership after each change, the status on request.
 
+mod backup;
 mod bootstrap;
 mod builder;
 mod capture;
@@ -82,10 +83,12 @@ mod host;
 #[doc(hidden)]
 pub mod hosted;
 mod inbox;
+mod life;
 mod log_task;
 mod mailbox;
 #[cfg(feature = "metrics")]
 pub mod metrics;
+mod new_cluster;
 mod observation;
 #[cfg(feature = "quic")]
 mod over_quic;
@@ -93,6 +96,7 @@ mod panic_message;
 mod peers;
 mod published;
 mod recordings;
+pub mod recovery;
 mod running_clock;
 mod shared;
 mod sleepers;
@@ -100,9 +104,13 @@ mod snapshot_error;
 mod snapshots;
 mod source_io;
 mod start;
+mod term_floor;
 mod threads;
 pub mod typed;
 
+pub use backup::error::BackupError;
+pub use backup::file::BackupWriter;
+pub use backup::survivor::Survivor;
 pub use builder::{Node, NodeBuilder};
 pub use capture::CapturedState;
 pub use consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
@@ -112,8 +120,10 @@ pub use error::{
 };
 pub use handle::{CommandStream, Leading, NodeHandle, RecordingError};
 pub use host::{NodeTask, NodeThread, SimulatedHost};
+pub use life::origin::Origin;
 pub use mailbox::apply_waiters::PromptApply;
 pub use mailbox::queue_limits::QueueLimits;
+pub use new_cluster::NewCluster;
 pub use observation::counters::NodeCounters;
 pub use observation::divergence::{Divergence, StateDigests};
 pub use observation::entry_times::EntryTimes;

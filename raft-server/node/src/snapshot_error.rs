@@ -19,6 +19,12 @@ pub enum SnapshotRequestError {
     /// The node shuts down or has stopped.
     #[error("the node has stopped")]
     Stopped,
+    /// The state of the node is not that of its cluster.
+    #[error(
+        "this node has no data of its cluster: it has lost its disk, is no member yet, or has applied no entry yet; \
+         use another member"
+    )]
+    NoData,
 }
 
 /// Why the state machine was not restored. The snapshot is kept: a restart restores it again.

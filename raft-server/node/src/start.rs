@@ -246,12 +246,12 @@ impl Starter {
         let worker =
             self.start_worker(NodeThread::Apply, move |queue: Arc<WorkQueue<_>>| async move {
                 let mut applied = state_machine.applied();
-                if let Ok(FirstStateRequest { open, membership, installed }) = first_state.await {
+                if let Ok(FirstStateRequest { state, installed }) = first_state.await {
                     let before = std::mem::replace(&mut applied, Ok(LogId::FIRST_STATE.index));
                     let _ = installed.send(before.map_err(StartError::from).and_then(|before| {
                         let snapshots =
                             snapshots.as_deref().ok_or(StartError::Missing(SNAPSHOTS))?;
-                        snapshots.install_first_state(open, membership, before, &mut *state_machine)
+                        snapshots.install_first_state(state, before, &mut *state_machine)
                     }));
                 }
                 // Without the log the start has failed or was cancelled.

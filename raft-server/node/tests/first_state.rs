@@ -84,7 +84,8 @@ async fn first_election_after_a_first_state_needs_every_voter() {
         let config = config(id, |settings| settings.first_election = FirstElection::EveryVoter);
         founder(&hub, id, 3).config(config).start().await.unwrap()
     };
-    let (first, _second) = (start(1).await, start(2).await);
+    // The later founder has the higher term, and so gets the pre-vote of the other one.
+    let (_second, first) = (start(2).await, start(1).await);
     first.campaign().await;
     within(async { while first.status().await.counters.messages_received == 0 {} }).await;
     assert_eq!(first.status().await.raft.role, RoleKind::PreCandidate);
@@ -97,18 +98,19 @@ async fn first_election_after_a_first_state_needs_every_voter() {
 #[tokio::test]
 async fn founder_that_lost_its_disk_and_bootstraps_again_gets_a_snapshot() {
     let (hub, machine) = (Hub::new(), Machine::default());
-    let _second = founder(&hub, 2, 3).start().await.unwrap();
-    let leader = leader(founder(&hub, 1, 3)).await;
     let (node, incarnation) = (NodeId(3), Incarnation(2));
-    let replacement = MembershipChange::Replace { node, incarnation };
-    within(leader.change_membership(replacement, None)).await.unwrap();
-
     let config = config(3, |_| {});
     let config =
         Config::new(Identity { incarnation, ..config.identity() }, 3, (*config).clone()).unwrap();
     let again = founder(&hub, 3, 3).config(config).state_machine(machine.clone());
     let again = again.bootstrap_from(membership(3), |_| Ok(Box::new(bytes("other\n"))));
+    // After a later start its term would depose the leader, and these nodes have no election timeout.
     let replaced = again.start().await.unwrap();
+
+    let _second = founder(&hub, 2, 3).start().await.unwrap();
+    let leader = leader(founder(&hub, 1, 3)).await;
+    let replacement = MembershipChange::Replace { node, incarnation };
+    within(leader.change_membership(replacement, None)).await.unwrap();
     let later = within(leader.propose_entry(bytes("later"))).await.unwrap();
     replaced.wait_for_applied(later.index, WAIT_MAX).await.unwrap();
     assert_eq!(machine.commands(), ["imported", "later"]);

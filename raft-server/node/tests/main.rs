@@ -1,5 +1,6 @@
 //! `Node` and `NodeHandle`: in a simulated cluster, and on real threads where a test needs them.
 
+mod backups;
 mod batches;
 mod bootstrap;
 mod cluster;

@@ -23,6 +23,7 @@ pub(super) enum Request {
     Open(Option<(Incarnation, Option<Persist>)>, LogReports, Reply<Box<dyn LogReader>>),
     Close(Reply<()>),
     Recovered(Reply<Option<Recovered>>),
+    Reader(Reply<Box<dyn LogReader>>),
     MarkFixed(Reply<Option<BrokenMark>>),
     Destroy(Reply<()>),
 }
@@ -61,6 +62,13 @@ impl LogQueue {
         group: GroupId,
     ) -> Result<Option<Recovered>, Arc<StoreError>> {
         self.request(group, Request::Recovered).await
+    }
+
+    pub(crate) async fn reader(
+        &self,
+        group: GroupId,
+    ) -> Result<Box<dyn LogReader>, Arc<StoreError>> {
+        self.request(group, Request::Reader).await
     }
 
     pub(crate) async fn mark_fixed(

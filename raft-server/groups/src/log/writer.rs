@@ -118,6 +118,7 @@ impl Writer {
                 self.reply(reply, |_| Ok(()));
             }
             Request::Recovered(reply) => self.reply(reply, move |log| Ok(log.recovered(group))),
+            Request::Reader(reply) => self.reply(reply, move |log| Ok(log.reader(group))),
             Request::MarkFixed(reply) => {
                 let mark = self.log.mark_fixed(group);
                 self.reply(reply, |_| Ok(mark));

@@ -317,13 +317,17 @@ impl SnapshotDispatch {
         let missing = "the log begins after it: a snapshot of the leader was installed meanwhile";
         match (captured.purpose, membership) {
             (CapturePurpose::Caller(outcome), membership) => {
-                let state = match membership {
-                    Some(membership) => {
+                let state = match membership.filter(|_| last != LogId::ORIGIN) {
+                    Some((index, membership)) => {
+                        let membership = (index, membership.without_record());
                         Ok(CapturedState { last, membership, source: captured.source })
                     }
                     None => {
                         threads.snapshot(SnapshotTask::Free(Unwanted(captured.source)));
-                        Err(SnapshotRequestError::Failed(missing.to_owned()))
+                        Err(match last {
+                            LogId::ORIGIN => SnapshotRequestError::NoData,
+                            _ => SnapshotRequestError::Failed(missing.to_owned()),
+                        })
                     }
                 };
                 if let Err(Ok(unwanted)) = outcome.send(state) {

@@ -1,5 +1,6 @@
 //! The caller's side of a running node.
 
+mod backup;
 mod commands;
 mod fencing;
 mod insight;

@@ -10,7 +10,6 @@ use raft_core::{Contradiction, Input, LogIndex, MembershipChange, NodeId, ReadCo
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
-use crate::capture::CapturedState;
 use crate::consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
 use crate::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
 use crate::mailbox::request::{
@@ -266,18 +265,6 @@ impl NodeHandle {
         let (outcome, receiver) = oneshot::channel();
         self.shared().mailbox.transfer(QueuedTransfer { to, outcome })?;
         receiver.await.unwrap_or(Err(TransferError::Stopped))
-    }
-
-    /// Captures the state machine between two batches of commands, for a backup. Any member serves
-    /// it; the captured state is that of its last applied entry. Commands are applied while the
-    /// source is read.
-    ///
-    /// # Errors
-    /// When the state machine cannot be captured, or the node has stopped.
-    pub async fn capture(&self) -> Result<CapturedState, SnapshotRequestError> {
-        let (outcome, receiver) = oneshot::channel();
-        self.shared().mailbox.snapshot(SnapshotRequest::Capture(outcome))?;
-        receiver.await.unwrap_or(Err(SnapshotRequestError::Stopped))
     }
 
     /// Compacts the log of this node now, whatever its

@@ -41,7 +41,8 @@ impl fmt::Display for Divergence {
             return write!(
                 f,
                 "this node and node {peer} began with different states, and the log does not carry those: start \
-                 all members with an empty state, or the founders with `bootstrap_from` and the same state"
+                 all members with an empty state, or the founders with the same state in `NewCluster::from_state` or \
+                 `bootstrap_from`"
             );
         }
         write!(f, "the states of this node and of node {peer} differ after entry {index}")?;

@@ -1,0 +1,3 @@
+//! The life cycle of a cluster.
+
+pub(crate) mod origin;

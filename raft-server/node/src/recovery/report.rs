@@ -1,0 +1,84 @@
+//! What one stopped node holds, in a form that other nodes read.
+
+use serde::{Deserialize, Serialize};
+
+/// What the data of one node holds.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Report {
+    /// [`Report::FORMAT`].
+    pub format: u32,
+    /// 32 hexadecimal digits.
+    pub cluster: String,
+    /// The id of the node.
+    pub node: u64,
+    /// Its incarnation.
+    pub incarnation: u64,
+    /// How often the cluster was recovered, as far as this node knows.
+    pub epoch: u64,
+    /// Its term.
+    pub term: u64,
+    /// Its vote in that term.
+    pub voted_for: Option<u64>,
+    /// The index of the first entry of its log.
+    pub first_index: u64,
+    /// The index of the last entry.
+    pub last_index: u64,
+    /// The term of the last entry.
+    pub last_term: u64,
+    /// Up to here the node knew entries to be committed. More may be.
+    pub commit_index: u64,
+    /// The last entry in the state machine.
+    pub applied_index: u64,
+    /// The last entries of the snapshots.
+    pub snapshots: Vec<u64>,
+    /// The index of the membership in force.
+    pub membership_version: u64,
+    /// The voters of that membership.
+    pub voters: Vec<u64>,
+    /// Its outgoing voters.
+    pub outgoing: Vec<u64>,
+    /// Its learners.
+    pub learners: Vec<u64>,
+    /// Why the log is marked broken, if it is.
+    pub broken: Option<String>,
+    /// The recovery that was begun here and after which the node has not taken part in a cluster yet. It is not in the
+    /// serialized form: pass it on beside that.
+    #[serde(skip)]
+    pub pending: Option<PendingRecovery>,
+    /// Whether the node was recovered here and has taken part in the recovered cluster since. It is not in the serialized
+    /// form either.
+    #[serde(skip)]
+    pub is_in_operation: bool,
+}
+
+/// A recovery whose cluster has not appended to the log of a survivor yet. It may be repeated: its result is the same.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PendingRecovery {
+    /// The epoch of the cluster that lost its quorum.
+    pub epoch_before: u64,
+    /// Whether the log ends in a membership that the recovery has appended.
+    pub has_membership: bool,
+}
+
+impl Report {
+    /// The format of the serialized form.
+    pub const FORMAT: u32 = 1;
+
+    /// The epoch of the last cluster that this node took part in.
+    pub(super) fn epoch_in_operation(&self) -> u64 {
+        self.pending.map_or(self.epoch, |pending| pending.epoch_before)
+    }
+
+    /// Whether an earlier attempt of the pending recovery has appended to the log.
+    pub(super) fn has_appended(&self) -> bool {
+        self.pending.is_some_and(|pending| pending.has_membership)
+    }
+
+    /// The last entry, by which logs are compared (Raft §5.4.1).
+    pub(super) const fn last(&self) -> (u64, u64) {
+        (self.last_term, self.last_index)
+    }
+}
