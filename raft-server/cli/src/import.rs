@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::config_args::ConfigArgs;
 use crate::follow::{self, SidesArgs, Task};
 use crate::output::{Format, print_json, print_text};
+use crate::term_floor_args::TermFloorArgs;
 
 /// How a cluster is made.
 const HELP: &str = "\
@@ -25,6 +26,7 @@ The configuration and the settings are read only with a file.";
 
 #[derive(Args, Debug)]
 #[command(after_help = HELP, group = ArgGroup::new("task").args(["follow", "compare", "finish"]))]
+#[command(mut_arg("term_floor", |flag| flag.conflicts_with("SidesArgs")))]
 pub(crate) struct ImportArgs {
     /// A file of `etcdctl snapshot save`, or member/snap/db of a stopped member of etcd 3.4 to 3.7
     #[arg(required_unless_present = "from", conflicts_with_all = ["SidesArgs", "compare", "finish", "fence"])]
@@ -45,6 +47,8 @@ pub(crate) struct ImportArgs {
     /// Unless it is 0, earlier revisions count as compacted
     #[arg(long, value_name = "N", default_value_t = 0, conflicts_with = "task")]
     bump_revision: u64,
+    #[command(flatten)]
+    term_floor: TermFloorArgs,
     /// Output format
     #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     output: Format,
@@ -65,7 +69,8 @@ pub(crate) fn run(args: ImportArgs) -> Result<(), Failure> {
         return follow::run(args.sides, task, args.output);
     };
     let (config, _) = args.config.load()?;
-    let summary = server::import(&config, file, args.bump_revision, args.follow)?;
+    let summary =
+        server::import(&config, file, args.bump_revision, args.term_floor.chosen(), args.follow)?;
     let revision = summary.revision.get().saturating_add(args.bump_revision);
     let compacted = if args.bump_revision == 0 { summary.compact_revision.get() } else { revision };
     if args.output == Format::Json {

@@ -32,6 +32,7 @@ mod serve;
 mod shell_word;
 mod snapshot;
 mod sourced;
+mod term_floor_args;
 mod variables;
 mod verbs;
 

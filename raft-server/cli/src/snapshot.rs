@@ -14,6 +14,7 @@ use serde_json::json;
 
 use crate::config_args::ConfigArgs;
 use crate::output::{Format, Printer, print_json, print_text, written};
+use crate::term_floor_args::TermFloorArgs;
 use crate::verbs;
 
 /// The commands on snapshots.
@@ -54,6 +55,8 @@ pub(crate) struct RestoreArgs {
     /// the snapshot: no later write gets them again. Unless it is 0, earlier revisions count as compacted
     #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
     bump_revision: u64,
+    #[command(flatten)]
+    term_floor: TermFloorArgs,
     /// Output format
     #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     output: Format,
@@ -85,7 +88,8 @@ fn status(args: &StatusArgs) -> Result<(), Failure> {
 fn restore(args: RestoreArgs) -> Result<(), Failure> {
     let (config, _) = args.config.load()?;
     let rule = if args.same_cluster_id { ClusterIdRule::Same } else { ClusterIdRule::New };
-    let summary = server::restore(&config, &args.file, rule, args.bump_revision)?;
+    let summary =
+        server::restore(&config, &args.file, rule, args.bump_revision, args.term_floor.chosen())?;
     let revision = summary.revision.get().saturating_add(args.bump_revision);
     if args.output == Format::Json {
         let restored = json!({

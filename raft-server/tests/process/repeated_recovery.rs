@@ -119,6 +119,11 @@ impl Survivors {
     /// Starts the survivors, which have all writes and accept another one, and kills them.
     fn run_as_one_cluster(&mut self, runtime: &Runtime) {
         let cluster = &mut self.cluster;
+        let [one, other] = SURVIVORS.map(|node| {
+            let record = fs::read_to_string(cluster.data_dir(node).join("IDENTITY")).unwrap();
+            record.lines().find(|line| line.starts_with("origin ")).unwrap().to_owned()
+        });
+        assert_eq!(one, other);
         SURVIVORS.iter().for_each(|node| cluster.start(*node));
         let endpoints = SURVIVORS.map(|node| cluster.ports(node).client.to_string());
         let client = cluster.client_of(endpoints.into(), super::poll::PATIENCE);

@@ -3,13 +3,14 @@
 use std::process::{Command, Stdio};
 
 use bytes::Bytes;
-use raft_core::LogIndex;
+use raft_core::{LogIndex, Term};
 
 use super::cluster::{BINARY, Cluster};
 use super::full_disk::with_small_file_systems;
 use super::installs::received_bytes;
 use super::operations::until_pinned;
 use super::poll;
+use super::recover::{expect, recover};
 use super::small_logs::{
     assert_stores_are_equal, compact_past, converges, follower, metric, started_with, write,
 };
@@ -289,4 +290,74 @@ fn restored_cluster_needs_an_id_of_its_own() {
     arguments.push("--same-cluster-id");
     let (code, text) = run(&saved, &arguments);
     assert_eq!(code, Some(0), "{text}");
+}
+
+/// Terms are fencing tokens, and a backup knows none that came after it.
+#[test]
+fn terms_rise_through_two_restores_of_one_backup_and_a_recovery() {
+    let runtime = runtime();
+    let saved = Cluster::started(1);
+    runtime.block_on(write(&saved.client(), "saved", 1));
+    let path = saved.path("saved.snapshot");
+    let file = path.to_str().unwrap();
+    assert_eq!(run(&saved, &["snapshot", "save", file]).0, Some(0));
+    let mut highest = Term(0);
+    let mut expect_higher_term = |cluster: &mut Cluster| {
+        cluster.start_with(1, false);
+        let client = cluster.client();
+        runtime.block_on(write(&client, "later", 1));
+        let term = runtime.block_on(cluster.until(&client, 1, |_| true)).term;
+        assert!(term > highest, "{term} after {highest}");
+        highest = term;
+        let (code, status) = run(cluster, &["status", "--output", "json"]);
+        assert!(code == Some(0) && status.contains(&format!("\"term\":{term}")), "{status}");
+        assert_eq!(metric(cluster, 1, "raft_term"), term.get());
+        cluster.kill(1);
+        term
+    };
+    let restore = |flags: &[&str]| {
+        let cluster = Cluster::new(1);
+        let config = cluster.config(1);
+        let arguments = ["snapshot", "restore", file, "--config", config.to_str().unwrap()];
+        (run(&cluster, &[&arguments, flags].concat()).0, cluster)
+    };
+    expect_higher_term(&mut restore(&[]).1);
+    let (_, mut second) = restore(&[]);
+    expect_higher_term(&mut second);
+    expect(&recover(&second, 1, &["--apply", "--force"]), 0, &["applied."]);
+    assert!(
+        std::fs::read_to_string(second.data_dir(1).join("IDENTITY")).unwrap().contains("\norigin ")
+    );
+    expect_higher_term(&mut second);
+
+    assert_eq!(restore(&["--term-floor=18446744073709551615"]).0, Some(2));
+    let (_, mut third) = restore(&["--term-floor=3000000000000000"]);
+    assert!(expect_higher_term(&mut third) > Term(3_000_000_000_000_000));
+    expect(&recover(&third, 1, &["--apply", "--force", "--term-floor=4000000000000000"]), 0, &[]);
+    assert!(expect_higher_term(&mut third) > Term(4_000_000_000_000_000));
+}
+
+/// A member without a quorum may have the last copy. One without data has nothing to save.
+#[test]
+fn state_is_saved_without_a_quorum_but_never_empty() {
+    let (runtime, mut cluster) = (runtime(), Cluster::started(2));
+    let client = cluster.client();
+    runtime.block_on(write(&client, "key", 3));
+    runtime.block_on(cluster.until(&client, 1, |report| report.applied_index > LogIndex(3)));
+    cluster.kill(2);
+    runtime.block_on(cluster.until(&client, 1, |report| report.leader.is_none()));
+    let save = |cluster: &Cluster, name| {
+        let (file, endpoint) =
+            (cluster.path(name), format!("--endpoints={}", cluster.ports(1).client));
+        run(cluster, &["snapshot", "save", file.to_str().unwrap(), &endpoint])
+    };
+    expect(&save(&cluster, "last copy"), 0, &[]);
+    assert!(cluster.log(1).contains("may lack acknowledged writes"), "{}", cluster.log(1));
+
+    cluster.kill(1);
+    std::fs::remove_dir_all(cluster.data_dir(1)).unwrap();
+    cluster.start_with(1, true);
+    runtime.block_on(cluster.until(&client, 1, |_| true));
+    expect(&save(&cluster, "empty"), 4, &["has no data of its cluster"]);
+    assert!(!cluster.path("empty").exists());
 }

@@ -3,19 +3,22 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use raft_core::NodeId;
+use raft_core::{NodeId, Term};
 use raft_server_daemon::config::{Member, Members};
+use raft_server_daemon::data::node_record::first_membership;
 use raft_server_daemon::data::ownership::KeptOwner;
 use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_daemon::server::term_floor;
+use raft_server_node::recovery::{Force, RecoveryRequest};
+use raft_server_store::Version4;
 use serde_json::json;
 
 use super::inspect::Inspected;
-use super::plan::{Force, Plan};
-use super::report::Report;
-use super::{apply, text};
+use super::{report, text};
 use crate::data_dir_args::DataDirArgs;
 use crate::output;
 use crate::output::Format;
+use crate::term_floor_args::TermFloorArgs;
 
 /// The data directory, the reports of other nodes, and what to do.
 #[derive(Args, Debug)]
@@ -40,6 +43,8 @@ pub(crate) struct RecoverArgs {
     /// release 0.1.1
     #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
     bump_revision: u64,
+    #[command(flatten)]
+    term_floor: TermFloorArgs,
     /// Output format
     #[arg(long, short, value_enum, default_value_t, value_name = "FORMAT")]
     output: Format,
@@ -51,45 +56,35 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     // Dropped after the stores are closed.
     let _kept = KeptOwner::of(&data_dir.path);
     let mut inspected = Inspected::open(&data_dir.path)?;
-    let others: Vec<Report> =
-        args.report.iter().map(|path| Report::read(path)).collect::<Result<_, _>>()?;
+    let others: Vec<_> =
+        args.report.iter().map(|path| report::read(path)).collect::<Result<_, _>>()?;
     if args.apply {
         check_same_skip(args, &inspected)?;
     }
     let members = members(args, &inspected)?;
-    let survivors: Vec<u64> = members.iter().map(|member| member.id).collect();
-    let force = if args.force { Force::Yes } else { Force::No };
-    let membership = apply::membership(&inspected, &members, &others);
-    let plan = Plan::make(&inspected.report, &others, &survivors, force);
-    let plan = if inspected.is_recovered_with(&membership) {
-        plan.map(|plan| plan.with_membership_in(&inspected.report))
-    } else if args.bump_revision > 0 {
-        plan.map(|plan| plan.with_skip(&inspected.report))
-    } else {
-        plan
+    let last_term = Term(inspected.log.report().last_term);
+    let request = RecoveryRequest {
+        survivors: first_membership(&members).nodes,
+        others,
+        force: if args.force { Force::Yes } else { Force::No },
+        first_command: (args.bump_revision > 0)
+            .then(|| Version4::Skip(args.bump_revision).encode()),
+        term_floor: term_floor(last_term, args.term_floor.chosen()),
     };
-    let objection = plan.as_ref().err().map(ToString::to_string);
+    let plan = inspected.log.plan(&request);
+    let objection = plan.as_ref().err().map(text::objection);
     if args.output != Format::Json {
         let inspection =
-            text::inspection(&inspected.report, plan.as_ref(), args.bump_revision, args.apply);
+            text::inspection(inspected.log.report(), plan.as_ref(), args.bump_revision, args.apply);
         output::print_text(&format!("{data_dir}\n{inspection}"))?;
     }
-    let applied = match &plan {
-        Ok(plan) if args.apply => {
-            apply::apply(
-                &data_dir.path,
-                &mut inspected,
-                plan,
-                &members,
-                (membership, args.bump_revision),
-            )?;
-            true
-        }
-        Ok(_) | Err(_) => false,
-    };
+    let applied = args.apply && plan.is_ok();
+    if let (true, Ok(plan)) = (applied, &plan) {
+        inspected.apply(&data_dir.path, plan, &request, &members)?;
+    }
     match args.output {
         Format::Json => {
-            let (report, made) = (&inspected.report, plan.as_ref().ok());
+            let (report, made) = (inspected.log.report(), plan.as_ref().ok());
             let mut printed = json!({ "report": report, "plan": made, "objection": objection, "applied": applied });
             printed["data_dir"] = json!(data_dir.path.display().to_string());
             printed["data_dir_source"] = json!(data_dir.source);
@@ -109,12 +104,12 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     if args.output == Format::Json && args.report.is_empty() && !args.apply {
         return Ok(());
     }
-    plan.map(drop).map_err(|objection| Failure::new(Exit::Config, objection))
+    objection.map_or(Ok(()), |objection| Err(Failure::new(Exit::Config, objection)))
 }
 
 /// What an earlier attempt has appended stays in the log.
 fn check_same_skip(args: &RecoverArgs, inspected: &Inspected) -> Result<(), Failure> {
-    let message = match inspected.pending_skip() {
+    let message = match inspected.log.pending_first_command() {
         Some(true) if args.bump_revision == 0 => {
             "an earlier attempt skips revisions, which cannot be undone: repeat it without `--bump-revision 0`, and \
              upgrade members of release 0.1.1 before you start them"
@@ -134,8 +129,8 @@ fn members(args: &RecoverArgs, inspected: &Inspected) -> Result<Vec<Member>, Fai
         members.sort_by_key(|member| member.id);
         return Ok(members);
     }
-    let node = inspected.report.node;
-    let info = inspected.membership().nodes.get(&NodeId(node)).cloned().unwrap_or_default();
+    let node = inspected.log.report().node;
+    let info = inspected.log.membership().nodes.get(&NodeId(node)).cloned().unwrap_or_default();
     if info.peer_address.is_empty() {
         let message = format!(
             "the log has no addresses of node {node}: name them with --members \

@@ -1,12 +1,10 @@
 //! `raft-server recover`: a cluster that has lost its quorum for good continues with the survivors.
 //!
 //! It works on the data directory of a stopped node. Without `--apply` it changes nothing: it prints
-//! a [`report`](report::Report) of the directory and a [`plan`](plan::Plan) with what may be lost.
+//! a report of the directory and a plan with what may be lost. Both come from [`raft_server_node::recovery`].
 
-mod apply;
 mod args;
 mod inspect;
-mod plan;
 mod report;
 mod text;
 

@@ -2,8 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::plan::{Objection, Part, Plan, list};
-use super::report::Report;
+use raft_server_node::recovery::{Objection, Part, Plan, Report};
 
 /// What is printed after a plan was carried out.
 pub(super) const APPLIED: &str = "\
@@ -29,11 +28,40 @@ pub(super) fn inspection(
                 text.push_str("nothing is changed without --apply");
             }
         }
-        Err(objection) => {
-            let _ = write!(text, "no plan: {objection}");
+        Err(found) => {
+            let _ = write!(text, "no plan: {}", objection(found));
         }
     }
     text
+}
+
+/// An objection, with the flags and commands that resolve it.
+pub(super) fn objection(objection: &Objection) -> String {
+    if let Objection::NotASurvivor(node) = objection {
+        return format!(
+            "--members does not name node {node}, whose data directory this is: name every survivor, or run \
+             this on a node that is to survive"
+        );
+    }
+    if let Objection::NotInspected(node) = objection {
+        return format!(
+            "--members names node {node}, of which there is no report: inspect it first"
+        );
+    }
+    let remedy = if matches!(objection, Objection::Broken { .. }) {
+        ": run `raft-server log mark-fixed --data-dir DIRECTORY` after its cause is fixed"
+    } else if matches!(objection, Objection::QuorumExists { .. }) {
+        " with `raft-server members replace`"
+    } else if matches!(objection, Objection::Behind { .. }) {
+        ", or name it in --members, too"
+    } else {
+        ""
+    };
+    format!("{objection}{remedy}")
+}
+
+fn list(nodes: &[u64]) -> String {
+    Vec::from_iter(nodes.iter().map(ToString::to_string)).join(", ")
 }
 
 fn skip(revisions: u64) -> String {

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use raft_server_client::{Error, SnapshotDownload};
 use raft_server_daemon::terminal::progress::{Progress, Reached};
-use raft_storage::{SnapshotFileWriter, open_snapshot_file};
+use raft_server_node::{BackupError, BackupWriter};
+use raft_storage::open_snapshot_file;
 
 use super::clients;
 use super::cluster_args::ClusterArgs;
@@ -54,7 +55,7 @@ async fn next(download: &mut SnapshotDownload) -> Result<Option<bytes::Bytes>, V
 }
 
 pub(crate) async fn backup(args: BackupArgs) -> Result<Ended, VerbError> {
-    check_directory(&args.directory)?;
+    BackupWriter::check_directory(&args.directory).map_err(|it| unsaved(&args.directory, it))?;
     repeat(interruption, async || backup_once(&args).await).await
 }
 
@@ -109,18 +110,12 @@ async fn compare(
 }
 
 pub(super) fn check_new(path: &Path) -> Result<(), VerbError> {
-    if path.exists() {
-        return Err(file_error(path, &"it exists already: name another file"));
-    }
-    check_directory(path.parent().unwrap_or(path))
+    BackupWriter::check_new(path).map_err(|error| unsaved(path, error))
 }
 
-/// A directory that is missing may be that of a volume which is not mounted: a backup would fill another disk.
-fn check_directory(path: &Path) -> Result<(), VerbError> {
-    if path.as_os_str().is_empty() || path.is_dir() {
-        return Ok(());
-    }
-    Err(file_error(path, &"there is no such directory: create it, or mount its volume"))
+fn unsaved(path: &Path, error: BackupError) -> VerbError {
+    let BackupError::File { path, reason } = error else { return file_error(path, &error) };
+    VerbError::File { path, reason }
 }
 
 pub(super) fn file_error(path: &Path, reason: &dyn std::fmt::Display) -> VerbError {
@@ -132,17 +127,15 @@ async fn write(
     path: &Path,
     cluster: &ClusterArgs,
 ) -> Result<Ended, VerbError> {
-    let failed = |reason: &dyn std::fmt::Display| file_error(path, reason);
-    check_new(path)?;
+    let failed = |error| unsaved(path, error);
     let membership = download.membership().clone();
-    let mut file = SnapshotFileWriter::create(path, download.last(), membership)
-        .map_err(|error| failed(&error))?;
+    let mut file = BackupWriter::create(path, download.last(), membership).map_err(failed)?;
     let mut progress = Progress::new("saving");
     while let Some(part) = next(&mut download).await? {
-        file.write(&part).map_err(|error| failed(&error))?;
+        file.write(&part).map_err(failed)?;
         progress.update(Reached::Bytes(download.offset(), download.size_estimate()));
     }
-    let metadata = file.finish().map_err(|error| failed(&error))?;
+    let metadata = file.finish().map_err(failed)?;
     drop(progress);
     Printer::new(cluster.output).saved(path, &metadata).map_err(VerbError::Print)?;
     Ok(Ended::Done)

@@ -24,6 +24,8 @@ const FORMAT: u32 = 1;
 const NONE: &str = "none";
 /// The fact that a recovery adds.
 const RECOVERED_AT: &str = "recovered_at";
+/// The fact that names the history which a recovery begins.
+const ORIGIN: &str = "origin";
 /// The fact with the addresses of the members.
 const ADDRESSES: &str = "addresses";
 /// Held while a running node changes its record.
@@ -47,6 +49,9 @@ pub struct NodeRecord {
     /// The last entry of the log when the last recovery began. The recovered cluster appends entries
     /// after it. `None` without a recovery, or after one by release 0.1.0.
     pub recovered_at: Option<LogId>,
+    /// The origin of the history that the last recovery began, the same at all its survivors. Identities of other origins
+    /// in the log are void. `None` without a recovery, or after one by a release up to 0.1.2.
+    pub origin: Option<u64>,
     /// The ids in `members` of the configuration at the last start.
     pub members: BTreeSet<NodeId>,
     /// The addresses that these members have in the membership, as far as the configuration has had them. Empty
@@ -92,6 +97,7 @@ impl NodeRecord {
             Some(("bootstrap", bootstrap)),
             Some(("epoch", self.epoch.to_string())),
             recovered_at.map(|last| (RECOVERED_AT, last)),
+            self.origin.map(|origin| (ORIGIN, format!("{origin:016x}"))),
             Some(("members", members.join(" "))),
             (!addresses.is_empty()).then(|| (ADDRESSES, addresses.join(" "))),
         ];
@@ -123,12 +129,10 @@ impl NodeRecord {
     fn parse(record: &IdentityRecord) -> Result<Self, String> {
         let fact = |name| record.fact(name).ok_or_else(|| format!("`{name}` is missing"));
         let wrong = |name: &str, value: &str| format!("`{name} {value}` cannot be read");
+        let number = |name, hex| u64::from_str_radix(hex, 16).map_err(|_| wrong(name, hex));
         let bootstrap = match fact("bootstrap")? {
             NONE => None,
-            hex => {
-                let number = u64::from_str_radix(hex, 16);
-                Some(number.map_err(|_| wrong("bootstrap", hex))?)
-            }
+            hex => Some(number("bootstrap", hex)?),
         };
         let recovered_at = match record.fact(RECOVERED_AT) {
             None => None,
@@ -143,6 +147,7 @@ impl NodeRecord {
             bootstrap,
             epoch: epoch.parse().map_err(|_| wrong("epoch", epoch))?,
             recovered_at,
+            origin: record.fact(ORIGIN).map(|hex| number(ORIGIN, hex)).transpose()?,
             members: ids.collect::<Result<_, _>>().map_err(|_| wrong("members", members))?,
             addresses: addresses.split_whitespace().filter_map(|it| it.parse().ok()).collect(),
         })
@@ -156,7 +161,7 @@ fn log_id(text: &str) -> Option<LogId> {
 }
 
 /// The configuration of a new cluster of these members: every member votes.
-pub(crate) fn first_membership(members: &[Member]) -> Membership {
+pub fn first_membership(members: &[Member]) -> Membership {
     let info = |member: &Member| MemberInfo {
         peer_address: member.peer.clone(),
         client_address: member.client.clone(),
@@ -214,6 +219,7 @@ mod tests {
             bootstrap: Some(0xab),
             epoch: 0,
             recovered_at: None,
+            origin: None,
             members: [1, 2, 3].map(NodeId).into(),
             addresses: Vec::new(),
         }
@@ -225,8 +231,14 @@ mod tests {
         assert_eq!(NodeRecord::read(directory.path()).unwrap(), None);
         let recovered_at = Some(LogId::new(Term(4), LogIndex(17)));
         let addresses = vec!["1=a:1/a:2".parse().unwrap(), "2=[::1]:1/b:2".parse().unwrap()];
-        let recovered =
-            NodeRecord { bootstrap: None, epoch: 3, recovered_at, addresses, ..record() };
+        let recovered = NodeRecord {
+            bootstrap: None,
+            epoch: 3,
+            recovered_at,
+            origin: Some(0xcd),
+            addresses,
+            ..record()
+        };
         for record in [record(), recovered] {
             record.write(directory.path()).unwrap();
             assert_eq!(NodeRecord::read(directory.path()).unwrap(), Some(record));

@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::Path;
 
+use raft_core::Term;
 use raft_core::ports::SnapshotSource;
+use raft_server_node::Origin;
 use raft_server_store::access::LOCKED;
 use raft_server_store::{EtcdSnapshot, EtcdSnapshotError, ImportedSummary};
 use raft_storage::data_directory;
@@ -28,6 +30,7 @@ pub fn import(
     config: &Config,
     file: &Path,
     skipped_revisions: u64,
+    chosen_floor: Option<Term>,
     is_followed: bool,
 ) -> Result<ImportedSummary, Failure> {
     check_empty(&config.data_dir)?;
@@ -64,10 +67,17 @@ pub fn import(
             let users = snapshot.users().map_err(failed)?.users;
             let has_locked = users.iter().any(|user| user.password_hash == LOCKED);
             let locked: &[u8] = if has_locked { b"locked" } else { b"" };
-            let origin = [&snapshot.hash()[..], mark, locked].concat();
-            let fingerprint = imported_fingerprint(&config.members, skipped_revisions, &origin);
-            let beginning =
-                Beginning { last: summary.applied, size_bytes, skipped_revisions, fingerprint };
+            let source = [&snapshot.hash()[..], mark, locked].concat();
+            let fingerprint = imported_fingerprint(&config.members, skipped_revisions, &source);
+            let (last, origin) = (summary.applied, Origin::of(&fingerprint.to_be_bytes()));
+            let beginning = Beginning {
+                last,
+                size_bytes,
+                skipped_revisions,
+                fingerprint,
+                origin,
+                chosen_floor,
+            };
             write(draft, config, &mut state, &beginning).map(|()| summary)
         });
         // Once the draft is published, nothing would remove the scratch files after a crash. What cannot be removed

@@ -32,6 +32,6 @@ pub use open::{
     LOG_DIRECTORY, SNAPSHOT_DIRECTORY, STORE_DIRECTORY, check_data, check_formats,
     wait_until_closed,
 };
-pub use restore::{ClusterIdRule, open_saved, restore, unusable};
+pub use restore::{ClusterIdRule, open_saved, restore, term_floor, unusable};
 pub use run::Server;
 pub use start::{start, start_until_signal};

@@ -205,6 +205,7 @@ pub(super) fn new_record(config: &Config, bootstrap: Option<u64>) -> NodeRecord 
         bootstrap,
         epoch: 0,
         recovered_at: None,
+        origin: None,
         members: config.member_ids(),
         addresses: config.members.clone(),
     }

@@ -5,8 +5,10 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::Path;
 
-use raft_core::ports::{HardState, LogReset, SnapshotReader, SnapshotSource};
-use raft_core::{Entries, LogId, Persist, PersistId, ReadableBytes};
+use raft_core::ports::{SnapshotMetadata, SnapshotReader, SnapshotSource};
+use raft_core::{LogId, ReadableBytes, Term};
+use raft_server_node::Origin;
+use raft_server_node::recovery::{clock_floor, first_change};
 use raft_server_protocol::space;
 use raft_server_store::{CapturedSummary, KvOptions, KvStateMachine};
 use raft_storage::data_directory::{self, DirectoryLock, LOCK_FILE, Stage};
@@ -23,6 +25,7 @@ use crate::data::ownership::{KeptOwner, LOST_AND_FOUND};
 use crate::data::{node_log, ownership};
 use crate::process::exit::{Exit, Failure};
 use crate::terminal::progress::ShownSource;
+use crate::terminal::stderr::note;
 
 /// What etcd has in its data directory. It stays beside the new data: until that is complete, it is what keeps
 /// a node from starting with an empty store.
@@ -39,7 +42,7 @@ pub enum ClusterIdRule {
 
 /// Creates the content of the data directory that the configuration names, which may be the root of a mounted
 /// volume. No node can start there before it is complete. The revisions of the new cluster begin after
-/// `skipped_revisions` further ones. Returns what the snapshot contains.
+/// `skipped_revisions` further ones, and its terms above a [floor](term_floor). Returns what the snapshot contains.
 ///
 /// # Errors
 /// When the data directory holds anything, the snapshot is damaged, or the disk fails.
@@ -48,11 +51,12 @@ pub fn restore(
     file: &Path,
     rule: ClusterIdRule,
     skipped_revisions: u64,
+    chosen_floor: Option<Term>,
 ) -> Result<CapturedSummary, Failure> {
     check_empty(&config.data_dir)?;
     let mut reader = open_saved(file)?;
     // The whole file is verified before anything is written.
-    let size_bytes = reader.metadata().size_bytes;
+    let SnapshotMetadata { last, size_bytes, checksum, .. } = *reader.metadata();
     let mut shown = ShownSource::new("verifying", &mut *reader, size_bytes);
     let summary = CapturedSummary::read(&mut shown).map_err(|failure| unusable(file, &failure))?;
     drop(shown);
@@ -60,8 +64,11 @@ pub fn restore(
     check_space(config, size_bytes)?;
     reader.seek(0).map_err(|error| unusable(file, &error))?;
     let fingerprint = restored_fingerprint(&config.members, skipped_revisions);
-    let last = reader.metadata().last;
-    let beginning = Beginning { last, size_bytes, skipped_revisions, fingerprint };
+    // Members whose logs begin after different states must not follow each other.
+    let shared = [fingerprint, last.term.get(), last.index.get(), size_bytes, checksum.into()];
+    let origin = Origin::of(shared.map(u64::to_be_bytes).as_flattened());
+    let beginning =
+        Beginning { last, size_bytes, skipped_revisions, fingerprint, origin, chosen_floor };
     create(&config.data_dir, |draft| write(draft, config, &mut *reader, &beginning))?;
     Ok(summary)
 }
@@ -74,6 +81,9 @@ pub(super) struct Beginning {
     pub(super) skipped_revisions: u64,
     /// Members with another one refuse this node.
     pub(super) fingerprint: u64,
+    /// The same at all members that begin with this state.
+    pub(super) origin: Origin,
+    pub(super) chosen_floor: Option<Term>,
 }
 
 /// Lets `fill` write a draft, whose directory does not exist yet, and makes that the content of the data directory.
@@ -123,7 +133,8 @@ pub(super) fn write(
     source: &mut dyn SnapshotSource,
     beginning: &Beginning,
 ) -> Result<(), Failure> {
-    let Beginning { last, size_bytes, skipped_revisions, fingerprint } = *beginning;
+    let Beginning { last, size_bytes, skipped_revisions, fingerprint, origin, chosen_floor } =
+        *beginning;
     let mut record = new_record(config, Some(fingerprint));
     record.stage = Stage::Ready;
     let identity = record.identity;
@@ -139,21 +150,20 @@ pub(super) fn write(
     imported.map_err(|failure| Failure::with_sources(Exit::Storage, &failure))?;
     let unwritable = |error| Failure::with_sources(Exit::Storage, &error);
     log.recover().map_err(unwritable)?;
-    log.persist(&[beginning_after(last, config)]).map_err(unwritable)?;
+    let founders = origin.mark(first_membership(&config.members));
+    let first = first_change(last, founders, term_floor(last.term, chosen_floor));
+    log.persist(&[first]).map_err(unwritable)?;
     record.write(directory).map_err(|error| open_failure(&error.into()))
 }
 
-/// The first change of a log that begins after a snapshot. It is the same on every member.
-fn beginning_after(last: LogId, config: &Config) -> Persist {
-    let membership = (last.index, first_membership(&config.members));
-    Persist {
-        id: PersistId(1),
-        hard_state: Some(HardState { term: last.term, voted_for: None, commit: last.index }),
-        reset: Some(LogReset { base: last, membership, keeps_later_entries: false }),
-        truncate_from: None,
-        entries: Entries::new(),
-        broken: None,
+/// The term above which a cluster begins whose data has the term `known`: that of the clock, or the one that the operator has
+/// `chosen` if that is higher. Warns if there is neither.
+pub fn term_floor(known: Term, chosen: Option<Term>) -> Term {
+    let of_clock = clock_floor(known);
+    if let (Err(behind), None) = (of_clock, chosen) {
+        note(format_args!("{behind} (--term-floor)"));
     }
+    of_clock.unwrap_or(known).max(chosen.unwrap_or_default())
 }
 
 /// Locks the data directory against a first start and other restores, and clears it. Either may have filled it

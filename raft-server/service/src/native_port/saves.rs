@@ -8,13 +8,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{SnapshotSource, StorageFailure};
-use raft_server_node::{CapturedState, NodeHandle};
+use raft_server_node::{BackupError, CapturedState, NodeHandle};
 use raft_server_protocol::wire::SnapshotResponse;
 use raft_transport_quic::UdpNetwork;
 use raft_transport_quic::tls::PeerIdentity;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout;
 
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::kv::saves";
+
+/// How long a save waits for a quorum to confirm that the state is current.
+const CONFIRMATION_TIME_MAX: Duration = Duration::from_secs(2);
 /// Bytes of one part.
 pub(super) const PART_BYTES: usize = 1 << 20;
 /// Captured states at a time: each keeps files of the database that it has replaced.
@@ -104,7 +109,7 @@ impl Saves {
         };
         // Removes it from the map if this request is cancelled as well.
         let slot = Slot { saves: self.clone(), id, _held: self.held.subscribe() };
-        match node.capture().await {
+        match capture(node).await {
             Ok(CapturedState { last, membership, source }) => {
                 let size_estimate = source.size_estimate();
                 tokio::spawn(serve(slot, Save { source, checksum: 0 }, requests));
@@ -177,6 +182,20 @@ impl Drop for Slot {
     fn drop(&mut self) {
         self.saves.state().open.remove(&self.id);
     }
+}
+
+/// A state with every acknowledged write. A member without a leader, or one that contradicts its leader, gives the state that
+/// it has: that may be the last copy.
+async fn capture(node: &NodeHandle) -> Result<CapturedState, BackupError> {
+    let backup = node.backup(CONFIRMATION_TIME_MAX).await;
+    let Err(BackupError::NotCurrent(cause)) = &backup else { return backup };
+    // The status renews what is known about the contact.
+    node.status().await;
+    if node.leader_in_contact().is_some() && node.contradiction().is_none() {
+        return backup;
+    }
+    tracing::warn!(target: TARGET, %cause, "saving a state that may lack acknowledged writes");
+    Ok(node.capture().await?)
 }
 
 /// Serves the reads of one captured state, until its end or until no client reads it.

@@ -97,7 +97,7 @@ function arrow(event, nodes) {
 }
 
 function pill(column, role, term) {
-  const [long, short] = role === "down" ? ["no response", "×"] : [`${role} ${term}`, role.slice(0, 1).toUpperCase()];
+  const [long, short] = role === "down" ? ["no response", "×"] : [`${role} ${shortTerm(term)}`, role.slice(0, 1).toUpperCase()];
   const made = element("i", `pill ${roleClass(role)}`, element("span", "long", long), element("span", "short", short));
   return styled(made, { "--at": column });
 }

@@ -7,7 +7,7 @@ const columnsOfAll = 4;
 const columns = [
   ["node", "Node", nodeCell],
   ["role", "Role", roleCell],
-  ["term", "Term", ({ overview }) => [count(overview?.term)]],
+  ["term", "Term", ({ overview }) => [shortTerm(overview?.term)]],
   ["progress", "Replication", progressCell],
   ["committed", "Committed", ({ overview: { log } }) => [count(log.commit_index), note(`applied ${count(log.applied_index)}`)]],
   ["log", "Log", logCell],

@@ -3,6 +3,8 @@ const known = (value) => value !== null && value !== undefined;
 const orDash = (format) => (value) => (known(value) ? format(Number(value)) : "–");
 
 const count = orDash((value) => Math.round(value).toLocaleString("en-US"));
+// A restored cluster has terms of 14 digits, which differ in the last ones.
+const shortTerm = orDash((value) => (value < 100_000 ? count(value) : `…${String(value).slice(-3)}`));
 const counted = (value, one, many) => `${count(value)} ${value === 1 ? one : many}`;
 
 const milliseconds = orDash((value) => {
