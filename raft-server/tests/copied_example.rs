@@ -5,12 +5,14 @@
 use std::path::Path;
 
 use bytes::Bytes;
+use raft_core::ports::PeerAddress;
 use raft_core::{
     ClusterId, Identity, Incarnation, Membership, MembershipChange, NodeId, PromoteWhen,
 };
 use raft_server::typed::{InMemory, TypedMachine};
 use raft_server::{
-    BoxError, Consistency, MembershipInForce, Node, NodeHandle, ProposeError, ReadError,
+    BoxError, Consistency, MembershipInForce, NewCluster, Node, NodeBuilder, NodeHandle,
+    ProposeError, ReadError,
 };
 use raft_server_fixtures::setup::within;
 use raft_storage::{FileLogOptions, FileLogStore, new_identity};
@@ -39,19 +41,18 @@ impl TypedMachine for Counter {
 
 const MEMBERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-async fn start(hub: Hub, directory: &Path, node: NodeId) -> Result<NodeHandle, BoxError> {
+fn builder(hub: Hub, directory: &Path, node: NodeId) -> Result<NodeBuilder, BoxError> {
     // The identity is created with the log and kept there: a node that has lost its disk has another one,
     // and neither votes nor counts until the others admit it.
     let directory = directory.join(node.to_string());
     let (store, identity) =
         FileLogStore::open_node(directory, ClusterId(1), node, FileLogOptions::default())?;
-    let node = Node::builder()
+    Ok(Node::builder()
         .identity(identity, Node::settings())
-        .bootstrap(Membership::of_voters(MEMBERS))
+        .peers(MEMBERS.map(|peer| PeerAddress::new(peer, "")).into())
         .state_machine(InMemory(Counter(0)))
         .store(store)
-        .connect(move |inbox| Ok(hub.join(identity, inbox)));
-    Ok(node.start().await?)
+        .connect(move |inbox| Ok(hub.join(identity, inbox))))
 }
 
 /// The copy above is what the example shows.
@@ -85,7 +86,9 @@ impl Bank {
         let mut nodes = Vec::new();
         for node in MEMBERS {
             create(directory.path(), node, constant);
-            nodes.push(start(hub.clone(), directory.path(), node).await.unwrap());
+            let builder = builder(hub.clone(), directory.path(), node).unwrap();
+            let cluster = NewCluster::empty(Membership::of_voters(MEMBERS));
+            nodes.push(builder.create_cluster(cluster).start().await.unwrap());
         }
         let [first, second, third] = <[NodeHandle; 3]>::try_from(nodes).unwrap();
         first.campaign().await;
@@ -108,7 +111,11 @@ impl Bank {
     }
 
     async fn start(&self, node: u64) -> NodeHandle {
-        start(self.hub.clone(), self.directory.path(), NodeId(node)).await.unwrap()
+        builder(self.hub.clone(), self.directory.path(), NodeId(node))
+            .unwrap()
+            .start()
+            .await
+            .unwrap()
     }
 }
 

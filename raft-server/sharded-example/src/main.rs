@@ -14,7 +14,7 @@ use raft_server_node::BoxError;
 
 use crate::layout::Layout;
 
-const USAGE: &str = "usage: sharded-example [SEED | host DIRECTORY IP_ADDRESS NODE]";
+const USAGE: &str = "usage: sharded-example [SEED | host DIRECTORY IP_ADDRESS NODE [create]]";
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -31,9 +31,13 @@ async fn run(arguments: &[String]) -> Result<(), BoxError> {
     match arguments {
         [] => demo::run(fastrand::u64(..1_000_000)).await,
         [seed] => demo::run(seed.parse().map_err(|_| USAGE)?).await,
-        [command, directory, ip, node] if command == "host" => {
+        [command, directory, ip, node, rest @ ..] if command == "host" => {
             let layout = Layout { directory: directory.into(), ip: ip.parse().map_err(|_| USAGE)? };
-            host::run(&layout, NodeId(node.parse().map_err(|_| USAGE)?)).await
+            let creates = rest == ["create"];
+            if !creates && !rest.is_empty() {
+                return Err(USAGE.into());
+            }
+            host::run(&layout, NodeId(node.parse().map_err(|_| USAGE)?), creates).await
         }
         _ => Err(USAGE.into()),
     }

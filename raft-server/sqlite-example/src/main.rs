@@ -3,16 +3,17 @@
 
 use std::{path::Path, time::Duration, time::UNIX_EPOCH};
 
-use raft_core::{ClusterId, NodeId, ports::PeerAddress};
+use raft_core::{ClusterId, Membership, NodeId, ports::PeerAddress};
 use raft_server::certificates::{node_files, write_cluster};
-use raft_server::{BoxError, Node, StopReason, typed::TypedHandle};
+use raft_server::{BoxError, NewCluster, Node, StopReason, typed::TypedHandle};
 use sqlite_example::{Database, Rows, Value};
 
-const USAGE: &str = "usage: sqlite-example DIRECTORY [NODE ADDRESS_1 ADDRESS_2 ADDRESS_3]";
+const USAGE: &str = "usage: sqlite-example DIRECTORY [NODE ADDRESS_1 ADDRESS_2 ADDRESS_3 [create]]";
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let mut arguments: Vec<String> = std::env::args().skip(1).collect();
+    let creates = arguments.pop_if(|last| last == "create").is_some();
     let nodes = [1, 2, 3].map(NodeId);
     let (root, id, addresses) = match arguments.as_slice() {
         [root] => return Ok(write_cluster(root, ClusterId(0x5971), nodes)?),
@@ -22,7 +23,10 @@ async fn main() -> Result<(), BoxError> {
     let listen = addresses.get(usize::from(id).wrapping_sub(1)).ok_or(USAGE)?.parse()?;
     let founders = nodes.into_iter().zip(addresses).map(|(id, at)| PeerAddress::new(id, at));
     let (data, tls) = (Path::new(root).join(id.to_string()), node_files(root, NodeId(id.into())));
-    let builder = Node::over_quic(&data, &tls, listen, founders, Node::settings())?;
+    let mut builder = Node::over_quic(&data, &tls, listen, founders, Node::settings())?;
+    if creates {
+        builder = builder.create_cluster(NewCluster::empty(Membership::of_voters(nodes)));
+    }
     let node = builder.state_machine(Database::open(&data)?).start().await?;
     let database = TypedHandle::new(node).queries_beside(4, move |it| Database::query(&data, it));
 

@@ -20,9 +20,9 @@ struct Process {
 }
 
 impl Process {
-    fn start(root: &Path, node: usize, addresses: &[String]) -> Result<Self, BoxError> {
+    fn start(root: &Path, node: usize, arguments: &[String]) -> Result<Self, BoxError> {
         let mut command = Command::new(PROGRAM);
-        command.arg(root).arg(node.to_string()).args(addresses);
+        command.arg(root).arg(node.to_string()).args(arguments);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let output = BufReader::new(child.stdout.take().ok_or("no output")?);
         let ((response, responses), (change, changes)) = (channel(), channel());
@@ -65,8 +65,9 @@ fn rows_the_clock_and_the_changes_outlive_a_killed_leader() -> Result<(), BoxErr
     let root = tempfile::tempdir()?;
     assert!(Command::new(PROGRAM).arg(root.path()).status()?.success());
     let addresses = free_addresses::<3>().map(|address| address.to_string());
-    let start = |node| Process::start(root.path(), node, &addresses);
-    let mut nodes = vec![start(1)?, start(2)?, start(3)?];
+    let first = [&addresses[..], &["create".to_owned()]].concat();
+    let create = |node| Process::start(root.path(), node, &first);
+    let mut nodes = vec![create(1)?, create(2)?, create(3)?];
     nodes[0].run("CREATE TABLE IF NOT EXISTS t (a PRIMARY KEY)")?;
     nodes[1].run("REPLACE INTO t VALUES (1)")?;
     assert_eq!(nodes[2].run("SELECT a FROM t")?, "ok [Integer(1)]");
@@ -81,7 +82,7 @@ fn rows_the_clock_and_the_changes_outlive_a_killed_leader() -> Result<(), BoxErr
     nodes[1]
         .run(&format!("SELECT abs((node != {leader}) - 9223372036854775807 - 1) FROM clock"))?;
 
-    let mut restarted = start(leader)?;
+    let mut restarted = Process::start(root.path(), leader, &addresses)?;
     assert_eq!(restarted.run("SELECT a FROM t")?, "ok [Integer(1)][Integer(2)]");
     drop(restarted.child.stdin.take());
     assert!(restarted.child.wait()?.success());

@@ -19,10 +19,15 @@ const START_TIME_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Process(Child);
 
 impl Process {
-    /// Returns when the host serves clients.
-    pub(super) async fn start(layout: &Layout, node: NodeId) -> Result<Self, BoxError> {
+    /// Returns when the host serves clients. `last` are its last arguments.
+    pub(super) async fn start(
+        layout: &Layout,
+        node: NodeId,
+        last: &[&str],
+    ) -> Result<Self, BoxError> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("host").arg(&layout.directory).args([layout.ip.to_string(), node.to_string()]);
+        command.args(last);
         let mut process = Self(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
         let output = BufReader::new(process.0.stdout.take().expect("the output is a pipe"));
         match timeout(START_TIME_MAX, spawn_blocking(|| output.lines().next())).await {

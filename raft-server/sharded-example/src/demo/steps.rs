@@ -27,7 +27,8 @@ pub(crate) async fn run(seed: u64) -> Result<(), BoxError> {
     write_cluster(&directory, ClusterId(0x5ba2d), HOSTS)?;
     let layout = Layout { directory: directory.path().into(), ip: own_loopback_address() };
     let mut client = Client::new(layout.clone(), rng.fork());
-    let mut processes = try_join_all(FOUNDERS.map(|node| Process::start(&layout, node))).await?;
+    let mut processes =
+        try_join_all(FOUNDERS.map(|node| Process::start(&layout, node, &["create"]))).await?;
 
     let mut history = Vec::new();
     for keys in first_shards() {
@@ -66,7 +67,7 @@ async fn change_under_load(
     load.expect_progress(&FOUNDERS).await?;
     say(&format!("split shard {parent}: the keys from {CHILD} on are in shard {child}"));
 
-    processes.push(Process::start(layout, four).await?);
+    processes.push(Process::start(layout, four, &[]).await?);
     client.manage(four, Request::Join(child)).await?;
     client.manage(two, Request::Move { group: child, from: one, to: four }).await?;
     client.manage(one, Request::Destroy(child)).await?;
@@ -78,7 +79,7 @@ async fn change_under_load(
     load.expect_progress(&[one, three, four]).await?;
     say(&format!("killed host {two}; the others serve all these keys"));
 
-    processes.push(Process::start(layout, two).await?);
+    processes.push(Process::start(layout, two, &[]).await?);
     load.expect_progress(&HOSTS).await?;
     say(&format!("restarted host {two}; it serves again"));
     Ok(())

@@ -21,8 +21,8 @@ use crate::protocol::{receive, send};
 const CONNECTIONS_MAX: usize = 256;
 const CLIENT_SILENCE_MAX: Duration = Duration::from_secs(60);
 
-/// Runs until the host fails or the standard input ends.
-pub(crate) async fn run(layout: &Layout, node: NodeId) -> Result<(), BoxError> {
+/// Runs until the host fails or the standard input ends. The first start of a founder `creates` its shards.
+pub(crate) async fn run(layout: &Layout, node: NodeId, creates: bool) -> Result<(), BoxError> {
     if !HOSTS.contains(&node) {
         return Err(format!("there is no host {node}: choose 1 to {}", HOSTS.len()).into());
     }
@@ -39,7 +39,13 @@ pub(crate) async fn run(layout: &Layout, node: NodeId) -> Result<(), BoxError> {
         .sleep_after(Duration::from_millis(500))
         .start()
         .await?;
-    shards::start(&host, node).await?;
+    if !creates {
+        shards::recover(&host).await?;
+    } else if shards::missing(&host, node).is_empty() {
+        return Err(format!("host {node} has no shard to create: start it without `create`").into());
+    } else {
+        shards::start(&host, node).await?;
+    }
     let listener = TcpListener::bind(layout.client_address(node)).await?;
     say(READY);
     tokio::select! {

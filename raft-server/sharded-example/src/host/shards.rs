@@ -9,32 +9,50 @@
 //! child cannot begin if too few members have applied the command itself.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use raft_core::{GroupId, Membership, NodeId};
 use raft_server_groups::{GroupError, GroupHost, Start};
 use raft_server_node::typed::{InMemory, TypedHandle};
-use raft_server_node::{BoxError, Consistency, NodeHandle};
+use raft_server_node::{BoxError, Consistency, NewCluster, NodeHandle};
 use tokio::time::timeout;
 
 use crate::layout::{FOUNDERS, first_shards};
-use crate::shard::{Child, Command, Query, Reply, Shard};
+use crate::shard::{Child, Command, Key, Query, Reply, Shard, group_at};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Recovers the shards in the log. A founder also creates those of the first shards that it has never had.
+/// Starts a new store: a founder creates the first shards. It may be repeated after a crash.
+///
+/// Only an operator asks for it. A host that has lost its disk lacks these shards too, and must join them instead.
 pub(super) async fn start(host: &GroupHost, node: NodeId) -> Result<(), BoxError> {
+    recover(host).await?;
+    let found_empty = |keys| {
+        let new = NewCluster::from_state(Membership::of_voters(FOUNDERS), |it| it.capture());
+        let shard = Shard::empty(keys);
+        create(host, shard.group(), Start::create(new), shard)
+    };
+    try_join_all(missing(host, node).into_iter().map(found_empty)).await?;
+    Ok(())
+}
+
+/// The keys of the first shards that this host is a founder of, and has never had.
+pub(super) fn missing(host: &GroupHost, node: NodeId) -> Vec<Range<Key>> {
+    let groups = host.groups();
+    let is_new = |group| !groups.contains(&group) && !host.is_destroyed(group);
+    first_shards().filter(|keys| FOUNDERS.contains(&node) && is_new(group_at(keys.start))).collect()
+}
+
+/// Starts the shards in the log.
+pub(super) async fn recover(host: &GroupHost) -> Result<(), BoxError> {
     let recovery = host.recover(|_| Ok(InMemory(Shard::default()))).await;
     if let Some((_, error)) = recovery.failed.into_iter().next() {
         return Err(error.into());
     }
     for member in recovery.started.into_iter().filter_map(|group| host.group(group)) {
         spawn_follower(host.clone(), member);
-    }
-    if FOUNDERS.contains(&node) {
-        let found_empty = |keys| found(host, FOUNDERS.into(), Shard::empty(keys));
-        try_join_all(first_shards().map(found_empty)).await?;
     }
     Ok(())
 }
@@ -44,7 +62,8 @@ pub(super) async fn join(host: &GroupHost, group: GroupId) -> Result<(), GroupEr
     create(host, group, Start::join(), Shard::default()).await
 }
 
-async fn found(
+/// A host applies a split again after the loss of its disk. So a child begins implicitly, and yields to an earlier history.
+async fn found_child(
     host: &GroupHost,
     founders: BTreeSet<NodeId>,
     shard: Shard,
@@ -94,7 +113,9 @@ async fn follow_to_next_split(
     if let Reply::Children(children) = parent.read_with(&Query::Children, local).await? {
         for Child { founders, shard } in children {
             if founders.contains(&node) {
-                found(host, founders, shard).await.inspect_err(|error| eprintln!("{error}"))?;
+                found_child(host, founders, shard)
+                    .await
+                    .inspect_err(|error| eprintln!("{error}"))?;
             }
         }
     }
