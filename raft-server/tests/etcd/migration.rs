@@ -77,6 +77,8 @@ fn only_root_saves_a_snapshot_and_a_new_cluster_continues_from_it() {
     assert_eq!([value(2), value(3)], [bytes("1"), bytes("2")]);
     assert_eq!(call("lease/revoke", json!({ "ID": 7 }))["header"]["revision"], "4");
     assert_eq!(value(4), Value::Null);
+    let term = call("kv/range", json!({ "key": bytes("a") }))["header"]["raft_term"].clone();
+    assert!(term.as_str().unwrap().parse::<u64>().unwrap() > 1 << 40, "{term} is below the floor");
 }
 
 #[test]
