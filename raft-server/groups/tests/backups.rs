@@ -51,6 +51,7 @@ async fn group_that_has_lost_its_quorum_continues_from_a_survivor() {
     write(&hosts[0], 1, "a").await;
     member(&hosts[0], 1).compact().await.unwrap();
     hosts[2].destroy(GROUP).await.unwrap();
+    // Host 3 may have led. However this ends, there is another leader then.
     member(&hosts[0], 1).transfer_leadership_within(Some(1.into()), PATIENCE).await.ok();
     write(&hosts[0], 1, "b").await;
     hosts[1].destroy(GROUP).await.unwrap();

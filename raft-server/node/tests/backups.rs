@@ -200,6 +200,8 @@ async fn node_without_the_data_of_its_cluster_is_not_captured() {
     one.propose_within(bytes("b"), WAIT_MAX).await.unwrap();
     let mut membership = one.membership();
     within(membership.wait_for(|it| it.membership.incarnation(NodeId(2)).is_some())).await.unwrap();
+    // Node 1 refuses another incarnation once that membership is committed.
+    one.propose_within(bytes("c"), WAIT_MAX).await.unwrap();
     two.shutdown().await;
 
     let wiped = found("wiped", 2).start().await.unwrap();
