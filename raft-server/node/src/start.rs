@@ -257,13 +257,13 @@ impl Starter {
                 let is_first = |applied| applied == LogId::FIRST_STATE.index;
                 let mut applied = state_machine.applied();
                 let mut is_doubtful = applied.as_ref().is_ok_and(|&applied| is_first(applied));
-                if let Ok(FirstStateRequest { open, membership, installed }) = first_state.await {
+                if let Ok(FirstStateRequest { state, installed }) = first_state.await {
                     is_doubtful = false;
                     let before = std::mem::replace(&mut applied, Ok(LogId::FIRST_STATE.index));
                     let _ = installed.send(before.map_err(StartError::from).and_then(|before| {
                         let snapshots =
                             snapshots.as_deref().ok_or(StartError::Missing(SNAPSHOTS))?;
-                        snapshots.install_first_state(open, membership, before, &mut *state_machine)
+                        snapshots.install_first_state(state, before, &mut *state_machine)
                     }));
                 }
                 // Without the log the start has failed or was cancelled.

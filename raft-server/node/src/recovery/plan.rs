@@ -13,23 +13,25 @@ pub(super) const TERMS_SKIPPED: u64 = 1_000_000;
 
 /// What a recovery does with one data directory, and what may be lost.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
-pub(super) struct Plan {
-    pub(super) part: Part,
+#[non_exhaustive]
+pub struct Plan {
+    /// What happens to its log.
+    pub part: Part,
     /// The epoch of the recovered cluster: nodes of earlier ones are refused.
-    pub(super) epoch: u64,
+    pub epoch: u64,
     /// The voters of the recovered cluster.
-    pub(super) members: Vec<u64>,
+    pub members: Vec<u64>,
     /// Entries that become committed and of which this node does not know whether they are: the
     /// first and the last. Their commands take effect, although their callers may have no response.
-    pub(super) uncertain: Option<(u64, u64)>,
+    pub uncertain: Option<(u64, u64)>,
     /// Voters without a report. They may hold later entries, also acknowledged ones: those are lost.
-    pub(super) not_inspected: Vec<u64>,
+    pub not_inspected: Vec<u64>,
 }
 
 /// What happens to the log of this node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Part {
+pub enum Part {
     /// It is the most up to date: the new membership is appended to it.
     Leads {
         /// The index of the membership's entry.
@@ -44,40 +46,69 @@ pub(super) enum Part {
     },
 }
 
-/// Why no plan is made. `--force` overrides some of them.
+/// Why no plan is made. [`Force::Yes`] overrides some of them.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub(super) enum Objection {
+#[non_exhaustive]
+pub enum Objection {
+    /// The log has no membership.
     #[error("the log names no members: this node was never part of a running cluster")]
     NoMembership,
-    #[error(
-        "the log is marked broken ({reason}): run `raft-server log mark-fixed --data-dir DIRECTORY` \
-         after its cause is fixed"
-    )]
-    Broken { reason: String },
+    /// The log has a broken mark.
+    #[error("the log is marked broken ({reason})")]
+    Broken {
+        /// The entry and the failure.
+        reason: String,
+    },
+    /// A report is of another cluster.
     #[error("the report of node {node} is of cluster {cluster}, this directory is of {own}")]
-    OtherCluster { node: u64, cluster: String, own: String },
+    OtherCluster {
+        /// Its node.
+        node: u64,
+        /// Its cluster.
+        cluster: String,
+        /// The cluster of this node.
+        own: String,
+    },
+    /// There are two reports of this node.
     #[error("there are two reports of node {0}; give one for each other node")]
     Repeated(u64),
-    #[error(
-        "--members does not name node {0}, whose data directory this is: name every survivor, or run \
-         this on a node that is to survive"
-    )]
+    /// The survivors lack the node whose log this is.
+    #[error("node {0}, whose log this is, is not among the survivors")]
     NotASurvivor(u64),
-    #[error("--members names node {0}, of which there is no report: inspect it first")]
+    /// This survivor has no report.
+    #[error("there is no report of the survivor {0}: inspect it first")]
     NotInspected(u64),
+    /// The cluster needs no recovery. It can be overridden.
     #[error(
         "{} of {voter_count} voters have their data (nodes {}): that is a majority; start them \
-         instead, and replace the others with `raft-server members replace`",
+         instead, and replace the others",
         .present.len(),
         list(.present)
     )]
-    QuorumExists { present: Vec<u64>, voter_count: usize },
+    QuorumExists {
+        /// The voters that have their data.
+        present: Vec<u64>,
+        /// The number of all voters.
+        voter_count: usize,
+    },
+    /// A node that is not to survive has entries that all survivors lack. It can be overridden.
     #[error(
         "node {node} has a more up-to-date log: it ends in entry {index} of term {term}, this one in \
-         entry {own_index} of term {own_term}; entries would be lost; recover node {node}, or name \
-         it in --members, too"
+         entry {own_index} of term {own_term}; entries would be lost; recover node {node}"
     )]
-    Behind { node: u64, index: u64, term: u64, own_index: u64, own_term: u64 },
+    Behind {
+        /// That node.
+        node: u64,
+        /// The index of its last entry.
+        index: u64,
+        /// The term of that entry.
+        term: u64,
+        /// The index of the last entry of this node.
+        own_index: u64,
+        /// The term of that entry.
+        own_term: u64,
+    },
+    /// An earlier attempt has appended a membership with these voters, and this node is to follow another one.
     #[error(
         "an earlier attempt has given this node other voters ({}), so it would form a cluster of its \
          own: do not start it, and keep its directory; recover the other survivors without it, then \
@@ -88,7 +119,7 @@ pub(super) enum Objection {
 }
 
 impl Objection {
-    /// Whether `--force` overrides it: the plan is valid, but loses more than another one would.
+    /// Whether it can be overridden: the plan is valid, but loses more than another one would.
     const fn can_be_overridden(&self) -> bool {
         match self {
             Self::QuorumExists { .. } | Self::Behind { .. } => true,
@@ -105,8 +136,10 @@ impl Objection {
 
 /// Whether objections that can be overridden are.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Force {
+pub enum Force {
+    /// They prevent the recovery.
     No,
+    /// The recovery takes place.
     Yes,
 }
 
@@ -141,20 +174,18 @@ impl Plan {
         let all = || others.iter().chain([own]);
         // A repeated recovery gives the epoch of the first attempt, whichever survivors had it.
         let epoch = if others_have_started(own, others, &members) {
-            own.epoch_in_operation() + 1
+            own.epoch_in_operation().saturating_add(1)
         } else {
-            all().map(Report::epoch_in_operation).max().unwrap_or(0) + 1
+            all().map(Report::epoch_in_operation).max().unwrap_or(0).saturating_add(1)
         };
-        let term = all().map(|report| report.term).max().unwrap_or(0) + TERMS_SKIPPED;
+        let term = all().map(|report| report.term).max().unwrap_or(0).saturating_add(TERMS_SKIPPED);
         let leader = all()
             .filter(|report| members.contains(&report.node))
             .max_by_key(|report| (report.last(), report.node))
             .map_or(own.node, |report| report.node);
         let part = if leader == own.node {
             Part::Leads { index: own.last_index + 1, term }
-        } else if own.pending.is_some_and(|pending| pending.has_membership)
-            && voters(own) != members
-        {
+        } else if own.has_appended() && voters(own) != members {
             return Err(Objection::OtherVoters(own.voters.clone()));
         } else {
             Part::Follows { node: leader }
@@ -165,11 +196,18 @@ impl Plan {
         Ok(Self { part, epoch, members: members.into_iter().collect(), uncertain, not_inspected })
     }
 
-    /// The plan with a command before the membership that skips revisions, unless an earlier attempt has appended
-    /// to the log.
-    pub(super) fn with_skip(self, own: &Report) -> Self {
+    /// The plan with a term of at least `floor`.
+    pub(super) fn with_term_floor(mut self, floor: u64) -> Self {
+        if let Part::Leads { term, .. } = &mut self.part {
+            *term = floor.max(*term);
+        }
+        self
+    }
+
+    /// The plan with a command before the membership, unless an earlier attempt has appended to the log.
+    pub(super) fn with_first_command(self, own: &Report) -> Self {
         match self.part {
-            Part::Leads { index, term } if !own.pending.is_some_and(|it| it.has_membership) => {
+            Part::Leads { index, term } if !own.has_appended() => {
                 Self { part: Part::Leads { index: index + 1, term }, ..self }
             }
             Part::Leads { .. } | Part::Follows { .. } => self,
@@ -210,7 +248,7 @@ fn voters(own: &Report) -> BTreeSet<u64> {
 /// A majority of each set of voters has its data, and would elect a leader: nodes of different epochs
 /// refuse each other. A recovery that has appended its membership may be repeated.
 fn quorum_exists(own: &Report, others: &[Report]) -> Option<Objection> {
-    if own.pending.is_some_and(|pending| pending.has_membership) {
+    if own.has_appended() {
         return None;
     }
     // A recovered cluster had a leader, so that a majority is of its epoch: earlier reports are outdated.
@@ -235,7 +273,7 @@ fn quorum_exists(own: &Report, others: &[Report]) -> Option<Objection> {
 /// Whether the cluster of this very recovery has started without this node. Its members refuse to be
 /// recovered again, so this node has to join their epoch.
 fn others_have_started(own: &Report, others: &[Report], members: &BTreeSet<u64>) -> bool {
-    let epoch = own.epoch_in_operation() + 1;
+    let epoch = own.epoch_in_operation().saturating_add(1);
     let has_epoch = |report: &&Report| report.epoch == epoch && members.contains(&report.node);
     let is_majority = others.iter().chain([own]).filter(has_epoch).count() > members.len() / 2;
     others.iter().filter(has_epoch).any(|other| {
@@ -259,7 +297,7 @@ fn behind(own: &Report, others: &[Report], members: &BTreeSet<u64>) -> Option<Ob
     })
 }
 
-pub(super) fn list(nodes: &[u64]) -> String {
+fn list(nodes: &[u64]) -> String {
     let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     nodes.join(", ")
 }
@@ -272,7 +310,7 @@ mod tests {
     /// The report of a voter of three whose log ends in this entry.
     fn report(node: u64, last_term: u64, last_index: u64) -> Report {
         Report {
-            format: Report::format(),
+            format: Report::FORMAT,
             cluster: "07".to_owned(),
             node,
             incarnation: node,
@@ -389,7 +427,7 @@ mod tests {
         }
     }
 
-    /// The operator has forgotten `--members`. The log of a follower stays as it is, so it would elect itself.
+    /// The operator has not named the survivors. The log of a follower stays as it is, so it would elect itself.
     #[test]
     fn survivor_that_was_recovered_alone_follows_no_other() {
         let pending = Some(PendingRecovery { epoch_before: 0, has_membership: true });
