@@ -102,6 +102,7 @@ mod source_io;
 mod start;
 mod threads;
 pub mod typed;
+mod volume;
 
 pub use builder::{Node, NodeBuilder};
 pub use capture::CapturedState;
@@ -131,3 +132,4 @@ pub use recordings::{Moment, RecordingOptions, SavedRecording};
 pub use snapshot_error::{RestoreError, SnapshotRequestError, TooLittleSpace};
 pub use snapshots::SnapshotOptions;
 pub use source_io::{SourceReader, WrittenSource};
+pub use volume::Volume;

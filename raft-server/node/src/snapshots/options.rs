@@ -1,6 +1,7 @@
 //! What an embedder chooses about snapshots.
 
 use std::num::NonZeroU64;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fmt, io};
 
@@ -8,6 +9,7 @@ use raft_core::ports::SnapshotStore;
 
 use crate::disk_budget::DiskBudget;
 use crate::snapshot_error::TooLittleSpace;
+use crate::volume::Volume;
 
 /// Where a node keeps its snapshots, and what they may use.
 ///
@@ -58,6 +60,15 @@ impl SnapshotOptions {
     ) -> Self {
         self.disk = Some(DiskBudget::new(reserve_bytes, free_bytes));
         self
+    }
+
+    /// As [`disk`](Self::disk), for the file system that holds `directory`, with the reserve that
+    /// [fits its size](Volume::reserve_bytes). Has no effect if that size cannot be read.
+    #[must_use]
+    pub fn disk_of(self, directory: impl Into<PathBuf>) -> Self {
+        let directory = directory.into();
+        let Ok(volume) = Volume::of(&directory) else { return self };
+        self.disk(volume.reserve_bytes(), move || Ok(Volume::of(&directory)?.free_bytes))
     }
 
     /// Checks that this many bytes can be written, and that the reserve stays free.
