@@ -10,7 +10,7 @@ use raft_core::{GroupId, MemberInfo, MembershipChange, NodeId};
 use raft_server_groups::{
     Finding, GroupError, GroupHost, HostEvent, HostLimits, HostStartError, Start,
 };
-use raft_server_node::{Moment, NodeHandle, StopReason};
+use raft_server_node::{ChangeMembershipError, Moment, NodeHandle, StopReason};
 use raft_storage::shared_log::HOST_GROUP;
 use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStores, MemLogStore};
 use raft_transport_mem::Hub;
@@ -236,4 +236,18 @@ fn runtime_that_is_dropped_stops_thousands_of_groups_that_wait_to_campaign() {
         |it: &NodeHandle| matches!(it.stopped().now_or_never(), Some(StopReason::RuntimeEnded));
     assert!(members.iter().all(has_stopped));
     assert!(matches!(host.stopped().now_or_never(), Some(StopReason::RuntimeEnded)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn group_that_sleeps_keeps_the_voter_that_its_quorum_needs() {
+    let hosts = three_hosts(&Hub::new(), |builder| builder.sleep_after(Duration::ZERO)).await;
+    create(&hosts, 0..1).await;
+    write(&hosts[0], 0, "a").await;
+    hosts[2].shutdown().await;
+    read(&hosts[0], 0).await;
+    until("it sleeps", || hosts[0].status().asleep == 1).await;
+    let refused = member(&hosts[0], 0).remove_member(NodeId(2), PATIENCE).await;
+    assert!(matches!(refused, Err(ChangeMembershipError::QuorumAtRisk(_))), "{refused:?}");
+    member(&hosts[0], 0).remove_member(NodeId(3), PATIENCE).await.unwrap();
+    write(&hosts[1], 0, "c").await;
 }

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use raft_core::ports::{QueryError, StorageFailure, StoreError};
 use raft_core::{
-    ConfigError, Contradiction, HaltReason, LogId, LogIndex, NodeId, RecoveryError, Refusal, Term,
-    TransferFailure,
+    ConfigError, Contradiction, HaltReason, LogId, LogIndex, MembershipRefusal, NodeId,
+    RecoveryError, Refusal, Term, TransferFailure,
 };
 
 use crate::encoding::EncodingError;
@@ -180,8 +180,8 @@ pub enum StreamError {
 #[non_exhaustive]
 pub enum ChangeMembershipError {
     /// The membership is not changed by this request; the refusal states what to do.
-    #[error(transparent)]
-    Refused(#[from] Refusal),
+    #[error("{}", refusal_of_change(.0))]
+    Refused(Refusal),
     /// The leader changed, stopped or did not respond in time: the change may take effect, also later.
     /// With the same `if_version` a retry is safe.
     #[error(
@@ -194,6 +194,36 @@ pub enum ChangeMembershipError {
     /// The node shuts down or has stopped.
     #[error("the node has stopped")]
     Stopped,
+    /// The membership is not changed by this request, because the cluster would stop.
+    #[error(transparent)]
+    QuorumAtRisk(QuorumAtRisk),
+}
+
+impl From<Refusal> for ChangeMembershipError {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+/// The voters that a change would leave, of which no quorum responds.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error, serde::Serialize, serde::Deserialize)]
+#[error(
+    "{} the cluster would stop: it needs {} of the other {voters} voters, and node {checked_by} gets no response from {}; \
+     repair or remove that first",
+    if leaving.is_empty() { "with this change".to_owned() } else { format!("without the vote of {}", named(leaving)) },
+    voters / 2 + 1,
+    named(silent)
+)]
+#[non_exhaustive]
+pub struct QuorumAtRisk {
+    /// The node that has asked the voters.
+    pub checked_by: NodeId,
+    /// The members that would lose their votes.
+    pub leaving: Vec<NodeId>,
+    /// The number of voters after the change.
+    pub voters: usize,
+    /// The voters after the change that have not responded.
+    pub silent: Vec<NodeId>,
 }
 
 /// Why a node did not start. No thread of it runs, and its ports are dropped.
@@ -351,4 +381,20 @@ fn extent(first: LogIndex, last: LogIndex) -> String {
     } else {
         format!("is compacted up to entry {last}")
     }
+}
+
+/// The core recommends a promotion that waits, which the caller may have requested.
+fn refusal_of_change(refusal: &Refusal) -> String {
+    let Refusal::Membership(MembershipRefusal::Lagging { node, match_index, last_index }) = refusal
+    else {
+        return refusal.to_string();
+    };
+    format!(
+        "learner {node} has acknowledged entry {match_index} of {last_index}, and is behind or does not respond; it \
+         stays a learner: check that it runs and is connected, and try again"
+    )
+}
+
+fn named(nodes: &[NodeId]) -> String {
+    nodes.iter().map(|node| format!("node {node}")).collect::<Vec<_>>().join(" and ")
 }

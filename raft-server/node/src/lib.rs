@@ -108,8 +108,8 @@ pub use builder::{Node, NodeBuilder};
 pub use capture::CapturedState;
 pub use consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
 pub use error::{
-    BoxError, ChangeMembershipError, ProposeError, ReadError, StartError, StopReason, StreamError,
-    TransferError, WaitError,
+    BoxError, ChangeMembershipError, ProposeError, QuorumAtRisk, ReadError, StartError, StopReason,
+    StreamError, TransferError, WaitError,
 };
 pub use handle::{CommandStream, Leading, NodeHandle, RecordingError};
 pub use host::{NodeTask, NodeThread, SimulatedHost};

@@ -188,8 +188,11 @@ impl Operator {
             let time_max = Self::FORWARDING_TIME_MAX;
             Ok(node.change_membership_within(change.clone(), if_version, time_max).await)
         } else {
-            timeout(Self::RESPONSE_TIME_MAX, leader.change_membership(change.clone(), if_version))
-                .await
+            timeout(
+                Self::RESPONSE_TIME_MAX,
+                leader.force_membership_change(change.clone(), if_version),
+            )
+            .await
         };
         self.count_inputs(|inputs| match &changed {
             Ok(Ok(_)) => inputs.change_committed += 1,

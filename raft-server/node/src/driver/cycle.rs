@@ -157,9 +157,10 @@ impl Driver {
     /// Waits until the mailbox has content or the core's deadline has passed.
     async fn receive(&mut self) {
         let others = [self.requests.deadline(), self.peers.deadline(), self.next_batch.deadline()];
+        let others = others.into_iter().chain([self.forwarding.deadline()]);
         let of_core =
             if self.is_resting() { Timestamp(u64::MAX) } else { self.pauses.deadline(&self.core) };
-        let deadline = self.clock.instant(others.into_iter().flatten().fold(of_core, Ord::min));
+        let deadline = self.clock.instant(others.flatten().fold(of_core, Ord::min));
         self.timer.set(self.drain_deadline.map_or(deadline, |drain| drain.min(deadline)));
         if self.schedule.is_some() && (self.timer.is_elapsed() || self.shared.mailbox.has_content())
         {
@@ -203,7 +204,7 @@ impl Driver {
         self.step_completions(&mut arrivals);
         self.step_snapshots(&mut arrivals);
         self.step_messages(&mut arrivals);
-        self.forwarding.take(&mut arrivals, &self.core, &*self.transport);
+        self.forwarding.take(&mut arrivals, self.now, &self.core, &*self.transport);
         self.digests.take(&mut arrivals, self.now, &self.core, &*self.transport);
         self.snapshots.on_files_messages(&mut arrivals.files_messages, self.now, &*self.transport);
         self.step_requests(&mut arrivals);
@@ -343,6 +344,7 @@ impl Driver {
         for message in arrivals.messages.drain(..) {
             // A snapshot is installed once this host holds its data: `SnapshotReport::Received`.
             if !matches!(message.body(), Body::InstallSnapshot(_)) {
+                self.forwarding.on_message(&message, &self.core);
                 self.step(Input::Message(message));
             }
         }

@@ -1,6 +1,7 @@
 //! Transfers and changes of the membership that any node accepts, on their way to the leader and back.
 //!
-//! A request is sent once. The handle decides whether to make it again (`handle/retries`).
+//! A request is sent once, and again in the earlier form if the leader does not know its form. The handle decides whether
+//! to make it again (`handle/retries`). Every change that is not forced passes a [`QuorumGuard`].
 
 use std::hash::{BuildHasher, RandomState};
 use std::mem;
@@ -8,12 +9,13 @@ use std::sync::Arc;
 
 use raft_core::ports::{NotSent, Transport};
 use raft_core::{
-    Budget, Identity, Incarnation, LogIndex, MembershipRefusal, Node, NodeId, Refusal, RoleKind,
-    Term,
+    Budget, Identity, Incarnation, LogIndex, MembershipRefusal, Message, Node, NodeId, Refusal,
+    RoleKind, Term, Timestamp,
 };
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::oneshot::{self, Receiver, Sender};
 
+use super::quorum_guard::{Held, QuorumGuard};
 use crate::error::{ChangeMembershipError, TransferError};
 use crate::mailbox::arrivals::Arrivals;
 use crate::mailbox::host_message::{ForwardId, HostMessage, LeaderRequest, LeaderResponse};
@@ -34,6 +36,7 @@ pub(super) struct Forwarding {
     next_id: u64,
     sent: Vec<Sent>,
     served: Vec<(Origin, Served)>,
+    guard: QuorumGuard,
     /// Whether the node shuts down, and serves no further requests.
     is_draining: bool,
     services: Arc<ServiceMessages>,
@@ -42,7 +45,7 @@ pub(super) struct Forwarding {
 struct Sent {
     id: ForwardId,
     leader: NodeId,
-    outcome: Sender<LeaderResponse>,
+    queued: QueuedLeaderRequest,
 }
 
 /// Who receives a response.
@@ -60,41 +63,35 @@ enum Served {
 impl Forwarding {
     pub(super) fn new(own: Identity, services: Arc<ServiceMessages>) -> Self {
         let next_id = RandomState::new().hash_one(own.node);
-        Self { own, next_id, sent: Vec::new(), served: Vec::new(), is_draining: false, services }
+        let (sent, served, guard) = Default::default();
+        Self { own, next_id, sent, served, guard, is_draining: false, services }
     }
 
-    /// Takes the requests of callers and the messages of hosts. What this node is to carry out becomes a
-    /// transfer or a change in `arrivals`.
-    pub(super) fn take(&mut self, arrivals: &mut Arrivals, core: &Node, transport: &dyn Transport) {
+    /// Takes the requests of callers and the messages of hosts. What this node is to carry out now is a transfer or a
+    /// change in `arrivals` afterwards.
+    pub(super) fn take(
+        &mut self,
+        arrivals: &mut Arrivals,
+        now: Timestamp,
+        core: &Node,
+        transport: &dyn Transport,
+    ) {
         self.is_draining |= arrivals.shutdown;
-        for queued in mem::take(&mut arrivals.leader_requests) {
-            match core.leader() {
-                _ if queued.outcome.is_closed() => {}
-                Some(leader) if leader != self.own.node => {
-                    self.send(queued, leader, core.term(), transport)
-                }
-                Some(_) | None => {
-                    self.serve(queued.request, Origin::Caller(queued.outcome), arrivals)
-                }
-            }
-        }
+        let mut passed = Vec::new();
         for (from, payload) in mem::take(&mut arrivals.host_messages) {
             match HostMessage::decode(&payload) {
                 Ok(HostMessage::Request { id, term, incarnation, request }) => {
                     let origin = Origin::Peer(from, id);
                     match self.refusal(core, from, incarnation, term) {
-                        Some(refusal) => {
+                        Some(refusal) if request != LeaderRequest::Ping => {
                             origin.respond(LeaderResponse::Refused(refusal), transport)
                         }
-                        None => self.serve(request, origin, arrivals),
+                        Some(_) | None => self.serve(request, origin, arrivals, transport),
                     }
                 }
                 Ok(HostMessage::Response { id, response }) => {
-                    for sent in
-                        self.sent.extract_if(.., |sent| (sent.id, sent.leader) == (id, from))
-                    {
-                        let _ = sent.outcome.send(response);
-                    }
+                    self.guard.on_response((from, id), &response, core);
+                    passed.extend(self.on_response((from, id), response, (core, now)));
                 }
                 Ok(HostMessage::Service(payload)) => self.services.deliver(from, payload.into()),
                 Ok(HostMessage::Digests(digests)) => arrivals.peer_digests.push((from, digests)),
@@ -107,6 +104,39 @@ impl Forwarding {
                 }
             }
         }
+        for queued in mem::take(&mut arrivals.leader_requests) {
+            self.route(queued, arrivals, core, transport);
+        }
+        for queued in mem::take(&mut arrivals.membership_changes) {
+            if queued.is_forced {
+                passed.push(Held::Own(queued));
+            } else {
+                let (id, change) = (self.new_id(), queued.change.clone());
+                passed.extend(self.guard.hold(id, change, Held::Own(queued), (core, now)));
+            }
+        }
+        for held in passed.into_iter().chain(self.guard.release(core, now, transport)) {
+            match held {
+                Held::Own(queued) => arrivals.membership_changes.push(queued),
+                Held::ForLeader(queued) => match core.leader().filter(|it| *it != self.own.node) {
+                    Some(leader) => self.send(queued, leader, core.term(), transport),
+                    None => drop(queued.outcome.send(LeaderResponse::Refused(Refusal::NoLeader))),
+                },
+            }
+        }
+        if self.is_draining {
+            self.guard.refuse_all();
+        }
+    }
+
+    /// The core is about to get this message.
+    pub(super) fn on_message(&mut self, message: &Message, core: &Node) {
+        self.guard.on_message(message, core);
+    }
+
+    /// When [`take`](Self::take) has to be called again although nothing happens.
+    pub(super) fn deadline(&self) -> Option<Timestamp> {
+        self.guard.deadline()
     }
 
     /// Responds to the served requests that have ended.
@@ -119,9 +149,61 @@ impl Forwarding {
             match response {
                 Ok(response) => origin.respond(response, transport),
                 Err(TryRecvError::Closed) => origin.respond(LeaderResponse::Unknown, transport),
+                // The guard drops a change for which nobody waits.
+                Err(TryRecvError::Empty) if origin.is_cancelled() => {}
                 Err(TryRecvError::Empty) => self.served.push((origin, served)),
             }
         }
+    }
+
+    fn route(
+        &mut self,
+        queued: QueuedLeaderRequest,
+        arrivals: &mut Arrivals,
+        core: &Node,
+        transport: &dyn Transport,
+    ) {
+        match core.leader() {
+            _ if queued.outcome.is_closed() => {}
+            Some(leader) if leader != self.own.node => {
+                self.send(queued, leader, core.term(), transport)
+            }
+            Some(_) | None => {
+                self.serve(queued.request, Origin::Caller(queued.outcome), arrivals, transport)
+            }
+        }
+    }
+
+    /// Completes a request that was sent. Returns a change that is to be sent again now, in the earlier form.
+    fn on_response(
+        &mut self,
+        (from, id): (NodeId, ForwardId),
+        response: LeaderResponse,
+        core_now: (&Node, Timestamp),
+    ) -> Option<Held> {
+        let position = self.sent.iter().position(|sent| (sent.id, sent.leader) == (id, from))?;
+        let QueuedLeaderRequest { request, outcome } = self.sent.remove(position).queued;
+        let is_forced = matches!(request, LeaderRequest::ForcedChange { .. });
+        if let LeaderRequest::GuardedChange { change, if_version }
+        | LeaderRequest::ForcedChange { change, if_version } = request
+            && response == LeaderResponse::Unsupported
+        {
+            let request = LeaderRequest::ChangeMembership { change: change.clone(), if_version };
+            let held = Held::ForLeader(QueuedLeaderRequest { request, outcome });
+            let id = self.new_id();
+            return if is_forced {
+                Some(held)
+            } else {
+                self.guard.hold(id, change, held, core_now)
+            };
+        }
+        let _ = outcome.send(response);
+        None
+    }
+
+    const fn new_id(&mut self) -> ForwardId {
+        self.next_id = self.next_id.wrapping_add(1);
+        self.next_id.to_be_bytes()
     }
 
     fn send(
@@ -131,38 +213,46 @@ impl Forwarding {
         term: Term,
         transport: &dyn Transport,
     ) {
-        let QueuedLeaderRequest { request, outcome } = queued;
-        self.sent.retain(|sent| !sent.outcome.is_closed());
+        self.sent.retain(|sent| !sent.queued.outcome.is_closed());
         if self.sent.len() >= SENT_MAX {
-            let _ = outcome.send(LeaderResponse::Refused(busy(Budget::QueuedChanges)));
+            let _ = queued.outcome.send(LeaderResponse::Refused(busy(Budget::QueuedChanges)));
             return;
         }
-        self.next_id = self.next_id.wrapping_add(1);
-        let (id, incarnation) = (self.next_id.to_be_bytes(), self.own.incarnation);
+        let (id, incarnation, request) =
+            (self.new_id(), self.own.incarnation, queued.request.clone());
         let message = HostMessage::Request { id, term, incarnation, request };
         let response = match transport.send_to_host(leader, message.encode()) {
-            Ok(()) => return self.sent.push(Sent { id, leader, outcome }),
+            Ok(()) => return self.sent.push(Sent { id, leader, queued }),
             Err(NotSent::Unsupported) => LeaderResponse::Unsupported,
             Err(NotSent::Unreachable) => LeaderResponse::Refused(Refusal::NoLeader),
         };
-        let _ = outcome.send(response);
+        let _ = queued.outcome.send(response);
     }
 
-    fn serve(&mut self, request: LeaderRequest, origin: Origin, arrivals: &mut Arrivals) {
+    fn serve(
+        &mut self,
+        request: LeaderRequest,
+        origin: Origin,
+        arrivals: &mut Arrivals,
+        transport: &dyn Transport,
+    ) {
+        let is_forced = matches!(request, LeaderRequest::ForcedChange { .. });
         let served = match request {
             LeaderRequest::Transfer { to } => {
                 let (outcome, receiver) = oneshot::channel();
                 arrivals.transfers.push(QueuedTransfer { to, outcome });
                 Served::Transfer(receiver)
             }
-            LeaderRequest::ChangeMembership { change, if_version } => {
+            LeaderRequest::ChangeMembership { change, if_version }
+            | LeaderRequest::GuardedChange { change, if_version }
+            | LeaderRequest::ForcedChange { change, if_version } => {
                 let (outcome, receiver) = oneshot::channel();
-                arrivals.membership_changes.push(QueuedMembershipChange {
-                    change,
-                    if_version,
-                    outcome,
-                });
+                let queued = QueuedMembershipChange { change, if_version, is_forced, outcome };
+                arrivals.membership_changes.push(queued);
                 Served::Change(receiver)
+            }
+            LeaderRequest::Ping => {
+                return origin.respond(LeaderResponse::Present(self.own.incarnation), transport);
             }
         };
         self.served.push((origin, served));
@@ -188,6 +278,10 @@ impl Forwarding {
 }
 
 impl Origin {
+    fn is_cancelled(&self) -> bool {
+        matches!(self, Self::Caller(outcome) if outcome.is_closed())
+    }
+
     /// For a peer that the response does not reach, the outcome is unknown.
     fn respond(self, response: LeaderResponse, transport: &dyn Transport) {
         match self {

@@ -11,6 +11,7 @@ mod next_apply;
 mod next_batch;
 mod pauses;
 pub(crate) mod pending_requests;
+mod quorum_guard;
 mod requests;
 mod snapshots;
 mod stop;

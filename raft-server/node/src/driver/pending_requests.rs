@@ -217,7 +217,7 @@ impl PendingRequests {
         &mut self,
         change: QueuedMembershipChange,
     ) -> Option<Input> {
-        let QueuedMembershipChange { change, if_version, outcome } = change;
+        let QueuedMembershipChange { change, if_version, outcome, .. } = change;
         if !self.has_room_for(0) {
             let _ = outcome.send(Err(busy(Budget::Pending).into()));
             return None;

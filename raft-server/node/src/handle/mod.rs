@@ -3,6 +3,7 @@
 mod commands;
 mod fencing;
 mod insight;
+mod members;
 mod node_handle;
 mod recordings;
 mod retries;

@@ -6,16 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::{Contradiction, Input, LogIndex, MembershipChange, NodeId, ReadConsistency, Term};
+use raft_core::{Contradiction, Input, LogIndex, NodeId, ReadConsistency, Term};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::capture::CapturedState;
 use crate::consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
-use crate::error::{ChangeMembershipError, ProposeError, ReadError, StopReason, TransferError};
-use crate::mailbox::request::{
-    AdminCommand, QueuedMembershipChange, QueuedProposal, QueuedRead, QueuedTransfer,
-};
+use crate::error::{ProposeError, ReadError, StopReason, TransferError};
+use crate::mailbox::request::{AdminCommand, QueuedProposal, QueuedRead, QueuedTransfer};
 use crate::mailbox::snapshot_report::SnapshotRequest;
 use crate::observation::peer_refusals::RefusedBy;
 use crate::observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
@@ -293,25 +291,6 @@ impl NodeHandle {
         self.shared().mailbox.snapshot(SnapshotRequest::Compact(outcome))?;
         receiver.await.unwrap_or(Err(SnapshotRequestError::Stopped))?;
         Ok(self.status().await.raft.first_index)
-    }
-
-    /// Changes the membership, and returns its version once the final configuration is committed
-    /// (thesis §4). Only the leader accepts it. With `if_version` the change is refused if the
-    /// membership has another version than the one that was read
-    /// ([`Status::if_version`](raft_core::Status::if_version)).
-    ///
-    /// # Errors
-    /// When the change is refused, or its outcome is unknown: the membership in force then shows
-    /// whether it was made.
-    pub async fn change_membership(
-        &self,
-        change: MembershipChange,
-        if_version: Option<LogIndex>,
-    ) -> Result<LogIndex, ChangeMembershipError> {
-        let (outcome, receiver) = oneshot::channel();
-        let queued = QueuedMembershipChange { change, if_version, outcome };
-        self.shared().mailbox.change_membership(queued)?;
-        receiver.await.unwrap_or(Err(ChangeMembershipError::Unknown { leader: None }))
     }
 
     /// A receiver for the configuration in force, now and after each change. It holds the latest

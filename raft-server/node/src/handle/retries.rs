@@ -7,15 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{
-    FollowerProposals, FollowerReads, LogIndex, MembershipChange, MembershipRefusal, NodeId,
-    Refusal, Settings, Term,
+    FollowerProposals, FollowerReads, LogIndex, MembershipRefusal, NodeId, Refusal, Settings, Term,
 };
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::node_handle::NodeHandle;
 use crate::consistency::{AppliedCommand, Consistency, ReadOutput};
-use crate::error::{ChangeMembershipError, ProposeError, ReadError, TransferError, WaitError};
+use crate::error::{ProposeError, ReadError, TransferError, WaitError};
 use crate::mailbox::host_message::{LeaderRequest, LeaderResponse};
 use crate::mailbox::request::QueuedLeaderRequest;
 
@@ -164,34 +163,6 @@ impl NodeHandle {
         }
     }
 
-    /// As [`change_membership`](Self::change_membership), at any member: it forwards the request to the
-    /// leader, and waits for an election or for an earlier change to end. This node may learn of the new
-    /// membership a moment after the return.
-    ///
-    /// # Errors
-    /// The last refusal, or an unknown outcome, which is not repeated. [`Refusal::NotLeader`] if the
-    /// transport or the release of the leader has no
-    /// [host messages](raft_core::ports::Transport::send_to_host).
-    pub async fn change_membership_within(
-        &self,
-        change: MembershipChange,
-        if_version: Option<LogIndex>,
-        time_max: Duration,
-    ) -> Result<LogIndex, ChangeMembershipError> {
-        let request = LeaderRequest::ChangeMembership { change, if_version };
-        match self.request_of_leader(request, time_max).await {
-            LeaderResponse::MembershipChanged(version) => Ok(version),
-            LeaderResponse::Refused(Refusal::Stopped) => Err(ChangeMembershipError::Stopped),
-            LeaderResponse::Refused(refusal) => Err(refusal.into()),
-            LeaderResponse::Unsupported => Err(self.redirection().into()),
-            LeaderResponse::Unknown
-            | LeaderResponse::Transferred(_)
-            | LeaderResponse::TransferFailed(_) => {
-                Err(ChangeMembershipError::Unknown { leader: self.leadership().leader })
-            }
-        }
-    }
-
     /// As [`transfer_leadership`](Self::transfer_leadership), at any member. A target that leads already is
     /// a success. Before a shutdown use `transfer_leadership`, which leaves another leader alone.
     ///
@@ -213,13 +184,14 @@ impl NodeHandle {
             LeaderResponse::Refused(refusal) => Err(refusal.into()),
             LeaderResponse::TransferFailed(failure) => Err(failure.into()),
             LeaderResponse::Unsupported => Err(self.redirection().into()),
-            LeaderResponse::Unknown | LeaderResponse::MembershipChanged(_) => {
-                Err(TransferError::Unknown)
-            }
+            LeaderResponse::Unknown
+            | LeaderResponse::MembershipChanged(_)
+            | LeaderResponse::QuorumAtRisk(_)
+            | LeaderResponse::Present(_) => Err(TransferError::Unknown),
         }
     }
 
-    async fn request_of_leader(
+    pub(super) async fn request_of_leader(
         &self,
         request: LeaderRequest,
         time_max: Duration,
@@ -269,7 +241,7 @@ impl NodeHandle {
         }
     }
 
-    fn redirection(&self) -> Refusal {
+    pub(super) fn redirection(&self) -> Refusal {
         self.leadership().leader.map_or(Refusal::NoLeader, |leader| Refusal::NotLeader { leader })
     }
 }
@@ -292,24 +264,24 @@ const fn is_transient(refusal: Refusal) -> bool {
 }
 
 /// The time for the attempts of one request.
-struct Attempts {
+pub(super) struct Attempts {
     began: Instant,
     time_max: Duration,
     pause: Duration,
 }
 
 impl Attempts {
-    fn within(time_max: Duration) -> Self {
+    pub(super) fn within(time_max: Duration) -> Self {
         Self { began: Instant::now(), time_max, pause: PAUSE_MIN }
     }
 
-    fn left(&self) -> Duration {
+    pub(super) fn left(&self) -> Duration {
         self.time_max.saturating_sub(self.began.elapsed())
     }
 
     /// Pauses, and returns whether there is time for another attempt. One that began just before the end
     /// would turn a refusal into an unknown outcome.
-    async fn pause(&mut self) -> bool {
+    pub(super) async fn pause(&mut self) -> bool {
         let pause = self.pause;
         self.pause = PAUSE_MAX.min(pause * 2);
         sleep(pause.min(self.left())).await;

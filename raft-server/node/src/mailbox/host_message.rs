@@ -8,7 +8,7 @@ use raft_core::{Incarnation, LogIndex, MembershipChange, NodeId, Refusal, Term, 
 use serde::{Deserialize, Serialize};
 
 use crate::encoding::{decode, encode};
-use crate::error::{ChangeMembershipError, TransferError};
+use crate::error::{ChangeMembershipError, QuorumAtRisk, TransferError};
 
 /// Relates a response to its request.
 pub(crate) type ForwardId = [u8; 8];
@@ -55,15 +55,32 @@ pub(crate) enum FilesMessage {
     },
 }
 
-/// What only a leader can do.
+/// What only a leader can do, and the ping with which it checks a quorum.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum LeaderRequest {
-    Transfer { to: Option<NodeId> },
-    ChangeMembership { change: MembershipChange, if_version: Option<LogIndex> },
+    Transfer {
+        to: Option<NodeId>,
+    },
+    /// The only change that releases up to 0.1.2 know. Later ones guard it.
+    ChangeMembership {
+        change: MembershipChange,
+        if_version: Option<LogIndex>,
+    },
+    /// A leader that serves it has a guard.
+    GuardedChange {
+        change: MembershipChange,
+        if_version: Option<LogIndex>,
+    },
+    ForcedChange {
+        change: MembershipChange,
+        if_version: Option<LogIndex>,
+    },
+    /// Every node responds, in any term.
+    Ping,
 }
 
 /// How a [`LeaderRequest`] has ended.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(crate) enum LeaderResponse {
     Refused(Refusal),
     /// It may or may not take effect.
@@ -73,6 +90,9 @@ pub(crate) enum LeaderResponse {
     MembershipChanged(LogIndex),
     Transferred(NodeId),
     TransferFailed(TransferFailure),
+    QuorumAtRisk(QuorumAtRisk),
+    /// The response to a ping.
+    Present(Incarnation),
 }
 
 /// The beginning of a message, which every release can decode.
@@ -114,12 +134,18 @@ impl From<Result<NodeId, TransferError>> for LeaderResponse {
 
 impl From<Result<LogIndex, ChangeMembershipError>> for LeaderResponse {
     fn from(outcome: Result<LogIndex, ChangeMembershipError>) -> Self {
-        use ChangeMembershipError::{Refused, Stopped, Unknown};
-        match outcome {
-            Ok(version) => Self::MembershipChanged(version),
-            Err(Stopped | Refused(Refusal::Stopped)) => STOPPED,
-            Err(Refused(refusal)) => Self::Refused(refusal),
-            Err(Unknown { .. }) => Self::Unknown,
+        outcome.map_or_else(Self::from, Self::MembershipChanged)
+    }
+}
+
+impl From<ChangeMembershipError> for LeaderResponse {
+    fn from(error: ChangeMembershipError) -> Self {
+        use ChangeMembershipError::{QuorumAtRisk, Refused, Stopped, Unknown};
+        match error {
+            Stopped | Refused(Refusal::Stopped) => STOPPED,
+            Refused(refusal) => Self::Refused(refusal),
+            Unknown { .. } => Self::Unknown,
+            QuorumAtRisk(risk) => Self::QuorumAtRisk(risk),
         }
     }
 }
@@ -156,6 +182,20 @@ mod tests {
             assert_eq!(message.encode(), bytes);
             assert_eq!(HostMessage::decode(&bytes), Ok(message));
         }
+    }
+
+    #[test]
+    fn messages_of_the_quorum_guard_have_the_documented_bytes() {
+        let (change, if_version) = (MembershipChange::Remove { node: NodeId(4) }, None);
+        let guarded = LeaderRequest::GuardedChange { change: change.clone(), if_version };
+        let forced = LeaderRequest::ForcedChange { change, if_version };
+        let requests = encode(&(guarded, forced, LeaderRequest::Ping)).unwrap();
+        assert_eq!(requests[..], [2, 3, 4, 0, 3, 3, 4, 0, 4]);
+        let (leaving, silent) = (vec![NodeId(4)], vec![NodeId(3)]);
+        let risk = QuorumAtRisk { checked_by: NodeId(1), leaving, voters: 2, silent };
+        let responses =
+            (LeaderResponse::QuorumAtRisk(risk), LeaderResponse::Present(Incarnation(5)));
+        assert_eq!(encode(&responses).unwrap()[..], [6, 1, 1, 4, 2, 1, 3, 7, 5]);
     }
 
     #[test]

@@ -374,7 +374,12 @@ mod tests {
     fn change_membership(mailbox: &Mailbox) -> Result<(), ChangeMembershipError> {
         let change = MembershipChange::Remove { node: NodeId(2) };
         let outcome = oneshot::channel().0;
-        mailbox.change_membership(QueuedMembershipChange { change, if_version: None, outcome })
+        mailbox.change_membership(QueuedMembershipChange {
+            change,
+            if_version: None,
+            is_forced: false,
+            outcome,
+        })
     }
 
     #[test]

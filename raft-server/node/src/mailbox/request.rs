@@ -54,6 +54,8 @@ pub(crate) struct QueuedMembershipChange {
     pub(crate) change: MembershipChange,
     /// The version that the membership must have.
     pub(crate) if_version: Option<LogIndex>,
+    /// Whether it is made although no quorum of the new voters responds.
+    pub(crate) is_forced: bool,
     pub(crate) outcome: MembershipChangeSender,
 }
 

@@ -338,13 +338,7 @@ impl Service {
             let reason = shared.to_string();
             return ResponseBody::Refused(Refusal::MembershipNotChanged { reason });
         }
-        let change = change_of(change);
-        if self.node.leadership().role == RoleKind::Leader
-            && let Err(reason) = self.services.check_quorum_after(&change).await
-        {
-            return ResponseBody::Refused(Refusal::MembershipNotChanged { reason });
-        }
-        let changed = self.node.change_membership(change, if_version).await;
+        let changed = self.node.change_membership(change_of(change), if_version).await;
         self.membership_changed(changed)
     }
 
@@ -389,6 +383,9 @@ impl Service {
                 ResponseBody::Unknown { leader: leader.map(|node| self.members.hint(node)) }
             }
             Err(ChangeMembershipError::Stopped) => ResponseBody::Refused(Refusal::Stopped),
+            Err(ChangeMembershipError::QuorumAtRisk(risk)) => {
+                ResponseBody::Refused(Refusal::MembershipNotChanged { reason: risk.to_string() })
+            }
             Err(_) => ResponseBody::Unknown { leader: None },
         }
     }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use raft_core::{
-    LogIndex, MemberInfo, Membership, MembershipChange, MembershipRefusal, NodeId, PromoteWhen,
-    Refusal,
+    MemberInfo, Membership, MembershipChange, MembershipRefusal, NodeId, PromoteWhen, Refusal,
+    Status,
 };
 use raft_server_node::ChangeMembershipError;
 use raft_server_store::KvReader;
@@ -38,14 +38,13 @@ impl Services {
         // As etcd does, but not in an update.
         urls.sort();
         self.prepare_store().await?;
-        let (version, membership) = self.membership_to_change(caller).await?;
-        self.check_unused(&membership, None, &urls)?;
+        let read = self.membership_to_change(caller).await?;
+        self.check_unused(&read.membership, None, &urls)?;
         let announced = self.0.reader.tables(|tables| tables.members.keys().next_back().copied());
-        let highest = membership.members().last().map(|node| node.get()).max(announced);
+        let highest = read.membership.members().last().map(|node| node.get()).max(announced);
         let node = NodeId(highest.unwrap_or(0).saturating_add(1));
         let info = MemberInfo { peer_address, ..MemberInfo::default() };
-        self.change_members(MembershipChange::AddLearner { node, info }, version, &membership)
-            .await?;
+        self.change_members(MembershipChange::AddLearner { node, info }, &read).await?;
         let awaits_promotion = !request.is_learner;
         let record =
             Member { node: node.get(), awaits_promotion, peer_urls: urls, ..Member::default() };
@@ -60,13 +59,9 @@ impl Services {
         caller: &Caller,
         request: MemberRequest,
     ) -> Result<MembersResponse, Error> {
-        let (version, membership) = self.membership_to_change(caller).await?;
+        let read = self.membership_to_change(caller).await?;
         let mut response = self
-            .change_members(
-                MembershipChange::Remove { node: NodeId(request.id) },
-                version,
-                &membership,
-            )
+            .change_members(MembershipChange::Remove { node: NodeId(request.id) }, &read)
             .await?;
         // A removed member learns of no later change.
         response.members.retain(|member| member.id != request.id);
@@ -81,12 +76,13 @@ impl Services {
     ) -> Result<MembersResponse, Error> {
         let PeerUrls { urls, address: peer_address } = PeerUrls::new(&request.peer_ur_ls)?;
         let node = NodeId(request.id);
-        let (version, membership) = self.membership_to_change(caller).await?;
-        self.check_unused(&membership, Some(node), &urls)?;
-        let client_address = membership.nodes.get(&node).map(|info| info.client_address.clone());
+        let read = self.membership_to_change(caller).await?;
+        self.check_unused(&read.membership, Some(node), &urls)?;
+        let client_address =
+            read.membership.nodes.get(&node).map(|info| info.client_address.clone());
         let client_address = client_address.unwrap_or_default();
         let change = MembershipChange::UpdateAddresses { node, peer_address, client_address };
-        let mut response = self.change_members(change, version, &membership).await?;
+        let mut response = self.change_members(change, &read).await?;
         // The upgrade needs all members, and this one may be out of reach until it is updated.
         if self.0.reader.is_upgraded() {
             let before = self.record_of(node).unwrap_or_default();
@@ -102,17 +98,12 @@ impl Services {
         caller: &Caller,
         request: MemberRequest,
     ) -> Result<MembersResponse, Error> {
-        let (version, membership) = self.membership_to_change(caller).await?;
+        let read = self.membership_to_change(caller).await?;
         let node = NodeId(request.id);
-        if membership.voters.contains(&node) {
+        if read.membership.voters.contains(&node) {
             return Err(Error::NOT_A_LEARNER);
         }
-        self.change_members(
-            MembershipChange::Promote { node, when: PromoteWhen::Now },
-            version,
-            &membership,
-        )
-        .await
+        self.change_members(MembershipChange::Promote { node, when: PromoteWhen::Now }, &read).await
     }
 
     /// Promotes the members that were added as voters, while this node leads.
@@ -171,72 +162,33 @@ impl Services {
         if is_used { Err(Error::PEER_URLS_EXIST) } else { Ok(()) }
     }
 
-    /// The current membership with its version, for a caller that may change it.
-    async fn membership_to_change(&self, caller: &Caller) -> Result<(LogIndex, Membership), Error> {
+    /// The status with the current membership, for a caller that may change it.
+    async fn membership_to_change(&self, caller: &Caller) -> Result<Status, Error> {
         self.read_barrier().await?;
         self.permit_administration(caller, "change the members").await?;
-        let raft = self.0.node.status().await.raft;
-        Ok((raft.if_version(), Membership::clone(&raft.membership)))
+        Ok(self.0.node.status().await.raft)
     }
 
     async fn change_members(
         &self,
         change: MembershipChange,
-        version: LogIndex,
-        membership: &Membership,
+        read: &Status,
     ) -> Result<MembersResponse, Error> {
-        if let Err(reason) = self.check_quorum_after(&change).await {
-            // Clients compare the text of the error.
-            tracing::warn!(target: TARGET, "refused a change of the members: {reason}");
-            return Err(Error::UNHEALTHY);
-        }
         let is_removed = change == MembershipChange::Remove { node: self.0.config.node };
-        match self.change_despite_pins(&change, version, membership).await {
+        let time_max = self.deadline().saturating_duration_since(Instant::now());
+        match self.0.node.change_membership_as_read(change, read, time_max).await {
             Ok(_) if is_removed => {}
             Ok(_) => self.read_barrier().await?,
             Err(ChangeMembershipError::Refused(Refusal::Membership(refusal))) => refused(refusal)?,
+            Err(ChangeMembershipError::QuorumAtRisk(risk)) => {
+                // Clients compare the text of the error.
+                tracing::warn!(target: TARGET, "refused a change of the members: {risk}");
+                return Err(Error::UNHEALTHY);
+            }
             Err(error) => return Err(Error::unavailable(&error)),
         }
         Ok(MembersResponse { header: self.header_at(0), members: self.members() })
     }
-
-    /// The leader pins incarnations by itself. That is another version, but no change that a client of etcd can see.
-    async fn change_despite_pins(
-        &self,
-        change: &MembershipChange,
-        mut version: LogIndex,
-        read: &Membership,
-    ) -> Result<LogIndex, ChangeMembershipError> {
-        let (node, deadline) = (&self.0.node, self.deadline());
-        loop {
-            let time_max = deadline.saturating_duration_since(Instant::now());
-            let changed =
-                node.change_membership_within(change.clone(), Some(version), time_max).await;
-            let is_outdated = matches!(
-                changed,
-                Err(ChangeMembershipError::Refused(Refusal::Membership(
-                    MembershipRefusal::VersionDiffers { .. }
-                )))
-            );
-            if !is_outdated || time_max.is_zero() || self.read_barrier().await.is_err() {
-                return changed;
-            }
-            let raft = node.status().await.raft;
-            if !differs_only_in_pins(read, &raft.membership) {
-                return changed;
-            }
-            version = raft.if_version();
-        }
-    }
-}
-
-fn differs_only_in_pins(before: &Membership, after: &Membership) -> bool {
-    let mut pinned = before.clone();
-    for (&node, info) in &after.nodes {
-        let known = &mut pinned.nodes.entry(node).or_default().incarnation;
-        *known = known.or(info.incarnation);
-    }
-    pinned == *after
 }
 
 fn refused(refusal: MembershipRefusal) -> Result<(), Error> {
@@ -251,27 +203,5 @@ fn refused(refusal: MembershipRefusal) -> Result<(), Error> {
         Err(Error::LEARNER_LAGS)
     } else {
         Err(Error::new(Code::FailedPrecondition, refusal.to_string()))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use raft_core::Incarnation;
-
-    use super::*;
-
-    #[test]
-    fn change_is_repeated_after_a_pin_and_after_no_other_change() {
-        let with_incarnation = |number| {
-            let mut membership = Membership::of_voters([1, 2].map(NodeId));
-            membership.nodes.entry(NodeId(2)).or_default().incarnation = Some(Incarnation(number));
-            membership
-        };
-        assert!(differs_only_in_pins(
-            &Membership::of_voters([1, 2].map(NodeId)),
-            &with_incarnation(5)
-        ));
-        assert!(!differs_only_in_pins(&with_incarnation(5), &with_incarnation(6)));
-        assert!(!differs_only_in_pins(&Membership::of_voters([NodeId(2)]), &with_incarnation(5)));
     }
 }

@@ -47,7 +47,6 @@ mod probes;
 mod proposal_batches;
 mod proposals;
 mod proposer;
-mod quorum_guard;
 mod quota;
 mod read_threads;
 mod readiness;

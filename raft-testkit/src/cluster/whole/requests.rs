@@ -158,7 +158,8 @@ async fn request(handle: &NodeHandle, input: Input) -> Responded {
             Err(_) => CommandOutcome::Unknown,
         }
     } else if let Input::ChangeMembership(MembershipRequest { change, if_version, .. }) = input {
-        match handle.change_membership(change, if_version).await {
+        // As with a bare core, a test may take the quorum away.
+        match handle.force_membership_change(change, if_version).await {
             Ok(version) => CommandOutcome::MembershipChanged(version),
             Err(ChangeMembershipError::Refused(refusal)) => refused(refusal),
             Err(ChangeMembershipError::Unknown { .. }) => CommandOutcome::Unknown,

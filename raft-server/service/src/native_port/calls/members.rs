@@ -27,7 +27,8 @@ pub(super) async fn force(
         return failure(&error, false);
     }
     let time_max = services.deadline() - Instant::now();
-    match services.node().change_membership_within(change_of(change), if_version, time_max).await {
+    let change = change_of(change);
+    match services.node().force_membership_change_within(change, if_version, time_max).await {
         Ok(version) => Reply::MembershipChanged(version),
         Err(ChangeMembershipError::Refused(Refusal::Membership(refusal))) => invalid(&refusal),
         Err(error @ (ChangeMembershipError::Refused(_) | ChangeMembershipError::Stopped)) => {

@@ -1,0 +1,195 @@
+//! Changes of the voters that would stop the cluster.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use raft_core::ports::{Inbox, PeerAddress, Transport};
+use raft_core::{
+    Incarnation, LogIndex, MembershipChange, MembershipRefusal, Message, NodeId, PromoteWhen,
+    Refusal,
+};
+use raft_server_node::{ChangeMembershipError, NodeHandle};
+use raft_testkit::{Cluster, Crash};
+use raft_transport_mem::{Hub, MemTransport};
+
+use super::cluster::{A_WHILE, WAIT_MAX, begin, led, nodes, shut_down, write_all};
+use super::threaded::{Ports, three, within};
+
+const fn removal(node: u64) -> MembershipChange {
+    MembershipChange::Remove { node: NodeId(node) }
+}
+
+/// The voters that have not responded, and the node that has asked them.
+fn risk(outcome: Result<LogIndex, ChangeMembershipError>) -> (Vec<u64>, u64) {
+    let Err(ChangeMembershipError::QuorumAtRisk(risk)) = outcome else { panic!("{outcome:?}") };
+    (risk.silent.iter().map(|node| node.get()).collect(), risk.checked_by.get())
+}
+
+/// Node 3 has responded a moment before.
+#[test]
+fn no_change_takes_the_vote_that_the_quorum_needs() {
+    let (mut c, leader) = led(nodes(3));
+    c.run_for(A_WHILE);
+    c.crash(3, Crash::KeepAll);
+    let (node, version) = (NodeId(2), c.status(1).membership_version);
+    let (voters, learners) = ([1, 3].map(NodeId).into(), [node].into());
+    for change in [
+        removal(1),
+        removal(2),
+        MembershipChange::Demote { node },
+        MembershipChange::Replace { node, incarnation: Incarnation(9) },
+        MembershipChange::Set { voters, learners, nodes: BTreeMap::new() },
+    ] {
+        assert_eq!(risk(c.block_on(leader.change_membership(change.clone(), None))), (vec![3], 1));
+        let follower = c.node_handle(2);
+        let forwarded = follower.change_membership_within(change, None, WAIT_MAX);
+        assert_eq!(risk(c.block_on(forwarded)), (vec![3], 1));
+    }
+    let refused = c.block_on(leader.remove_member(node, WAIT_MAX)).unwrap_err();
+    assert_eq!(
+        refused.to_string(),
+        "without the vote of node 2 the cluster would stop: it needs 2 of the other 2 voters, and node 1 gets no \
+         response from node 3; repair or remove that first"
+    );
+    assert_eq!(c.status(1).membership_version, version);
+    write_all(&mut c, ["a"]);
+    for node in [3, 2] {
+        c.block_on(leader.change_membership(removal(node), None)).unwrap();
+    }
+}
+
+#[test]
+fn forced_change_is_made_at_the_leader_and_at_a_follower() {
+    for at in [1, 2] {
+        let (mut c, _) = led(nodes(3));
+        c.crash(3, Crash::KeepAll);
+        let (node, demotion) = (c.node_handle(at), MembershipChange::Demote { node: NodeId(2) });
+        let forced = begin(&mut c, node.force_membership_change_within(demotion, None, WAIT_MAX));
+        c.run_for(A_WHILE);
+        assert!(c.status(1).membership.learners.contains(&NodeId(2)));
+        c.restart(3);
+        c.block_on(forced).unwrap();
+    }
+}
+
+#[test]
+fn guard_needs_no_heartbeat() {
+    let (mut c, leader) = led(Cluster::new(3).whole_nodes());
+    c.block_on(leader.change_membership(removal(2), None)).unwrap();
+}
+
+#[test]
+fn learner_that_has_just_failed_is_not_promoted() {
+    let (mut c, leader) = led(nodes(1).spares(1));
+    c.add_learner(1, 2);
+    c.run_for(A_WHILE);
+    c.crash(2, Crash::KeepAll);
+    let promotion = MembershipChange::Promote { node: NodeId(2), when: PromoteWhen::Now };
+    let refused = c.block_on(leader.change_membership(promotion, None));
+    let Err(ChangeMembershipError::Refused(Refusal::Membership(refusal))) = refused else {
+        panic!("{refused:?}")
+    };
+    assert!(matches!(refusal, MembershipRefusal::Lagging { .. }), "{refusal}");
+    write_all(&mut c, ["a"]);
+}
+
+#[test]
+fn change_that_waits_ends_with_its_caller_its_leadership_or_its_node() {
+    let (mut c, leader) = led(nodes(3));
+    c.cut_off(3);
+    drop(begin(&mut c, leader.change_membership_within(removal(2), None, WAIT_MAX)));
+    c.run_for(A_WHILE);
+    c.heal();
+    c.run_for(3 * A_WHILE);
+    assert!(c.status(1).membership.contains(NodeId(2)));
+
+    c.cut_off(3);
+    let deposed = begin(&mut c, leader.change_membership(removal(2), None));
+    c.step_down(1);
+    assert_eq!(c.block_on(deposed), Err(Refusal::NoLeader.into()));
+    c.elect(1);
+    let stopped = begin(&mut c, leader.change_membership(removal(2), None));
+    shut_down(&mut c, 1);
+    assert_eq!(c.block_on(stopped), Err(ChangeMembershipError::Stopped));
+}
+
+/// A transport as it was written for release 0.1.0.
+struct WithoutHostMessages(MemTransport);
+
+impl Transport for WithoutHostMessages {
+    fn send(&self, message: Message) {
+        self.0.send(message);
+    }
+
+    fn set_peers(&self, peers: &[PeerAddress], version: Option<LogIndex>) {
+        self.0.set_peers(peers, version);
+    }
+}
+
+/// Node 1 leads again, with another transport.
+async fn with_leader_over<T: Transport>(
+    connect: impl FnOnce(Hub, Arc<dyn Inbox>) -> T + Send + 'static,
+) -> [(NodeHandle, Ports); 3] {
+    let hub = Hub::new();
+    let [(first, ports), second, third] = three(&hub, |_| {}).await;
+    within(first.leading()).await.unwrap();
+    first.shutdown().await;
+    let builder = ports.builder(&hub, 1, 3).connect(move |inbox| Ok(connect(hub, inbox)));
+    let first = builder.start().await.unwrap();
+    // The others withhold their votes until they have missed the leader for a heartbeat.
+    within(async {
+        loop {
+            first.campaign().await;
+            if tokio::time::timeout(A_WHILE, first.leading()).await.is_ok() {
+                return;
+            }
+        }
+    })
+    .await;
+    [(first, ports), second, third]
+}
+
+#[tokio::test]
+async fn responses_to_heartbeats_count_where_there_are_no_host_messages() {
+    let connect = |hub: Hub, inbox| WithoutHostMessages(hub.join(NodeId(1), inbox));
+    let [(leader, _), _second, (third, _)] = with_leader_over(connect).await;
+    third.shutdown().await;
+    assert_eq!(risk(within(leader.change_membership(removal(2), None)).await), (vec![3], 1));
+    leader.remove_member(NodeId(3), WAIT_MAX).await.unwrap();
+}
+
+/// As in release 0.1.2: it knows no request after the first two kinds, and makes a change without a check.
+struct EarlierRelease(Arc<dyn Inbox>);
+
+impl Inbox for EarlierRelease {
+    fn deliver(&self, message: Message) {
+        self.0.deliver(message);
+    }
+
+    fn peer_unreachable(&self, peer: NodeId) {
+        self.0.peer_unreachable(peer);
+    }
+
+    fn deliver_from_host(&self, from: NodeId, payload: Bytes) {
+        const KIND: usize = 11;
+        let mut payload = payload.to_vec();
+        if payload[0] == 0 {
+            payload[KIND] = if payload[KIND] == 1 { 3 } else { 99 };
+        }
+        self.0.deliver_from_host(from, payload.into());
+    }
+}
+
+#[tokio::test]
+async fn follower_guards_a_change_for_a_leader_of_an_earlier_release() {
+    let connect = |hub: Hub, inbox| hub.join(NodeId(1), Arc::new(EarlierRelease(inbox)));
+    let [_leader, (second, _), (third, _)] = with_leader_over(connect).await;
+    third.shutdown().await;
+    let refused = second.change_membership_within(removal(1), None, WAIT_MAX).await;
+    assert_eq!(risk(refused), (vec![3], 2));
+    second.change_membership_within(removal(3), None, WAIT_MAX).await.unwrap();
+    second.force_membership_change_within(removal(2), None, WAIT_MAX).await.unwrap();
+}
