@@ -33,7 +33,7 @@ pub struct QuicConfig {
     pub listen: SocketAddr,
     /// Further addresses of peers, as from a configuration file. A peer that does not respond at its
     /// address in the peer set is dialled at this one, in turn. The identity of a peer is checked, so
-    /// that a wrong address does no harm.
+    /// that a wrong address does no harm. A node of `raft-server` adds the peers that its builder lists.
     pub further_addresses: BTreeMap<NodeId, String>,
     /// The network that the address belongs to.
     pub network: UdpNetwork,

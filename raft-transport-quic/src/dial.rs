@@ -79,9 +79,9 @@ impl From<&ConnectionError> for DialError {
 /// attempt, the further one if there is another.
 fn address_of(shared: &Shared, peer: &Peer, attempt: u32) -> Option<(String, u32)> {
     let address = peer.address()?;
-    let further = shared.config.further_addresses.get(&peer.node);
-    Some(match further.filter(|further| **further != address) {
-        Some(further) if attempt.is_multiple_of(2) => (further.clone(), attempt / 2),
+    let further = shared.further_addresses().get(&peer.node).cloned();
+    Some(match further.filter(|further| *further != address) {
+        Some(further) if attempt.is_multiple_of(2) => (further, attempt / 2),
         Some(_) => (address, attempt / 2),
         None => (address, attempt),
     })

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard};
 
 use quinn::Endpoint;
 use raft_core::ports::{Inbox, MembershipVersions, PeerRefusal};
@@ -31,6 +31,8 @@ type ListMembers = Arc<dyn Fn() -> (LogIndex, Vec<ClusterMember>) + Send + Sync>
 
 /// State that the tasks of a transport share.
 pub(crate) struct Shared {
+    /// Those of the configuration and those of the host.
+    pub(crate) further_addresses: Mutex<BTreeMap<NodeId, String>>,
     pub(crate) config: QuicConfig,
     /// The bootstrap fingerprint of a peer, if this node has none of its own: then both belong to the
     /// same cluster.
@@ -75,6 +77,10 @@ impl Shared {
         if let Some(fingerprint) = of_peer {
             self.adopted_fingerprint.get_or_init(|| fingerprint);
         }
+    }
+
+    pub(crate) fn further_addresses(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {
+        self.further_addresses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The peer with this id, if it is in the peer set.

@@ -79,7 +79,8 @@ async fn has_name(
 /// address, and a pod of Kubernetes has one for each service.
 fn hosts(shared: &Shared, names: &CertificateNames) -> BTreeSet<String> {
     let addresses: Vec<_> = shared.peers().values().filter_map(|peer| peer.address()).collect();
-    let of_peers = addresses.iter().chain(shared.config.further_addresses.values());
+    let further = shared.further_addresses().clone();
+    let of_peers = addresses.iter().chain(further.values());
     let of_peers = of_peers.map(|address| host_of(address)).filter(|host| names.covers(host));
     let of_peers = of_peers.filter(|host| host.parse::<IpAddr>().is_err());
     let named = names.hosts.iter().map(String::as_str).filter(|host| !host.starts_with('*'));

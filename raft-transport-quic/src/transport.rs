@@ -89,6 +89,7 @@ impl QuicTransport {
         let incoming_snapshots = Arc::new(Semaphore::new(config.snapshots_incoming_max));
         let names = Names::new(&config.network);
         let shared = Arc::new(Shared {
+            further_addresses: Mutex::new(config.further_addresses.clone()),
             config,
             adopted_fingerprint: OnceLock::new(),
             inbox,
@@ -242,6 +243,23 @@ impl Transport for QuicTransport {
                 shared.runtime.spawn(dial::run(shared.clone(), peer.clone())).abort_handle()
             });
         }
+    }
+
+    /// Those of the [configuration](QuicConfig::further_addresses) come first.
+    fn set_further_addresses(&self, peers: &[PeerAddress]) {
+        let listed = peers.iter().filter(|peer| !peer.address.is_empty());
+        let listed = listed.map(|peer| (peer.node, peer.address.clone()));
+        *self.shared.further_addresses() =
+            listed.chain(self.shared.config.further_addresses.clone()).collect();
+    }
+
+    fn local_address(&self) -> Option<SocketAddr> {
+        Some(self.local_addr())
+    }
+
+    fn unconnected_peers(&self) -> Vec<(NodeId, Option<String>)> {
+        let unconnected = self.status().into_iter().filter(|peer| !peer.connected);
+        unconnected.map(|peer| (peer.node, peer.last_error)).collect()
     }
 
     fn message_bytes_max(&self) -> Option<u64> {

@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::net::SocketAddr;
 use core::pin::Pin;
 use core::time::Duration;
 
@@ -129,6 +130,26 @@ pub trait Transport: Send + Sync + 'static {
         self.set_peers(peers, versions.stated());
     }
 
+    /// Sets the addresses that the host knows beside those of the peer set. A peer that does not respond at its address
+    /// in the set is dialled at this one too: members that have moved need a leader to change their addresses in the log.
+    /// The default ignores them.
+    ///
+    /// A transport that wraps another one passes on this method and the next two.
+    fn set_further_addresses(&self, peers: &[PeerAddress]) {
+        let _ = peers;
+    }
+
+    /// The address at which it listens. The default is none.
+    fn local_address(&self) -> Option<SocketAddr> {
+        None
+    }
+
+    /// The peers of the set without a connection, each with the reason why the last one was lost or the last attempt failed.
+    /// For explanations; any thread may call it. The default names none.
+    fn unconnected_peers(&self) -> Vec<(NodeId, Option<String>)> {
+        Vec::new()
+    }
+
     /// Starts to send the data of a snapshot to the peer `transfer.offer.message.to`, beside the
     /// messages, which it neither delays nor blocks. Never blocks. A transfer to the same peer that
     /// is in progress is cancelled.
@@ -189,6 +210,18 @@ impl<T: Transport + ?Sized> Transport for Arc<T> {
 
     fn set_peers_of(&self, peers: &[PeerAddress], versions: MembershipVersions) {
         T::set_peers_of(self, peers, versions);
+    }
+
+    fn set_further_addresses(&self, peers: &[PeerAddress]) {
+        T::set_further_addresses(self, peers);
+    }
+
+    fn local_address(&self) -> Option<SocketAddr> {
+        T::local_address(self)
+    }
+
+    fn unconnected_peers(&self) -> Vec<(NodeId, Option<String>)> {
+        T::unconnected_peers(self)
     }
 
     fn send_snapshot(&self, transfer: SnapshotTransfer) {

@@ -229,8 +229,9 @@ impl NodeBuilder {
     }
 
     /// Nodes to connect to while the log holds no configuration, and the addresses of members to
-    /// which the configuration gives none. The default is none, for a transport that needs no
-    /// addresses.
+    /// which the configuration gives none. A member that it gives another address is dialled at both
+    /// ([`Transport::set_further_addresses`]), so that members which have moved find each other. The default is none,
+    /// for a transport that needs no addresses.
     ///
     /// Otherwise the peers are the members, under the incarnation that the configuration pins
     /// ([`Transport::set_peers`]).

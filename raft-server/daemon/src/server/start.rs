@@ -208,9 +208,6 @@ fn quic_config(config: &Config, identity: Identity, tls: &TlsIdentity) -> QuicCo
     let mut quic = QuicConfig::new(config.cluster, config.node, config.listen.peer, tls.clone());
     quic.peer_rules = config.peer_rules.clone();
     quic.incarnation = Some(identity.incarnation);
-    let others = config.members.iter().filter(|member| NodeId(member.id) != config.node);
-    quic.further_addresses =
-        others.map(|member| (NodeId(member.id), member.peer.clone())).collect();
     quic
 }
 

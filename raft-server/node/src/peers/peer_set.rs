@@ -69,6 +69,7 @@ impl PeerSet {
         published: Arc<PublishedMembership>,
         is_committed: bool,
     ) -> Self {
+        transport.set_further_addresses(&listed);
         let listed = listed.into_iter().map(|peer| (peer.node, peer)).collect();
         let InForce { version, membership: current, .. } = published.known().clone();
         let waits = current.members().is_empty();
