@@ -205,6 +205,13 @@ impl GroupHost {
         self.parts().explain()
     }
 
+    /// The address at which the transport listens, with the port that the system has chosen for port 0. `None` if the
+    /// transport [has none](raft_core::ports::Transport::local_address).
+    #[must_use]
+    pub fn local_address(&self) -> Option<std::net::SocketAddr> {
+        self.parts().watcher.wires.transport.get()?.local_address()
+    }
+
     /// Its events from now on.
     #[must_use]
     pub fn events(&self) -> HostEvents {

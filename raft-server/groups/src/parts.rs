@@ -117,6 +117,11 @@ impl Parts {
                 refusal => Finding::PeerUnconnected(peer, refusal.cloned()),
             })
             .collect();
+        let failed = self.watcher.wires.transport.get().map(|it| it.unconnected_peers());
+        let failed = failed.into_iter().flatten().filter(|(peer, _)| !refusals.contains_key(peer));
+        findings.extend(
+            failed.filter_map(|(peer, error)| Some(Finding::ConnectionFailed(peer, error?))),
+        );
         let ready = self.machine.ready_drivers();
         findings.extend((ready >= LONG_QUEUE).then_some(Finding::Overloaded(ready)));
         let unknown = self.unknown.with_leaders();
@@ -163,5 +168,10 @@ fn findings_of_groups(
         (status.snapshots_queued, Finding::SnapshotsQueued(status.snapshots_queued)),
     ];
     let counted = counted.into_iter().filter_map(|(count, finding)| (count > 0).then_some(finding));
-    stopped.take(Finding::GROUPS_MAX).chain(counted).chain(refused).collect()
+    let snapshots = groups.iter().flat_map(|(group, phase)| {
+        let refused = phase.handle().map(|it| it.refused_snapshots()).unwrap_or_default();
+        refused.into_iter().map(|refused| Finding::SnapshotRefused(*group, refused))
+    });
+    let findings = stopped.take(Finding::GROUPS_MAX).chain(counted).chain(refused);
+    findings.chain(snapshots.take(Finding::GROUPS_MAX)).collect()
 }

@@ -120,7 +120,7 @@ pub use observation::divergence::{Divergence, StateDigests};
 pub use observation::entry_times::EntryTimes;
 pub use observation::event_stream::{EventStream, StreamedEvent};
 pub use observation::exclusion::Exclusion;
-pub use observation::explanation::{HostFinding, HostInsight, NodeExplanation};
+pub use observation::explanation::{HostFinding, HostInsight, NodeExplanation, RefusedSnapshot};
 pub use observation::histogram::{
     DURATION_BUCKETS, DurationHistogram, DurationRecorder, LONG_DURATION_BUCKETS, LongDurations,
 };

@@ -86,6 +86,29 @@ fn parts_of_the_host_add_what_they_find() {
     assert_eq!(of_host, [("peers", "no connection to node 2: refused".to_owned())]);
 }
 
+/// A program with a command of its own.
+struct OwnWords;
+
+impl HostInsight for OwnWords {
+    fn explain(&self, _findings: &mut Vec<HostFinding>) {}
+
+    fn reword(&self, finding: &HostFinding) -> Option<String> {
+        matches!(finding, HostFinding::Excluded(_)).then(|| "run `bank join`".to_owned())
+    }
+}
+
+#[test]
+fn advice_names_a_call_of_the_library_unless_the_program_rewords_it() {
+    let (mut c, _) = led(nodes(1).spares(1));
+    let spare = c.node_handle(2);
+    let text = c.block_on(spare.explain()).to_string();
+    assert!(text.contains("`add_member` with node 2") && !text.contains("raft-server"), "{text}");
+    spare.add_insight(Arc::new(OwnWords));
+    let explanation = c.block_on(spare.explain());
+    assert!(explanation.to_string().ends_with("membership: run `bank join`"), "{explanation}");
+    assert_eq!(explanation.lines().last().unwrap().1, spare.describe(&explanation.host[0]));
+}
+
 #[test]
 fn a_silent_follower_is_an_event() {
     let (mut c, leader) = led(nodes_with_short_timeout(3));

@@ -197,6 +197,25 @@ fn member_that_cannot_restore_a_snapshot_keeps_its_log() {
     converges(&mut c, 3);
 }
 
+#[test]
+fn refused_snapshot_is_explained_at_both_nodes_until_one_is_accepted() {
+    let (full, is_full) = with_full_disk(nodes(3), 3);
+    for (c, reason) in [(nodes(3), "has format 9"), (full, "free some space")] {
+        let (mut c, leader) = with_member_that_needs_a_snapshot(c);
+        c.machine(3).state().refuses_states = true;
+        c.block_on(next_transfer_failure(leader.events()));
+        let third = c.node_handle(3);
+        for (node, who) in [(&leader, "node 3 refuses"), (&third, "this node refuses")] {
+            let text = c.block_on(node.explain()).to_string();
+            assert!(text.contains(who) && text.contains(reason), "{text}");
+        }
+        c.machine(3).state().refuses_states = false;
+        is_full.store(reason == "has format 9", Ordering::SeqCst);
+        converges(&mut c, 3);
+        assert_eq!([leader.refused_snapshots(), third.refused_snapshots()], [[], []]);
+    }
+}
+
 /// While the flag is set, the disk of this node has only its reserve: one more byte could not be written.
 fn with_full_disk(c: Nodes, node: u64) -> (Nodes, Arc<AtomicBool>) {
     const RESERVE_BYTES: u64 = 1 << 20;

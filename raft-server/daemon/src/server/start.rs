@@ -59,7 +59,7 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
     let (node, transport) = start_node(builder, config, quic, transport).await?;
     let events = EventRing::follow(&node, config.node);
     let space = space.unwrap_or_else(|| watch_space(config, &mut tasks));
-    insights::add(&node, transport.as_ref(), &space);
+    insights::add(&node, &space);
 
     let mut api = client_api(config, tls.clone(), Arc::clone(&space));
     api.network = tcp_fallback::network_at(api.listen, &network, config);

@@ -1,6 +1,7 @@
 //! The transport of one group.
 
 use std::mem;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -104,6 +105,17 @@ impl Transport for Link {
 
     fn cancel_snapshot(&self, to: NodeId) {
         self.watcher.wires.cancel_transfers(self.slot.identity.group, Some(to));
+    }
+
+    fn local_address(&self) -> Option<SocketAddr> {
+        self.transport.local_address()
+    }
+
+    fn unconnected_peers(&self) -> Vec<(NodeId, Option<String>)> {
+        let mut unconnected = self.transport.unconnected_peers();
+        let state = self.slot.state();
+        unconnected.retain(|(node, _)| state.peers.iter().any(|peer| peer.node == *node));
+        unconnected
     }
 
     fn message_bytes_max(&self) -> Option<u64> {

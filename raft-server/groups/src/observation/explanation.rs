@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use raft_core::{GroupId, NodeId, ReadableBytes};
+use raft_server_node::RefusedSnapshot;
 
 use super::status::HostStatus;
 
@@ -61,6 +62,10 @@ pub enum Finding {
         /// [`HostLimits::entry_bytes_max`](crate::HostLimits::entry_bytes_max).
         bytes_max: u64,
     },
+    /// Why the transport has no connection to a peer, such as a certificate that one of the two refuses.
+    ConnectionFailed(NodeId, String),
+    /// A member of this group cannot catch up, because it refuses a snapshot.
+    SnapshotRefused(GroupId, RefusedSnapshot),
 }
 
 impl Finding {
@@ -114,6 +119,10 @@ impl fmt::Display for Finding {
                 write!(f, "{count} groups wait for their turn to campaign")
             }
             Self::SnapshotsQueued(count) => write!(f, "{count} snapshots wait for their turn"),
+            Self::ConnectionFailed(peer, error) => {
+                write!(f, "the connection to host {peer} fails: {error}")
+            }
+            Self::SnapshotRefused(group, refused) => write!(f, "in group {group} {refused}"),
             Self::OverBudget { bytes, bytes_max } => write!(
                 f,
                 "entries take {} of memory, more than {}: the largest groups refuse proposals",

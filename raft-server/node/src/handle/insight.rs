@@ -1,5 +1,6 @@
 //! What a node waits for, and what happens in it.
 
+use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError};
 
 use raft_core::{LogIndex, NodeId};
@@ -10,11 +11,12 @@ use crate::observation::divergence::{Divergence, StateDigests};
 use crate::observation::entry_times::EntryTimes;
 use crate::observation::event_stream::EventStream;
 use crate::observation::exclusion::Exclusion;
-use crate::observation::explanation::{HostFinding, HostInsight, NodeExplanation};
+use crate::observation::explanation::{HostFinding, HostInsight, NodeExplanation, RefusedSnapshot};
+use crate::observation::transfers::TransferDirection;
 
 impl NodeHandle {
     /// What the node waits for, and why: a missing leader, entries that are not committed, reads,
-    /// followers, changes of the membership, queues, the disk. As recent and as costly as
+    /// followers, changes of the membership, queues, the disk, connections, refused snapshots. As recent and as costly as
     /// [`status`](Self::status).
     ///
     /// # Panics
@@ -48,12 +50,46 @@ impl NodeHandle {
             length_max,
         }));
         host.extend(status.transfers.iter().copied().map(HostFinding::SnapshotTransfer));
-        let insights = shared.insights.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        for insight in insights {
+        host.extend(self.refused_snapshots().into_iter().map(HostFinding::SnapshotRefused));
+        let transport = shared.service_messages.transport().filter(|_| status.stopped.is_none());
+        let unconnected = transport.map(|it| it.unconnected_peers()).unwrap_or_default();
+        let finding = |(node, last_error)| HostFinding::PeerUnconnected { node, last_error };
+        host.extend(unconnected.into_iter().map(finding));
+        for insight in self.insights() {
             insight.explain(&mut host);
         }
+        let reworded = host.iter().filter_map(|it| Some((it.clone(), self.reword(it)?))).collect();
         let raft = shared.status(|it| it.explanation.clone());
-        NodeExplanation { raft, host }
+        NodeExplanation { raft, host, reworded }
+    }
+
+    /// A finding in the words of an explanation: [those of the program](HostInsight::reword), if it has any.
+    #[must_use]
+    pub fn describe(&self, finding: &HostFinding) -> String {
+        self.reword(finding).unwrap_or_else(|| finding.to_string())
+    }
+
+    /// The snapshots that this node needs and has refused, or that members have refused while it leads. Cheap: no request
+    /// to the driver.
+    #[must_use]
+    pub fn refused_snapshots(&self) -> Vec<RefusedSnapshot> {
+        let (shared, leadership) = (self.shared(), self.leadership());
+        let refused = shared.snapshots().map(|it| it.refused.of_term(leadership.term));
+        let lasts = |refused: &RefusedSnapshot| match refused.direction {
+            TransferDirection::Sending => {
+                leadership.leader == Some(shared.identity.node)
+                    && shared.membership.known().membership.contains(refused.peer)
+            }
+            TransferDirection::Receiving => refused.last_index > shared.applied.get(),
+        };
+        refused.into_iter().flatten().filter(lasts).collect()
+    }
+
+    /// The address at which the transport listens, with the port that the system has chosen for port 0. `None` if the
+    /// transport [has none](raft_core::ports::Transport::local_address), or is dropped.
+    #[must_use]
+    pub fn local_address(&self) -> Option<SocketAddr> {
+        self.shared().service_messages.transport()?.local_address()
     }
 
     /// The leader that the node had recently heard from at the last [`status`](Self::status), or the node itself
@@ -107,5 +143,13 @@ impl NodeHandle {
     #[must_use]
     pub fn events(&self) -> EventStream {
         self.shared().events.subscribe()
+    }
+
+    fn reword(&self, finding: &HostFinding) -> Option<String> {
+        self.insights().iter().find_map(|insight| insight.reword(finding))
+    }
+
+    fn insights(&self) -> Vec<Arc<dyn HostInsight>> {
+        self.shared().insights.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

@@ -26,8 +26,13 @@ impl ServiceMessages {
         let _ = self.transport.set(Arc::downgrade(transport));
     }
 
+    /// `None` once the node has stopped.
+    pub(crate) fn transport(&self) -> Option<Arc<dyn Transport>> {
+        self.transport.get()?.upgrade()
+    }
+
     pub(crate) fn send(&self, to: NodeId, payload: Vec<u8>) -> Result<(), NotSent> {
-        let transport = self.transport.get().and_then(Weak::upgrade).ok_or(NotSent::Unreachable)?;
+        let transport = self.transport().ok_or(NotSent::Unreachable)?;
         transport.send_to_host(to, HostMessage::Service(payload).encode())
     }
 

@@ -8,7 +8,7 @@ use raft_core::{Identity, Incarnation, NodeId, Participation};
 
 use super::peer_refusals::RefusedBy;
 
-/// Why a node takes no part in its cluster. Displayed with the command that ends it.
+/// Why a node takes no part in its cluster. Displayed with the call that ends it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -61,15 +61,14 @@ impl fmt::Display for Exclusion {
         match self {
             Self::DataLost { node, incarnation } => write!(
                 f,
-                "this member has lost its data, and the cluster waits for the earlier data directory: run \
-                 `raft-server members replace {node} --incarnation {incarnation}`, then `raft-server \
-                 members promote {node}`; if a majority has lost its data, run `raft-server recover` at a \
-                 member that has kept it"
+                "this member has lost its data, and the cluster waits for the earlier data directory: at another \
+                 member call `replace_member` with node {node} and incarnation {incarnation}; if a majority has lost \
+                 its data, recover the cluster at a member that has kept it"
             ),
             Self::NotAMember { node } => write!(
                 f,
-                "this node is not a member: it was removed, or is not added yet; stop it, or run \
-                 `raft-server members add {node}=PEER/CLIENT`"
+                "this node is not a member: it was removed, or is not added yet; stop it and keep its data, or at a \
+                 member call `add_member` with node {node} and its address"
             ),
         }
     }
@@ -112,6 +111,6 @@ mod tests {
         assert_eq!(found(Participation::Voter, None), None);
         assert_eq!(found(Participation::Learner, Some(PeerRefusal::Version)), None);
         let text = data_lost.to_string();
-        assert!(text.contains("members replace 3 --incarnation 9"), "{text}");
+        assert!(text.contains("`replace_member` with node 3 and incarnation 9"), "{text}");
     }
 }

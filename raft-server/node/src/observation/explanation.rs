@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use raft_core::{NodeId, ReadableBytes};
+use raft_core::{LogIndex, NodeId, ReadableBytes};
 
 use super::divergence::Divergence;
 use super::exclusion::Exclusion;
@@ -19,6 +19,9 @@ pub struct NodeExplanation {
     pub raft: raft_core::Explanation,
     /// What the host finds: its threads and queues, and what [`HostInsight`]s add.
     pub host: Vec<HostFinding>,
+    /// The findings for which the program has [words of its own](HostInsight::reword).
+    #[serde(skip)]
+    pub(crate) reworded: Vec<(HostFinding, String)>,
 }
 
 /// One thing that the host of a node knows and its core does not. Displayed in words.
@@ -59,6 +62,8 @@ pub enum HostFinding {
     },
     /// A snapshot is transferred.
     SnapshotTransfer(TransferProgress),
+    /// The last transfer of a snapshot that a member needs was refused.
+    SnapshotRefused(RefusedSnapshot),
     /// There is no connection to a peer.
     PeerUnconnected {
         /// The peer.
@@ -81,6 +86,20 @@ pub enum HostFinding {
     ElectionQueued,
 }
 
+/// A snapshot that its receiver has refused. Displayed in words.
+#[derive(Clone, PartialEq, Eq, Debug, serde::Serialize)]
+#[non_exhaustive]
+pub struct RefusedSnapshot {
+    /// The other node.
+    pub peer: NodeId,
+    /// Whether this node has sent or received it.
+    pub direction: TransferDirection,
+    /// The last entry that it covers.
+    pub last_index: LogIndex,
+    /// Why, such as a version that the state machine cannot restore or too little space.
+    pub reason: String,
+}
+
 /// A part of a host that explains what the node itself cannot know: connections, disk space.
 /// Registered with [`NodeHandle::add_insight`](crate::NodeHandle::add_insight); called on the thread
 /// of [`NodeHandle::explain`](crate::NodeHandle::explain), must not block, and may be called at any
@@ -88,6 +107,13 @@ pub enum HostFinding {
 pub trait HostInsight: Send + Sync {
     /// Adds what the part finds now.
     fn explain(&self, findings: &mut Vec<HostFinding>);
+
+    /// Another text for a finding, as with the commands of a program in place of the calls of this library. The default
+    /// has none.
+    fn reword(&self, finding: &HostFinding) -> Option<String> {
+        let _ = finding;
+        None
+    }
 }
 
 impl HostFinding {
@@ -100,7 +126,7 @@ impl HostFinding {
             Self::Excluded(_) => "membership",
             Self::LogWrite { .. } | Self::SpaceLow { .. } => "disk",
             Self::QueueFills { .. } => "queues",
-            Self::SnapshotTransfer(_) => "snapshots",
+            Self::SnapshotTransfer(_) | Self::SnapshotRefused(_) => "snapshots",
             Self::PeerUnconnected { .. } => "peers",
             Self::Diverged(_) => "state",
         }
@@ -138,6 +164,7 @@ impl fmt::Display for HostFinding {
                     "the snapshot up to entry {last_index} {direction} node {peer}: {transfer}"
                 )
             }
+            Self::SnapshotRefused(refused) => write!(f, "{refused}"),
             Self::PeerUnconnected { node, last_error } => {
                 write!(f, "no connection to node {node}")?;
                 last_error.as_ref().map_or(Ok(()), |error| write!(f, ": {error}"))
@@ -152,18 +179,38 @@ impl fmt::Display for HostFinding {
     }
 }
 
+impl fmt::Display for RefusedSnapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { peer, last_index, reason, .. } = self;
+        match self.direction {
+            TransferDirection::Sending => write!(f, "node {peer} refuses the snapshot")?,
+            TransferDirection::Receiving => {
+                write!(f, "this node refuses the snapshot of node {peer}")?
+            }
+        }
+        write!(f, " up to entry {last_index}, and cannot catch up without it: {reason}")
+    }
+}
+
 impl NodeExplanation {
     /// Every finding in words, with its topic: those of the core first.
     pub fn lines(&self) -> impl Iterator<Item = (&'static str, String)> {
         let core = self.raft.findings.iter().map(|found| (found.topic(), found.to_string()));
-        core.chain(self.host.iter().map(|found| (found.topic(), found.to_string())))
+        core.chain(self.lines_of_host())
+    }
+
+    fn lines_of_host(&self) -> impl Iterator<Item = (&'static str, String)> {
+        self.host.iter().map(|found| {
+            let reworded = self.reworded.iter().find(|(same, _)| same == found);
+            (found.topic(), reworded.map_or_else(|| found.to_string(), |(_, text)| text.clone()))
+        })
     }
 }
 
 impl fmt::Display for NodeExplanation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.raft)?;
-        self.host.iter().try_for_each(|found| write!(f, "\n  {}: {found}", found.topic()))
+        self.lines_of_host().try_for_each(|(topic, text)| write!(f, "\n  {topic}: {text}"))
     }
 }
 

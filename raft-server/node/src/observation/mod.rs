@@ -11,5 +11,6 @@ pub(crate) mod explanation;
 pub(crate) mod histogram;
 mod log_limit;
 pub(crate) mod peer_refusals;
+pub(crate) mod refused_snapshots;
 pub(crate) mod status;
 pub(crate) mod transfers;

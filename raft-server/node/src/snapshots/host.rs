@@ -15,6 +15,7 @@ use crate::host::Host;
 use crate::mailbox::Mailbox;
 use crate::mailbox::snapshot_report::SnapshotReport;
 use crate::observation::counters::Counters;
+use crate::observation::refused_snapshots::RefusedSnapshots;
 use crate::observation::transfers::{TransferProgress, Transfers};
 use crate::published::Published;
 
@@ -26,6 +27,7 @@ pub(crate) struct Snapshots {
     pub(super) receptions: Arc<Receptions>,
     pub(crate) deliveries: Deliveries,
     pub(super) transfers: Arc<Transfers>,
+    pub(crate) refused: RefusedSnapshots,
     /// `None` if the options name no disk.
     spare_space: Option<Arc<SpareSpace>>,
     /// The index of the last entry that the state machine has applied and flushed.
@@ -54,6 +56,7 @@ impl Snapshots {
             receptions,
             deliveries: Deliveries::default(),
             transfers,
+            refused: RefusedSnapshots::default(),
             spare_space,
             applied,
             state_check: OnceLock::new(),

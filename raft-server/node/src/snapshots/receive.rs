@@ -12,6 +12,7 @@ use super::acceptance::Beginning;
 use super::host::Snapshots;
 use super::reception::ReceptionGuard;
 use crate::mailbox::snapshot_report::SnapshotReport;
+use crate::observation::refused_snapshots::Offered;
 use crate::observation::transfers::{TransferDirection, TransferGuard, TransferProgress};
 
 /// The name by which log filters select this file.
@@ -28,6 +29,13 @@ struct Incoming {
     snapshots: Arc<Snapshots>,
 }
 
+/// Notes how a reception ends, for explanations.
+struct Explained {
+    into: Box<dyn IncomingSnapshot>,
+    offered: Offered,
+    snapshots: Arc<Snapshots>,
+}
+
 impl Snapshots {
     /// Decides about an offer of a peer.
     pub(crate) fn offered(
@@ -37,7 +45,14 @@ impl Snapshots {
     ) -> SnapshotResponse {
         let response = self.respond(from, offer).unwrap_or_else(SnapshotResponse::Refuse);
         tracing::info!(target: TARGET, %from, last = %offer.last, size_bytes = offer.size_bytes, ?response, "snapshot offered");
-        response
+        let (direction, term) = (TransferDirection::Receiving, offer.message.rpc.term());
+        let offered = Offered { peer: from, direction, term, last_index: offer.last.index };
+        if let SnapshotResponse::Refuse(refusal) = &response {
+            self.refused.on_refused(offered, refusal);
+        }
+        let SnapshotResponse::Receive { offset, into } = response else { return response };
+        let into = Box::new(Explained { into, offered, snapshots: Arc::clone(self) });
+        SnapshotResponse::Receive { offset, into }
     }
 
     fn respond(
@@ -151,6 +166,20 @@ impl IncomingSnapshot for Incoming {
         tracing::info!(target: TARGET, last = %metadata.last, size_bytes = metadata.size_bytes, "snapshot received");
         snapshots.counters.snapshots_received.add(1);
         snapshots.deliver(metadata.last, message)
+    }
+}
+
+impl IncomingSnapshot for Explained {
+    fn write_at(&mut self, offset: u64, chunk: &[u8]) -> Result<(), SnapshotRefusal> {
+        let written = self.into.write_at(offset, chunk);
+        written.inspect_err(|refusal| self.snapshots.refused.on_refused(self.offered, refusal))
+    }
+
+    fn finish(self: Box<Self>) -> Result<(), SnapshotRefusal> {
+        let Self { into, offered, snapshots } = *self;
+        into.finish().inspect_err(|refusal| snapshots.refused.on_refused(offered, refusal))?;
+        snapshots.refused.on_accepted(offered.peer);
+        Ok(())
     }
 }
 

@@ -10,6 +10,7 @@ use raft_core::{Body, LogId, Message, NodeId, SendOutcome, SnapshotSent};
 
 use super::host::Snapshots;
 use crate::mailbox::snapshot_report::SnapshotReport;
+use crate::observation::refused_snapshots::Offered;
 use crate::observation::transfers::{TransferDirection, TransferGuard, TransferProgress};
 
 /// The name by which log filters select this file.
@@ -18,7 +19,7 @@ const TARGET: &str = "raft_server::node::snapshots::send";
 /// The data of a transfer. The snapshot is opened by the first read, on a thread that may block.
 struct Outgoing {
     snapshots: Arc<Snapshots>,
-    to: NodeId,
+    offered: Offered,
     last: LogId,
     /// The open snapshot, and the offset of its next read.
     reader: Option<(Box<dyn SnapshotReader>, u64)>,
@@ -36,7 +37,13 @@ impl Snapshots {
         let sending = TransferDirection::Sending;
         let progress = TransferProgress::new(to, sending, last.index, size_bytes);
         let progress = self.transfers.begin(progress);
-        let data = Outgoing { snapshots: Arc::clone(self), to, last, reader: None, progress };
+        let offered = Offered {
+            peer: to,
+            direction: sending,
+            term: message.rpc.term(),
+            last_index: last.index,
+        };
+        let data = Outgoing { snapshots: Arc::clone(self), offered, last, reader: None, progress };
         Some(SnapshotTransfer {
             offer: SnapshotOffer { message, last, size_bytes, checksum },
             data: Box::new(data),
@@ -96,8 +103,12 @@ impl OutgoingSnapshot for Outgoing {
     }
 
     fn ended(self: Box<Self>, outcome: SnapshotOutcome) {
-        let (to, last) = (self.to, self.last);
+        let (to, last) = (self.offered.peer, self.last);
+        if let SnapshotOutcome::Refused(refusal) = &outcome {
+            self.snapshots.refused.on_refused(self.offered, refusal);
+        }
         let sent = if outcome == SnapshotOutcome::Accepted {
+            self.snapshots.refused.on_accepted(to);
             self.snapshots.counters.snapshots_sent.add(1);
             SendOutcome::Delivered
         } else {

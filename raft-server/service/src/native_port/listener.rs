@@ -17,6 +17,7 @@ use tokio::task::AbortHandle;
 use tracing::{debug, info};
 
 use super::accept::accept;
+use super::advice::Advice;
 use super::buffers::Buffers;
 use super::config::{ClientApiConfig, MemberAddresses};
 use super::context::Context;
@@ -94,6 +95,7 @@ impl ClientApi {
         let space_watch = config.space.clone().map(|space| {
             tokio::spawn(redirect_while_short_of_space(space, node.clone())).abort_handle()
         });
+        node.add_insight(Arc::new(if config.is_open { Advice::Native } else { Advice::Etcd }));
         let membership = node.membership();
         let (services, service_tasks) = Services::start(services_config(&config), node, reader);
         let context = Arc::new(Context::new(config, buffers, services));

@@ -5,6 +5,7 @@
 
 mod accept;
 mod admission;
+mod advice;
 mod buffers;
 mod calls;
 mod client;

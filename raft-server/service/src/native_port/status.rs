@@ -1,7 +1,7 @@
 //! The status of a node, as clients request it.
 
 use raft_core::ClusterId;
-use raft_server_node::{NodeHandle, TransferDirection, TransferProgress};
+use raft_server_node::{HostFinding, NodeHandle, TransferDirection, TransferProgress};
 use raft_server_protocol::space::{SpaceMonitor, SpaceReport};
 use raft_server_protocol::wire::{FollowerReport, StatusReport, TransferReport};
 use raft_server_store::KvReader;
@@ -23,7 +23,7 @@ pub(super) async fn status(
         (None, None) => node
             .contradiction()
             .map(|found| found.to_string())
-            .or_else(|| node.exclusion().map(|found| found.to_string()))
+            .or_else(|| node.exclusion().map(|found| node.describe(&HostFinding::Excluded(found))))
             .or_else(|| state_problem(reader, status.raft.node))
             .or_else(|| space.as_ref().and_then(SpaceReport::problem))
             .or_else(|| quota_problem(reader)),
