@@ -39,6 +39,8 @@ pub struct GroupHostBuilder {
     recording_bytes_max: Option<usize>,
     store: Option<Box<dyn LogStore>>,
     snapshots: Option<Arc<dyn SnapshotStores>>,
+    /// Applied before those of the embedder.
+    pub(crate) disk_options: AdjustSnapshots,
     snapshot_options: AdjustSnapshots,
     transport: Option<StartTransport>,
     simulation: Option<Simulation>,
@@ -60,6 +62,7 @@ impl GroupHost {
             recording_bytes_max: None,
             store: None,
             snapshots: None,
+            disk_options: Box::new(|options| options),
             snapshot_options: Box::new(|options| options),
             transport: None,
             simulation: None,
@@ -207,7 +210,7 @@ impl GroupHostBuilder {
     }
 
     fn into_parts(self, machine: Arc<Machine>, log: &SharedLog) -> Parts {
-        let Self { identity, settings, limits, .. } = self;
+        let Self { identity, settings, limits, disk_options, snapshot_options, .. } = self;
         let registry = Arc::new(Registry::new(identity, log.groups(), log.tombstones()));
         let wires = Arc::new(Wires::new(identity.node, limits.snapshots_sending_max));
         wires.list_peers(self.peers);
@@ -227,7 +230,7 @@ impl GroupHostBuilder {
             settings,
             limits,
             seeds: Mutex::new(Prng::new(self.seed)),
-            snapshot_options: self.snapshot_options,
+            snapshot_options: Box::new(move |options| snapshot_options(disk_options(options))),
             machine,
             log: Arc::default(),
             snapshots: Mutex::new(self.snapshots),

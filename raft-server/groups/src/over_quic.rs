@@ -1,12 +1,15 @@
 //! A host with its data in one directory, which reaches its peers over QUIC.
 
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use raft_server_node::BoxError;
-use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStores};
-use raft_transport_quic::tls::{TlsFiles, TlsIdentity};
-use raft_transport_quic::{QuicConfig, QuicTransport, TcpFallback};
+use raft_server_node::hosted::QuicParts;
+use raft_server_node::{BoxError, QuicOptions, Volume};
+use raft_storage::{FileLogStore, FileSnapshotStores};
+use raft_transport_quic::tls::TlsFiles;
 
 use crate::builder::GroupHostBuilder;
 use crate::host::GroupHost;
@@ -14,11 +17,11 @@ use crate::host::GroupHost;
 /// The messages that may wait for one peer: a heartbeat and an append of each of many groups.
 const QUEUE_MESSAGES_MAX: usize = 1 << 17;
 
+/// How often the free space of the disk is read.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+
 impl GroupHost {
-    /// A builder that lacks only the [peers](GroupHostBuilder::peers). Needs the feature `quic`.
-    ///
-    /// The certificate names the cluster and the node. The log and the snapshots are files, in `log` and `snapshots` of
-    /// `directory`; they are opened and locked now. `listen` is bound for UDP and, if it is free, for the fallback to TCP.
+    /// As [`over_quic_with`](Self::over_quic_with), with the default options.
     ///
     /// # Errors
     /// When the certificate is not that of a node, or a file cannot be used.
@@ -27,19 +30,61 @@ impl GroupHost {
         tls: &TlsFiles,
         listen: SocketAddr,
     ) -> Result<GroupHostBuilder, BoxError> {
-        let certificate = tls.certificate.display();
-        let tls = TlsIdentity::load(tls)?;
-        let holder = tls.identity();
-        let not_a_node = || format!("{certificate} is the certificate of {holder}, not of a node");
-        let (cluster, node) = (holder.cluster(), holder.node().ok_or_else(not_a_node)?);
-        let options = FileLogOptions::default();
-        let (store, identity) =
-            FileLogStore::open_host(directory.join("log"), cluster, node, options)?;
-        let snapshots = FileSnapshotStores::open(directory.join("snapshots"), identity)?;
-        let mut quic = QuicConfig::new(cluster, node, listen, tls);
-        quic.network = quic.network.with_tcp_fallback(TcpFallback::On);
-        quic.queue_messages_max = QUEUE_MESSAGES_MAX;
-        let builder = Self::builder(identity).store(store).snapshots(snapshots);
-        Ok(builder.connect(|inbox| Ok(QuicTransport::start(quic, inbox)?)))
+        Self::over_quic_with(directory, tls, listen, QuicOptions::default())
     }
+
+    /// A builder that lacks only the [peers](GroupHostBuilder::peers). Needs the feature `quic`.
+    ///
+    /// The certificate names the cluster and the node, and is loaded again when its files change. The log and the snapshots are
+    /// files, in `log` and `snapshots` of `directory`; they are opened and locked now, and snapshots leave
+    /// [a reserve](QuicOptions::reserve_bytes) on their disk. `listen` is bound at the start, for UDP and, if it is free, for the
+    /// fallback to TCP; [`local_address`](Self::local_address) returns it.
+    ///
+    /// # Errors
+    /// When the certificate is not that of a node, or a file cannot be used.
+    pub fn over_quic_with(
+        directory: &Path,
+        tls: &TlsFiles,
+        listen: SocketAddr,
+        options: QuicOptions,
+    ) -> Result<GroupHostBuilder, BoxError> {
+        let mut quic = QuicParts::load(directory, tls, listen, options)?;
+        quic.config.queue_messages_max = QUEUE_MESSAGES_MAX;
+        let (cluster, node) = (quic.config.cluster, quic.config.node);
+        let (store, identity) =
+            FileLogStore::open_host(directory.join("log"), cluster, node, quic.log)?;
+        let path = directory.join("snapshots");
+        let snapshots = FileSnapshotStores::open(&path, identity)?;
+        let mut builder = Self::builder(identity).store(store).snapshots(snapshots);
+
+        let sample = Arc::new(AtomicU64::new(free_bytes(&path)));
+        let watched = Arc::downgrade(&sample);
+        let (reserve_bytes, rate) = (quic.reserve_bytes, quic.snapshot_bytes_per_second_max);
+        builder.disk_options = Box::new(move |options| {
+            let sample = Arc::clone(&sample);
+            let free_bytes = move || sample.load(Ordering::Relaxed);
+            options.bytes_per_second_max(rate).sampled_disk(reserve_bytes, free_bytes)
+        });
+        Ok(builder.connect(|inbox| {
+            tokio::spawn(watch_space(path, watched));
+            quic.start(inbox)
+        }))
+    }
+}
+
+/// Reads the free space for all groups, as long as the host exists.
+async fn watch_space(path: PathBuf, sample: Weak<AtomicU64>) {
+    while let Some(sample) = sample.upgrade() {
+        let path = path.clone();
+        let store = move || sample.store(free_bytes(&path), Ordering::Relaxed);
+        if tokio::task::spawn_blocking(store).await.is_err() {
+            return;
+        }
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
+    }
+}
+
+/// Space that cannot be read counts as sufficient.
+fn free_bytes(path: &Path) -> u64 {
+    Volume::of(path).map_or(u64::MAX, |volume| volume.free_bytes)
 }

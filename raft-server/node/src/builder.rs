@@ -168,6 +168,12 @@ impl NodeBuilder {
         self
     }
 
+    /// The id of the node, once the builder has a valid configuration.
+    #[must_use]
+    pub fn node(&self) -> Option<raft_core::NodeId> {
+        Some(self.config.as_ref()?.as_ref().ok()?.identity().node)
+    }
+
     /// Makes an empty log store that of a member of a new cluster, whose first configuration is this
     /// one: the same at every initial member ([`Persist::bootstrap`](raft_core::Persist::bootstrap)).
     /// A store that holds anything is not changed: the configuration in the log counts. Nodes that were

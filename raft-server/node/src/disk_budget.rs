@@ -12,6 +12,8 @@ const TARGET: &str = "raft_server::node::snapshots::options";
 #[derive(Clone)]
 pub(crate) struct DiskBudget {
     pub(crate) reserve_bytes: u64,
+    /// Whether the function may block.
+    pub(crate) may_block: bool,
     free_bytes: Arc<dyn Fn() -> io::Result<u64> + Send + Sync>,
 }
 
@@ -20,7 +22,7 @@ impl DiskBudget {
         reserve_bytes: u64,
         free_bytes: impl Fn() -> io::Result<u64> + Send + Sync + 'static,
     ) -> Self {
-        Self { reserve_bytes, free_bytes: Arc::new(free_bytes) }
+        Self { reserve_bytes, may_block: true, free_bytes: Arc::new(free_bytes) }
     }
 
     /// The free bytes beyond the reserve; `None` if they cannot be read.

@@ -92,7 +92,11 @@ mod over_quic;
 mod panic_message;
 mod peers;
 mod published;
+#[cfg(feature = "quic")]
+mod quic_options;
 mod recordings;
+#[cfg(feature = "quic")]
+mod renewal;
 mod running_clock;
 mod shared;
 mod sleepers;
@@ -127,8 +131,12 @@ pub use observation::histogram::{
 pub use observation::peer_refusals::RefusedBy;
 pub use observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
 pub use observation::transfers::{TransferDirection, TransferProgress};
+#[cfg(feature = "quic")]
+pub use quic_options::QuicOptions;
 pub use raft_inline_tasks::allow_inline_polls;
 pub use recordings::{Moment, RecordingOptions, SavedRecording};
+#[cfg(feature = "quic")]
+pub use renewal::{CertificateLoader, renew_certificates};
 pub use snapshot_error::{RestoreError, SnapshotRequestError, TooLittleSpace};
 pub use snapshots::SnapshotOptions;
 pub use source_io::{SourceReader, WrittenSource};

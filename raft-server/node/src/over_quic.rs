@@ -5,22 +5,21 @@ use std::path::Path;
 
 use raft_core::ports::PeerAddress;
 use raft_core::{Membership, Settings};
-use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStore};
-use raft_transport_quic::tls::{TlsFiles, TlsIdentity};
-use raft_transport_quic::{QuicConfig, QuicTransport, TcpFallback};
+use raft_storage::{FileLogStore, FileSnapshotStore};
+use raft_transport_quic::tls::TlsFiles;
 
 use crate::builder::{Node, NodeBuilder};
 use crate::error::BoxError;
+use crate::quic_options::{QuicOptions, QuicParts};
 use crate::snapshots::SnapshotOptions;
+use crate::volume::Volume;
 
 impl Node {
-    /// A builder that lacks only the state machine. Needs the feature `quic`.
+    /// As [`over_quic_with`](Self::over_quic_with), with the default options. A founder is
+    /// [bootstrapped](NodeBuilder::bootstrap) whenever its directory is empty.
     ///
-    /// The certificate names the cluster and the node. The log and the snapshots are files, in `log` and
-    /// `snapshots` of `directory`; they are opened and locked now. `founders` are the voters that the cluster
-    /// began with, the same at every node and every start. A node that is not among them waits until it is
-    /// added. `listen` is bound for UDP and, if it is free, for the fallback to TCP. For `settings` see
-    /// [`Node::settings`].
+    /// `founders` are the voters that the cluster began with, the same at every node and every start, and the node's
+    /// [`peers`](NodeBuilder::peers). A node that is not among them waits until it is added.
     ///
     /// # Errors
     /// When there is no founder, the certificate is not that of a node, or a file cannot be used.
@@ -35,29 +34,41 @@ impl Node {
         if founders.is_empty() {
             return Err("a cluster needs at least one founder".into());
         }
-        let certificate = tls.certificate.display();
-        let tls = TlsIdentity::load(tls)?;
-        let holder = tls.identity();
-        let not_a_node = || format!("{certificate} is the certificate of {holder}, not of a node");
-        let (cluster, node) = (holder.cluster(), holder.node().ok_or_else(not_a_node)?);
-        let (store, identity) = FileLogStore::open_node(
-            directory.join("log"),
-            cluster,
-            node,
-            FileLogOptions::default(),
-        )?;
-        let snapshots = FileSnapshotStore::open(directory.join("snapshots"), identity)?;
-        let mut quic = QuicConfig::new(cluster, node, listen, tls);
-        quic.incarnation = Some(identity.incarnation);
-        quic.network = quic.network.with_tcp_fallback(TcpFallback::On);
-
         let first = Membership::of_voters(founders.iter().map(|founder| founder.node));
-        let builder = Self::builder()
-            .identity(identity, settings)
-            .peers(founders)
-            .store(store)
-            .snapshots(SnapshotOptions::new(snapshots))
-            .connect(|inbox| Ok(QuicTransport::start(quic, inbox)?));
-        Ok(if first.contains(node) { builder.bootstrap(first) } else { builder })
+        let builder =
+            Self::over_quic_with(directory, tls, listen, settings, QuicOptions::default())?;
+        let is_founder = builder.node().is_some_and(|node| first.contains(node));
+        Ok(if is_founder { builder.bootstrap(first) } else { builder }.peers(founders))
+    }
+
+    /// A builder that lacks only the state machine and the [`peers`](NodeBuilder::peers). It creates no cluster: with an
+    /// empty directory the node waits until it is added. Needs the feature `quic`.
+    ///
+    /// The certificate names the cluster and the node, and is loaded again when its files change. The log and the
+    /// snapshots are files, in `log` and `snapshots` of `directory`; they are opened and locked now, and snapshots leave
+    /// [a reserve](QuicOptions::reserve_bytes) on their disk. `listen` is bound at the start, for UDP and, if it is free, for
+    /// the fallback to TCP; [`NodeHandle::local_address`](crate::NodeHandle::local_address) returns it. For `settings` see
+    /// [`Node::settings`].
+    ///
+    /// # Errors
+    /// When the certificate is not that of a node, or a file cannot be used.
+    pub fn over_quic_with(
+        directory: &Path,
+        tls: &TlsFiles,
+        listen: SocketAddr,
+        settings: Settings,
+        options: QuicOptions,
+    ) -> Result<NodeBuilder, BoxError> {
+        let mut quic = QuicParts::load(directory, tls, listen, options)?;
+        let (cluster, node) = (quic.config.cluster, quic.config.node);
+        let (store, identity) =
+            FileLogStore::open_node(directory.join("log"), cluster, node, quic.log)?;
+        quic.config.incarnation = Some(identity.incarnation);
+        let path = directory.join("snapshots");
+        let snapshots = SnapshotOptions::new(FileSnapshotStore::open(&path, identity)?)
+            .bytes_per_second_max(quic.snapshot_bytes_per_second_max)
+            .disk(quic.reserve_bytes, move || Ok(Volume::of(&path)?.free_bytes));
+        let builder = Self::builder().identity(identity, settings).store(store);
+        Ok(builder.snapshots(snapshots).connect(|inbox| quic.start(inbox)))
     }
 }

@@ -1,129 +1,45 @@
-//! Loads renewed certificates while the node runs, and warns before they expire.
+//! Warns of what renewed certificates change in whom the node trusts.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
-use raft_transport_quic::tls::{TcpLoader, TlsError, TlsLoader};
-use tokio::task::spawn_blocking;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use raft_server_node::{CertificateLoader, renew_certificates};
+use raft_transport_quic::tls::TlsError;
 
 use super::trust::{Trust, TrustFiles};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::server::certificates";
 
-/// The time between two looks at the files.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// The time after which the same warning is logged again.
-const WARNING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-
-/// Loads the certificate of the node, or that of its port for clients of etcd.
-pub(crate) trait Loader: Send + 'static {
-    fn load_changes(&mut self) -> Option<Result<(), TlsError>>;
-    fn expiry_warning(&self, now: SystemTime) -> Option<String>;
-}
-
-impl Loader for TlsLoader {
-    fn load_changes(&mut self) -> Option<Result<(), TlsError>> {
-        self.look()
-    }
-
-    fn expiry_warning(&self, now: SystemTime) -> Option<String> {
-        self.identity().expiry_warning(now)
-    }
-}
-
-impl Loader for TcpLoader {
-    fn load_changes(&mut self) -> Option<Result<(), TlsError>> {
-        self.look()
-    }
-
-    fn expiry_warning(&self, now: SystemTime) -> Option<String> {
-        self.certificate().expiry_warning(now)
-    }
+/// A loader, and the authorities and lists that it has loaded last.
+struct Compared<L> {
+    loader: L,
+    files: TrustFiles,
+    trust: Trust,
 }
 
 /// Renews a certificate whenever its files have changed.
-pub(crate) fn renew(loader: impl Loader, files: TrustFiles) -> impl Future<Output = ()> {
+pub(crate) fn renew(loader: impl CertificateLoader, files: TrustFiles) -> impl Future<Output = ()> {
     // Now, and not when the task first runs: this is what the loader has read.
     let trust = files.read();
-    for warning in trust.dependent_authorities() {
-        tracing::warn!(target: TARGET, "{warning}");
-    }
-    watch(loader, files, trust)
+    warn(trust.dependent_authorities());
+    renew_certificates(Compared { loader, files, trust })
 }
 
-async fn watch(mut loader: impl Loader, files: TrustFiles, mut trust: Trust) {
-    let mut looks = interval(LOOK_INTERVAL);
-    // Two looks are to find the same files a second apart, also after a pause of the process.
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut warnings = Warnings::default();
-    loop {
-        looks.tick().await;
-        // A file on a network may take its time.
-        let files = files.clone();
-        let looked = spawn_blocking(move || {
-            let renewed = loader.load_changes().map(|loaded| loaded.map(|()| files.read()));
-            (loader, renewed)
-        });
-        // It does not panic, and is aborted only when the process ends.
-        let Ok((same, renewed)) = looked.await else { return };
-        loader = same;
-        match renewed {
-            Some(Ok(loaded)) => {
-                for warning in
-                    loaded.lost_lists(&trust).into_iter().chain(loaded.dependent_authorities())
-                {
-                    tracing::warn!(target: TARGET, "{warning}");
-                }
-                trust = loaded;
-                tracing::info!(target: TARGET, "loaded the renewed certificates");
-            }
-            Some(Err(error)) => tracing::error!(
-                target: TARGET, "the changed files of the certificates cannot be used, and the earlier ones stay in use: \
-                 {error}"
-            ),
-            None => {}
-        }
-        let found = loader.expiry_warning(SystemTime::now());
-        if let Some(warning) = warnings.due(found, Instant::now()) {
-            tracing::warn!(target: TARGET, "{warning}");
-        }
+impl<L: CertificateLoader> CertificateLoader for Compared<L> {
+    fn load_changes(&mut self) -> Option<Result<(), TlsError>> {
+        Some(self.loader.load_changes()?.map(|()| {
+            let loaded = self.files.read();
+            warn(loaded.lost_lists(&self.trust));
+            warn(loaded.dependent_authorities());
+            self.trust = loaded;
+        }))
+    }
+
+    fn expiry_warning(&self, now: SystemTime) -> Option<String> {
+        self.loader.expiry_warning(now)
     }
 }
 
-/// The warning that was logged last, and when.
-#[derive(Default)]
-struct Warnings(Option<(String, Instant)>);
-
-impl Warnings {
-    /// The present warning, if it is to be logged now.
-    fn due(&mut self, found: Option<String>, now: Instant) -> Option<String> {
-        let is_logged = |(last, at): &(String, Instant)| {
-            found.as_ref() == Some(last) && now < *at + WARNING_INTERVAL
-        };
-        if self.0.as_ref().is_some_and(is_logged) {
-            return None;
-        }
-        self.0 = found.clone().map(|warning| (warning, now));
-        found
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn warning_is_logged_when_it_changes_and_once_a_day() {
-        let mut warnings = Warnings::default();
-        let start = Instant::now();
-        let mut due = |text: &str, seconds| {
-            let found = Some(text.to_owned()).filter(|text| !text.is_empty());
-            warnings.due(found, start + Duration::from_secs(seconds)).is_some()
-        };
-        assert!(!due("", 0));
-        assert_eq!([due("expires", 1), due("expires", 2), due("expired", 3)], [true, false, true]);
-        assert_eq!([due("expired", 86_402), due("expired", 86_403)], [false, true]);
-        assert_eq!([due("", 86_404), due("expires", 86_405)], [false, true], "it was renewed");
-    }
+fn warn(warnings: impl IntoIterator<Item = String>) {
+    warnings.into_iter().for_each(|warning| tracing::warn!(target: TARGET, "{warning}"));
 }

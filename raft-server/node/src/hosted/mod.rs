@@ -6,6 +6,8 @@ mod schedule;
 pub use crate::host::WorkerPool;
 pub use crate::log_task::LogTask;
 pub use crate::panic_message::panic_message;
+#[cfg(feature = "quic")]
+pub use crate::quic_options::QuicParts;
 pub use log::{GroupLog, LogOpening, LogReports, Pending};
 pub use schedule::{Doorbell, Schedule, StartSchedule, Turn};
 

@@ -71,6 +71,19 @@ impl SnapshotOptions {
         self.disk(volume.reserve_bytes(), move || Ok(Volume::of(&directory)?.free_bytes))
     }
 
+    /// As [`disk`](Self::disk), for a function that never blocks: thousands of groups share one sample.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sampled_disk(
+        mut self,
+        reserve_bytes: u64,
+        free_bytes: impl Fn() -> u64 + Send + Sync + 'static,
+    ) -> Self {
+        let disk = self.disk.insert(DiskBudget::new(reserve_bytes, move || Ok(free_bytes())));
+        disk.may_block = false;
+        self
+    }
+
     /// Checks that this many bytes can be written, and that the reserve stays free.
     pub(super) fn check_space(&self, bytes: u64) -> Result<(), TooLittleSpace> {
         self.disk.as_ref().map_or(Ok(()), |disk| disk.check(bytes, disk.reserve_bytes))

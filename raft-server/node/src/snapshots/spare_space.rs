@@ -54,7 +54,7 @@ impl SpareSpace {
                 }
                 sampled = Instant::now();
                 let Some(space) = watched.upgrade() else { return };
-                if is_simulated {
+                if is_simulated || !space.disk.may_block {
                     space.sample();
                 } else if tokio::task::spawn_blocking(move || space.sample()).await.is_err() {
                     // The runtime shuts down.
