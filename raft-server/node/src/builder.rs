@@ -175,6 +175,12 @@ impl NodeBuilder {
         self
     }
 
+    /// The id of the node, once the builder has a valid configuration.
+    #[must_use]
+    pub fn node(&self) -> Option<raft_core::NodeId> {
+        Some(self.config.as_ref()?.as_ref().ok()?.identity().node)
+    }
+
     /// Makes this node a founder of a new cluster. It is a step that an operator takes **once** at each founder, for example
     /// with an argument of the program. Never take it because the store is empty: so is that of a node which has lost its
     /// disk. Without it, a node with an empty store waits for a leader that adds or admits it.
@@ -238,8 +244,9 @@ impl NodeBuilder {
     }
 
     /// Nodes to connect to while the log holds no configuration, and the addresses of members to
-    /// which the configuration gives none. The default is none, for a transport that needs no
-    /// addresses.
+    /// which the configuration gives none. A member that it gives another address is dialled at both
+    /// ([`Transport::set_further_addresses`]), so that members which have moved find each other. The default is none,
+    /// for a transport that needs no addresses.
     ///
     /// Otherwise the peers are the members, under the incarnation that the configuration pins
     /// ([`Transport::set_peers`]).

@@ -95,8 +95,12 @@ mod over_quic;
 mod panic_message;
 mod peers;
 mod published;
+#[cfg(feature = "quic")]
+mod quic_options;
 mod recordings;
 pub mod recovery;
+#[cfg(feature = "quic")]
+mod renewal;
 mod running_clock;
 mod shared;
 mod sleepers;
@@ -107,6 +111,7 @@ mod start;
 mod term_floor;
 mod threads;
 pub mod typed;
+mod volume;
 
 pub use backup::error::BackupError;
 pub use backup::file::BackupWriter;
@@ -115,8 +120,8 @@ pub use builder::{Node, NodeBuilder};
 pub use capture::CapturedState;
 pub use consistency::{AppliedCommand, Consistency, Freshness, ReadOutput};
 pub use error::{
-    BoxError, ChangeMembershipError, ProposeError, ReadError, StartError, StopReason, StreamError,
-    TransferError, WaitError,
+    BoxError, ChangeMembershipError, ProposeError, QuorumAtRisk, ReadError, StartError, StopReason,
+    StreamError, TransferError, WaitError,
 };
 pub use handle::{CommandStream, Leading, NodeHandle, RecordingError};
 pub use host::{NodeTask, NodeThread, SimulatedHost};
@@ -132,15 +137,20 @@ pub use observation::divergence::{Divergence, StateDigests};
 pub use observation::entry_times::EntryTimes;
 pub use observation::event_stream::{EventStream, StreamedEvent};
 pub use observation::exclusion::Exclusion;
-pub use observation::explanation::{HostFinding, HostInsight, NodeExplanation};
+pub use observation::explanation::{HostFinding, HostInsight, NodeExplanation, RefusedSnapshot};
 pub use observation::histogram::{
     DURATION_BUCKETS, DurationHistogram, DurationRecorder, LONG_DURATION_BUCKETS, LongDurations,
 };
 pub use observation::peer_refusals::RefusedBy;
 pub use observation::status::{Leadership, MembershipInForce, NodeStatus, QueueDepths};
 pub use observation::transfers::{TransferDirection, TransferProgress};
+#[cfg(feature = "quic")]
+pub use quic_options::QuicOptions;
 pub use raft_inline_tasks::allow_inline_polls;
 pub use recordings::{Moment, RecordingOptions, SavedRecording};
+#[cfg(feature = "quic")]
+pub use renewal::{CertificateLoader, renew_certificates};
 pub use snapshot_error::{RestoreError, SnapshotRequestError, TooLittleSpace};
 pub use snapshots::SnapshotOptions;
 pub use source_io::{SourceReader, WrittenSource};
+pub use volume::Volume;

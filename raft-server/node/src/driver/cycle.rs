@@ -167,6 +167,7 @@ impl Driver {
             self.peers.deadline(),
             self.next_batch.deadline(),
             self.life.deadline(),
+            self.forwarding.deadline(),
         ];
         let of_core = if self.is_resting() || self.is_muted() {
             Timestamp(u64::MAX)
@@ -219,7 +220,7 @@ impl Driver {
         self.step_snapshots(&mut arrivals);
         self.step_messages(&mut arrivals);
         self.step_life(&mut arrivals);
-        self.forwarding.take(&mut arrivals, &self.core, &*self.transport);
+        self.forwarding.take(&mut arrivals, self.now, &self.core, &*self.transport);
         self.digests.take(&mut arrivals, self.now, &self.core, &*self.transport);
         self.snapshots.on_files_messages(&mut arrivals.files_messages, self.now, &*self.transport);
         self.step_requests(&mut arrivals);

@@ -59,6 +59,7 @@ impl Driver {
                 forwarded.extend((forwarded.len() < WAITING_MAX).then_some(message));
             }
             Some(message) => {
+                self.forwarding.on_message(&message, &self.core);
                 self.step(Input::Message(message));
             }
             None => {}

@@ -4,6 +4,7 @@ mod backup;
 mod commands;
 mod fencing;
 mod insight;
+mod members;
 mod node_handle;
 mod recordings;
 mod retries;

@@ -131,7 +131,8 @@ fn is_same_history(own: &Own, peer: &Introduction, standing: &Standing) -> bool 
                     && !own.description.is_pinned
                     && own.description.is_bound
         }
-        None if own.is_strict || own.description.is_unused && own.description.origin.is_some() => {
+        None if own.is_strict => false,
+        None if own.description.origin.is_some() && (own.description.is_unused || theirs.is_some()) => {
             false
         }
         None => *standing == Standing::Equal && !peer.refuses,

@@ -16,6 +16,7 @@ use crate::host::Host;
 use crate::mailbox::Mailbox;
 use crate::mailbox::snapshot_report::SnapshotReport;
 use crate::observation::counters::Counters;
+use crate::observation::refused_snapshots::RefusedSnapshots;
 use crate::observation::transfers::{TransferProgress, Transfers};
 use crate::published::Published;
 
@@ -28,6 +29,7 @@ pub(crate) struct Snapshots {
     pub(crate) deliveries: Deliveries,
     pub(crate) replacement: Replacement,
     pub(super) transfers: Arc<Transfers>,
+    pub(crate) refused: RefusedSnapshots,
     /// `None` if the options name no disk.
     spare_space: Option<Arc<SpareSpace>>,
     /// The index of the last entry that the state machine has applied and flushed.
@@ -57,6 +59,7 @@ impl Snapshots {
             deliveries: Deliveries::default(),
             replacement: Replacement::default(),
             transfers,
+            refused: RefusedSnapshots::default(),
             spare_space,
             applied,
             state_check: OnceLock::new(),
