@@ -114,6 +114,8 @@ fn own_rule(
             && let Body::AppendEntriesResponse(response) = message.body()
             && let AppendOutcome::Matched { match_index } = response.outcome
             && match_index > core.persisted_index()
+            // While a snapshot replaces the log, earlier entries become durable without raising that index.
+            && match_index >= core.log_base().index
         {
             let durable = format!("has {} durable entries", core.persisted_index());
             Some((
