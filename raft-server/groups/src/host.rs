@@ -124,7 +124,9 @@ impl GroupHost {
         Ok(self.parts().log.mark_fixed(group).await?)
     }
 
-    /// Stops all groups, and closes the stores and the transport.
+    /// Stops all groups, and closes the stores and the transport. The groups first
+    /// [hand over](NodeHandle::hand_over) their leaderships, for at most half of
+    /// [`shutdown_time_max`](crate::HostLimits::shutdown_time_max).
     pub async fn shutdown(&self) {
         self.parts().shutdown.notify_one();
         self.stopped().await;

@@ -4,6 +4,7 @@
 mod admission;
 mod cluster;
 mod elections;
+mod health;
 mod life;
 mod machine;
 mod sharing;

@@ -120,12 +120,14 @@ impl Node {
 
     /// The settings that most embedders want: every node serves commands and linearizable reads, and the
     /// first election needs every voter, so that [`NodeBuilder::bootstrap`] is safe at every start.
+    /// Commands whose leader is lost [wait for their outcome](Settings::awaits_outcomes).
     #[must_use]
     pub fn settings() -> Settings {
         let mut settings = Settings::default();
         settings.follower_proposals = FollowerProposals::Forward;
         settings.follower_reads = FollowerReads::ReadIndex;
         settings.first_election = FirstElection::EveryVoter;
+        settings.awaits_outcomes = true;
         settings
     }
 }
@@ -220,7 +222,7 @@ impl NodeBuilder {
 
     /// Keeps the log from the index `from` on, within a budget, until a [stream](NodeHandle::commands) has read
     /// past it. Otherwise a node that restarts may compact what its consumer has not processed, before that can
-    /// open its stream.
+    /// open its stream. The node reads these entries once in the background, to learn their size.
     #[must_use]
     pub const fn keep_commands(mut self, from: LogIndex, bytes_max: u64) -> Self {
         let after = LogIndex(from.get().saturating_sub(1));
@@ -307,7 +309,8 @@ impl NodeBuilder {
     /// How long a proposal or a read may take, from the time at which the node takes it from its queue.
     /// Then a proposal ends with [`ProposeError::Unknown`](crate::ProposeError::Unknown) and a read with
     /// [`ReadError::TimedOut`](crate::ReadError::TimedOut), if nothing has ended it before: its entry is
-    /// committed, and the state machine does not get to it. Set it to more than the longest command takes.
+    /// committed, and the state machine does not get to it. Set it to more than the longest command takes:
+    /// a leader whose state machine is [stalled](crate::Health::Stalled) for so long gives way to a healthier voter.
     /// The default is 5 seconds, or ten times
     /// [`election_timeout_min`](raft_core::Settings::election_timeout_min) if that is longer.
     #[must_use]
@@ -399,7 +402,7 @@ impl NodeBuilder {
         let response_time_max = self.response_time_max.unwrap_or(usual);
         let requests = PendingRequests::new(self.queues, response_time_max, Arc::clone(&counters));
         let identity = config.identity();
-        let holds = LogHolds::new(self.kept_at_start);
+        let holds = LogHolds::new(self.kept_at_start, &core);
         let mut shared =
             Shared::new(identity, mailbox, counters, snapshots, refusals, holds, &core);
         shared.set_host(&host);

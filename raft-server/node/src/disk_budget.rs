@@ -23,10 +23,13 @@ impl DiskBudget {
         Self { reserve_bytes, free_bytes: Arc::new(free_bytes) }
     }
 
-    /// The free bytes beyond the reserve; `None` if they cannot be read.
-    pub(crate) fn spare_bytes(&self) -> Option<u64> {
+    /// The free bytes beyond the reserve, and whether the space is low; `None` if they cannot be read. Space that
+    /// `was_low` needs an eighth more than the reserve, so that the result does not alternate with every write.
+    pub(crate) fn sample(&self, was_low: bool) -> Option<(u64, bool)> {
         let free_bytes = (self.free_bytes)().ok()?;
-        Some(free_bytes.saturating_sub(self.reserve_bytes))
+        let margin_bytes = if was_low { self.reserve_bytes / 8 } else { 0 };
+        let is_low = free_bytes < self.reserve_bytes.saturating_add(margin_bytes);
+        Some((free_bytes.saturating_sub(self.reserve_bytes), is_low))
     }
 
     /// If the space cannot be read, it counts as sufficient.

@@ -74,6 +74,18 @@ pub trait SimulatedHost: Send + Sync + 'static {
         true
     }
 
+    /// Whether the node gets its ticks by itself; by default it does. Otherwise it begins nothing else by itself
+    /// either: it counts as [healthy](crate::Health), and a transfer waits for no round of heartbeats.
+    fn has_timers(&self) -> bool {
+        true
+    }
+
+    /// Whether the node may write its commit index to the log store now, without a request of the core; by default
+    /// it may.
+    fn may_store_commit(&self) -> bool {
+        true
+    }
+
     /// A report of the disk that the core gets in the next cycle, beside those of the threads: an
     /// [`Input::Persisted`] or an [`Input::DurablyApplied`] that is true. By default there is none.
     fn take_report(&self) -> Option<Input> {
@@ -119,6 +131,14 @@ impl SimulatedHost for Arc<dyn SimulatedHost> {
 
     fn may_tick(&self) -> bool {
         (**self).may_tick()
+    }
+
+    fn has_timers(&self) -> bool {
+        (**self).has_timers()
+    }
+
+    fn may_store_commit(&self) -> bool {
+        (**self).may_store_commit()
     }
 
     fn take_report(&self) -> Option<Input> {

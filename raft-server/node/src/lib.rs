@@ -121,6 +121,7 @@ pub use observation::entry_times::EntryTimes;
 pub use observation::event_stream::{EventStream, StreamedEvent};
 pub use observation::exclusion::Exclusion;
 pub use observation::explanation::{HostFinding, HostInsight, NodeExplanation};
+pub use observation::health::Health;
 pub use observation::histogram::{
     DURATION_BUCKETS, DurationHistogram, DurationRecorder, LONG_DURATION_BUCKETS, LongDurations,
 };

@@ -7,6 +7,7 @@
 //! a status is as recent as one that was read from the core itself.
 
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
@@ -27,6 +28,7 @@ use crate::observation::divergence::{Divergence, StateDigests};
 use crate::observation::entry_times::EntryJournal;
 use crate::observation::event_stream::EventSource;
 use crate::observation::explanation::HostInsight;
+use crate::observation::health::Health;
 use crate::observation::peer_refusals::PeerRefusals;
 use crate::observation::status::Leadership;
 use crate::peers::in_force::PublishedMembership;
@@ -63,6 +65,8 @@ pub(crate) struct Shared {
     pub(crate) leading: Published<Option<Term>>,
     /// The last entry that the state machine has applied and flushed.
     pub(crate) applied: Published<LogIndex>,
+    /// The commit index that the log store had. No read gets an older state.
+    pub(crate) commit_at_start: LogIndex,
     pub(crate) apply_waiters: ApplyWaiters,
     pub(crate) log_holds: Arc<LogHolds>,
     /// The peers whose states differ from that of this node.
@@ -70,6 +74,10 @@ pub(crate) struct Shared {
     pub(crate) digests: Published<StateDigests>,
     /// The leader whose log contradicts what is committed here.
     pub(crate) contradiction: Published<Option<Contradiction>>,
+    pub(crate) health: Published<Health>,
+    /// The best health among the voters, when this node last led without being healthy.
+    pub(crate) best_health: Published<Health>,
+    is_leaving: AtomicBool,
     /// The configuration in force.
     pub(crate) membership: Arc<PublishedMembership>,
     /// The peers that refuse this node.
@@ -128,11 +136,15 @@ impl Shared {
             leadership: Published::new(Leadership::of(core)),
             leading: Published::new(None),
             applied: Published::new(LogIndex::ZERO),
+            commit_at_start: core.commit_index(),
             apply_waiters: ApplyWaiters::default(),
             log_holds: Arc::new(log_holds),
             divergences: Published::default(),
             digests: Published::default(),
             contradiction: Published::new(None),
+            health: Published::default(),
+            best_health: Published::default(),
+            is_leaving: AtomicBool::new(false),
             membership: Arc::new(PublishedMembership::of(core)),
             refusals,
             status: Published::new(Some(Box::new(PublishedStatus::of(core, Timestamp(0))))),
@@ -148,6 +160,15 @@ impl Shared {
         if host.pool.is_some() {
             self.status.send(None);
         }
+    }
+
+    /// The node is about to stop. The driver notices that in its next cycle.
+    pub(crate) fn leave(&self) {
+        self.is_leaving.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.is_leaving.load(Ordering::Acquire)
     }
 
     pub(crate) fn publish_status(&self, status: PublishedStatus) {

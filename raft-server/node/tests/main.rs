@@ -12,6 +12,8 @@ mod failures;
 mod fencing;
 mod first_state;
 mod forwarding;
+mod graceful_stop;
+mod health;
 mod leadership;
 mod lifecycle;
 mod machine;

@@ -121,6 +121,15 @@ impl SimulatedHost for Host {
         self.machine.may_tick()
     }
 
+    fn has_timers(&self) -> bool {
+        self.machine.has_timers()
+    }
+
+    /// A test that completes writes by hand counts those of the core.
+    fn may_store_commit(&self) -> bool {
+        self.machine.has_timers() && !self.machine.is_held(NodeThread::Log)
+    }
+
     fn take_report(&self) -> Option<Input> {
         self.report().take()
     }

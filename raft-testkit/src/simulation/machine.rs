@@ -187,6 +187,10 @@ impl Machine {
         mem::take(&mut state.is_ticked) || !state.withholds_ticks
     }
 
+    pub(super) fn has_timers(&self) -> bool {
+        !self.state().withholds_ticks
+    }
+
     pub(super) fn reading(&self) -> Duration {
         self.state().clock.at(self.scheduler.now()).since(Timestamp(0))
     }
@@ -231,6 +235,10 @@ impl Machine {
             pace.is_held = is_held;
             pace.waiting.extract_if(.., |_| !is_held).for_each(Waker::wake);
         });
+    }
+
+    pub(super) fn is_held(&self, thread: NodeThread) -> bool {
+        self.pace(thread, |pace| pace.is_held)
     }
 
     /// Lets a thread do the work that it has taken. Returns whether it has any.

@@ -7,7 +7,7 @@ use raft_core::ports::{
     ApplyError, DigestSink, LogReader, LogStore, QueryError, SnapshotSource, StateCheck,
     StateDigest, StateMachine, StorageFailure, StoreError,
 };
-use raft_core::{Entry, LogId, LogIndex, Persist, Recovered};
+use raft_core::{Entry, LogId, LogIndex, Persist, PersistId, Recovered};
 
 use super::host::Host;
 use super::port_faults::SIMULATED_FAULT;
@@ -18,11 +18,13 @@ pub(crate) struct Port<T> {
     /// A test takes it back between its actions, to look at it.
     port: Arc<Mutex<Option<T>>>,
     host: Host,
+    /// Of a log store: the number of the last change.
+    last_persist: PersistId,
 }
 
 impl<T> Port<T> {
     pub(crate) fn new(host: &Host, port: Option<T>) -> Self {
-        Self { port: Arc::new(Mutex::new(port)), host: host.clone() }
+        Self { port: Arc::new(Mutex::new(port)), host: host.clone(), last_persist: PersistId(0) }
     }
 
     /// Lends the port, or takes it back.
@@ -53,7 +55,11 @@ impl<T> Port<T> {
 
 impl<T> Clone for Port<T> {
     fn clone(&self) -> Self {
-        Self { port: Arc::clone(&self.port), host: self.host.clone() }
+        Self {
+            port: Arc::clone(&self.port),
+            host: self.host.clone(),
+            last_persist: self.last_persist,
+        }
     }
 }
 
@@ -70,7 +76,14 @@ impl<S: LogStore> LogStore for Port<S> {
         if self.host.machine.is_down() {
             return Err(StoreError::Poisoned(fault()));
         }
-        self.begin_on_log(PortCall::Persist)?;
+        // An idle node stores its commit index under the number of its last change. No test has caused that call.
+        let is_only_commit = |change: &Persist| {
+            change.id == self.last_persist && change.entries.is_empty() && change.reset.is_none()
+        };
+        if !changes.iter().all(is_only_commit) {
+            self.begin_on_log(PortCall::Persist)?;
+        }
+        self.last_persist = changes.last().map_or(self.last_persist, |change| change.id);
         let written = self.host.machine.faults().written;
         let changes = &changes[changes.partition_point(|change| Some(change.id) <= written)..];
         let torn = harness.tears_write(changes.len());

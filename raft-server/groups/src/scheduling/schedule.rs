@@ -102,6 +102,10 @@ impl Schedule for GroupSchedule {
     fn is_over_budget(&self) -> bool {
         self.share.is_exceeded || self.scheduler.budget.is_exhausted()
     }
+
+    fn is_low_on_space(&self) -> bool {
+        self.scheduler.is_low_on_space.load(Ordering::Relaxed)
+    }
 }
 
 /// Sleep.

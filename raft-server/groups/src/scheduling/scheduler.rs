@@ -1,6 +1,6 @@
 //! What the schedules of all groups share.
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,6 +18,8 @@ pub(crate) struct Scheduler {
     pub(crate) budget: Budget,
     /// The number of groups that the host leads.
     pub(crate) leading: AtomicU64,
+    /// Whether the disk has less free space than its reserve.
+    pub(crate) is_low_on_space: AtomicBool,
     /// How long after its last request a group falls asleep; `None` if none does.
     pub(super) sleep_after: Option<Duration>,
     elections: Mutex<Elections>,
@@ -34,6 +36,7 @@ impl Scheduler {
             watcher,
             budget: Budget::new(limits.entry_bytes_max, recording_bytes_max),
             leading: AtomicU64::new(0),
+            is_low_on_space: AtomicBool::new(false),
             sleep_after,
             elections: Mutex::new(Elections::new(limits.elections_max)),
         }

@@ -1,5 +1,6 @@
 //! The task of a host: its ticks, what it sends, and its end.
 
+mod space;
 mod spreading;
 mod task;
 

@@ -6,11 +6,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
 use raft_core::Settings;
 use raft_server_node::{NodeHandle, StopReason};
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
+use super::space::watch_space;
 use super::spreading::Spreading;
 use crate::parts::Parts;
 use crate::unpoisoned::lock;
@@ -23,6 +25,8 @@ const FLUSH_PAUSE: Duration = Duration::from_millis(5);
 /// Followers wake for elections while fewer groups wait for a cycle or a campaign, and a few after each pause in any case.
 const BACKLOG_MAX: usize = 128;
 const UNLED_WOKEN_MIN: usize = 4;
+/// The groups that hand over their leadership at a time, when the host shuts down.
+const HANDOVERS_MAX: usize = 128;
 /// How long the end waits for the transport.
 const END_TIME_MAX: Duration = Duration::from_secs(5);
 
@@ -66,6 +70,7 @@ impl Supervisor {
             biased;
             reason = self.run_groups() => self.reason = reason,
             () = flush(&parts) => {}
+            never = watch_space(&parts) => match never {},
         }
         parts.watcher.wires.flush();
         parts.log.close();
@@ -98,10 +103,20 @@ impl Supervisor {
                 biased;
                 () = parts.shutdown.notified() => break StopReason::Shutdown,
                 _ = failure.changed() => {}
-                _ = ticks.tick() => self.on_tick(),
+                _ = ticks.tick() => self.on_tick(false),
             }
         };
         let running = parts.registry.close();
+        if matches!(reason, StopReason::Shutdown) {
+            let mut handing_over = pin!(hand_over(&parts, &running));
+            loop {
+                tokio::select! {
+                    biased;
+                    () = &mut handing_over => break,
+                    _ = ticks.tick() => self.on_tick(true),
+                }
+            }
+        }
         let mut stopping = pin!(stop_groups(&parts, &running));
         loop {
             tokio::select! {
@@ -115,14 +130,16 @@ impl Supervisor {
         }
     }
 
-    fn on_tick(&mut self) {
+    fn on_tick(&mut self, is_leaving: bool) {
         let is_stalled = self.is_log_stalled();
         let parts = &self.parts;
         let leading = parts.scheduler.leading.load(Ordering::Relaxed);
         let is_busy = parts.is_busy();
+        // Peers give leaderships only to a host that leads fewer groups than they do.
+        let wants_none = is_leaving || parts.scheduler.is_low_on_space.load(Ordering::Relaxed);
         parts.watcher.with(|watch| {
             watch.set_busy(is_busy);
-            watch.on_tick(leading, is_stalled);
+            watch.on_tick(if wants_none { u64::MAX } else { leading }, is_stalled);
         });
         parts.watcher.review_transfers();
         parts.machine.replace_held_threads();
@@ -146,6 +163,13 @@ impl Supervisor {
         self.log_wait = (progress.syncs, if waits { ticks.saturating_add(1) } else { 0 });
         self.log_wait.1 > ticks_in(settings.stall_timeout(), settings)
     }
+}
+
+/// The groups for which the time does not suffice elect their leaders, as after a crash.
+async fn hand_over(parts: &Parts, running: &[NodeHandle]) {
+    let all = stream::iter(running.to_vec())
+        .for_each_concurrent(HANDOVERS_MAX, |group| async move { drop(group.hand_over().await) });
+    let _ = timeout(parts.limits.shutdown_time_max / 2, all).await;
 }
 
 /// Also waits for the groups that are started or destroyed. Returns false if a call of a port is left behind.

@@ -11,7 +11,7 @@ const STEPS: u32 = 20;
 /// The ages of requests, whose ids ascend. A request is old after `time_max`, or a step earlier.
 #[derive(Debug)]
 pub(super) struct Ages {
-    time_max: Duration,
+    pub(super) time_max: Duration,
     /// When each step began, and the first id in it.
     steps: VecDeque<(Timestamp, RequestId)>,
 }

@@ -15,12 +15,15 @@ use tokio::time::Instant;
 
 use super::digests::DigestComparison;
 use super::forwarding::Forwarding;
+use super::handover::Handover;
+use super::health::HealthWatch;
 use super::incidents::Incidents;
 use super::next_apply::{LogProgress, NextApply};
 use super::next_batch::NextBatch;
 use super::pauses::Pauses;
 use super::pending_requests::PendingRequests;
 use super::snapshots::SnapshotDispatch;
+use super::stored_commit::StoredCommit;
 use crate::clock::{Clock, Timer};
 use crate::error::StopReason;
 use crate::host::yield_turn;
@@ -67,6 +70,9 @@ pub(crate) struct Driver {
     pub(super) requests: PendingRequests,
     forwarding: Forwarding,
     digests: DigestComparison,
+    pub(super) health: HealthWatch,
+    pub(super) handover: Handover,
+    pub(super) stored_commit: StoredCommit,
     pub(super) transport: Arc<dyn Transport>,
     peers: PeerSet,
     pub(super) threads: Threads,
@@ -105,6 +111,7 @@ impl Driver {
         Self {
             leadership: Leadership::of(&core),
             incidents: Incidents::new(shared.recordings.clone(), &core),
+            stored_commit: StoredCommit::new(core.commit_index()),
             core: Box::new(core),
             now: clock.now(),
             pauses: Pauses::new(clock.now(), Arc::clone(&shared.running_clock)),
@@ -119,6 +126,8 @@ impl Driver {
             requests,
             forwarding: Forwarding::new(shared.identity, Arc::clone(&shared.service_messages)),
             digests: DigestComparison::new(Arc::clone(&shared)),
+            health: HealthWatch::default(),
+            handover: Handover::default(),
             transport,
             peers,
             threads,
@@ -157,9 +166,11 @@ impl Driver {
     /// Waits until the mailbox has content or the core's deadline has passed.
     async fn receive(&mut self) {
         let others = [self.requests.deadline(), self.peers.deadline(), self.next_batch.deadline()];
+        let others =
+            others.into_iter().chain([self.handover.deadline(), self.stored_commit.deadline()]);
         let of_core =
             if self.is_resting() { Timestamp(u64::MAX) } else { self.pauses.deadline(&self.core) };
-        let deadline = self.clock.instant(others.into_iter().flatten().fold(of_core, Ord::min));
+        let deadline = self.clock.instant(others.flatten().fold(of_core, Ord::min));
         self.timer.set(self.drain_deadline.map_or(deadline, |drain| drain.min(deadline)));
         if self.schedule.is_some() && (self.timer.is_elapsed() || self.shared.mailbox.has_content())
         {
@@ -194,7 +205,9 @@ impl Driver {
         }
         let has_paused = self.pauses.on_cycle(self.now, &mut self.core);
         self.shared.sleepers.on_cycle(Instant::now());
-        self.shared.log_holds.pass_on(&mut self.core);
+        if let Some((from, last)) = self.shared.log_holds.pass_on(&mut self.core) {
+            self.threads.read(ReadTask::Weigh(from, last, Arc::clone(&self.shared.log_holds)));
+        }
         self.requests.end_old(self.now, self.leadership.leader);
         if self.requests.len() > INLINE_REQUESTS_MAX || arrivals.has_large_outputs() {
             // The thread that polls the driver must not go on to write these responses.
@@ -202,12 +215,17 @@ impl Driver {
         }
         self.step_completions(&mut arrivals);
         self.step_snapshots(&mut arrivals);
+        self.examine_health(has_paused);
         self.step_messages(&mut arrivals);
         self.forwarding.take(&mut arrivals, &self.core, &*self.transport);
         self.digests.take(&mut arrivals, self.now, &self.core, &*self.transport);
         self.snapshots.on_files_messages(&mut arrivals.files_messages, self.now, &*self.transport);
+        self.step_health(&mut arrivals);
         self.step_requests(&mut arrivals);
         self.step_tick();
+        self.step_handover();
+        self.step_replay();
+        self.step_stored_commit();
         self.snapshots.capture(&mut self.threads);
         self.submit();
         self.publish(&mut arrivals);
@@ -256,7 +274,10 @@ impl Driver {
             match effect {
                 Effect::Send(message) => {
                     sent += 1;
-                    self.transport.send(message);
+                    self.handover
+                        .on_send(message)
+                        .into_iter()
+                        .for_each(|it| self.transport.send(it));
                 }
                 Effect::SendUrgent(message) => {
                     sent += 1;
@@ -264,6 +285,7 @@ impl Driver {
                 }
                 Effect::Persist(persist) => {
                     self.shared.journal.on_persist(persist.id, &persist.entries);
+                    self.stored_commit.on_persist(&persist);
                     self.threads.persist(persist);
                 }
                 Effect::FetchEntries(fetch) => self.threads.read(ReadTask::Fetch(fetch)),
@@ -288,6 +310,7 @@ impl Driver {
                 }
                 Effect::Event(event) => {
                     self.peers.on_event(&event, &self.core);
+                    self.handover.on_event(&event, &self.core, self.now);
                     self.events.record(event);
                 }
                 Effect::Halt(reason) => self.halt = Some(reason),
@@ -342,7 +365,10 @@ impl Driver {
         self.drop_entries_over_budget(arrivals);
         for message in arrivals.messages.drain(..) {
             // A snapshot is installed once this host holds its data: `SnapshotReport::Received`.
-            if !matches!(message.body(), Body::InstallSnapshot(_)) {
+            if !matches!(message.body(), Body::InstallSnapshot(_))
+                && self.screen_for_health(&message)
+            {
+                self.handover.on_message(&message, &self.core);
                 self.step(Input::Message(message));
             }
         }

@@ -99,6 +99,7 @@ impl Forwarding {
                 Ok(HostMessage::Service(payload)) => self.services.deliver(from, payload.into()),
                 Ok(HostMessage::Digests(digests)) => arrivals.peer_digests.push((from, digests)),
                 Ok(HostMessage::Files(message)) => arrivals.files_messages.push((from, message)),
+                Ok(HostMessage::Health(message)) => arrivals.health_messages.push((from, message)),
                 Err(Some(id)) => {
                     Origin::Peer(from, id).respond(LeaderResponse::Unsupported, transport)
                 }

@@ -1,4 +1,4 @@
-//! What the driver does only in a host of many groups.
+//! What the driver does only in a host of many groups, or in a simulation.
 
 use std::sync::Arc;
 
@@ -24,6 +24,11 @@ impl Driver {
         self.schedule.as_ref().is_some_and(|schedule| schedule.withholds_ticks())
     }
 
+    /// False in a simulation in which a test gives each tick.
+    pub(super) fn has_timers(&self) -> bool {
+        self.clock.host().simulation().is_none_or(|host| host.has_timers())
+    }
+
     /// A follower that sleeps has contact through its host.
     pub(super) fn leader_in_contact(&self) -> Option<NodeId> {
         let is_asleep = self.schedule.as_ref().is_some_and(|schedule| schedule.is_asleep());
@@ -44,7 +49,9 @@ impl Driver {
     }
 
     pub(super) fn scheduled_input(&mut self) -> Option<Input> {
-        let has_requests = !self.requests.is_empty() || self.next_batch.deadline().is_some();
+        let has_requests = !self.requests.is_empty()
+            || self.next_batch.deadline().is_some()
+            || self.health.gives_way();
         self.schedule.as_mut()?.next_input(&mut self.core, Turn { now: self.now, has_requests })
     }
 

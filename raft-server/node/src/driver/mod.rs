@@ -5,6 +5,8 @@ mod cycle;
 mod digests;
 mod files_questions;
 mod forwarding;
+mod handover;
+mod health;
 mod hosting;
 mod incidents;
 mod next_apply;
@@ -14,5 +16,6 @@ pub(crate) mod pending_requests;
 mod requests;
 mod snapshots;
 mod stop;
+mod stored_commit;
 
 pub(crate) use cycle::Driver;

@@ -118,6 +118,17 @@ impl PendingRequests {
         self.requests.is_empty()
     }
 
+    /// How long a proposal or a read may take.
+    pub(crate) const fn time_max(&self) -> Duration {
+        self.ages.time_max
+    }
+
+    /// An id for a request of the driver itself, whose response is dropped.
+    pub(crate) const fn unused_id(&mut self) -> RequestId {
+        self.last += 1;
+        RequestId(self.last)
+    }
+
     /// When the next requests have waited for too long.
     pub(crate) fn deadline(&self) -> Option<Timestamp> {
         self.ages.deadline()

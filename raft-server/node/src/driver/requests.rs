@@ -133,7 +133,7 @@ impl Driver {
                         None => admitted.push((consistency, vec![id])),
                     }
                 }
-                Some(AdmittedRead::Query(id, query)) => self.threads.query(id, query),
+                Some(AdmittedRead::Query(id, query)) => self.query_after_replay(id, query),
                 None => {}
             }
         }

@@ -148,6 +148,11 @@ impl SnapshotDispatch {
         }
     }
 
+    /// `None` in a node without a snapshot store.
+    pub(crate) fn shared(&self) -> Option<&Snapshots> {
+        self.snapshots.as_deref()
+    }
+
     /// Passes on what the log may take for a follower that is replicated by a snapshot.
     pub(crate) fn limit_log(&self, core: &mut raft_core::Node, host: &Host) {
         if let Some(snapshots) = &self.snapshots {

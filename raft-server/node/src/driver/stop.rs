@@ -48,6 +48,8 @@ impl Driver {
         self.shared.mailbox.stop();
         self.snapshots.on_role(RoleKind::Follower, &*self.transport);
         if matches!(reason, StopReason::Shutdown) {
+            self.store_commit();
+            self.threads.submit();
             self.threads.submit_to_applier();
         }
         let left_behind = self.threads.finish().await;

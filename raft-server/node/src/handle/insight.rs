@@ -11,6 +11,7 @@ use crate::observation::entry_times::EntryTimes;
 use crate::observation::event_stream::EventStream;
 use crate::observation::exclusion::Exclusion;
 use crate::observation::explanation::{HostFinding, HostInsight, NodeExplanation};
+use crate::observation::health::Health;
 
 impl NodeHandle {
     /// What the node waits for, and why: a missing leader, entries that are not committed, reads,
@@ -30,6 +31,8 @@ impl NodeHandle {
         }
         host.extend(shared.divergences.get().into_iter().map(HostFinding::Diverged));
         host.extend(self.exclusion().map(HostFinding::Excluded));
+        let is_unhealthy = |health: &Health| *health != Health::Healthy && status.stopped.is_none();
+        host.extend(Some(self.health()).filter(is_unhealthy).map(HostFinding::Unhealthy));
         if let Some(write) = shared.counters.log_write() {
             let (elapsed, changes, bytes) = (write.began.elapsed(), write.changes, write.bytes);
             host.push(HostFinding::LogWrite { elapsed, changes, bytes });

@@ -2,6 +2,7 @@
 
 mod commands;
 mod fencing;
+mod handover;
 mod insight;
 mod node_handle;
 mod recordings;

@@ -6,7 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft_core::{Contradiction, Input, LogIndex, MembershipChange, NodeId, ReadConsistency, Term};
+use raft_core::{
+    Contradiction, DeclineReason, Input, LogIndex, MembershipChange, NodeId, ReadConsistency,
+    Refusal, Term, TransferFailure,
+};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
@@ -24,6 +27,12 @@ use crate::snapshot_error::SnapshotRequestError;
 
 /// How long [`NodeHandle::status`] waits for the driver.
 pub(super) const STATUS_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// How a transfer fails whose target cannot lead for now. The leader passes that target over in the next one.
+pub(super) const UNFIT: TransferFailure = TransferFailure::Declined(DeclineReason::StorageStalled);
+
+/// So many further targets are tried then, if the caller has named none.
+const FURTHER_TARGETS_MAX: usize = 8;
 
 /// A handle to a node.
 ///
@@ -256,13 +265,27 @@ impl NodeHandle {
     /// the latest, the node refuses proposals with
     /// [`Refusal::TransferInProgress`](raft_core::Refusal::TransferInProgress).
     ///
-    /// Call this before the [`shutdown`](Self::shutdown) of a leader: the others then need no
-    /// election timeout to find that it is gone.
+    /// A voter is no target while a [healthier](crate::Health) one exists. To stop a leader, see
+    /// [`shutdown_gracefully`](Self::shutdown_gracefully).
     ///
     /// # Errors
     /// When the node does not lead, the target cannot take over, or does not in time. The node may
     /// then still lead, or another node may.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
+        let mut outcome = self.transfer_once(to).await;
+        for _ in 0..FURTHER_TARGETS_MAX {
+            if to.is_some() || outcome != Err(TransferError::Failed(UNFIT)) {
+                break;
+            }
+            match self.transfer_once(None).await {
+                Err(TransferError::Refused(Refusal::NoTarget)) => break,
+                next => outcome = next,
+            }
+        }
+        outcome
+    }
+
+    async fn transfer_once(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let (outcome, receiver) = oneshot::channel();
         self.shared().mailbox.transfer(QueuedTransfer { to, outcome })?;
         receiver.await.unwrap_or(Err(TransferError::Stopped))
@@ -344,7 +367,7 @@ impl NodeHandle {
     /// `Unknown` or `Stopped`. Then the threads finish the work that they have, for at most
     /// [`NodeBuilder::shutdown_time_max`](crate::NodeBuilder::shutdown_time_max): one that a call does not
     /// return to is left behind. A leader does not step down first;
-    /// [`transfer_leadership`](Self::transfer_leadership) makes another node lead at once.
+    /// [`shutdown_gracefully`](Self::shutdown_gracefully) makes another node lead at once.
     ///
     /// Has no effect on a node that has stopped.
     pub async fn shutdown(&self) {

@@ -13,7 +13,7 @@ use raft_core::{
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::node_handle::NodeHandle;
+use super::node_handle::{NodeHandle, UNFIT};
 use crate::consistency::{AppliedCommand, Consistency, ReadOutput};
 use crate::error::{ChangeMembershipError, ProposeError, ReadError, TransferError, WaitError};
 use crate::mailbox::host_message::{LeaderRequest, LeaderResponse};
@@ -139,8 +139,20 @@ impl NodeHandle {
         match consistency.confirmation() {
             Some(kind) => self.repeat_read(time_max, || self.read_barrier(kind)).await.map(drop),
             None if self.shared().mailbox.is_stopping() => Err(ReadError::Stopped),
-            None => Ok(()),
+            None => self.wait_for_replay(time_max).await,
         }
+    }
+
+    /// Waits until the state is as recent as before the start of the node.
+    async fn wait_for_replay(&self, time_max: Duration) -> Result<(), ReadError> {
+        let shared = self.shared();
+        if shared.applied.get() >= shared.commit_at_start {
+            return Ok(());
+        }
+        let _prompt = self.apply_promptly();
+        shared.mailbox.post(|_| {});
+        let applied = timeout(time_max, shared.applied_to(shared.commit_at_start)).await;
+        applied.map_err(|_| ReadError::TimedOut)?.map(drop).ok_or(ReadError::Stopped)
     }
 
     async fn repeat_read<T, F: Future<Output = Result<T, ReadError>>>(
@@ -193,7 +205,7 @@ impl NodeHandle {
     }
 
     /// As [`transfer_leadership`](Self::transfer_leadership), at any member. A target that leads already is
-    /// a success. Before a shutdown use `transfer_leadership`, which leaves another leader alone.
+    /// a success. Before a shutdown use [`hand_over`](Self::hand_over), which leaves another leader alone.
     ///
     /// # Errors
     /// As [`change_membership_within`](Self::change_membership_within), and when the transfer fails.
@@ -228,8 +240,12 @@ impl NodeHandle {
         loop {
             let response = timeout(attempts.left(), self.request_once(request.clone())).await;
             let response = response.unwrap_or(LeaderResponse::Unknown);
-            let passes =
-                matches!(response, LeaderResponse::Refused(refusal) if is_transient(refusal));
+            let passes = matches!(response, LeaderResponse::Refused(refusal) if is_transient(refusal))
+                || (&request, response)
+                    == (
+                        &LeaderRequest::Transfer { to: None },
+                        LeaderResponse::TransferFailed(UNFIT),
+                    );
             if !passes || !attempts.pause().await {
                 return response;
             }
@@ -292,14 +308,14 @@ const fn is_transient(refusal: Refusal) -> bool {
 }
 
 /// The time for the attempts of one request.
-struct Attempts {
+pub(super) struct Attempts {
     began: Instant,
     time_max: Duration,
     pause: Duration,
 }
 
 impl Attempts {
-    fn within(time_max: Duration) -> Self {
+    pub(super) fn within(time_max: Duration) -> Self {
         Self { began: Instant::now(), time_max, pause: PAUSE_MIN }
     }
 
@@ -309,7 +325,7 @@ impl Attempts {
 
     /// Pauses, and returns whether there is time for another attempt. One that began just before the end
     /// would turn a refusal into an unknown outcome.
-    async fn pause(&mut self) -> bool {
+    pub(super) async fn pause(&mut self) -> bool {
         let pause = self.pause;
         self.pause = PAUSE_MAX.min(pause * 2);
         sleep(pause.min(self.left())).await;

@@ -23,6 +23,9 @@ pub trait Schedule: Send {
 
     /// Whether the group takes no further entries, because the host lacks the memory.
     fn is_over_budget(&self) -> bool;
+
+    /// Whether the disk of the host has less free space than its reserve.
+    fn is_low_on_space(&self) -> bool;
 }
 
 /// Creates the schedule of a driver.
@@ -33,7 +36,7 @@ pub type StartSchedule = Box<dyn FnOnce(Doorbell) -> Box<dyn Schedule> + Send>;
 pub struct Turn {
     /// The time of the core.
     pub now: Timestamp,
-    /// Whether callers wait for the node.
+    /// Whether callers wait for the node, or it is about to transfer its leadership.
     pub has_requests: bool,
 }
 

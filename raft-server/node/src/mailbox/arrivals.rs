@@ -8,7 +8,7 @@ use raft_core::{
 };
 use tokio::sync::oneshot;
 
-use super::host_message::{Digests, FilesMessage, LeaderResponse};
+use super::host_message::{Digests, FilesMessage, HealthMessage, LeaderResponse};
 use super::request::{
     AdminCommand, EntriesRequest, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal,
     QueuedRead, QueuedTransfer,
@@ -39,6 +39,8 @@ pub(crate) struct Arrivals {
     pub(crate) host_messages: Vec<(NodeId, Bytes)>,
     /// Those of them that concern snapshots, once they are decoded.
     pub(crate) files_messages: Vec<(NodeId, FilesMessage)>,
+    /// Likewise those about health.
+    pub(crate) health_messages: Vec<(NodeId, HealthMessage)>,
     pub(crate) admin_commands: Vec<AdminCommand>,
     pub(crate) entries_requests: Vec<EntriesRequest>,
     pub(crate) snapshot_requests: Vec<SnapshotRequest>,

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::encoding::{decode, encode};
 use crate::error::{ChangeMembershipError, TransferError};
+use crate::observation::health::Health;
 
 /// Relates a response to its request.
 pub(crate) type ForwardId = [u8; 8];
@@ -31,6 +32,16 @@ pub(crate) enum HostMessage {
     Service(Vec<u8>),
     Digests(Digests),
     Files(FilesMessage),
+    Health(HealthMessage),
+}
+
+/// Sent with the heartbeats by a node that is not healthy. It holds for an election timeout.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub(crate) enum HealthMessage {
+    /// From a voter to its leader.
+    Own(Health),
+    /// From a leader to the voters: no voter that keeps up with the log is healthier than this.
+    Best(Health),
 }
 
 /// Digests of the sender's state, ascending by index. A follower sends them, and its leader responds.
@@ -152,6 +163,8 @@ mod tests {
                 vec![4, 0, 5, 1, b'a'],
             ),
             (HostMessage::Files(FilesMessage::Answer { id: 5, accepts: true }), vec![4, 1, 5, 1]),
+            (HostMessage::Health(HealthMessage::Own(Health::Leaving)), vec![5, 0, 3]),
+            (HostMessage::Health(HealthMessage::Best(Health::LowOnSpace)), vec![5, 1, 1]),
         ] {
             assert_eq!(message.encode(), bytes);
             assert_eq!(HostMessage::decode(&bytes), Ok(message));

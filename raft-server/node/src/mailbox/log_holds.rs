@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use raft_core::Retention;
+use raft_core::{Entry, LogIndex, Retention};
+
+use super::recovered_weight::RecoveredWeight;
 
 /// The holds of a node. Streams change them without waking the driver, which looks at the beginning of each cycle.
 #[derive(Debug)]
@@ -19,6 +21,7 @@ struct State {
     at_start: Option<Retention>,
     of_streams: BTreeMap<u64, Retention>,
     last_id: u64,
+    recovered: RecoveredWeight,
 }
 
 /// The hold of one stream. It ends when it is dropped.
@@ -29,8 +32,10 @@ pub(crate) struct LogHold {
 }
 
 impl LogHolds {
-    pub(crate) const fn new(at_start: Option<Retention>) -> Self {
-        let state = State { at_start, of_streams: BTreeMap::new(), last_id: 0 };
+    /// For a core that has not made a step.
+    pub(crate) fn new(at_start: Option<Retention>, core: &raft_core::Node) -> Self {
+        let recovered = RecoveredWeight::of(core);
+        let state = State { at_start, of_streams: BTreeMap::new(), last_id: 0, recovered };
         Self { state: Mutex::new(state), has_changed: AtomicBool::new(at_start.is_some()) }
     }
 
@@ -47,13 +52,23 @@ impl LogHolds {
         LogHold { holds: Arc::clone(self), id }
     }
 
-    /// Tells the core of the holds, if they have changed.
-    pub(crate) fn pass_on(&self, core: &mut raft_core::Node) {
-        if self.has_changed.load(Ordering::Acquire) {
-            let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-            self.has_changed.store(false, Ordering::Release);
-            core.retain_log(state.of_streams.values().chain(&state.at_start).copied().collect());
+    /// Tells the core of the holds, if they have changed. Returns the first and the last entry to read for
+    /// [`Self::on_weighed`], if any are.
+    pub(crate) fn pass_on(&self, core: &mut raft_core::Node) -> Option<(LogIndex, LogIndex)> {
+        if !self.has_changed.load(Ordering::Acquire) {
+            return None;
         }
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        self.has_changed.store(false, Ordering::Release);
+        let holds: Vec<_> = state.of_streams.values().chain(&state.at_start).copied().collect();
+        let read = state.recovered.next_read(&holds, core.log_base().index);
+        core.retain_log(holds.into_iter().map(|hold| state.recovered.correct(hold)).collect());
+        read
+    }
+
+    /// The first ones of those entries were read.
+    pub(crate) fn on_weighed(&self, entries: &[Entry]) {
+        self.change(|state| state.recovered.on_read(entries));
     }
 
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {

@@ -6,6 +6,7 @@ pub(crate) mod host_message;
 pub(crate) mod log_holds;
 mod queue;
 pub(crate) mod queue_limits;
+mod recovered_weight;
 pub(crate) mod request;
 pub(crate) mod service_messages;
 pub(crate) mod snapshot_report;

@@ -105,6 +105,10 @@ pub(crate) struct Counters {
     pub(crate) apply_batches: Count,
     pub(crate) applied_entries: Count,
     pub(crate) apply_failures: Count,
+    /// The tasks that the applier has finished.
+    pub(crate) applier_tasks: Count,
+    /// Rises whenever the state machine makes progress, also within a batch.
+    pub(crate) applier_steps: Count,
     pub(crate) digests_compared: Count,
     pub(crate) digests_differing: Count,
     pub(crate) batch_time: DurationRecorder,

@@ -7,6 +7,7 @@ use raft_core::{NodeId, ReadableBytes};
 
 use super::divergence::Divergence;
 use super::exclusion::Exclusion;
+use super::health::Health;
 use super::transfers::{TransferDirection, TransferProgress};
 
 /// What a node waits for at one moment, and why.
@@ -79,6 +80,8 @@ pub enum HostFinding {
     Asleep,
     /// The group would campaign, but its host has as many elections as it permits.
     ElectionQueued,
+    /// The node leaves the leadership to healthier voters.
+    Unhealthy(Health),
 }
 
 /// A part of a host that explains what the node itself cannot know: connections, disk space.
@@ -96,7 +99,7 @@ impl HostFinding {
     pub const fn topic(&self) -> &'static str {
         match self {
             Self::Stopped { .. } | Self::DriverSilent { .. } | Self::Asleep => "node",
-            Self::ElectionQueued => "leader",
+            Self::ElectionQueued | Self::Unhealthy(_) => "leader",
             Self::Excluded(_) => "membership",
             Self::LogWrite { .. } | Self::SpaceLow { .. } => "disk",
             Self::QueueFills { .. } => "queues",
@@ -116,6 +119,9 @@ impl fmt::Display for HostFinding {
             }
             Self::Asleep => f.write_str("the group sleeps: the next request or message wakes it"),
             Self::ElectionQueued => f.write_str("its election waits for those of other groups"),
+            Self::Unhealthy(health) => {
+                write!(f, "this node leaves the leadership to healthier voters: {health}")
+            }
             Self::Diverged(divergence) => write!(f, "{divergence}"),
             Self::Excluded(exclusion) => write!(f, "{exclusion}"),
             Self::LogWrite { elapsed, changes, bytes } => write!(

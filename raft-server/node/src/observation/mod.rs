@@ -8,6 +8,7 @@ pub(crate) mod event_log;
 pub(crate) mod event_stream;
 pub(crate) mod exclusion;
 pub(crate) mod explanation;
+pub(crate) mod health;
 pub(crate) mod histogram;
 mod log_limit;
 pub(crate) mod peer_refusals;

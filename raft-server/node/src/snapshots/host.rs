@@ -82,6 +82,16 @@ impl Snapshots {
         self.spare_space.as_ref()?.bytes()
     }
 
+    /// Has the free space read again, unless that was done just before.
+    pub(crate) fn ask_for_space(&self) {
+        self.log_bytes_max();
+    }
+
+    /// Whether less than the reserve was free when it was last read.
+    pub(crate) fn is_low_on_space(&self) -> bool {
+        self.spare_space.as_ref().is_some_and(|space| space.is_low())
+    }
+
     /// Waits until no transfer and no other part of the node has the store.
     pub(crate) async fn close(self: Arc<Self>) {
         let mut exists = self.exists.subscribe();

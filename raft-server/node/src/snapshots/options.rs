@@ -47,7 +47,8 @@ impl SnapshotOptions {
 
     /// Captures, receives and restores a snapshot only while `free_bytes`, which returns the free
     /// space of the disk, exceeds what that needs by `reserve_bytes`. If the space cannot be read,
-    /// it counts as sufficient.
+    /// it counts as sufficient. While less than the reserve is free, the node leaves the leadership to
+    /// [healthier](crate::Health) voters.
     ///
     /// While a follower receives a snapshot and catches up after it, a leader keeps its log for it as
     /// long as that takes less than what is free beyond the reserve
@@ -69,6 +70,15 @@ impl SnapshotOptions {
         let directory = directory.into();
         let Ok(volume) = Volume::of(&directory) else { return self };
         self.disk(volume.reserve_bytes(), move || Ok(Volume::of(&directory)?.free_bytes))
+    }
+
+    /// For a host of many groups, which reads the free space once for all: a function from whether the space was low to
+    /// whether it is now. It may block. `None` without a disk.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn low_space_check(&self) -> Option<impl Fn(bool) -> bool + Clone + Send + use<>> {
+        let disk = self.disk.clone()?;
+        Some(move |was_low| disk.sample(was_low).is_some_and(|(_, is_low)| is_low))
     }
 
     /// Checks that this many bytes can be written, and that the reserve stays free.

@@ -1,5 +1,6 @@
-//! The space that the log may take while followers are replicated by snapshots.
+//! The space that the log may take while followers are replicated by snapshots, and whether the space is low.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -21,15 +22,21 @@ const INTERVAL: Duration = Duration::from_millis(500);
 pub(super) struct SpareSpace {
     disk: DiskBudget,
     bytes: Mutex<Option<u64>>,
+    is_low: AtomicBool,
     asked: watch::Sender<()>,
 }
 
 impl SpareSpace {
     pub(super) fn new(disk: DiskBudget) -> Self {
-        Self { disk, bytes: Mutex::new(None), asked: watch::Sender::new(()) }
+        Self {
+            disk,
+            bytes: Mutex::new(None),
+            is_low: AtomicBool::new(false),
+            asked: watch::Sender::new(()),
+        }
     }
 
-    /// The spare bytes; `None` if they are not known. A leader asks with each tick, and an idle follower never.
+    /// The spare bytes; `None` if they are not known. A leader asks with each tick.
     pub(super) fn bytes(&self) -> Option<u64> {
         self.asked.send_replace(());
         *self.known()
@@ -37,8 +44,14 @@ impl SpareSpace {
 
     /// Reads the free space. May block as long as the file system does.
     pub(super) fn sample(&self) {
-        let bytes = self.disk.spare_bytes();
+        let (bytes, is_low) = self.disk.sample(self.is_low()).unzip();
         *self.known() = bytes;
+        self.is_low.store(is_low == Some(true), Ordering::Relaxed);
+    }
+
+    /// Whether less than the reserve was free.
+    pub(super) fn is_low(&self) -> bool {
+        self.is_low.load(Ordering::Relaxed)
     }
 
     /// Samples when the bytes are asked for and the last sample is old, for as long as the node exists.

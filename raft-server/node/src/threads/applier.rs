@@ -65,6 +65,8 @@ pub(crate) struct Applier {
     digests: DigestSchedule,
     /// The entry that the state machine applies or flushes, for the message of a panic.
     current: Option<LogIndex>,
+    /// Whether the last entry has failed. Until one succeeds, nothing else counts as progress.
+    has_failed: bool,
 }
 
 /// Whether entries are applied or discarded.
@@ -121,6 +123,7 @@ impl Applier {
             undurable: Undurable::new(position.durable, policy),
             digests,
             current: None,
+            has_failed: false,
         }
     }
 
@@ -129,7 +132,7 @@ impl Applier {
     fn process(&mut self, batch: &mut Vec<ApplierTask>) -> Result<(), StopReason> {
         let (mut queries, mut captures) = (Vec::new(), Vec::new());
         let started = Instant::now();
-        let mut applies = false;
+        let (mut applies, tasks) = (false, batch.len() as u64);
         for task in batch.drain(..) {
             match task {
                 ApplierTask::Apply(committed) => {
@@ -163,13 +166,23 @@ impl Applier {
         }
         for purpose in captures {
             self.capture(purpose)?;
+            self.on_progress();
         }
         if !queries.is_empty() {
-            let run = |(id, query)| (id, self.state_machine.query(&query));
+            let run = |(id, query)| {
+                let result = self.state_machine.query(&query);
+                self.on_progress();
+                (id, result)
+            };
             let results = queries.into_iter().map(run).collect();
             self.report(ApplierReport::Queried(results));
         }
+        self.counters.applier_tasks.add(tasks);
         Ok(())
+    }
+
+    fn on_progress(&self) {
+        self.counters.applier_steps.add(u64::from(!self.has_failed));
     }
 
     fn apply(&mut self, committed: &CommittedEntries) -> Result<(), StopReason> {
@@ -201,7 +214,9 @@ impl Applier {
                 // The entries that are not flushed are applied again after a restart.
                 Some(Err(ApplyError::Storage(failure))) => return Err(failure.into()),
             }
-            if self.state == ApplyState::Applying {
+            self.has_failed = self.state != ApplyState::Applying;
+            self.on_progress();
+            if !self.has_failed {
                 self.digest(entry.index())?;
             }
             let unflushed_bytes = self.unflushed.output_bytes + self.state_machine.staged_bytes();
@@ -238,6 +253,7 @@ impl Applier {
         let last = unflushed.last.index;
         self.current = Some(last);
         self.state_machine.flush(unflushed.last)?;
+        self.on_progress();
         self.counters.apply_batches.add(1);
         self.counters.applied_entries.add(unflushed.entries);
         if let Some(snapshots) = &self.snapshots {
@@ -249,7 +265,7 @@ impl Applier {
     /// Replaces the state by a snapshot. Entries that were discarded before are part of it.
     fn restore(&mut self, last: LogId) -> Result<(), StopReason> {
         self.flush()?;
-        self.state = ApplyState::Applying;
+        (self.state, self.has_failed) = (ApplyState::Applying, false);
         self.current = Some(last.index);
         let restored = match &self.snapshots {
             Some(snapshots) => snapshots.restore(last, &mut *self.state_machine),

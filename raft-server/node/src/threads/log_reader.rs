@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use raft_core::ports::{LogReader, StoreError};
-use raft_core::{EntriesFetched, FetchEntries};
+use raft_core::{EntriesFetched, FetchEntries, LogIndex};
 
 use super::work_queue::WorkQueue;
 use crate::error::StopReason;
 use crate::mailbox::Mailbox;
+use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::request::EntriesRequest;
 
 /// What a stream of commands reads at a time, and holds in memory.
@@ -20,6 +21,8 @@ pub(crate) enum ReadTask {
     Fetch(FetchEntries),
     /// Entries for a stream of commands.
     Stream(EntriesRequest),
+    /// Entries from the first to the last of these, whose weight the holds need.
+    Weigh(LogIndex, LogIndex, Arc<LogHolds>),
 }
 
 /// Reads until the queue is closed. Only durable entries are requested. If one cannot be read, the disk has
@@ -32,7 +35,7 @@ pub(crate) async fn run(
     let mut batch = Vec::new();
     while queue.take(&mut batch).await {
         // Replication comes first.
-        batch.sort_by_key(|task| matches!(task, ReadTask::Stream(_)));
+        batch.sort_by_key(|task| !matches!(task, ReadTask::Fetch(_)));
         for task in batch.drain(..) {
             if let Err(error) = read(&mut *reader, task, mailbox) {
                 queue.close();
@@ -52,6 +55,11 @@ fn read(reader: &mut dyn LogReader, task: ReadTask, mailbox: &Mailbox) -> Result
         ReadTask::Stream(request) if request.outcome.is_closed() => {}
         ReadTask::Stream(EntriesRequest { from, last, outcome }) => {
             let _ = outcome.send(Ok(reader.read(from, last, STREAM_BYTES_MAX)?));
+        }
+        ReadTask::Weigh(from, last, holds) => {
+            holds.on_weighed(&reader.read(from, last, STREAM_BYTES_MAX)?);
+            // The driver looks at the holds in its next cycle.
+            mailbox.post(|_| {});
         }
     }
     Ok(())

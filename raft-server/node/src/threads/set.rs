@@ -26,6 +26,7 @@ pub(crate) struct Threads {
     reads: Vec<ReadTask>,
     tasks: Vec<ApplierTask>,
     snapshot_tasks: Vec<SnapshotTask>,
+    applier_tasks: u64,
 }
 
 impl Threads {
@@ -44,6 +45,7 @@ impl Threads {
             reads: Vec::new(),
             tasks: Vec::new(),
             snapshot_tasks: Vec::new(),
+            applier_tasks: 0,
         }
     }
 
@@ -107,7 +109,13 @@ impl Threads {
     }
 
     pub(crate) fn submit_to_applier(&mut self) {
+        self.applier_tasks += self.tasks.len() as u64;
         self.applier.push_all(&mut self.tasks);
+    }
+
+    /// How many tasks were passed to the applier.
+    pub(crate) const fn applier_tasks(&self) -> u64 {
+        self.applier_tasks
     }
 
     /// Frees the room for work that is not collected now.

@@ -1,0 +1,53 @@
+//! Watches the free space of the disk, once for all groups.
+
+use std::convert::Infallible;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use raft_core::RoleKind;
+use raft_server_node::{NodeThread, SnapshotOptions};
+use raft_storage::MemSnapshotStore;
+use tokio::time::sleep;
+
+use crate::parts::Parts;
+use crate::slots::Signal;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::groups::host";
+
+const INTERVAL: Duration = Duration::from_millis(500);
+/// The leaders that wake after one sample. They stay awake until they have transferred their leadership.
+const WOKEN_MAX: usize = 256;
+
+/// Samples the disk of the snapshot options, if they have one. When the space has become low, each group that this host
+/// leads wakes once, to look for a healthier voter.
+pub(super) async fn watch_space(parts: &Parts) -> Infallible {
+    let options = (parts.snapshot_options)(SnapshotOptions::new(MemSnapshotStore::new()));
+    let Some(check) = options.low_space_check() else { return std::future::pending().await };
+    let (mut was_low, mut unwoken) = (false, Vec::new());
+    loop {
+        let check = check.clone();
+        let is_low = parts.machine.call(NodeThread::Read, None, move || check(was_low)).await;
+        let is_low = is_low.unwrap_or(was_low);
+        parts.scheduler.is_low_on_space.store(is_low, Ordering::Relaxed);
+        if is_low && !was_low {
+            tracing::warn!(
+                target: TARGET,
+                "the disk has less free space than the reserve: this host leaves its leaderships to others"
+            );
+            let groups = parts.registry.all().into_iter();
+            let led = groups.filter(|(_, phase)| {
+                phase.handle().is_some_and(|it| it.leadership().role == RoleKind::Leader)
+            });
+            unwoken = led.map(|(group, _)| group).collect();
+        } else if was_low && !is_low {
+            tracing::info!(target: TARGET, "the disk has its reserve of free space again");
+            unwoken.clear();
+        }
+        for group in unwoken.drain(unwoken.len().saturating_sub(WOKEN_MAX)..) {
+            parts.watcher.slots.signal(group, Signal::Wake);
+        }
+        was_low = is_low;
+        sleep(INTERVAL).await;
+    }
+}

@@ -1,0 +1,241 @@
+//! Keeps the leadership away from a node while a healthier voter exists.
+//!
+//! A follower that is not healthy tells its leader so with each heartbeat, and declines to lead, as the core does
+//! during a restore. The core of the leader then passes it over in every transfer, also in a release that knows nothing
+//! of health. A leader that is not healthy finds the best health among the voters. If that is better than its own, it
+//! transfers its leadership. If no voter is healthy, it tells the followers the best health, and those that have it stop
+//! declining. So a node moves its leadership by itself only to a healthier one.
+
+use std::time::Duration;
+
+use raft_core::{
+    Body, DeclineReason, Input, Message, Node, NodeId, RoleKind, Rpc, TimeoutNowResponse, Timestamp,
+};
+
+use super::cycle::Driver;
+use crate::mailbox::arrivals::Arrivals;
+use crate::mailbox::host_message::{HealthMessage, HostMessage};
+use crate::observation::health::Health;
+
+/// The name by which log filters select this file.
+const TARGET: &str = "raft_server::node::driver::health";
+
+/// How often a node asks for the free space of its disk.
+const SPACE_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Each transfer that fails holds up the writes, so the pause before the next one doubles, so many times.
+const DOUBLINGS_MAX: u32 = 4;
+
+/// The health of this node, and what it knows of the health of the others.
+#[derive(Debug, Default)]
+pub(super) struct HealthWatch {
+    own: Health,
+    /// While the state machine has work: its count of steps, and since when that has not changed.
+    waiting: Option<(u64, Timestamp)>,
+    space_asked_at: Option<Timestamp>,
+    /// The last message of each member, and its time.
+    heard: Vec<(NodeId, HealthMessage, Timestamp)>,
+    /// When this node last told the others, as a follower or as a leader.
+    told_at: Option<Timestamp>,
+    /// While this node leads and a healthier voter exists.
+    giving_way: Option<GivingWay>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct GivingWay {
+    /// When the healthier voter was found, or the last transfer began.
+    since: Timestamp,
+    transfers: u32,
+}
+
+impl HealthWatch {
+    /// Whether a transfer is to come. A group must not fall asleep before it.
+    pub(super) const fn gives_way(&self) -> bool {
+        self.giving_way.is_some()
+    }
+
+    /// For how long the state machine has had work and made no progress.
+    fn stalled_for(&self, now: Timestamp) -> Duration {
+        self.waiting.map_or(Duration::ZERO, |(_, since)| now.since(since))
+    }
+
+    /// What a member has said within the last election timeout.
+    fn heard_from(&self, node: NodeId, core: &Node, now: Timestamp) -> Option<HealthMessage> {
+        let (_, message, at) = self.heard.iter().find(|(from, ..)| *from == node)?;
+        (now.since(*at) < core.election_timeout_min()).then_some(*message)
+    }
+
+    /// Whether half a heartbeat interval has passed since this last returned true.
+    fn may_tell(&mut self, core: &Node, now: Timestamp) -> bool {
+        let interval = core.config().heartbeat_interval / 2;
+        let is_due = self.told_at.is_none_or(|at| now.since(at) >= interval);
+        if is_due {
+            self.told_at = Some(now);
+        }
+        is_due
+    }
+
+    /// At a leader: the best health of the other voters that keep up with the log, if any does.
+    fn best_of_others(&self, core: &Node, now: Timestamp) -> Option<Health> {
+        let progress = core.status().progress;
+        let voters = core.membership().voters.iter().copied();
+        let keeping_up = voters.filter(|it| progress.get(it).is_some_and(|it| it.is_caught_up));
+        let health = |voter| match self.heard_from(voter, core, now) {
+            Some(HealthMessage::Own(health)) => health,
+            Some(HealthMessage::Best(_)) | None => Health::Healthy,
+        };
+        keeping_up.map(health).min()
+    }
+
+    /// At a follower: whether it leaves the leadership to a healthier voter, which may be the leader.
+    fn declines(&self, leader: NodeId, core: &Node, now: Timestamp) -> bool {
+        let best = match self.heard_from(leader, core, now) {
+            Some(HealthMessage::Best(best)) => best,
+            Some(HealthMessage::Own(_)) | None => Health::Healthy,
+        };
+        self.own > best || self.own == Health::Leaving
+    }
+}
+
+impl Driver {
+    /// Finds the health of this node. Comes after the completions of a cycle, and before its messages.
+    pub(super) fn examine_health(&mut self, has_paused: bool) {
+        let steps = self.counters.applier_steps.get();
+        let ready = self.core.commit_index().min(self.core.persisted_index());
+        let has_work = self.core.applied_index() < ready
+            || self.counters.applier_tasks.get() < self.threads.applier_tasks();
+        // During a restore the core itself declines to lead, and gives way.
+        let waits = has_work && self.core.restoring_to().is_none() && self.has_timers();
+        let unchanged = self.health.waiting.filter(|&(before, _)| before == steps && !has_paused);
+        self.health.waiting = waits.then(|| unchanged.unwrap_or((steps, self.now)));
+
+        let own = if self.shared.is_leaving() {
+            Health::Leaving
+        } else if self.health.stalled_for(self.now) >= self.core.config().stall_timeout() {
+            Health::Stalled
+        } else if self.is_low_on_space() && self.has_timers() {
+            Health::LowOnSpace
+        } else {
+            Health::Healthy
+        };
+        if own != self.health.own {
+            (self.health.own, self.health.told_at, self.health.giving_way) = (own, None, None);
+            self.shared.health.send(own);
+            self.log_health(own);
+        }
+    }
+
+    /// Tells the leader of the health of this node, and declines to lead. Returns false if the core must not get the
+    /// message, because it requests a campaign.
+    pub(super) fn screen_for_health(&mut self, message: &Message) -> bool {
+        if self.health.own == Health::Healthy {
+            return true;
+        }
+        let (leader, identity) = (message.from, self.shared.identity);
+        let is_request = matches!(message.body(), Body::TimeoutNow(_));
+        // A learner that declined would not be promoted.
+        let applies = (is_request || matches!(message.body(), Body::AppendEntries(_)))
+            && (self.core.leader(), self.core.term()) == (Some(leader), message.term())
+            && self.core.membership().voters.contains(&identity.node);
+        if !applies || !(self.health.may_tell(&self.core, self.now) || is_request) {
+            return true;
+        }
+        self.tell(leader, HealthMessage::Own(self.health.own));
+        if !self.health.declines(leader, &self.core, self.now) {
+            return true;
+        }
+        let response = TimeoutNowResponse { reason: DeclineReason::StorageStalled };
+        if let Ok(rpc) = Rpc::new(message.term(), Body::TimeoutNowResponse(response)) {
+            self.counters.messages_sent.add(1);
+            self.transport.send(Message {
+                cluster: identity.cluster,
+                group: identity.group,
+                from: identity.node,
+                from_incarnation: identity.incarnation,
+                to: leader,
+                to_incarnation: Some(message.from_incarnation),
+                rpc,
+            });
+        }
+        !is_request
+    }
+
+    /// Takes the messages about health. A leader that is not healthy compares itself with the other voters.
+    pub(super) fn step_health(&mut self, arrivals: &mut Arrivals) {
+        for (from, message) in arrivals.health_messages.drain(..) {
+            let membership = self.core.membership();
+            self.health.heard.retain(|&(node, ..)| node != from && membership.contains(node));
+            self.health.heard.push((from, message, self.now));
+        }
+        // During a sleep no follower seems to keep up.
+        let leads = self.core.role() == RoleKind::Leader && !self.is_resting();
+        if self.health.own == Health::Healthy || !leads {
+            self.health.giving_way = None;
+            return;
+        }
+        let of_others = self.health.best_of_others(&self.core, self.now);
+        let best = of_others.into_iter().fold(self.health.own, Ord::min);
+        self.shared.best_health.send_if_modified(|known| std::mem::replace(known, best) != best);
+        if of_others > Some(Health::Healthy) && self.health.may_tell(&self.core, self.now) {
+            let voters = self.core.membership().voters.iter().copied();
+            for voter in voters.filter(|&voter| voter != self.shared.identity.node) {
+                self.tell(voter, HealthMessage::Best(best));
+            }
+        }
+        if best < self.health.own && self.has_timers() {
+            self.give_way();
+        } else {
+            self.health.giving_way = None;
+        }
+    }
+
+    /// Transfers the leadership once a healthier voter has existed for a while: one that is about to have the same
+    /// trouble, such as the same long command, has said so by then.
+    fn give_way(&mut self) {
+        let (now, stall_timeout) = (self.now, self.core.config().stall_timeout());
+        let (wait, is_certain) = if self.health.own == Health::Stalled {
+            let hang_time = self.requests.time_max().max(stall_timeout.saturating_mul(2));
+            (stall_timeout, self.health.stalled_for(now) >= hang_time)
+        } else {
+            (self.core.election_timeout_min().saturating_mul(2), true)
+        };
+        let GivingWay { since, transfers } =
+            *self.health.giving_way.get_or_insert(GivingWay { since: now, transfers: 0 });
+        if is_certain && now.since(since) >= wait.saturating_mul(1 << transfers) {
+            let transfers = (transfers + 1).min(DOUBLINGS_MAX);
+            self.health.giving_way = Some(GivingWay { since: now, transfers });
+            tracing::info!(target: TARGET, "this node transfers its leadership: {}", self.health.own);
+            let id = self.requests.unused_id();
+            self.step(Input::TransferLeadership { id, to: None });
+        }
+    }
+
+    fn is_low_on_space(&mut self) -> bool {
+        if let Some(schedule) = &self.schedule {
+            return schedule.is_low_on_space();
+        }
+        let Some(snapshots) = self.snapshots.shared() else { return false };
+        if self.health.space_asked_at.is_none_or(|at| self.now.since(at) >= SPACE_INTERVAL) {
+            self.health.space_asked_at = Some(self.now);
+            snapshots.ask_for_space();
+        }
+        snapshots.is_low_on_space()
+    }
+
+    /// Without host messages a leader takes every voter for healthy, and those that are not healthy decline.
+    fn tell(&self, to: NodeId, message: HealthMessage) {
+        let _ = self.transport.send_to_host(to, HostMessage::Health(message).encode());
+    }
+
+    fn log_health(&self, own: Health) {
+        // A host logs its lack of space once for all groups.
+        let is_of_host = self.schedule.is_some() && own != Health::Stalled;
+        if own == Health::Leaving || is_of_host {
+            tracing::debug!(target: TARGET, "the health of this node has changed: {own}");
+        } else if own == Health::Healthy {
+            tracing::info!(target: TARGET, "this node is healthy again");
+        } else {
+            tracing::warn!(target: TARGET, "this node leaves the leadership to healthier voters: {own}");
+        }
+    }
+}
