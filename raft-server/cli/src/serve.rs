@@ -5,7 +5,7 @@ use raft_server_daemon::config::Config;
 use raft_server_daemon::data::ownership::KeptOwner;
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::process::signals::Signals;
-use raft_server_daemon::process::supervisor;
+use raft_server_daemon::process::supervisor::{self, Readiness};
 use raft_server_daemon::server::start_conditions;
 use raft_server_daemon::{Environment, server, telemetry};
 use raft_server_node::{NodeHandle, allow_inline_polls};
@@ -34,12 +34,15 @@ pub(crate) fn run(args: ServeArgs) -> Result<(), Failure> {
         exit_with(parent)?;
     }
     let (config, warnings) = args.config.load()?;
-    run_node(config, warnings.iter().map(ToString::to_string), |_| std::future::pending())
+    run_node(config, Readiness::PortsOpen, warnings.iter().map(ToString::to_string), |_| {
+        std::future::pending()
+    })
 }
 
 /// Starts the log with these warnings, and runs the node of a configuration until a signal or its `end`.
 pub(crate) fn run_node<End: Future<Output = ()>>(
     config: Config,
+    readiness: Readiness,
     warnings: impl Iterator<Item = String>,
     end: impl FnOnce(NodeHandle) -> End,
 ) -> Result<(), Failure> {
@@ -76,7 +79,7 @@ pub(crate) fn run_node<End: Future<Output = ()>>(
         match supervisor::while_starting(starting).await? {
             Some(server) => {
                 let end = end(server.node.clone());
-                server.run_until(signals, end).await
+                server.run_until(signals, readiness, end).await
             }
             None => Ok(()),
         }

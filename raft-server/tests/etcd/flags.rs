@@ -171,6 +171,28 @@ impl Drop for Members {
     }
 }
 
+/// Otherwise a rolling restart goes on to the next member, and takes the cluster down.
+#[test]
+fn member_is_ready_for_systemd_once_it_serves() {
+    let mut members = Members::new(2);
+    let systemd = UnixDatagram::bind(members.path("notify")).unwrap();
+    systemd.set_read_timeout(Some(PATIENCE)).unwrap();
+    let next = || {
+        let mut message = [0; 512];
+        let length = systemd.recv(&mut message).unwrap();
+        String::from_utf8_lossy(&message[..length]).into_owned()
+    };
+    let cluster = format!("--initial-cluster={}", members.list(&[0, 1]));
+    let mut command = members.etcd();
+    command.args(members.flags(0).map(|(flag, value)| format!("--{flag}={value}"))).arg(&cluster);
+    members.spawn(0, command.env("NOTIFY_SOCKET", members.path("notify")));
+    let alone = std::iter::repeat_with(next).find(|it| it.contains("knows no leader")).unwrap();
+    assert!(!alone.contains("READY") && !alone.contains("EXTEND"), "{alone}");
+    members.start(1, &cluster);
+    let ready = std::iter::repeat_with(next).find(|it| it.starts_with("READY=1")).unwrap();
+    assert!(!ready.contains("knows no leader"), "{ready}");
+}
+
 #[test]
 fn one_member_starts_from_variables_with_a_password_and_again_from_a_file() {
     let mut members = Members::new(1);

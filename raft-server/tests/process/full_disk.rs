@@ -200,7 +200,7 @@ async fn fill_up(mounts: &Path) {
 }
 
 /// Below the reserve a leader refuses commands that add data, and no others, until there is space
-/// again.
+/// again or a voter that has space takes over.
 #[test]
 fn leader_below_its_reserve_refuses_writes_and_nothing_else() {
     with_small_file_systems(
@@ -237,6 +237,7 @@ async fn fall_below_the_reserve(mounts: &Path) {
         }
     }
 
+    cluster.kill(3);
     let level = |wanted| {
         move |report: &StatusReport| report.space.is_some_and(|space| space.level == wanted)
     };
@@ -275,6 +276,12 @@ async fn fall_below_the_reserve(mounts: &Path) {
         };
         cluster.until(&client, node, becomes_short).await;
     }
+    cluster.start(3);
+    let gives_way = |report: &StatusReport| report.leader.is_some_and(|l| l.get() == 3);
+    for node in [1, 2] {
+        cluster.until(&client, node, gives_way).await;
+    }
+    client.put(put("a", "2")).await.unwrap();
     cluster.kill(leader);
     cluster.kill(3);
     cluster.start(leader);

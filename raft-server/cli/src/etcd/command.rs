@@ -8,6 +8,7 @@ use clap::{Args, FromArgMatches};
 use raft_server_daemon::config::{self, Settings, Warning};
 use raft_server_daemon::data::node_record::NodeRecord;
 use raft_server_daemon::process::exit::{Cause, Exit, Failure};
+use raft_server_daemon::process::supervisor::Readiness;
 use raft_server_daemon::server::open_failure;
 use raft_server_daemon::terminal::stderr::note;
 
@@ -81,7 +82,12 @@ fn serve(translated: &Translated) -> Result<(), Failure> {
     // After `etcdctl member update` neither the flag nor the data directory says where the member is.
     let warnings = warnings.iter().filter(|warning| !matches!(warning, Warning::EtcdPeerUrl(_)));
     let warnings = warnings.map(ToString::to_string);
-    serve::run_node(config, translated.notes.iter().cloned().chain(warnings), removal::wait)
+    serve::run_node(
+        config,
+        Readiness::Serving,
+        translated.notes.iter().cloned().chain(warnings),
+        removal::wait,
+    )
 }
 
 /// A data directory that has a node decides, whatever the initial flags say.

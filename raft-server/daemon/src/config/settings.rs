@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use raft_core::{ApplyFailurePolicy, CommitNotification, MEMBERS_MAX, Settings as RaftSettings};
 use raft_server_node::QueueLimits;
-use raft_server_protocol::space::RESERVE_BYTES_DEFAULT;
 use raft_server_service::native_port::{
     CONNECTION_RESPONSE_BYTES_MAX_DEFAULT, CONNECTIONS_MAX_DEFAULT,
     IDENTITY_REQUEST_BYTES_MAX_DEFAULT, IDENTITY_RESPONSE_BYTES_MAX_DEFAULT,
@@ -252,7 +251,8 @@ settings! {
             |raft: &RaftSettings| given(Span(raft.heartbeat_interval)),
             "above 0, at most a third of `election_timeout`";
         /// The time without progress after which the disk of the log counts as stalled. A leader
-        /// with a stalled disk steps down, and the node does not campaign.
+        /// with a stalled disk steps down, and the node does not campaign. A node whose store applies nothing
+        /// for this time leaves the leadership to healthier voters.
         storage_stall_timeout: Span, "RAFT_SERVER_STORAGE_STALL_TIMEOUT", Duration,
             text("five times `election_timeout`"), "at least twice `election_timeout`";
         /// Request pre-votes before the term is raised in an election.
@@ -336,11 +336,12 @@ settings! {
         /// store: to change it, replace the members one at a time.
         log_store: LogStoreKind, "RAFT_SERVER_LOG_STORE", LogStore, value("rocksdb"),
             "`rocksdb` or `files`";
-        /// Free space on the disk of the data directory below which a leader refuses writes. Reads,
+        /// Free space on the disk of the data directory below which a node leads only if no voter is healthier. Such a
+        /// leader refuses writes. Reads,
         /// deletions, compactions and elections continue; below a quarter of it fewer deletions and
         /// compactions. 0 disables the check.
         storage_reserve_bytes: Size, "RAFT_SERVER_STORAGE_RESERVE_BYTES", Bytes,
-            value(Size(RESERVE_BYTES_DEFAULT)), "0 or more";
+            text("an eighth of the volume, and at most `512MiB`"), "0 or more";
     }
     "Corruption check" {
         /// The time from the end of one comparison of the members' stores to the next one; `0s` for none. Each member
@@ -590,6 +591,5 @@ mod tests {
             settings.election_timeout,
             Some(Span(RaftSettings::default().election_timeout_min))
         );
-        assert_eq!(settings.storage_reserve_bytes, Some(Size(RESERVE_BYTES_DEFAULT)));
     }
 }

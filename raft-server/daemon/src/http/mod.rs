@@ -11,7 +11,7 @@ mod lasting_findings;
 mod metrics;
 mod node_overview;
 mod pages;
-mod probe;
+pub(crate) mod probe;
 mod recorder;
 mod recording_page;
 mod round_trips;

@@ -16,7 +16,7 @@ const STATUS_AGE_MAX: Duration = Duration::from_secs(1);
 const APPLY_LAG_MAX: u64 = 10_000;
 
 /// Runs one check. A node that recovers its data is live. Only a strict probe waits for the leader.
-pub(super) async fn check(
+pub(crate) async fn check(
     watched: Option<&Watched>,
     check: Check,
     is_strict: bool,

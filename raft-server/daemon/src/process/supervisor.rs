@@ -1,8 +1,5 @@
 //! What a node tells systemd: that it is ready, its role, and that it stops. Without `NOTIFY_SOCKET` nothing is
 //! sent.
-//!
-//! A node is ready when its ports are open. It does not wait for a leader: the first one needs every node, and
-//! an operator starts them one after another.
 
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -16,8 +13,20 @@ const TARGET: &str = "raft_server::supervisor";
 
 /// The time between two reports of a start that is in progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+/// The pause after a check has found that the node does not serve yet.
+const CHECK_PAUSE: Duration = Duration::from_millis(100);
 /// How long systemd is asked to wait for the next report.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// When a node is ready.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Readiness {
+    /// When its ports are open. The first leader needs every node, and an operator starts them one after another.
+    PortsOpen,
+    /// When it has joined its cluster and serves a linearizable read, as with etcd. So a rolling restart stops at the
+    /// first member that does not return.
+    Serving,
+}
 
 /// Awaits the start of a node, and extends its time limit meanwhile: the recovery of a long log takes minutes,
 /// and would begin again after each timeout.
@@ -29,8 +38,24 @@ pub async fn while_starting<T>(start: impl Future<Output = T>) -> T {
     }
 }
 
-/// Reports that the node is ready, and then each change of its role or leader.
-pub(crate) async fn report_running(node: &NodeHandle, id: NodeId) -> Infallible {
+/// Reports that the node is ready once `is_ready` returns true, and then each change of its role or leader.
+pub(crate) async fn report_running<F: Future<Output = bool>>(
+    node: &NodeHandle,
+    id: NodeId,
+    is_ready: impl Fn() -> F,
+) -> Infallible {
+    let mut reported: Option<Instant> = None;
+    while std::env::var_os("NOTIFY_SOCKET").is_some() && !is_ready().await {
+        if reported.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
+            reported = Some(Instant::now());
+            let leadership = node.leadership();
+            let status = format!("{}, and does not serve yet", status(id, &leadership));
+            // A node with a leader catches up, which may need a snapshot. Without one the time limit applies.
+            let extension = leadership.leader.map(|_| extension(PATIENCE));
+            notify(&Vec::from_iter([NotifyState::Status(&status)].into_iter().chain(extension)));
+        }
+        tokio::time::sleep(CHECK_PAUSE).await;
+    }
     let mut leadership = node.subscribe();
     let first = status(id, &leadership.borrow_and_update());
     notify(&[NotifyState::Ready, NotifyState::Status(&first)]);

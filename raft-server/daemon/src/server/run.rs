@@ -4,18 +4,19 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use raft_core::{Identity, RoleKind};
+use raft_core::Identity;
 use raft_server_node::NodeHandle;
 use raft_server_service::etcd_port::EtcdApi;
 use raft_server_service::native_port::ClientApi;
+use raft_server_service::service::Check;
 use tokio::task::JoinSet;
 
 use super::failure::stop_failure;
 use super::membership_watch;
-use crate::http::Watched;
+use crate::http::{Watched, probe};
 use crate::process::exit::{Exit, Failure};
 use crate::process::signals::Signals;
-use crate::process::supervisor;
+use crate::process::supervisor::{self, Readiness};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::server::run";
@@ -34,8 +35,8 @@ pub struct Server {
     pub(super) tasks: JoinSet<()>,
     /// The node and its incarnation.
     pub(super) identity: Identity,
-    /// Kept for the console, which does not own it.
-    pub(super) _watched: Arc<OnceLock<Watched>>,
+    /// The console does not own it.
+    pub(super) watched: Arc<OnceLock<Watched>>,
     /// The time limit of an orderly shutdown.
     pub(super) grace: Duration,
 }
@@ -54,14 +55,20 @@ impl Server {
     pub async fn run_until(
         self,
         mut signals: Signals,
+        readiness: Readiness,
         end: impl Future<Output = ()>,
     ) -> Result<(), Failure> {
         let node = self.node.clone();
         let has_native_port = self.clients.open_address().is_some();
+        let watched = &self.watched;
+        let serves = move || async move {
+            readiness == Readiness::PortsOpen
+                || probe::check(watched.get(), Check::LinearizableRead, true).await.is_ok()
+        };
         tokio::select! {
             reason = node.stopped() => return Err(stop_failure(&reason)),
             failure = membership_watch::watch(node.clone(), self.identity, has_native_port) => return Err(failure),
-            never = supervisor::report_running(&node, self.identity.node) => match never {},
+            never = supervisor::report_running(&node, self.identity.node, serves) => match never {},
             signal = signals.next() => {
                 tracing::info!(target: TARGET, signal, grace = ?self.grace, "shutting down; a second signal exits at once");
             }
@@ -81,9 +88,7 @@ impl Server {
         drop(tasks);
         let orderly = async {
             // Clients are redirected to the new leader while this port still responds.
-            if node.leadership().role == RoleKind::Leader
-                && let Err(error) = node.transfer_leadership(None).await
-            {
+            if let Err(error) = node.hand_over().await {
                 tracing::warn!(target: TARGET, %error, "shutting down a leader; the others elect another one");
             }
             if let Some(etcd) = etcd {

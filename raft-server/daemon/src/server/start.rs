@@ -109,7 +109,7 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
         about: about(config, identity, (tls, etcd_files.certificate)),
     });
     let grace = config.shutdown_grace;
-    Ok(Server { node, clients, etcd, http, tasks, identity, _watched: watched, grace })
+    Ok(Server { node, clients, etcd, http, tasks, identity, watched, grace })
 }
 
 /// As [`start`], for a process that ends at a signal. Returns `None` if one arrives first.

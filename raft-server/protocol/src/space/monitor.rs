@@ -17,7 +17,7 @@ use super::level::{NoSpace, SpaceLevel, SpaceReport, SpaceUse};
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::space::monitor";
 
-/// The default reserve in bytes. It holds what a node may write after the last sample: the commands
+/// The default reserve of a large volume, in bytes. It holds what a node may write after the last sample: the commands
 /// in progress, in the log and in the store, and one flush of every write buffer to table files.
 pub const RESERVE_BYTES_DEFAULT: u64 = 512 << 20;
 

@@ -1,8 +1,9 @@
 //! Checks merged settings and fills in the defaults.
 
+use std::path::Path;
+
 use raft_core::ClusterId;
-use raft_server_node::QueueLimits;
-use raft_server_protocol::space::RESERVE_BYTES_DEFAULT;
+use raft_server_node::{QueueLimits, Volume};
 
 use super::findings::{Findings, Problem, Warning};
 use super::listen::{families, listen};
@@ -49,6 +50,7 @@ pub(in crate::config) fn check(
         settings.data_dir,
         "the directory for the log and the key-value store",
     );
+    let storage_reserve_bytes = reserve_bytes(settings.storage_reserve_bytes, &data_dir);
     let config = Config {
         cluster,
         node,
@@ -67,9 +69,7 @@ pub(in crate::config) fn check(
         access,
         raft,
         queues: queues(settings.batch_delay, &mut findings),
-        storage_reserve_bytes: settings
-            .storage_reserve_bytes
-            .map_or(RESERVE_BYTES_DEFAULT, |size| size.0),
+        storage_reserve_bytes,
         snapshot_bytes_per_second_max: settings
             .snapshot_bytes_per_second
             .map_or(defaults::SNAPSHOT_BYTES_PER_SECOND, |size| size.0),
@@ -89,6 +89,13 @@ pub(in crate::config) fn check(
     } else {
         Err(findings.problems)
     }
+}
+
+/// By default the reserve fits the volume of the data directory.
+fn reserve_bytes(set: Option<Size>, data_dir: &Path) -> u64 {
+    let fitting =
+        || Volume::of(data_dir).map_or(Volume::RESERVE_BYTES_MAX, |it| it.reserve_bytes());
+    set.map_or_else(fitting, |size| size.0)
 }
 
 fn queues(batch_delay: Option<Span>, findings: &mut Findings) -> QueueLimits {
