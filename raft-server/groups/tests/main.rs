@@ -5,6 +5,7 @@ mod admission;
 mod backups;
 mod cluster;
 mod elections;
+mod health;
 mod histories;
 mod life;
 mod machine;

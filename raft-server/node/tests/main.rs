@@ -13,6 +13,8 @@ mod failures;
 mod fencing;
 mod first_state;
 mod forwarding;
+mod graceful_stop;
+mod health;
 mod histories;
 mod leadership;
 mod lifecycle;

@@ -15,6 +15,8 @@ use tokio::time::Instant;
 
 use super::digests::DigestComparison;
 use super::forwarding::Forwarding;
+use super::handover::Handover;
+use super::health::HealthWatch;
 use super::incidents::Incidents;
 use super::life::{Waiting, surroundings};
 use super::next_apply::{LogProgress, NextApply};
@@ -22,6 +24,7 @@ use super::next_batch::NextBatch;
 use super::pauses::Pauses;
 use super::pending_requests::PendingRequests;
 use super::snapshots::SnapshotDispatch;
+use super::stored_commit::StoredCommit;
 use crate::clock::{Clock, Timer};
 use crate::error::StopReason;
 use crate::host::yield_turn;
@@ -69,6 +72,9 @@ pub(crate) struct Driver {
     pub(super) requests: PendingRequests,
     forwarding: Forwarding,
     digests: DigestComparison,
+    pub(super) health: HealthWatch,
+    pub(super) handover: Handover,
+    pub(super) stored_commit: StoredCommit,
     pub(super) transport: Arc<dyn Transport>,
     pub(super) peers: PeerSet,
     pub(super) life: Box<Life>,
@@ -109,6 +115,7 @@ impl Driver {
         Self {
             leadership: Leadership::of(&core),
             incidents: Incidents::new(shared.recordings.clone(), &core),
+            stored_commit: StoredCommit::new(core.commit_index()),
             core: Box::new(core),
             now: clock.now(),
             pauses: Pauses::new(clock.now(), Arc::clone(&shared.running_clock)),
@@ -123,6 +130,8 @@ impl Driver {
             requests,
             forwarding: Forwarding::new(shared.identity, Arc::clone(&shared.service_messages)),
             digests: DigestComparison::new(Arc::clone(&shared)),
+            health: HealthWatch::default(),
+            handover: Handover::default(),
             transport,
             peers,
             life,
@@ -168,6 +177,8 @@ impl Driver {
             self.next_batch.deadline(),
             self.life.deadline(),
             self.forwarding.deadline(),
+            self.handover.deadline(),
+            self.stored_commit.deadline(),
         ];
         let of_core = if self.is_resting() || self.is_muted() {
             Timestamp(u64::MAX)
@@ -210,7 +221,9 @@ impl Driver {
         }
         let has_paused = self.pauses.on_cycle(self.now, &mut self.core);
         self.shared.sleepers.on_cycle(Instant::now());
-        self.shared.log_holds.pass_on(&mut self.core);
+        if let Some((from, last)) = self.shared.log_holds.pass_on(&mut self.core) {
+            self.threads.read(ReadTask::Weigh(from, last, Arc::clone(&self.shared.log_holds)));
+        }
         self.requests.end_old(self.now, self.leadership.leader);
         if self.requests.len() > INLINE_REQUESTS_MAX || arrivals.has_large_outputs() {
             // The thread that polls the driver must not go on to write these responses.
@@ -218,13 +231,18 @@ impl Driver {
         }
         self.step_completions(&mut arrivals);
         self.step_snapshots(&mut arrivals);
+        self.examine_health(has_paused);
         self.step_messages(&mut arrivals);
         self.step_life(&mut arrivals);
         self.forwarding.take(&mut arrivals, self.now, &self.core, &*self.transport);
         self.digests.take(&mut arrivals, self.now, &self.core, &*self.transport);
         self.snapshots.on_files_messages(&mut arrivals.files_messages, self.now, &*self.transport);
+        self.step_health(&mut arrivals);
         self.step_requests(&mut arrivals);
         self.step_tick();
+        self.step_handover();
+        self.step_replay();
+        self.step_stored_commit();
         self.snapshots.capture(&mut self.threads);
         self.submit();
         self.publish(&mut arrivals);
@@ -274,7 +292,9 @@ impl Driver {
             match effect {
                 Effect::Send(message) => {
                     sent += 1;
-                    self.life.send(message, false, surroundings!(self));
+                    if let Some(message) = self.handover.on_send(message) {
+                        self.life.send(message, false, surroundings!(self));
+                    }
                 }
                 Effect::SendUrgent(message) => {
                     sent += 1;
@@ -282,6 +302,7 @@ impl Driver {
                 }
                 Effect::Persist(persist) => {
                     self.shared.journal.on_persist(persist.id, &persist.entries);
+                    self.stored_commit.on_persist(&persist);
                     self.threads.persist(persist);
                 }
                 Effect::FetchEntries(fetch) => self.threads.read(ReadTask::Fetch(fetch)),
@@ -306,6 +327,7 @@ impl Driver {
                 }
                 Effect::Event(event) => {
                     self.peers.on_event(&event, &self.core);
+                    self.handover.on_event(&event, &self.core, self.now);
                     self.events.record(event);
                 }
                 Effect::Halt(reason) => self.halt = Some(reason),

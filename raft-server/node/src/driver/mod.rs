@@ -5,6 +5,8 @@ mod cycle;
 mod digests;
 mod files_questions;
 mod forwarding;
+mod handover;
+mod health;
 mod hosting;
 mod incidents;
 mod life;
@@ -16,5 +18,6 @@ mod quorum_guard;
 mod requests;
 mod snapshots;
 mod stop;
+mod stored_commit;
 
 pub(crate) use cycle::Driver;

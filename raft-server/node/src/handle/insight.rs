@@ -13,6 +13,7 @@ use crate::observation::event_stream::EventStream;
 use crate::observation::exclusion::Exclusion;
 use crate::observation::explanation::{HostFinding, HostInsight, NodeExplanation, RefusedSnapshot};
 use crate::observation::transfers::TransferDirection;
+use crate::observation::health::Health;
 
 impl NodeHandle {
     /// What the node waits for, and why: a missing leader, entries that are not committed, reads,
@@ -40,6 +41,8 @@ impl NodeHandle {
                 .map(|(node, conflict)| HostFinding::Conflict { node, conflict }),
         );
         host.extend(history.replaced_state.map(HostFinding::ReplacedState));
+        let is_unhealthy = |health: &Health| *health != Health::Healthy && status.stopped.is_none();
+        host.extend(Some(self.health()).filter(is_unhealthy).map(HostFinding::Unhealthy));
         if let Some(write) = shared.counters.log_write() {
             let (elapsed, changes, bytes) = (write.began.elapsed(), write.changes, write.bytes);
             host.push(HostFinding::LogWrite { elapsed, changes, bytes });

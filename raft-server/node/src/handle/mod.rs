@@ -3,6 +3,7 @@
 mod backup;
 mod commands;
 mod fencing;
+mod handover;
 mod insight;
 mod members;
 mod node_handle;

@@ -12,7 +12,7 @@ use raft_core::{
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::node_handle::NodeHandle;
+use super::node_handle::{NodeHandle, UNFIT};
 use crate::consistency::{AppliedCommand, Consistency, ReadOutput};
 use crate::error::{ProposeError, ReadError, TransferError, WaitError};
 use crate::mailbox::host_message::{LeaderRequest, LeaderResponse};
@@ -138,8 +138,20 @@ impl NodeHandle {
         match consistency.confirmation() {
             Some(kind) => self.repeat_read(time_max, || self.read_barrier(kind)).await.map(drop),
             None if self.shared().mailbox.is_stopping() => Err(ReadError::Stopped),
-            None => Ok(()),
+            None => self.wait_for_replay(time_max).await,
         }
+    }
+
+    /// Waits until the state is as recent as before the start of the node.
+    async fn wait_for_replay(&self, time_max: Duration) -> Result<(), ReadError> {
+        let shared = self.shared();
+        if shared.applied.get() >= shared.commit_at_start {
+            return Ok(());
+        }
+        let _prompt = self.apply_promptly();
+        shared.mailbox.post(|_| {});
+        let applied = timeout(time_max, shared.applied_to(shared.commit_at_start)).await;
+        applied.map_err(|_| ReadError::TimedOut)?.map(drop).ok_or(ReadError::Stopped)
     }
 
     async fn repeat_read<T, F: Future<Output = Result<T, ReadError>>>(
@@ -164,7 +176,7 @@ impl NodeHandle {
     }
 
     /// As [`transfer_leadership`](Self::transfer_leadership), at any member. A target that leads already is
-    /// a success. Before a shutdown use `transfer_leadership`, which leaves another leader alone.
+    /// a success. Before a shutdown use [`hand_over`](Self::hand_over), which leaves another leader alone.
     ///
     /// # Errors
     /// As [`change_membership_within`](Self::change_membership_within), and when the transfer fails.
@@ -200,8 +212,12 @@ impl NodeHandle {
         loop {
             let response = timeout(attempts.left(), self.request_once(request.clone())).await;
             let response = response.unwrap_or(LeaderResponse::Unknown);
-            let passes =
-                matches!(response, LeaderResponse::Refused(refusal) if is_transient(refusal));
+            let passes = matches!(response, LeaderResponse::Refused(refusal) if is_transient(refusal))
+                || (&request, response)
+                    == (
+                        &LeaderRequest::Transfer { to: None },
+                        LeaderResponse::TransferFailed(UNFIT),
+                    );
             if !passes || !attempts.pause().await {
                 return response;
             }

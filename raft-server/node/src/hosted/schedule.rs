@@ -27,6 +27,9 @@ pub trait Schedule: Send {
 
     /// The hosts that are listed beside the members.
     fn listed_hosts(&self) -> Vec<NodeId>;
+
+    /// Whether the disk of the host has less free space than its reserve.
+    fn is_low_on_space(&self) -> bool;
 }
 
 /// Creates the schedule of a driver.
@@ -37,7 +40,7 @@ pub type StartSchedule = Box<dyn FnOnce(Doorbell) -> Box<dyn Schedule> + Send>;
 pub struct Turn {
     /// The time of the core.
     pub now: Timestamp,
-    /// Whether callers wait for the node.
+    /// Whether callers wait for the node, or it is about to transfer its leadership.
     pub has_requests: bool,
     /// Whether the life cycle permits a campaign.
     pub may_campaign: bool,

@@ -8,7 +8,7 @@ use raft_core::{
 };
 use tokio::sync::oneshot;
 
-use super::host_message::{Digests, FilesMessage, LeaderResponse};
+use super::host_message::{Digests, FilesMessage, HealthMessage, LeaderResponse};
 use super::request::{
     AdminCommand, EntriesRequest, QueuedLeaderRequest, QueuedMembershipChange, QueuedProposal,
     QueuedRead, QueuedTransfer,
@@ -43,6 +43,8 @@ pub(crate) struct Arrivals {
     pub(crate) confirms_history: bool,
     /// The host messages that concern snapshots, once they are decoded.
     pub(crate) files_messages: Vec<(NodeId, FilesMessage)>,
+    /// Likewise those about health.
+    pub(crate) health_messages: Vec<(NodeId, HealthMessage)>,
     pub(crate) admin_commands: Vec<AdminCommand>,
     pub(crate) entries_requests: Vec<EntriesRequest>,
     pub(crate) snapshot_requests: Vec<SnapshotRequest>,

@@ -7,6 +7,7 @@ use raft_core::{LogIndex, NodeId, ReadableBytes};
 
 use super::divergence::Divergence;
 use super::exclusion::Exclusion;
+use super::health::Health;
 use super::transfers::{TransferDirection, TransferProgress};
 
 /// What a node waits for at one moment, and why.
@@ -93,6 +94,8 @@ pub enum HostFinding {
     Asleep,
     /// The group would campaign, but its host has as many elections as it permits.
     ElectionQueued,
+    /// The node leaves the leadership to healthier voters.
+    Unhealthy(Health),
 }
 
 /// A snapshot that its receiver has refused. Displayed in words.
@@ -131,7 +134,7 @@ impl HostFinding {
     pub const fn topic(&self) -> &'static str {
         match self {
             Self::Stopped { .. } | Self::DriverSilent { .. } | Self::Asleep => "node",
-            Self::ElectionQueued => "leader",
+            Self::ElectionQueued | Self::Unhealthy(_) => "leader",
             Self::Excluded(_) => "membership",
             Self::LogWrite { .. } | Self::SpaceLow { .. } => "disk",
             Self::QueueFills { .. } => "queues",
@@ -156,6 +159,9 @@ impl fmt::Display for HostFinding {
                 write!(f, "nothing is exchanged with node {node}: {conflict}")
             }
             Self::ReplacedState(replaced) => write!(f, "{replaced}"),
+            Self::Unhealthy(health) => {
+                write!(f, "this node leaves the leadership to healthier voters: {health}")
+            }
             Self::Diverged(divergence) => write!(f, "{divergence}"),
             Self::Excluded(exclusion) => write!(f, "{exclusion}"),
             Self::LogWrite { elapsed, changes, bytes } => write!(
