@@ -14,6 +14,7 @@ use raft_storage::shared_log::{SharedLog, SharedLogOptions};
 
 use crate::connections::{HostInbox, UnknownGroups, Watcher, Wires};
 use crate::error::HostStartError;
+use crate::history_options::AdjustHistory;
 use crate::host::GroupHost;
 use crate::limits::HostLimits;
 use crate::log::write_log;
@@ -42,6 +43,7 @@ pub struct GroupHostBuilder {
     /// Applied before those of the embedder.
     pub(crate) disk_options: AdjustSnapshots,
     snapshot_options: AdjustSnapshots,
+    pub(crate) history_options: Vec<AdjustHistory>,
     transport: Option<StartTransport>,
     simulation: Option<Simulation>,
 }
@@ -64,6 +66,7 @@ impl GroupHost {
             snapshots: None,
             disk_options: Box::new(|options| options),
             snapshot_options: Box::new(|options| options),
+            history_options: Vec::new(),
             transport: None,
             simulation: None,
         }
@@ -231,6 +234,7 @@ impl GroupHostBuilder {
             limits,
             seeds: Mutex::new(Prng::new(self.seed)),
             snapshot_options: Box::new(move |options| snapshot_options(disk_options(options))),
+            history_options: self.history_options,
             machine,
             log: Arc::default(),
             snapshots: Mutex::new(self.snapshots),

@@ -53,6 +53,7 @@
 mod builder;
 mod connections;
 mod error;
+mod history_options;
 mod host;
 mod life;
 mod limits;

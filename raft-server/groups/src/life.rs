@@ -133,6 +133,7 @@ async fn start_node(
     };
     let (watcher, linked) = (Arc::clone(&parts.watcher), Arc::clone(&slot));
     let listening_time = parts.listening_time(group, transport.redial_time());
+    let node = parts.history_options.iter().fold(node, |node, adjust| adjust(node));
     let mut node = node
         .config(config)
         .queues(parts.limits.queues)

@@ -36,6 +36,7 @@ pub(crate) struct Parts {
     /// Each start of a group gets its own.
     pub(crate) seeds: Mutex<Prng>,
     pub(crate) snapshot_options: AdjustSnapshots,
+    pub(crate) history_options: Vec<crate::history_options::AdjustHistory>,
     pub(crate) machine: Arc<Machine>,
     pub(crate) log: Arc<LogQueue>,
     /// Taken when the host stops: a handle must not keep their lock from the next start.

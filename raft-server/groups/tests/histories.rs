@@ -55,6 +55,25 @@ async fn group_that_a_wiped_host_founds_again_yields() {
     assert_eq!(read(&wiped, 0).await, "X");
 }
 
+#[tokio::test]
+async fn group_that_is_founded_again_with_a_new_token_goes_on() {
+    let hub = Hub::new();
+    let hosts = three_hosts(&hub, |host| host.token("first")).await;
+    create(&hosts[..1], 0..1).await;
+    for (node, host) in (2..).zip(&hosts[1..]) {
+        join(host).await;
+        add(&hosts[0], node).await;
+    }
+    write(&hosts[0], 0, "a").await;
+    hosts[0].shutdown().await;
+
+    let wiped = builder(&hub, 1).token("second").start().await.unwrap();
+    create(std::slice::from_ref(&wiped), 0..1).await;
+    write(&wiped, 0, "X").await;
+    until("it alerts", || wiped.explain().to_string().contains("another history")).await;
+    assert_eq!((read(&wiped, 0).await, read(&hosts[1], 0).await), ("X".into(), "a".into()));
+}
+
 /// No host of the group is left to tell the founder.
 #[tokio::test]
 async fn member_that_returns_over_a_tombstone_elects_no_founder() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use raft_core::ports::{LogStore, SnapshotSource};
 use raft_core::{LogId, LogIndex, MembershipChange, NodeId, Payload, Record, RoleKind};
 use raft_server_node::{
-    Conflict, Exclusion, Node, Origin, SnapshotOptions, StartError, StopReason, Yielded,
+    Conflict, Exclusion, NewCluster, Node, SnapshotOptions, StartError, StopReason, Yielded,
 };
 use raft_storage::{
     FileSnapshotStore, MemLogStore, MemSnapshotStore, new_identity, open_snapshot_file,
@@ -217,7 +217,7 @@ async fn member_of_a_first_attempt_takes_no_part_in_the_second() {
     for mut site in sites() {
         let attempt = async |site: &mut Site, ids: [u64; 2], writes: usize| {
             for id in ids {
-                site.start(id, |node| node.bootstrap(Origin::EMPTY.mark(voters(ALL)))).await;
+                site.start(id, |node| node.create_cluster(NewCluster::empty(voters(ALL)))).await;
             }
             for _ in 0..writes {
                 site.write(ids[1], "x").await;

@@ -5,7 +5,7 @@ use std::{path::Path, time::Duration, time::UNIX_EPOCH};
 
 use raft_core::{ClusterId, Membership, NodeId, ports::PeerAddress};
 use raft_server::certificates::{node_files, write_cluster};
-use raft_server::{BoxError, NewCluster, Node, StopReason, typed::TypedHandle};
+use raft_server::{BoxError, NewCluster, Node, QuicOptions, StopReason, typed::TypedHandle};
 use sqlite_example::{Database, Rows, Value};
 
 const USAGE: &str = "usage: sqlite-example DIRECTORY [NODE ADDRESS_1 ADDRESS_2 ADDRESS_3 [create]]";
@@ -21,9 +21,10 @@ async fn main() -> Result<(), BoxError> {
         _ => return Err(USAGE.into()),
     };
     let listen = addresses.get(usize::from(id).wrapping_sub(1)).ok_or(USAGE)?.parse()?;
-    let founders = nodes.into_iter().zip(addresses).map(|(id, at)| PeerAddress::new(id, at));
+    let peers = nodes.into_iter().zip(addresses).map(|(id, at)| PeerAddress::new(id, at)).collect();
     let (data, tls) = (Path::new(root).join(id.to_string()), node_files(root, NodeId(id.into())));
-    let mut builder = Node::over_quic(&data, &tls, listen, founders, Node::settings())?;
+    let (settings, options) = (Node::settings(), QuicOptions::default());
+    let mut builder = Node::over_quic_with(&data, &tls, listen, settings, options)?.peers(peers);
     if creates {
         builder = builder.create_cluster(NewCluster::empty(Membership::of_voters(nodes)));
     }

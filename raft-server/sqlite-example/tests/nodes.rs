@@ -36,8 +36,9 @@ async fn start(
     let (data, tls) = (root.join(node.to_string()), node_files(root, NodeId(node)));
     let mut settings = Node::settings();
     (settings.compaction.kept_entries_max, settings.compaction.follower_bytes_max) = (0, 0);
-    let founders = [PeerAddress::new(NodeId(1), founder.to_string())];
-    let mut builder = Node::over_quic(&data, &tls, listen, founders, settings)?;
+    let peers = vec![PeerAddress::new(NodeId(1), founder.to_string())];
+    let options = raft_server::QuicOptions::default();
+    let mut builder = Node::over_quic_with(&data, &tls, listen, settings, options)?.peers(peers);
     if let Some(cluster) = cluster {
         builder = builder.create_cluster(cluster);
     }

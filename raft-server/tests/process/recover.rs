@@ -8,6 +8,7 @@ use raft_server::kv::client::Client;
 use raft_server::kv::state_machine::Put;
 
 use super::cluster::{BINARY, Cluster};
+use super::http::get_from;
 use super::membership::{succeed, until_logged};
 use super::poll::until_blocking;
 use crate::runtime::runtime;
@@ -40,6 +41,17 @@ async fn expect_written(client: &Client, number: u64) {
     assert!(read.value.is_some(), "key {number} is lost");
 }
 
+/// The identity of the history of a node, once it has one.
+fn history(cluster: &Cluster, node: u64) -> String {
+    let read = || {
+        let page = get_from(cluster, node, "/v1/status");
+        let status: serde_json::Value =
+            serde_json::from_str(page.split_once("\r\n\r\n")?.1).ok()?;
+        status["history"]["id"].as_str().map(str::to_owned)
+    };
+    until_blocking(read, || format!("node {node} has no history"))
+}
+
 /// Two of three nodes are lost for good. The third one continues alone, with every write that was
 /// acknowledged, and refuses a member of the old cluster that returns.
 #[test]
@@ -55,6 +67,7 @@ fn last_node_of_three_continues_with_all_acknowledged_writes() {
         // The entries before the writes are empty, or memberships.
         cluster.until(&client, 3, |report| report.applied_index > LogIndex(WRITES)).await;
     });
+    let lost = history(&cluster, 3);
     for node in cluster.ids() {
         cluster.kill(node);
     }
@@ -76,6 +89,8 @@ fn last_node_of_three_continues_with_all_acknowledged_writes() {
         put(&client, WRITES).await;
         expect_written(&client, WRITES).await;
     });
+
+    assert_ne!(history(&cluster, 3), lost);
 
     // With its old data a node is refused, although it is to be a member again: it may hold entries that
     // the recovery has replaced.

@@ -55,7 +55,10 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
     let mut quic = quic_config(config, identity, &tls);
     quic.network = tcp_fallback::network_at(quic.listen, &network, config);
     quic.bootstrap_fingerprint = directory.as_ref().and_then(|it| it.record.fingerprint());
-    let builder = configure(builder, config, identity, seed.unwrap_or_else(random_seed))?;
+    let mut builder = configure(builder, config, identity, seed.unwrap_or_else(random_seed))?;
+    if let Some(origin) = directory.as_ref().and_then(|it| it.record.origin) {
+        builder = builder.recovered_as(raft_server_node::Origin(origin));
+    }
     let (node, transport) = start_node(builder, config, quic, transport).await?;
     let events = EventRing::follow(&node, config.node);
     let space = space.unwrap_or_else(|| watch_space(config, &mut tasks));

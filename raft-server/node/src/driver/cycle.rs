@@ -70,7 +70,7 @@ pub(crate) struct Driver {
     pub(super) next_batch: NextBatch,
     next_apply: NextApply,
     pub(super) requests: PendingRequests,
-    forwarding: Forwarding,
+    pub(super) forwarding: Forwarding,
     digests: DigestComparison,
     pub(super) health: HealthWatch,
     pub(super) handover: Handover,

@@ -87,8 +87,12 @@ impl Driver {
         self.life.search(has_leader, listed, around);
         if let Some(change) = self.life.on_cycle(around) {
             // The record shows the outcome.
-            let queued =
-                QueuedMembershipChange { change, if_version: None, outcome: oneshot::channel().0 };
+            let queued = QueuedMembershipChange {
+                change,
+                if_version: None,
+                is_forced: true,
+                outcome: oneshot::channel().0,
+            };
             if let Some(input) = self.requests.admit_membership_change(queued) {
                 self.step(input);
             }

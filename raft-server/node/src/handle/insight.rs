@@ -12,8 +12,8 @@ use crate::observation::entry_times::EntryTimes;
 use crate::observation::event_stream::EventStream;
 use crate::observation::exclusion::Exclusion;
 use crate::observation::explanation::{HostFinding, HostInsight, NodeExplanation, RefusedSnapshot};
-use crate::observation::transfers::TransferDirection;
 use crate::observation::health::Health;
+use crate::observation::transfers::TransferDirection;
 
 impl NodeHandle {
     /// What the node waits for, and why: a missing leader, entries that are not committed, reads,

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{
-    Contradiction, DeclineReason, Input, LogIndex, NodeId, ReadConsistency,
-    Refusal, Term, TransferFailure,
+    Contradiction, DeclineReason, Input, LogIndex, NodeId, ReadConsistency, Refusal, Term,
+    TransferFailure,
 };
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};

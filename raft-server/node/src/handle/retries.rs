@@ -213,11 +213,8 @@ impl NodeHandle {
             let response = timeout(attempts.left(), self.request_once(request.clone())).await;
             let response = response.unwrap_or(LeaderResponse::Unknown);
             let passes = matches!(response, LeaderResponse::Refused(refusal) if is_transient(refusal))
-                || (&request, response)
-                    == (
-                        &LeaderRequest::Transfer { to: None },
-                        LeaderResponse::TransferFailed(UNFIT),
-                    );
+                || request == (LeaderRequest::Transfer { to: None })
+                    && response == LeaderResponse::TransferFailed(UNFIT);
             if !passes || !attempts.pause().await {
                 return response;
             }

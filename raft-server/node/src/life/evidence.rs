@@ -132,7 +132,9 @@ fn is_same_history(own: &Own, peer: &Introduction, standing: &Standing) -> bool 
                     && own.description.is_bound
         }
         None if own.is_strict => false,
-        None if own.description.origin.is_some() && (own.description.is_unused || theirs.is_some()) => {
+        None if own.description.origin.is_some()
+            && (own.description.is_unused || theirs.is_some()) =>
+        {
             false
         }
         None => *standing == Standing::Equal && !peer.refuses,
