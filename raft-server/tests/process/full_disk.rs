@@ -306,10 +306,11 @@ async fn install_without_space(mounts: &Path) {
     let mut cluster = Cluster::new(3);
     let data = [mounts.join("a/data"), mounts.join("b/data"), cluster.data_dir(3)];
     for (node, data) in (1..).zip(&data) {
-        // Node 1 leads.
+        // Node 1 leads. Node 3 never has its reserve, so that it does not take over.
         let timeout = if node == 1 { "1s" } else { "15s" };
+        let reserve_bytes = if node == 3 { 1 << 60 } else { RESERVE_BYTES };
         let keys = format!(
-            "storage_reserve_bytes = {RESERVE_BYTES}\nelection_timeout = \"{timeout}\"\n\
+            "storage_reserve_bytes = {reserve_bytes}\nelection_timeout = \"{timeout}\"\n\
              compaction_kept_entries = 1\ncompaction_kept_bytes = 1\ncompaction_follower_bytes = 1"
         );
         configure(&cluster, node, data, &keys);
