@@ -12,6 +12,10 @@ const LONG_FILES: &[(&str, &str)] = &[];
 
 /// The only places where a test waits by time, each with its reason.
 const WAITS: &[(&str, &str)] = &[
+    (
+        "raft-server/node/tests/health.rs",
+        "virtual time does not pass within a batch of the state machine",
+    ),
     ("raft-server/service/src/service/patience.rs", "in virtual time"),
     ("raft-server/service/src/service/request_space.rs", "in virtual time"),
     ("raft-server/fixtures/src/background.rs", "polls a condition; the pause only frees the core"),

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::digests::DigestComparison;
 use super::forwarding::Forwarding;
 use super::handover::Handover;
-use super::health::HealthWatch;
+use super::health_watch::HealthWatch;
 use super::incidents::Incidents;
 use super::next_apply::{LogProgress, NextApply};
 use super::next_batch::NextBatch;
@@ -167,7 +167,7 @@ impl Driver {
     async fn receive(&mut self) {
         let others = [self.requests.deadline(), self.peers.deadline(), self.next_batch.deadline()];
         let others =
-            others.into_iter().chain([self.handover.deadline(), self.stored_commit.deadline()]);
+            others.into_iter().chain([self.handover.deadline(), self.stored_commit.deadline]);
         let of_core =
             if self.is_resting() { Timestamp(u64::MAX) } else { self.pauses.deadline(&self.core) };
         let deadline = self.clock.instant(others.flatten().fold(of_core, Ord::min));

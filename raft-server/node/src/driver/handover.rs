@@ -6,11 +6,9 @@
 //! of it is committed, the follower has a response to each earlier command, and can refuse each later one.
 
 use raft_core::{
-    AppendOutcome, Body, Event, FollowerProposals, Input, LogIndex, Message, Node, NodeId,
-    ReadConsistency, RoleKind, Round, Timestamp,
+    AppendOutcome, Body, Event, FollowerProposals, LogIndex, Message, Node, NodeId, RoleKind,
+    Round, Timestamp,
 };
-
-use super::cycle::Driver;
 
 /// A follower that has not responded after so many heartbeat intervals is not waited for.
 const HEARTBEATS_MAX: u32 = 4;
@@ -33,6 +31,15 @@ struct Transfer {
     deadline: Timestamp,
     request: Option<Message>,
     has_begun_round: bool,
+}
+
+/// What the driver does for a transfer.
+#[derive(Debug)]
+pub(super) enum Next {
+    /// Send the request to campaign.
+    Send(Box<Message>),
+    /// Begin the round that informs the followers.
+    BeginRound,
 }
 
 impl Handover {
@@ -86,31 +93,20 @@ impl Handover {
             self.informed.clear();
         }
     }
-}
 
-impl Driver {
-    /// Sends the request to campaign once the followers that keep up are informed, and begins the round that informs them.
-    pub(super) fn step_handover(&mut self) {
-        self.handover.observe(&self.core);
-        if self.handover.deadline().is_none() {
-            return;
+    /// Ends a cycle. The request to campaign waits for the followers that keep up, if it `may_wait`.
+    pub(super) fn next(&mut self, core: &Node, now: Timestamp, may_wait: bool) -> Option<Next> {
+        self.observe(core);
+        let transfer = self.transfer.as_mut().filter(|it| it.request.is_some())?;
+        let mut awaited = core.status().progress;
+        awaited
+            .retain(|node, it| it.is_caught_up && !it.is_removed && !self.informed.contains(node));
+        if awaited.is_empty() || transfer.deadline <= now || !may_wait {
+            return transfer.request.take().map(Box::new).map(Next::Send);
         }
-        let has_timers = self.has_timers();
-        let Handover { committed, informed, transfer: Some(transfer), .. } = &mut self.handover
-        else {
-            return;
-        };
-        let mut awaited = self.core.status().progress;
-        awaited.retain(|node, it| it.is_caught_up && !it.is_removed && !informed.contains(node));
-        if awaited.is_empty() || transfer.deadline <= self.now || !has_timers {
-            transfer.request.take().into_iter().for_each(|request| self.transport.send(request));
-        } else if let Some((last, _)) = *committed
-            && awaited.values().all(|it| it.match_index == last)
-            && !std::mem::replace(&mut transfer.has_begun_round, true)
-        {
-            // A read begins a round at once. Writes are refused until the transfer ends.
-            let requests = vec![self.requests.unused_id()];
-            self.step(Input::Read { requests, consistency: ReadConsistency::Linearizable });
-        }
+        let (last, _) = self.committed?;
+        let begins = !transfer.has_begun_round && awaited.values().all(|it| it.match_index == last);
+        transfer.has_begun_round |= begins;
+        begins.then_some(Next::BeginRound)
     }
 }

@@ -8,11 +8,10 @@
 
 use std::time::Duration;
 
-use raft_core::{
-    Body, DeclineReason, Input, Message, Node, NodeId, RoleKind, Rpc, TimeoutNowResponse, Timestamp,
-};
+use raft_core::{Body, DeclineReason, Input, Message, NodeId, RoleKind, Rpc, TimeoutNowResponse};
 
 use super::cycle::Driver;
+use super::health_watch::GivingWay;
 use crate::mailbox::arrivals::Arrivals;
 use crate::mailbox::host_message::{HealthMessage, HostMessage};
 use crate::observation::health::Health;
@@ -25,77 +24,6 @@ const SPACE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Each transfer that fails holds up the writes, so the pause before the next one doubles, so many times.
 const DOUBLINGS_MAX: u32 = 4;
-
-/// The health of this node, and what it knows of the health of the others.
-#[derive(Debug, Default)]
-pub(super) struct HealthWatch {
-    own: Health,
-    /// While the state machine has work: its count of steps, and since when that has not changed.
-    waiting: Option<(u64, Timestamp)>,
-    space_asked_at: Option<Timestamp>,
-    /// The last message of each member, and its time.
-    heard: Vec<(NodeId, HealthMessage, Timestamp)>,
-    /// When this node last told the others, as a follower or as a leader.
-    told_at: Option<Timestamp>,
-    /// While this node leads and a healthier voter exists.
-    giving_way: Option<GivingWay>,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct GivingWay {
-    /// When the healthier voter was found, or the last transfer began.
-    since: Timestamp,
-    transfers: u32,
-}
-
-impl HealthWatch {
-    /// Whether a transfer is to come. A group must not fall asleep before it.
-    pub(super) const fn gives_way(&self) -> bool {
-        self.giving_way.is_some()
-    }
-
-    /// For how long the state machine has had work and made no progress.
-    fn stalled_for(&self, now: Timestamp) -> Duration {
-        self.waiting.map_or(Duration::ZERO, |(_, since)| now.since(since))
-    }
-
-    /// What a member has said within the last election timeout.
-    fn heard_from(&self, node: NodeId, core: &Node, now: Timestamp) -> Option<HealthMessage> {
-        let (_, message, at) = self.heard.iter().find(|(from, ..)| *from == node)?;
-        (now.since(*at) < core.election_timeout_min()).then_some(*message)
-    }
-
-    /// Whether half a heartbeat interval has passed since this last returned true.
-    fn may_tell(&mut self, core: &Node, now: Timestamp) -> bool {
-        let interval = core.config().heartbeat_interval / 2;
-        let is_due = self.told_at.is_none_or(|at| now.since(at) >= interval);
-        if is_due {
-            self.told_at = Some(now);
-        }
-        is_due
-    }
-
-    /// At a leader: the best health of the other voters that keep up with the log, if any does.
-    fn best_of_others(&self, core: &Node, now: Timestamp) -> Option<Health> {
-        let progress = core.status().progress;
-        let voters = core.membership().voters.iter().copied();
-        let keeping_up = voters.filter(|it| progress.get(it).is_some_and(|it| it.is_caught_up));
-        let health = |voter| match self.heard_from(voter, core, now) {
-            Some(HealthMessage::Own(health)) => health,
-            Some(HealthMessage::Best(_)) | None => Health::Healthy,
-        };
-        keeping_up.map(health).min()
-    }
-
-    /// At a follower: whether it leaves the leadership to a healthier voter, which may be the leader.
-    fn declines(&self, leader: NodeId, core: &Node, now: Timestamp) -> bool {
-        let best = match self.heard_from(leader, core, now) {
-            Some(HealthMessage::Best(best)) => best,
-            Some(HealthMessage::Own(_)) | None => Health::Healthy,
-        };
-        self.own > best || self.own == Health::Leaving
-    }
-}
 
 impl Driver {
     /// Finds the health of this node. Comes after the completions of a cycle, and before its messages.

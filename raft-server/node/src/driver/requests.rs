@@ -3,6 +3,7 @@
 use raft_core::{Budget, Input, ReadConsistency, RequestId};
 
 use super::cycle::Driver;
+use super::handover::Next;
 use super::next_batch::Backlog;
 use super::pending_requests::AdmittedRead;
 use crate::error::{ProposeError, ReadError, StreamError};
@@ -57,6 +58,20 @@ impl Driver {
             if let Some(input) = self.requests.admit_membership_change(change) {
                 self.step(input);
             }
+        }
+    }
+
+    /// Continues a transfer whose request to campaign waits.
+    pub(super) fn step_handover(&mut self) {
+        let may_wait = self.handover.deadline().is_some() && self.has_timers();
+        match self.handover.next(&self.core, self.now, may_wait) {
+            Some(Next::Send(request)) => self.transport.send(*request),
+            Some(Next::BeginRound) => {
+                // A read begins a round at once. Writes are refused until the transfer ends.
+                let requests = vec![self.requests.unused_id()];
+                self.step(Input::Read { requests, consistency: ReadConsistency::Linearizable });
+            }
+            None => {}
         }
     }
 
