@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::digests::DigestComparison;
 use super::forwarding::Forwarding;
 use super::handover::Handover;
-use super::health::HealthWatch;
+use super::health_watch::HealthWatch;
 use super::incidents::Incidents;
 use super::life::{Waiting, surroundings};
 use super::next_apply::{LogProgress, NextApply};
@@ -178,7 +178,7 @@ impl Driver {
             self.life.deadline(),
             self.forwarding.deadline(),
             self.handover.deadline(),
-            self.stored_commit.deadline(),
+            self.stored_commit.deadline,
         ];
         let of_core = if self.is_resting() || self.is_muted() {
             Timestamp(u64::MAX)
