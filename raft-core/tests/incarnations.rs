@@ -162,6 +162,30 @@ fn change(node: &mut Single, id: u64, change: MembershipChange) {
     node.step(Timestamp(0), Input::ChangeMembership(request));
 }
 
+#[test]
+fn change_of_the_record_does_not_fail_a_promotion_that_waits() {
+    let mut node = single_leader(pinned(&[(1, 1)]));
+    let info = raft_core::MemberInfo { incarnation: Some(Incarnation(1)), ..<_>::default() };
+    change(&mut node, 1, MembershipChange::AddLearner { node: NodeId(2), info });
+    let request = |id, change, if_version| {
+        Input::ChangeMembership(MembershipRequest { id: RequestId(id), change, if_version })
+    };
+    let when = raft_core::PromoteWhen::CaughtUp;
+    let promotion = MembershipChange::Promote { node: NodeId(2), when };
+    node.step(Timestamp(0), request(2, promotion, Some(LogIndex(2))));
+
+    let late = Timestamp(0).after(Duration::from_secs(60));
+    let matched = |index| {
+        let outcome = AppendOutcome::Matched { match_index: LogIndex(index) };
+        Body::AppendEntriesResponse(AppendEntriesResponse { round: Round(2), outcome })
+    };
+    node.receive_at(late, 2, 1, matched(0));
+    node.step(late, request(3, MembershipChange::set_record(&<_>::default()), None));
+    assert!(node.node.membership().has_record());
+    node.receive_at(late, 2, 1, matched(3));
+    assert!(node.node.membership().voters.contains(&NodeId(2)));
+}
+
 /// raft-rs #571, etcd raft #349, openraft #584: a node that is removed and added again begins a
 /// replication session. What it acknowledged before counts for nothing, also under the same
 /// incarnation.

@@ -261,7 +261,7 @@ impl Client {
     }
 
     /// Captures the state of the node at an endpoint, to read it in parts: a backup. Any member
-    /// serves it; a follower may be behind the leader.
+    /// serves it. The state of one without a leader may lack acknowledged writes.
     ///
     /// # Errors
     /// When the node does not respond in time, or cannot capture its state.

@@ -136,7 +136,8 @@ impl GroupHost {
     /// [`recover`](Self::recover) would start it again. `open` then returns its state machine; `scratch` is another, empty one.
     ///
     /// Take the backup with the highest `last` of all survivors, and save it. Restore it with [`Start::create`] under a new
-    /// id, or under the same id once the survivors are destroyed.
+    /// id, or under the same id once the survivors are destroyed. A member that has [yielded](raft_server_node::Yielded) holds
+    /// another history, and is no survivor.
     ///
     /// # Errors
     /// When the host does not have the group, another call changes it, or its data cannot be read.

@@ -66,7 +66,7 @@ impl Start {
     }
 
     /// Whether it may follow a member that was destroyed.
-    pub(crate) const fn may_return(&self) -> bool {
+    pub(crate) fn may_return(&self) -> bool {
         match &self.0 {
             Way::Explicit(group) => group.is_restore(),
             Way::Implicit(..) => false,

@@ -7,6 +7,7 @@ use raft_core::{LogId, Membership, Term};
 
 use crate::bootstrap::Bootstrap;
 use crate::capture::CapturedState;
+use crate::life::Origin;
 
 /// The founders of a new cluster or group, and the state with which it begins
 /// ([`NodeBuilder::create_cluster`](crate::NodeBuilder::create_cluster)).
@@ -15,7 +16,6 @@ use crate::capture::CapturedState;
 /// an earlier one.
 pub struct NewCluster {
     pub(crate) bootstrap: Bootstrap,
-    is_restore: bool,
 }
 
 impl NewCluster {
@@ -23,7 +23,7 @@ impl NewCluster {
     /// what a state machine holds at index 0.
     #[must_use]
     pub fn empty(founders: Membership) -> Self {
-        Self { bootstrap: Bootstrap::explicit(founders, None), is_restore: false }
+        Self { bootstrap: Bootstrap::explicit(founders, None) }
     }
 
     /// A cluster that begins with data, as after an import. The node needs a snapshot store.
@@ -38,7 +38,7 @@ impl NewCluster {
         + Send
         + 'static,
     ) -> Self {
-        Self { bootstrap: Bootstrap::explicit(founders, Some(Box::new(state))), is_restore: false }
+        Self { bootstrap: Bootstrap::explicit(founders, Some(Box::new(state))) }
     }
 
     /// As [`from_state`](Self::from_state), for a cluster that restores a backup: [a file](CapturedState::open), the
@@ -51,7 +51,8 @@ impl NewCluster {
         let state = (last != LogId::ORIGIN).then_some(source);
         let mut new =
             Self::from_state(founders, move |_| state.ok_or_else(|| StorageFailure::of(empty)));
-        (new.bootstrap.known_term, new.is_restore) = (last.term, true);
+        new.bootstrap.known_term = last.term;
+        new.bootstrap.membership = Origin::BACKUP.mark(new.bootstrap.membership);
         new
     }
 
@@ -74,8 +75,8 @@ impl NewCluster {
 
     /// Whether it begins with a [backup](Self::from_backup).
     #[must_use]
-    pub const fn is_restore(&self) -> bool {
-        self.is_restore
+    pub fn is_restore(&self) -> bool {
+        Origin::read(self.founders()) == Some(Origin::BACKUP)
     }
 }
 
@@ -83,7 +84,7 @@ impl fmt::Debug for NewCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NewCluster")
             .field("founders", self.founders())
-            .field("is_restore", &self.is_restore)
+            .field("is_restore", &self.is_restore())
             .finish_non_exhaustive()
     }
 }

@@ -264,6 +264,38 @@ async fn survivor_gives_its_snapshot_and_its_log_and_keeps_them() {
     }
 }
 
+#[tokio::test]
+async fn history_without_a_command_is_not_salvaged() {
+    let directory = tempdir().unwrap();
+    let node = with_commands(directory.path(), &[]).await;
+    let id = within(node.history().wait_for(|it| it.id.is_some())).await.unwrap().id;
+    node.shutdown().await;
+    let survivor = Survivor::in_directory(&directory).unwrap();
+    assert_eq!(survivor.history(), id);
+    let salvaged = survivor.salvage(Machine::default(), Machine::default());
+    assert!(matches!(salvaged, Err(BackupError::NoData)));
+}
+
+/// The other two are a majority, and start as the program does with an empty directory.
+#[tokio::test]
+async fn restored_founder_does_not_take_the_state_of_others_that_were_not_restored() {
+    let (directory, hub) = (tempdir().unwrap(), Hub::new());
+    let old = with_commands(&directory.path().join("old"), &["saved"]).await;
+    let restored = NewCluster::from_backup(voters(3), old.backup(WAIT_MAX).await.unwrap());
+    let machine = Machine::default();
+    let founder =
+        |node: u64, machine| member(&hub, &directory.path().join(node.to_string()), node, machine);
+    let first = founder(1, &machine).create_cluster(restored).start().await.unwrap();
+    let (others, mut seeded) = ([2, 3].map(|node| (node, Machine::default())), Vec::new());
+    for (node, machine) in &others {
+        let seed =
+            founder(*node, machine).bootstrap_from(voters(3), |_| Ok(Box::new(bytes("seed\n"))));
+        seeded.push(seed.start().await.unwrap());
+    }
+    within(first.history().wait_for(|it| !it.others.is_empty())).await.unwrap();
+    assert_eq!(machine.commands(), ["saved"]);
+}
+
 /// The log of one of three voters. It begins after entry 2, and its two commands are not known to be committed.
 fn log_of_a_survivor() -> MemLogStore {
     let id = |index| LogId::new(Term(3), LogIndex(index));

@@ -157,7 +157,7 @@ impl Site {
     /// The number of commands, by a linearizable read.
     pub(crate) async fn count(&self, at: u64) -> String {
         let read = self.nodes[&at].read_within(bytes("count"), LINEARIZABLE, WAIT_MAX).await;
-        String::from_utf8(read.expect("the test has provided for it").output.into()).unwrap()
+        String::from_utf8_lossy(&read.expect("the test has provided for it").output).into_owned()
     }
 
     pub(crate) fn history(&self, at: u64) -> HistoryStatus {

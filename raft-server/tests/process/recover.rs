@@ -10,7 +10,7 @@ use raft_server::kv::state_machine::Put;
 use super::cluster::{BINARY, Cluster};
 use super::http::get_from;
 use super::membership::{succeed, until_logged};
-use super::poll::until_blocking;
+use super::poll::{PATIENCE, until_blocking};
 use crate::runtime::runtime;
 
 /// Runs the command on the data directory of a node; returns its exit code and what it printed.
@@ -187,6 +187,23 @@ fn recovery_is_refused_if_it_would_lose_what_is_left() {
     expect(&refused, 78, &["\"applied\":false", "\"plan\":null"]);
     let (_, printed) = recover(&cluster, 1, &[]);
     assert!(printed.contains("epoch        0"), "nothing was written: {printed}");
+}
+
+/// Both logs have the same terms at the same indexes, and other entries.
+#[test]
+fn recovery_is_refused_with_a_report_of_another_history() {
+    let mut cluster = Cluster::new(2);
+    for node in cluster.ids() {
+        cluster.list_members(node, &[node]);
+        cluster.start(node);
+        let client = cluster.client_of(vec![cluster.ports(node).client.to_string()], PATIENCE);
+        runtime().block_on(put(&client, node));
+        cluster.kill(node);
+    }
+    let report = cluster.path("node-2.json");
+    std::fs::write(&report, recover(&cluster, 2, &["--output", "json"]).1).unwrap();
+    let report = format!("--report={}", report.display());
+    expect(&recover(&cluster, 1, &[&report, "--force", "--apply"]), 78, &["node 2 holds history"]);
 }
 
 /// A variable that is left in a shell overrides the configuration file, which may be that of another node.

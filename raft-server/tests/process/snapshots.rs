@@ -351,7 +351,7 @@ fn state_is_saved_without_a_quorum_but_never_empty() {
             (cluster.path(name), format!("--endpoints={}", cluster.ports(1).client));
         run(cluster, &["snapshot", "save", file.to_str().unwrap(), &endpoint])
     };
-    expect(&save(&cluster, "last copy"), 0, &[]);
+    expect(&save(&cluster, "last copy"), 0, &["may lack acknowledged writes"]);
     assert!(cluster.log(1).contains("may lack acknowledged writes"), "{}", cluster.log(1));
 
     cluster.kill(1);

@@ -111,8 +111,19 @@ impl MembershipChanges {
                 }
             };
         }
+        let before = state.memberships.version();
         self.append_step(state, replication, request.id, target);
+        if request.change.record().is_some() {
+            self.pass_over(before, state);
+        }
         Ok(())
+    }
+
+    /// The configuration after the version `before` has changed no member: promotions that wait for that version still apply.
+    fn pass_over(&mut self, before: LogIndex, state: &NodeState) {
+        for waiting in self.promotions.iter_mut().filter(|it| it.if_version == Some(before)) {
+            waiting.if_version = Some(state.memberships.version());
+        }
     }
 
     /// Appends the next configuration on the way to `target`.
@@ -230,12 +241,9 @@ impl MembershipChanges {
         for (node, incarnation) in known {
             next.nodes.entry(node).or_default().incarnation = Some(incarnation);
         }
-        let before = Some(state.memberships.version());
+        let before = state.memberships.version();
         append(state, replication, next);
-        // No caller has made this change.
-        for waiting in self.promotions.iter_mut().filter(|waiting| waiting.if_version == before) {
-            waiting.if_version = Some(state.memberships.version());
-        }
+        self.pass_over(before, state);
     }
 
     /// Leadership is lost. A configuration that is in the log may or may not remain there; a

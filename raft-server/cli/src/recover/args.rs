@@ -95,6 +95,9 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
             if report.is_in_operation {
                 printed["in_operation"] = json!(true);
             }
+            if !report.histories.is_empty() {
+                printed["histories"] = json!(report.histories);
+            }
             output::print_json(&printed)?;
         }
         Format::Table | Format::Raw if applied => output::print_text(text::APPLIED)?,

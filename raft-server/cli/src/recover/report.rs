@@ -4,6 +4,7 @@ use std::path::Path;
 
 use raft_server_daemon::config::saved_text;
 use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_node::HistoryId;
 use raft_server_node::recovery::{PendingRecovery, Report};
 use serde::Deserialize;
 
@@ -16,6 +17,8 @@ struct Printed {
     pending: Option<PendingRecovery>,
     #[serde(default)]
     in_operation: bool,
+    #[serde(default)]
+    histories: Vec<HistoryId>,
 }
 
 /// Reads the report of another node.
@@ -29,11 +32,11 @@ pub(super) fn read(path: &Path) -> Result<Report, Failure> {
         Failure::new(Exit::Config, message)
     };
     let text = saved_text::read(path).map_err(|error| failure(error.to_string()))?;
-    let Printed { mut report, pending, in_operation } =
+    let Printed { mut report, pending, in_operation, histories } =
         serde_json::from_str(&text).map_err(|error| failure(error.to_string()))?;
     if report.format != Report::FORMAT {
         return Err(failure(format!("it has format {}, not {}", report.format, Report::FORMAT)));
     }
-    (report.pending, report.is_in_operation) = (pending, in_operation);
+    (report.pending, report.is_in_operation, report.histories) = (pending, in_operation, histories);
     Ok(report)
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use raft_server_client::{Error, SnapshotDownload};
 use raft_server_daemon::terminal::progress::{Progress, Reached};
+use raft_server_daemon::terminal::stderr::note;
 use raft_server_node::{BackupError, BackupWriter};
 use raft_storage::open_snapshot_file;
 
@@ -70,20 +71,28 @@ async fn backup_once(args: &BackupArgs) -> Result<Ended, VerbError> {
     }
 }
 
-/// Captures the state of the first node that responds.
+/// Captures the state of the first node that responds and has a leader. The state of another one may be the last copy.
 async fn begin(cluster: &ClusterArgs) -> Result<SnapshotDownload, VerbError> {
     let config = cluster.connection.client_config()?;
     let endpoints = config.endpoints.clone();
     let client = clients::open(config)?;
-    let mut failure = VerbError::NoResponse;
+    let (mut failure, mut leaderless) = (VerbError::NoResponse, None);
     for endpoint in endpoints {
         match client.save_snapshot(&endpoint).await {
-            Ok(download) => return Ok(download),
+            Ok(download) => {
+                if !client.status_of(&endpoint).await.is_ok_and(|it| it.leader.is_none()) {
+                    return Ok(download);
+                }
+                leaderless.get_or_insert(download);
+            }
             Err(error @ Error::Unavailable { .. }) => failure = error.into(),
+            Err(_) if leaderless.is_some() => {}
             Err(error) => return Err(error.into()),
         }
     }
-    Err(failure)
+    let download = leaderless.ok_or(failure)?;
+    note("warning: no node has a leader, so the saved state may lack acknowledged writes");
+    Ok(download)
 }
 
 /// Nothing was written since the last backup: the file must hold the same state.

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use raft_core::ports::{PeerAddress, Transport};
 use raft_core::{FollowerProposals, Identity, NodeId};
-use raft_server_node::{NodeBuilder, NodeHandle};
+use raft_server_node::{NodeBuilder, NodeHandle, Origin};
 use raft_server_protocol::space::SpaceMonitor;
 use raft_server_service::etcd_port::EtcdApi;
 use raft_server_service::native_port::{ClientApi, ClientApiConfig, MemberAddresses};
@@ -55,10 +55,9 @@ pub async fn start(config: Config, environment: Environment) -> Result<Server, F
     let mut quic = quic_config(config, identity, &tls);
     quic.network = tcp_fallback::network_at(quic.listen, &network, config);
     quic.bootstrap_fingerprint = directory.as_ref().and_then(|it| it.record.fingerprint());
-    let mut builder = configure(builder, config, identity, seed.unwrap_or_else(random_seed))?;
-    if let Some(origin) = directory.as_ref().and_then(|it| it.record.origin) {
-        builder = builder.recovered_as(raft_server_node::Origin(origin));
-    }
+    let origin = directory.as_ref().and_then(|it| it.record.origin).map(Origin);
+    let builder = origin.into_iter().fold(builder, NodeBuilder::recovered_as);
+    let builder = configure(builder, config, identity, seed.unwrap_or_else(random_seed))?;
     let (node, transport) = start_node(builder, config, quic, transport).await?;
     let events = EventRing::follow(&node, config.node);
     let space = space.unwrap_or_else(|| watch_space(config, &mut tasks));

@@ -13,6 +13,7 @@ use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStore, OpenError};
 
 use super::error::BackupError;
 use crate::capture::CapturedState;
+use crate::life::HistoryId;
 
 /// Bytes of entries that are applied as one batch.
 const BATCH_BYTES: u64 = 1 << 20;
@@ -91,7 +92,15 @@ impl Survivor {
         self
     }
 
-    /// The last entry of its log. The survivor with the highest one has every acknowledged write that any of them has.
+    /// The identity of its history, if it has one. A node that has lost its data and begun anew has another one, and is no
+    /// survivor.
+    #[must_use]
+    pub fn history(&self) -> Option<HistoryId> {
+        HistoryId::all_in(&self.recovered).first().copied()
+    }
+
+    /// The last entry of its log. In one [history](Self::history), the survivor with the highest one has every acknowledged
+    /// write that any of them has.
     #[must_use]
     pub fn last(&self) -> LogId {
         self.recovered.terms.last()
@@ -111,8 +120,8 @@ impl Survivor {
         mut scratch: impl StateMachine,
     ) -> Result<CapturedState, BackupError> {
         let last = self.last();
-        // Entry 1 is the first state, or the empty entry of the first leader.
-        let membership = self.recovered.memberships.pop().filter(|_| last.index > LogIndex(1));
+        let has_data = self.has_data();
+        let membership = self.recovered.memberships.pop().filter(|_| has_data);
         let (index, membership) = membership.ok_or(BackupError::NoData)?;
         if let used @ LogIndex(1..) = scratch.applied()? {
             return Err(BackupError::ScratchNotEmpty(used));
@@ -124,6 +133,18 @@ impl Survivor {
         }
         let source = Box::new(Salvaged { source: scratch.capture()?, _machine: scratch });
         Ok(CapturedState { last, membership: (index, membership.without_record()), source })
+    }
+
+    /// Whether the log has more than a bootstrap writes, and than leaders append by themselves.
+    fn has_data(&self) -> bool {
+        let Recovered { terms, memberships, .. } = &self.recovered;
+        let is_command = |index: LogIndex| {
+            terms.term_at(index) == terms.term_at(index.previous())
+                && memberships.iter().all(|&(version, _)| version != index)
+        };
+        // Entry 1 is the first state, or the empty entry of the first leader.
+        let mut later = (2..=self.last().index.get()).map(LogIndex);
+        later.any(|index| terms.base() != LogId::ORIGIN || is_command(index))
     }
 
     /// The state that the log continues, and its last entry.

@@ -89,8 +89,11 @@ impl NodeHandle {
         time_max: Duration,
     ) -> Result<(), ChangeMembershipError> {
         // No leader serves a node that was removed.
-        let is_removed =
-            |raft: Status| (raft.node, raft.participation) == (node, Participation::Removed);
+        let is_removed = |raft: Status| {
+            let history = self.history_now();
+            (raft.node, raft.participation) == (node, Participation::Removed)
+                && (history.id.is_none() || history.removal.is_some())
+        };
         if is_removed(self.status().await.raft) {
             return Ok(());
         }

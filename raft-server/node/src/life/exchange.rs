@@ -135,7 +135,7 @@ impl Life {
     fn admit(&mut self, message: Message, around: Surroundings<'_>) -> Option<Message> {
         let (from, own) = ((message.from, Some(message.from_incarnation)), &self.own.description);
         let is_append = matches!(message.body(), Body::AppendEntries(_));
-        let has_first_state = own.origin == Some(Origin::STATE)
+        let has_first_state = matches!(own.origin, Some(Origin::STATE | Origin::BACKUP))
             && around.core.commit_index() == LogId::FIRST_STATE.index;
         let peer = self.gate.entry(from.0, Way::Message, &self.own.in_force.1);
         peer.has_sent = true;

@@ -5,8 +5,8 @@ use std::fmt;
 use std::num::ParseIntError;
 use std::str::FromStr;
 
-use raft_core::{LogIndex, Record, RecordError};
-use serde::{Deserialize, Serialize, Serializer};
+use raft_core::{LogIndex, Record, RecordError, Recovered};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 const IDENTITY: &str = "history";
 const ESTABLISHED: &str = "established";
@@ -87,6 +87,20 @@ impl Recorded {
     }
 }
 
+impl HistoryId {
+    /// The identities in a log that does not run, the latest first. One in the last entry may still be replaced, unless it is
+    /// committed.
+    pub(crate) fn all_in(log: &Recovered) -> Vec<Self> {
+        let record = log.memberships.last().and_then(|(_, membership)| membership.record());
+        let Some(Recorded { history, .. }) = record.as_ref().and_then(Recorded::read) else {
+            return Vec::new();
+        };
+        let binds = history.index < log.terms.last().index
+            || history.index <= log.hard_state.commit.max(log.base.index);
+        binds.then_some(history.id).into_iter().chain(history.earlier).map(Self).collect()
+    }
+}
+
 impl Agreement {
     pub(super) fn all_in(record: &Record) -> BTreeMap<String, Self> {
         let read = |(name, value): (&str, &str)| {
@@ -120,6 +134,12 @@ impl FromStr for HistoryId {
 impl Serialize for HistoryId {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for HistoryId {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
 }
 

@@ -17,6 +17,8 @@ impl Origin {
     pub const EMPTY: Self = Self(1);
     /// A [first state](raft_core::LogId::FIRST_STATE). Founders whose states differ take that of the first leader.
     pub const STATE: Self = Self(2);
+    /// A first state from a backup. Only another backup replaces it.
+    pub const BACKUP: Self = Self(3);
 
     /// The origin of a log that begins elsewhere, at founders that have these bytes in common.
     #[must_use]

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::report::Report;
+use crate::life::HistoryId;
 
 /// How much later the term of a recovered cluster is than every known one. Members that are believed to
 /// be lost may run and elect leaders in the next terms: no entry of theirs may have the index and the
@@ -69,6 +70,19 @@ pub enum Objection {
         /// The cluster of this node.
         own: String,
     },
+    /// A report is of another history, as that of a node which has lost its data and begun anew.
+    #[error(
+        "node {node} holds history {history}, and this directory history {own}: their logs cannot be combined; \
+         recover the nodes of the one that has your data, without the others and their reports"
+    )]
+    OtherHistory {
+        /// Its node.
+        node: u64,
+        /// Its history.
+        history: HistoryId,
+        /// The history of this node.
+        own: HistoryId,
+    },
     /// There are two reports of this node.
     #[error("there are two reports of node {0}; give one for each other node")]
     Repeated(u64),
@@ -126,6 +140,7 @@ impl Objection {
             Self::NoMembership
             | Self::Broken { .. }
             | Self::OtherCluster { .. }
+            | Self::OtherHistory { .. }
             | Self::Repeated(_)
             | Self::NotASurvivor(_)
             | Self::OtherVoters(_)
@@ -234,6 +249,11 @@ fn check_reports(own: &Report, others: &[Report]) -> Result<(), Objection> {
             let (node, cluster) = (report.node, report.cluster.clone());
             return Err(Objection::OtherCluster { node, cluster, own: own.cluster.clone() });
         }
+        if let (Some(&history), Some(&latest)) = (report.histories.first(), own.histories.first())
+            && !report.histories.iter().any(|it| own.histories.contains(it))
+        {
+            return Err(Objection::OtherHistory { node: report.node, history, own: latest });
+        }
         if !seen.insert(report.node) {
             return Err(Objection::Repeated(report.node));
         }
@@ -330,6 +350,7 @@ mod tests {
             broken: None,
             pending: None,
             is_in_operation: false,
+            histories: Vec::new(),
         }
     }
 
@@ -344,6 +365,19 @@ mod tests {
         assert_eq!((plan.epoch, plan.members), (1, vec![3]));
         assert_eq!(plan.uncertain, Some((10, 10)));
         assert_eq!(plan.not_inspected, [1, 2, 4, 5]);
+    }
+
+    #[test]
+    fn logs_are_combined_only_if_they_share_a_history() {
+        let of = |node, ids: &[u64]| Report {
+            histories: ids.iter().copied().map(HistoryId).collect(),
+            ..report(node, 1, 10)
+        };
+        let plan = |other| Plan::make(&of(3, &[7]), &[other], &[2, 3], Force::Yes).map(drop);
+        let (history, own) = (HistoryId(8), HistoryId(7));
+        assert_eq!(plan(of(2, &[8])), Err(Objection::OtherHistory { node: 2, history, own }));
+        assert_eq!(plan(of(2, &[8, 7])), Ok(()), "it was recovered from this history");
+        assert_eq!(plan(of(2, &[])), Ok(()), "it lags, or runs an earlier release");
     }
 
     /// The term is later than every term that is known, and so is the epoch.

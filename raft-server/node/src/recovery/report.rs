@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::life::HistoryId;
+
 /// What the data of one node holds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -51,6 +53,9 @@ pub struct Report {
     /// form either.
     #[serde(skip)]
     pub is_in_operation: bool,
+    /// The identity of its history, and those from before its last recoveries. They are not in the serialized form either.
+    #[serde(skip)]
+    pub histories: Vec<HistoryId>,
 }
 
 /// A recovery whose cluster has not appended to the log of a survivor yet. It may be repeated: its result is the same.

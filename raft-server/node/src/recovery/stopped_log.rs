@@ -12,7 +12,7 @@ use raft_core::{
 
 use super::plan::{Force, Objection, Part, Plan, TERMS_SKIPPED};
 use super::report::{PendingRecovery, Report};
-use crate::life::Origin;
+use crate::life::{HistoryId, Origin};
 
 /// What a program stores beside the log about recoveries. The default is that of a node which has had none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -205,6 +205,7 @@ fn report(identity: Identity, mark: &RecoveryMark, recovered: &Recovered) -> Rep
         broken: recovered.broken.as_ref().map(|it| format!("entry {}: {}", it.index, it.reason)),
         is_in_operation: mark.recovered_at.is_some() && pending.is_none(),
         pending,
+        histories: HistoryId::all_in(recovered),
     }
 }
 
