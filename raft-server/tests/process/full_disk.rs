@@ -277,16 +277,14 @@ async fn fall_below_the_reserve(mounts: &Path) {
         cluster.until(&client, node, becomes_short).await;
     }
     cluster.start(3);
-    let gives_way = |report: &StatusReport| report.leader.is_some_and(|l| l.get() == 3);
     for node in [1, 2] {
-        cluster.until(&client, node, gives_way).await;
+        cluster.until(&client, node, |report| report.leader.is_some_and(|l| l.get() == 3)).await;
     }
     client.put(put("a", "2")).await.unwrap();
     cluster.kill(leader);
     cluster.kill(3);
     cluster.start(leader);
-    let other = 3 - leader;
-    cluster.until(&client, other, |report| report.leader.is_some_and(|l| l.get() != 3)).await;
+    cluster.until(&client, 3 - leader, |report| report.leader.is_some_and(|l| l.get() != 3)).await;
     assert_eq!(client.get("a".into()).await.unwrap().value.unwrap().value, "2");
     cluster.stop();
 }
