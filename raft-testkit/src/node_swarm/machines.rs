@@ -1,11 +1,12 @@
 //! The machines of a run, their network and the faults of both, whether they run nodes or hosts of groups.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
 use raft_core::NodeId;
-use raft_server_node::{NodeThread, SnapshotOptions};
+use raft_server_node::{NodeTask, NodeThread, SnapshotOptions};
 use raft_storage::MemLogStore;
 use tokio::time::sleep;
 
@@ -14,6 +15,7 @@ use super::disk::LogFaults;
 use super::network::Network;
 use super::observers::Observers;
 use super::plan::Fault;
+use super::scheduler::poll_or_report;
 use super::settings::has_ample_space;
 use super::shared::Shared;
 use crate::simulation::{AMPLE_BYTES, Machine, Port};
@@ -35,10 +37,19 @@ impl Machines {
         conditions: Conditions,
     ) -> Self {
         let network = Arc::new(Network::new(observers.clone(), shared, conditions));
-        tokio::spawn(Arc::clone(&network).run());
+        // It calls the inboxes of the nodes.
+        let (mut task, of_run): (NodeTask, _) =
+            (Box::pin(Arc::clone(&network).run()), Arc::clone(shared));
+        tokio::spawn(poll_fn(move |context| poll_or_report(&of_run, &mut task, context)));
         let machine = |id| (NodeId(id), Arc::new(Machine::new(Arc::clone(shared))));
         let machines = (1..=count).map(machine).collect();
         Self { shared: Arc::clone(shared), network, observers, machines }
+    }
+
+    /// Sets whether the nodes on all machines have a history.
+    pub(super) fn with_history(self, has_history: bool) -> Self {
+        self.machines.values().for_each(|machine| machine.set_history(has_history));
+        self
     }
 
     pub(super) fn ids(&self) -> Vec<NodeId> {

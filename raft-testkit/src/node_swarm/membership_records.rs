@@ -54,12 +54,16 @@ impl MembershipRecords {
         let required = request.if_version?;
         let is_changed = status.membership_version != before.version;
         let read = self.read.get(&required)?;
-        (is_changed && !read.contains(&before.membership)).then(|| {
-            format!(
-                "node {} changes {:?}, the change was requested for {read:?}",
-                status.node, before.membership
-            )
-        })
+        // Operators read memberships without their records.
+        let members = |it: &Membership| it.clone().without_record();
+        (is_changed && !read.iter().any(|it| members(it) == members(&before.membership))).then(
+            || {
+                format!(
+                    "node {} changes {:?}, the change was requested for {read:?}",
+                    status.node, before.membership
+                )
+            },
+        )
     }
 
     fn on_persist(

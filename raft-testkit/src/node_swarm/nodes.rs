@@ -23,7 +23,7 @@ use super::observer::Observer;
 use super::observers::Observers;
 use super::plan::NodePlan;
 use super::replayed;
-use super::settings::{queue_limits, random_settings};
+use super::settings::{has_history, queue_limits, random_settings};
 use super::shared::Shared;
 use super::workload::Workload;
 use crate::simulation::{Machine, Port, Snapshots, is_simulated};
@@ -92,7 +92,8 @@ impl Nodes {
         let observers = Observers::One(Arc::clone(observer));
         Self {
             shared: Arc::clone(shared),
-            machines: Machines::new(shared, plan.nodes, observers, plan.conditions),
+            machines: Machines::new(shared, plan.nodes, observers, plan.conditions)
+                .with_history(has_history(plan.seed)),
             observer: Arc::clone(observer),
             workload,
             log_faults: plan.log_faults,

@@ -1,8 +1,9 @@
 //! Runs the tasks of a machine in a random run: on the runtime, with work that takes a random time.
 
 use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::task::Poll;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use raft_core::Timestamp;
@@ -56,7 +57,7 @@ impl Scheduler for OnRuntime {
             *polls = (now, count);
             drop(polls);
             if count < POLLS_MAX {
-                return task.as_mut().poll(context);
+                return poll_or_report(&shared, &mut task, context);
             }
             shared.violate("nodes wait when there is nothing to do", "one does not");
             Poll::Pending
@@ -68,4 +69,18 @@ impl Scheduler for OnRuntime {
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         tasks.drain(..).for_each(|task| task.abort());
     }
+}
+
+/// Polls a task. A panic ends it and the run fails: the runtime would only print it.
+pub(super) fn poll_or_report(
+    shared: &Shared,
+    task: &mut NodeTask,
+    context: &mut Context<'_>,
+) -> Poll<()> {
+    catch_unwind(AssertUnwindSafe(|| task.as_mut().poll(context))).unwrap_or_else(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str);
+        let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
+        shared.violate("nothing panics", text.unwrap_or("a task does"));
+        Poll::Ready(())
+    })
 }

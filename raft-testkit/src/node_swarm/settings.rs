@@ -45,6 +45,12 @@ pub(super) fn queue_limits(election_timeout_min: Duration) -> QueueLimits {
     limits
 }
 
+/// Whether the nodes of a run introduce themselves and commit an identity. Those of the other runs behave as in a cluster with a
+/// member of release 0.1.2.
+pub(super) const fn has_history(seed: u64) -> bool {
+    !seed.is_multiple_of(5)
+}
+
 /// Whether a node knows that its disk has much free space. The others do not measure it.
 pub(super) const fn has_ample_space(node: NodeId) -> bool {
     !node.get().is_multiple_of(2)

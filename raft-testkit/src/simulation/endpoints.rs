@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use raft_core::ports::{Inbox, MembershipVersions, PeerAddress, PeerRefusal};
+use raft_core::ports::{BootstrapFingerprint, Inbox, MembershipVersions, PeerAddress, PeerRefusal};
 use raft_core::{Incarnation, NodeId};
 
 /// The processes that have joined.
@@ -19,6 +19,7 @@ pub(crate) struct Endpoint {
     pub(crate) start: u64,
     inbox: Arc<dyn Inbox>,
     incarnation: Incarnation,
+    fingerprint: Option<BootstrapFingerprint>,
     /// Each with the incarnation that is accepted, if only one is.
     peers: BTreeMap<NodeId, Option<Incarnation>>,
     versions: MembershipVersions,
@@ -33,6 +34,33 @@ pub(crate) struct Notice {
     pub(crate) peer: NodeId,
     /// `None` if the connection is lost.
     pub(crate) refusal: Option<PeerRefusal>,
+}
+
+/// What two nodes learn although they do not connect.
+pub(crate) struct RefusedDial {
+    /// The node that dials is the first.
+    ends: [(NodeId, Arc<dyn Inbox>); 2],
+    /// `None` if only the node that dials refuses.
+    refusal: Option<PeerRefusal>,
+}
+
+impl RefusedDial {
+    /// Passes the introductions in both directions.
+    pub(crate) fn introduce(&self) {
+        let [dialling, dialled] = &self.ends;
+        for ((from, sender), (to, receiver)) in [(dialling, dialled), (dialled, dialling)] {
+            sender
+                .introduction(*to)
+                .into_iter()
+                .for_each(|it| receiver.deliver_introduction(*from, it));
+        }
+    }
+
+    /// Tells the node that dials why it is refused.
+    pub(crate) fn report(&self) {
+        let [(at, inbox), (peer, _)] = &self.ends;
+        Notice { at: *at, peer: *peer, refusal: self.refusal }.deliver(&**inbox);
+    }
 }
 
 impl Notice {
@@ -52,23 +80,35 @@ impl Endpoint {
             start,
             inbox,
             incarnation,
+            fingerprint: None,
             peers: BTreeMap::new(),
             versions: MembershipVersions::default(),
             refusals: BTreeMap::new(),
         }
     }
 
-    /// Why this node refuses the other one.
-    fn refusal_of(&self, node: NodeId, other: &Self) -> Option<PeerRefusal> {
+    /// It refuses processes that were bootstrapped differently.
+    pub(crate) fn with_fingerprint(self) -> Self {
+        Self { fingerprint: self.inbox.bootstrap_fingerprint(), ..self }
+    }
+
+    /// Why this node, whose id is `own`, refuses the other one.
+    fn refusal_of(&self, own: NodeId, node: NodeId, other: &Self) -> Option<PeerRefusal> {
         let theirs = other.versions.stated();
         match self.peers.get(&node) {
-            None => (!self.versions.accepts_outsider(theirs)).then_some(PeerRefusal::NotAPeer),
+            None if !self.versions.accepts_outsider(theirs) => Some(PeerRefusal::NotAPeer),
             Some(Some(admitted))
                 if *admitted != other.incarnation && !self.versions.may_lack(theirs) =>
             {
                 Some(PeerRefusal::WrongIncarnation)
             }
-            Some(_) => None,
+            None | Some(_) => {
+                let (ours, theirs) = self.fingerprint.zip(other.fingerprint)?;
+                let introduction = (ours != theirs).then(|| other.inbox.introduction(own))?;
+                let is_excused =
+                    introduction.is_some_and(|it| self.inbox.accepts_other_bootstrap(&it));
+                (!is_excused).then_some(PeerRefusal::OtherBootstrap)
+            }
         }
     }
 }
@@ -99,12 +139,28 @@ impl Endpoints {
     /// Whether both processes run, and neither refuses the other.
     pub(crate) fn accept_each_other(&self, one: NodeId, other: NodeId) -> bool {
         let (Some(first), Some(second)) = (self.get(one), self.get(other)) else { return false };
-        first.refusal_of(other, second).is_none() && second.refusal_of(one, first).is_none()
+        first.refusal_of(one, other, second).is_none()
+            && second.refusal_of(other, one, first).is_none()
     }
 
     /// Whether both processes run, and at least one refuses the other.
     pub(crate) fn refuse_each_other(&self, one: NodeId, other: NodeId) -> bool {
         self.get(one).is_some() && self.get(other).is_some() && !self.accept_each_other(one, other)
+    }
+
+    /// The peers that the host of a node has set.
+    pub(crate) fn peers_of(&self, node: NodeId) -> Vec<NodeId> {
+        let peers = self.get(node).into_iter().flat_map(|endpoint| endpoint.peers.keys());
+        peers.copied().filter(|&peer| peer != node).collect()
+    }
+
+    /// One node dials another. `None` unless both run, and one refuses the other.
+    pub(crate) fn refused_dial(&self, from: NodeId, to: NodeId) -> Option<RefusedDial> {
+        let (dialling, dialled) = (self.get(from)?, self.get(to)?);
+        self.refuse_each_other(from, to).then(|| RefusedDial {
+            ends: [(from, Arc::clone(&dialling.inbox)), (to, Arc::clone(&dialled.inbox))],
+            refusal: dialled.refusal_of(to, from, dialling),
+        })
     }
 
     /// The host of a process sets its peers. Returns what the hosts learn.
@@ -139,7 +195,7 @@ impl Endpoints {
     /// The notice for node `at` if the refusal by a peer in its set has changed.
     fn new_refusal(&mut self, at: NodeId, by: NodeId) -> Option<Notice> {
         let (refused, refusing) = (self.get(at)?, self.get(by)?);
-        let refusal = refused.peers.get(&by).and_then(|_| refusing.refusal_of(at, refused));
+        let refusal = refused.peers.get(&by).and_then(|_| refusing.refusal_of(by, at, refused));
         let refusals = &mut self.0.get_mut(&at)?.refusals;
         let Some(kind) = refusal else {
             refusals.remove(&by);

@@ -139,7 +139,7 @@ impl SimulatedHost for Host {
     }
 
     fn has_history(&self) -> bool {
-        false
+        self.machine.has_history()
     }
 
     fn spawn(&self, task: NodeTask) {

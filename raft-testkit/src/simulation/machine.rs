@@ -42,6 +42,7 @@ pub(crate) trait Scheduler: Debug + Send + Sync {
 struct State {
     /// From the start of a process until it crashes.
     is_up: bool,
+    has_history: bool,
     /// The tasks that wait for the end of a pause.
     paused: Option<Vec<Waker>>,
     /// How often a pause of the process began or ended.
@@ -103,6 +104,16 @@ impl Machine {
         self.faults().on_crashed();
         self.scheduler.end_tasks();
         self.resume();
+    }
+
+    /// Sets whether the nodes that start from now on introduce themselves and commit an identity, as in production
+    /// ([`SimulatedHost::has_history`](raft_server_node::SimulatedHost::has_history)). At first they do not.
+    pub fn set_history(&self, has_history: bool) {
+        self.state().has_history = has_history;
+    }
+
+    pub(crate) fn has_history(&self) -> bool {
+        self.state().has_history
     }
 
     pub(crate) fn is_down(&self) -> bool {

@@ -106,11 +106,11 @@ impl SnapshotStore for Snapshots {
         self.store.remove(last)
     }
 
-    /// Also removes the snapshots that are not listed.
-    fn set_aside(&self, _: LogId) -> Result<Option<String>, SnapshotError> {
-        Ok(None)
+    fn set_aside(&self, last: LogId) -> Result<Option<String>, SnapshotError> {
+        self.store.set_aside(last)
     }
 
+    /// Also removes the snapshots that are not listed.
     fn remove_before(&self, index: LogIndex) -> Result<(), SnapshotError> {
         self.begin(PortCall::RemoveSnapshot)?;
         self.store.remove_before(index)

@@ -1,6 +1,7 @@
 //! The transport of a process: it passes every call to the network of the run.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{
@@ -19,7 +20,8 @@ pub(crate) enum TransportCall {
 }
 
 /// Passes each call to a function. That returns false for a host message whose receiver is known to be unreachable.
-pub(crate) struct SimulatedTransport<F>(pub(crate) F);
+/// The duration is its [`redial_time`](Transport::redial_time).
+pub(crate) struct SimulatedTransport<F>(pub(crate) F, pub(crate) Duration);
 
 impl<F: Fn(TransportCall) -> bool + Send + Sync + 'static> Transport for SimulatedTransport<F> {
     fn send(&self, message: Message) {
@@ -47,6 +49,10 @@ impl<F: Fn(TransportCall) -> bool + Send + Sync + 'static> Transport for Simulat
 
     fn cancel_snapshot(&self, to: NodeId) {
         self.0(TransportCall::CancelSnapshot(to));
+    }
+
+    fn redial_time(&self) -> Duration {
+        self.1
     }
 
     fn free_resources(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {

@@ -60,6 +60,7 @@ pub(crate) struct WholeOptions {
     pub(crate) open_snapshots: Box<dyn Fn(Identity) -> Arc<dyn SnapshotStore> + Send + Sync>,
     pub(crate) snapshot_options: Adjust<SnapshotOptions>,
     pub(crate) builder: Adjust<NodeBuilder>,
+    pub(crate) has_history: bool,
 }
 
 impl<M: StateMachine, S: LogStore> WholeNode<M, S> {
@@ -103,12 +104,16 @@ impl<M: StateMachine, S: LogStore> WholeNode<M, S> {
             .state_machine(self.machine.clone())
             .connect(move |own| {
                 inbox.get_or_init(|| own);
-                Ok(SimulatedTransport(move |call| {
-                    events.report(HostEvent::Transport(Box::new(call)));
-                    true
-                }))
+                Ok(SimulatedTransport(
+                    move |call| {
+                        events.report(HostEvent::Transport(Box::new(call)));
+                        true
+                    },
+                    Duration::ZERO,
+                ))
             });
         let events = self.events.clone();
+        self.host.machine.set_history(options.has_history);
         self.host.machine.start_at_once();
         self.host.machine.spawn(Box::pin(async move {
             let started = builder.start().await;
@@ -134,6 +139,7 @@ impl Default for WholeOptions {
             open_snapshots: Box::new(open_snapshots),
             snapshot_options: Arc::new(|_, options| options),
             builder: Arc::new(|_, builder| builder),
+            has_history: false,
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use raft_core::ports::{OutgoingSnapshot, SnapshotOffer, SnapshotOutcome};
-use raft_core::{LogId, NodeId};
+use raft_core::{LogId, Message, NodeId};
 
 use super::executor::Executor;
 use super::process::{WholeNode, WholeOptions};
@@ -19,6 +19,8 @@ pub(crate) struct WholeNodes<M, S> {
     pub(crate) endpoints: Endpoints,
     /// The host messages that have not arrived: sender, receiver and payload.
     pub(crate) host_messages: VecDeque<(NodeId, NodeId, Bytes)>,
+    /// Likewise the introductions, which no core sees.
+    pub(crate) introductions: VecDeque<Message>,
     /// The latest offer of each snapshot by each node. It may arrive after its transfer has ended.
     pub(crate) offers: BTreeMap<(NodeId, LogId), SnapshotOffer>,
     /// The lock keeps the cluster `Sync`.
@@ -44,6 +46,7 @@ impl<M, S> WholeNodes<M, S> {
             nodes: Vec::new(),
             endpoints: Endpoints::default(),
             host_messages: VecDeque::new(),
+            introductions: VecDeque::new(),
             offers: BTreeMap::new(),
             transfers: Mutex::default(),
             executor: Executor::new(),

@@ -2,6 +2,7 @@
 
 mod control;
 mod faults;
+mod histories;
 mod members;
 mod random;
 mod scenarios;

@@ -39,6 +39,24 @@ impl<M: StateMachine, S: LogStore> Cluster<M, S> {
         self
     }
 
+    /// Gives whole nodes a [history](raft_server_node::HistoryStatus), as in production: they introduce themselves, and the
+    /// first leader appends the identity as one more entry. Introductions have no selectors and no records. They arrive at
+    /// once, unless their link loses or holds them.
+    ///
+    /// ```
+    /// let mut c = raft_testkit::Cluster::new(3).whole_nodes().with_history();
+    /// c.elect(1);
+    /// c.deliver_all();
+    /// assert!(c.node_handle(1).history_now().id.is_some());
+    /// ```
+    #[must_use]
+    pub fn with_history(mut self) -> Self {
+        self.assert_not_started();
+        self.require_whole("with_history");
+        self.whole_mut().options.has_history = true;
+        self
+    }
+
     /// Sets how a whole node opens its snapshot store, at every start. The store of the earlier process is
     /// dropped before. A wiped node has a new incarnation, and needs an empty store. The default is a store in
     /// memory.

@@ -23,6 +23,7 @@ use crate::node_swarm::members::Members;
 use crate::node_swarm::observer::Observer;
 use crate::node_swarm::observers::Observers;
 use crate::node_swarm::replayed;
+use crate::node_swarm::settings::has_history;
 use crate::node_swarm::shared::Shared;
 use crate::node_swarm::workload::Workload;
 use crate::simulation::{Machine, is_simulated};
@@ -69,7 +70,8 @@ impl Hosts {
             world: Arc::clone(world),
             setup,
             groups,
-            machines: Machines::new(world, setup.hosts, observers, conditions),
+            machines: Machines::new(world, setup.hosts, observers, conditions)
+                .with_history(has_history(setup.seed)),
             places: (1..=setup.hosts).map(place).collect(),
             statistics: Mutex::default(),
         }

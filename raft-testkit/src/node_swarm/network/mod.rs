@@ -1,5 +1,6 @@
 //! The network: delays, losses, duplicates and cuts. Messages are encoded and decoded as on a real one.
 
+mod dials;
 mod late_offers;
 mod transport;
 
@@ -13,6 +14,7 @@ use raft_core::{LogId, Message, NodeId, wire};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
+use self::dials::Dial;
 use super::conditions::{Conditions, random_delay};
 use super::observers::Observers;
 use super::shared::Shared;
@@ -65,6 +67,7 @@ enum NetworkEvent {
     Arrives { to: NodeId, frame: Bytes },
     HostMessage { from: NodeId, to: NodeId, payload: Bytes },
     Notice(Notice),
+    Dials { node: NodeId, start: u64, dial: Dial },
 }
 
 impl Network {
@@ -129,6 +132,7 @@ impl Network {
                     inbox.deliver_from_host(from, payload);
                 }
             }
+            NetworkEvent::Dials { node, start, dial } => self.dial(node, start, dial),
             NetworkEvent::Notice(notice) => {
                 self.inbox(notice.at).into_iter().for_each(|inbox| notice.deliver(&*inbox));
             }

@@ -1,12 +1,14 @@
 //! What the network does with the calls of a process's transport.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::ports::{Inbox, SnapshotOutcome, SnapshotTransfer, Transport};
 use raft_core::{Incarnation, NodeId};
 use tokio::sync::watch;
 
+use super::dials::{Dial, REDIAL_TIME};
 use super::{Network, NetworkEvent, SnapshotLink};
 use crate::node_swarm::conditions::Conditions;
 use crate::simulation::{Endpoint, Machine, SimulatedTransport, TransportCall};
@@ -32,10 +34,17 @@ impl Network {
         let mut state = self.state();
         state.added += 1;
         let start = state.added;
-        state.endpoints.join(node, Endpoint::new(start, inbox, incarnation));
+        state.endpoints.join(node, Endpoint::new(start, inbox, incarnation).with_fingerprint());
+        drop(state);
+        let redial_time = if machine.has_history() {
+            self.dial_soon(node, start, Dial::Again);
+            REDIAL_TIME
+        } else {
+            Duration::ZERO
+        };
         let stopped = watch::Sender::new(());
         let joined = Joined { network: Arc::clone(self), machine, node, start, stopped };
-        SimulatedTransport(move |call| joined.on_call(call))
+        SimulatedTransport(move |call| joined.on_call(call), redial_time)
     }
 }
 
@@ -49,7 +58,13 @@ impl Joined {
             TransportCall::SetPeers(peers, versions) => {
                 let notices =
                     network.state().endpoints.set_peers(node, self.start, &peers, versions);
-                notices.into_iter().for_each(|notice| network.notify(notice));
+                // Nodes with a history act on refusals, so they learn of them only over links that work.
+                let dials = self.machine.has_history();
+                let notices = notices.into_iter().filter(|it| !dials || it.refusal.is_none());
+                notices.for_each(|notice| network.notify(notice));
+                if dials {
+                    network.dial_soon(node, self.start, Dial::Once);
+                }
             }
             TransportCall::SendSnapshot(transfer) => self.send_snapshot(transfer),
             TransportCall::CancelSnapshot(to) => {
