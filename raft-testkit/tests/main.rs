@@ -10,6 +10,8 @@ mod idle_groups;
 mod machine_disks;
 #[cfg(feature = "nodes")]
 mod node_swarm;
+#[cfg(feature = "nodes")]
+mod operator_swarm;
 mod outputs;
 mod pauses;
 mod readme;

@@ -74,6 +74,9 @@ pub(crate) enum Command {
         /// Runs hosts of many groups.
         #[arg(long, conflicts_with = "cores")]
         groups: bool,
+        /// Runs nodes and hosts with an operator who makes mistakes.
+        #[arg(long, conflicts_with_all = ["cores", "groups"])]
+        operator: bool,
     },
     /// Carries out the plan of a random run of whole nodes, which `swarm` writes for a run that fails.
     Repeat {

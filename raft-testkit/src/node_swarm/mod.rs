@@ -63,6 +63,8 @@
 //! - No node stops by itself, unless its disk has failed.
 //! - A change of the membership that requires a version is made to the membership that was read.
 //!
+//! In four runs in five the nodes have a [history](raft_server_node::HistoryStatus), as in production.
+//!
 //! The network accepts and refuses connections as the transports do. [`NodeInputs`] is the table of what is
 //! generated, by classes. `missing` names those that no run had.
 //!
@@ -72,7 +74,7 @@
 //! run that fails, for as long as a run still violates the same rule. It writes the short plan and its trace into files.
 //! `raft-testkit repeat FILE.plan` repeats the run, and renders it in every format of [`trace`](crate::trace).
 //!
-//! [`GroupSwarm`] does the same for hosts of many groups.
+//! [`GroupSwarm`] does the same for hosts of many groups. [`OperatorSwarm`] runs both with an operator who makes mistakes.
 //!
 //! # Runs of your own
 //!
@@ -84,6 +86,7 @@
 mod captured_files;
 mod clients;
 mod conditions;
+mod counts;
 mod disk;
 mod disk_journal;
 mod embedder;
@@ -92,6 +95,7 @@ mod groups;
 mod handle_records;
 mod inputs;
 mod journal;
+mod life_cycle;
 #[cfg(feature = "quic")]
 mod lossy_udp;
 mod machines;
@@ -127,6 +131,7 @@ mod workload;
 pub use self::conditions::Conditions;
 pub use self::groups::{GroupFailure, GroupStatistics, GroupSwarm};
 pub use self::inputs::NodeInputs;
+pub use self::life_cycle::{OperatorFailure, OperatorStatistics, OperatorSwarm};
 #[cfg(feature = "quic")]
 pub use self::lossy_udp::LossyUdp;
 pub use self::plan::{Admission, Fault, NodePlan, PlannedFault};

@@ -1,7 +1,8 @@
 //! What the runs of many groups have done.
 
-use std::collections::BTreeMap;
 use std::fmt;
+
+use crate::node_swarm::counts::Counts;
 
 /// What enough runs all have.
 const EXPECTED: &[&str] = &[
@@ -31,32 +32,32 @@ const EXPECTED: &[&str] = &[
 
 /// How often each kind of event happened in the runs of a [`GroupSwarm`](super::GroupSwarm).
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct GroupStatistics(BTreeMap<&'static str, u64>);
+pub struct GroupStatistics(Counts);
 
 impl GroupStatistics {
     /// The count of a kind, as it is displayed: `"runs"`, `"writes"`.
     #[must_use]
     pub fn count(&self, kind: &str) -> u64 {
-        self.0.get(kind).copied().unwrap_or(0)
+        self.0.count(kind)
     }
 
     /// The kinds of events that no run had.
     #[must_use]
     pub fn missing(&self) -> Vec<&'static str> {
-        EXPECTED.iter().copied().filter(|kind| self.count(kind) == 0).collect()
+        self.0.missing(EXPECTED)
     }
 
     pub(super) fn add(&mut self, kind: &'static str, count: u64) {
-        *self.0.entry(kind).or_default() += count;
+        self.0.add(kind, count);
     }
 
     pub(super) fn merge(&mut self, other: &Self) {
-        other.0.iter().for_each(|(kind, &count)| self.add(kind, count));
+        self.0.merge(&other.0);
     }
 }
 
 impl fmt::Display for GroupStatistics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|(kind, count)| writeln!(f, "{count:>12} {kind}"))
+        self.0.fmt(f)
     }
 }

@@ -1,0 +1,98 @@
+//! The operator does what nodes advise, as a script would.
+
+use raft_core::{Incarnation, MembershipChange, RoleKind};
+use raft_server_node::{Exclusion, HistoryId, NodeHandle};
+
+use super::directory::Replica;
+use super::operator::Operator;
+use super::site::{Member, Process};
+
+impl Operator {
+    pub(super) async fn follow_advice(&self) {
+        let site = &self.site;
+        for member in site.members() {
+            let yielded = site.state().replica(member).yielded.take();
+            if let Some(history) = yielded {
+                self.resume(member, history).await;
+            }
+            self.delete_if_removed(member).await;
+            let exclusion = site.handle(member).and_then(|handle| handle.exclusion());
+            if let Some(Exclusion::DataLost { incarnation, .. }) = exclusion {
+                self.replace(member, incarnation).await;
+            }
+        }
+        site.check_copies();
+    }
+
+    /// A member has yielded: it goes on with its history, or returns to the earlier one without its data.
+    async fn resume(&self, member: Member, history: HistoryId) {
+        let (site, Member { node, group }) = (&self.site, member);
+        if site.shared.one_in(3) {
+            site.step(
+                "confirmations after a yield",
+                format_args!("confirms history {history} of {member}"),
+            );
+            site.on_confirmed(history);
+            site.state().place(node).configuration.confirmed.insert(group, history);
+            site.stop(node);
+            return site.start(node).await;
+        }
+        site.step(
+            "returns after a yield",
+            format_args!("keeps the data of {member} aside, and starts it empty"),
+        );
+        let kept = site.state().place(node).directory.copy();
+        site.state().aside.push(kept);
+        if let Some(Process::Host(host)) = site.process(node) {
+            if host.destroy(group).await.is_ok() {
+                *site.state().replica(member) = Replica::default();
+                site.join(member).await;
+            }
+        } else {
+            drop(site.empty(node));
+            site.start(node).await;
+        }
+    }
+
+    /// A host acts on its event, however old that is. A script deletes the directory of a node that reports the proof now.
+    async fn delete_if_removed(&self, member: Member) {
+        let (site, Some(process)) = (&self.site, self.site.process(member.node)) else { return };
+        let proof = match &process {
+            Process::Node(handle) => handle.history_now().removal,
+            Process::Host(_) => site.state().replica(member).proof.take(),
+        };
+        let Some(proof) = proof else { return };
+        let writes = site.stored(member);
+        if let Process::Host(host) = &process
+            && host.destroy_removed(member.group, proof).await.is_err()
+        {
+            return site.step("outdated proofs", format_args!("may not destroy {member}"));
+        }
+        site.step(
+            "deletions",
+            format_args!("deletes {member}, which version {} lacks", proof.version),
+        );
+        site.on_deletion(member, writes);
+        if let Process::Node(_) = process {
+            drop(site.empty(member.node));
+        }
+    }
+
+    /// Admits a member that has lost its data. Without a leader that can, the advice is a recovery.
+    async fn replace(&self, member: Member, incarnation: Incarnation) {
+        let (site, node) = (&self.site, member.node);
+        let waits = |(other, handle): &(Member, NodeHandle)| {
+            let pinned = handle.membership().borrow().membership.incarnation(node);
+            other.group == member.group && pinned.is_some_and(|pinned| pinned < incarnation)
+        };
+        let (leaders, others): (Vec<_>, Vec<_>) = (site.running().into_iter().filter(waits))
+            .partition(|(_, handle)| handle.leadership().role == RoleKind::Leader);
+        if let Some((at, leader)) = self.any(leaders) {
+            site.step("replacements", format_args!("replaces {member} at node {}", at.node));
+            self.change(&leader, MembershipChange::Replace { node, incarnation }).await;
+            self.promote(&leader, member).await;
+        } else if let Some((survivor, _)) = self.any(others).filter(|_| site.shared.one_in(3)) {
+            self.recover(survivor).await;
+        }
+    }
+}

@@ -1,0 +1,247 @@
+//! The programs on the machines: that of a single node, and that of a host of groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft_core::ports::PeerAddress;
+use raft_core::{ClusterId, Config, GroupId, Identity, Membership, NodeId, Settings};
+use raft_server_groups::{GroupHost, HostEvent, HostEvents, Start};
+use raft_server_node::{BoxError, NewCluster, Node, SnapshotOptions, StopReason};
+use raft_storage::{MemLogStore, MemSnapshotStores, SnapshotStores};
+
+use super::beginnings::Backup;
+use super::directory::Beginning;
+use super::histories::Listener;
+use super::list::List;
+use super::site::{Configuration, Creation, Member, Process, Site};
+use crate::simulation::Port;
+
+const ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
+const STARTS: &str = "nodes start again";
+
+/// What a process starts from.
+struct Launch {
+    identity: Identity,
+    configuration: Configuration,
+    creations: BTreeMap<GroupId, Creation>,
+    log: Port<MemLogStore>,
+    snapshots: MemSnapshotStores,
+}
+
+/// What a program does with a member that has no data.
+enum Way {
+    Create(NewCluster),
+    Bootstrap(Membership, Option<Backup>),
+    Join,
+}
+
+impl Site {
+    /// Starts the program on a machine, unless it runs.
+    pub(super) async fn start(self: &Arc<Self>, node: NodeId) {
+        if self.process(node).is_some() {
+            return;
+        }
+        self.machines.get(node).start().await;
+        let launch = {
+            let state = &mut *self.state();
+            let place = state.place(node);
+            let incarnation = place.directory.incarnation;
+            Launch {
+                identity: Identity { cluster: ClusterId(1), group: GroupId(0), node, incarnation },
+                configuration: place.configuration.clone(),
+                creations: std::mem::take(&mut place.creations),
+                log: self.machines.open_log(node, &place.directory.log, false),
+                snapshots: place.directory.snapshots.restarted(),
+            }
+        };
+        let started = if self.setup.has_hosts {
+            self.start_host(launch).await
+        } else {
+            self.start_node(launch).await
+        };
+        if let Err(error) = started {
+            self.violate(STARTS, &format!("node {node} does not: {error:?}"));
+            self.stop(node);
+        }
+    }
+
+    /// Creates a member that waits to be added, if its host runs and lacks it.
+    pub(super) async fn join(self: &Arc<Self>, member: Member) {
+        if let Some(Process::Host(host)) = self.process(member.node)
+            && !host.groups().contains(&member.group)
+            && let Err(error) =
+                host.create(member.group, Start::join(), List::new(self, member)).await
+        {
+            self.violate(STARTS, &format!("{member} does not: {error:?}"));
+        }
+    }
+
+    async fn start_node(self: &Arc<Self>, launch: Launch) -> Result<(), BoxError> {
+        let Launch { identity, configuration, mut creations, log, snapshots } = launch;
+        let Identity { node, group, incarnation, .. } = identity;
+        let (member, machine) = (Member { node, group }, self.machines.get(node));
+        let (network, joining) = (Arc::clone(&self.machines.network), Arc::clone(machine));
+        let mut builder = Node::builder()
+            .config(Config::new(identity, self.shared.below(u64::MAX), self.settings())?)
+            .token(&configuration.token.to_string())
+            .peers(self.peers(&configuration.founders))
+            .store(log)
+            .snapshots(SnapshotOptions::shared(snapshots.of_group(group, incarnation)?))
+            .state_machine(List::new(self, member))
+            .simulated(machine.with(Listener(Arc::downgrade(self), member)))
+            .connect(move |inbox| Ok(network.join((node, incarnation), joining, inbox)));
+        if let Some(time) = self.setup.established_after {
+            builder = builder.established_after(time);
+        }
+        if let Some(&history) = configuration.confirmed.get(&group) {
+            builder = builder.confirm_history(history);
+        }
+        let builder = match self.way(member, &configuration, creations.remove(&group)) {
+            Way::Create(cluster) => builder.create_cluster(cluster),
+            Way::Bootstrap(founders, Some(it)) => {
+                builder.bootstrap_from(founders, |_| Ok(it.open().source))
+            }
+            Way::Bootstrap(founders, None) => builder.bootstrap(founders),
+            Way::Join => builder,
+        };
+        let (handle, site) = (builder.start().await?, Arc::clone(self));
+        self.watch(member, &handle);
+        self.state().place(node).process = Some(Process::Node(handle.clone()));
+        machine.spawn(Box::pin(async move {
+            site.on_stopped(member, &handle.stopped().await);
+            site.stop(node);
+        }));
+        Ok(())
+    }
+
+    async fn start_host(self: &Arc<Self>, launch: Launch) -> Result<(), BoxError> {
+        let Launch { identity, configuration, mut creations, log, snapshots } = launch;
+        let Identity { node, incarnation, .. } = identity;
+        let (network, machine) = (Arc::clone(&self.machines.network), self.machines.get(node));
+        let (joining, simulated, site) =
+            (Arc::clone(machine), Arc::clone(machine), Arc::downgrade(self));
+        let listener = move |group: Option<GroupId>| {
+            simulated
+                .with(Listener(site.clone(), Member { node, group: group.unwrap_or_default() }))
+        };
+        let mut builder = GroupHost::builder(identity)
+            .token(&configuration.token.to_string())
+            .simulated(self.shared.below(u64::MAX), listener)
+            .settings(self.settings())
+            .peers(self.peers(&BTreeSet::new()))
+            .store(log)
+            .snapshots(snapshots)
+            .connect(move |inbox| Ok(network.join((node, incarnation), joining, inbox)));
+        if let Some(time) = self.setup.established_after {
+            builder = builder.established_after(time);
+        }
+        let host = match self.setup.sleep_after {
+            Some(time) => builder.sleep_after(time).start().await?,
+            None => builder.start().await?,
+        };
+        machine.spawn(Box::pin(Arc::clone(self).follow_events(node, host.events())));
+        self.state().place(node).process = Some(Process::Host(host.clone()));
+        for group in host.groups().into_iter().filter(|group| creations.contains_key(group)) {
+            host.destroy(group).await?;
+        }
+        configuration.confirmed.iter().for_each(|(&group, &it)| host.confirm_history(group, it));
+        let site = Arc::clone(self);
+        let open = move |it: Identity| Ok(List::new(&site, Member { node, group: it.group }));
+        if let Some((_, error)) = host.recover(open).await.failed.pop() {
+            return Err(error.into());
+        }
+        for group in self.groups().filter(|group| !host.groups().contains(group)) {
+            let (member, creation) = (Member { node, group }, creations.remove(&group));
+            if creation.is_none() && host.is_destroyed(group) {
+                continue;
+            }
+            let start = match self.way(member, &configuration, creation) {
+                Way::Create(cluster) => Start::create(cluster),
+                Way::Bootstrap(founders, Some(it)) => {
+                    Start::from_state(founders, |_| Ok(it.open().source))
+                }
+                Way::Bootstrap(founders, None) => Start::empty(founders),
+                Way::Join => Start::join(),
+            };
+            host.create(group, start, List::new(self, member)).await?;
+        }
+        Ok(())
+    }
+
+    async fn follow_events(self: Arc<Self>, node: NodeId, mut events: HostEvents) {
+        while let Some(event) = events.next().await {
+            if let HostEvent::GroupStarted(group) = event {
+                let member = Member { node, group };
+                self.handle(member).iter().for_each(|handle| self.watch(member, handle));
+            } else if let HostEvent::GroupStopped(group, reason) = event {
+                self.on_stopped(Member { node, group }, &reason);
+            } else if let HostEvent::GroupRemoved(group, proof) = event {
+                self.state().replica(Member { node, group }).proof = Some(proof);
+            }
+        }
+    }
+
+    /// Notes how a member begins, if this is its first start.
+    fn way(
+        &self,
+        member: Member,
+        configuration: &Configuration,
+        creation: Option<Creation>,
+    ) -> Way {
+        let (state, is_explicit) = (&mut *self.state(), creation.is_some());
+        let Creation { step, founders, backup } = creation.unwrap_or_else(|| Creation {
+            step: state.place(member.node).directory.step,
+            founders: configuration.founders.clone(),
+            backup: configuration.first_states.get(&member.group).cloned(),
+        });
+        if founders.is_empty() {
+            return Way::Join;
+        }
+        let (voters, replica) = (Membership::of_voters(founders.clone()), state.replica(member));
+        if replica.incarnation.is_none() {
+            let (first_state, token) =
+                (backup.as_ref().map(|it| it.writes.len()), configuration.token);
+            replica.beginning = Some(Beginning { step, founders, first_state, token, is_explicit });
+        }
+        match backup {
+            _ if !is_explicit => Way::Bootstrap(voters, backup),
+            Some(backup) => Way::Create(NewCluster::from_backup(voters, backup.open())),
+            None => Way::Create(NewCluster::empty(voters)),
+        }
+    }
+
+    fn on_stopped(&self, member: Member, reason: &StopReason) {
+        if let StopReason::Yielded(yielded) = reason {
+            self.note(format_args!("({member} yields to node {})", yielded.peer));
+            self.on_yielded(member, *yielded);
+        } else if matches!(
+            reason,
+            StopReason::Panicked { .. } | StopReason::StateMachinePanicked { .. }
+        ) {
+            self.shared.violate("nothing panics", &format!("{member}: {reason}"));
+        } else if !matches!(reason, StopReason::Shutdown) {
+            self.violate("only faults stop nodes", &format!("{member}: {reason:?}"));
+        }
+    }
+
+    fn peers(&self, founders: &BTreeSet<NodeId>) -> Vec<PeerAddress> {
+        let lists_all = self.setup.lists_all || founders.is_empty();
+        let listed =
+            self.machines.ids().into_iter().filter(|it| lists_all || founders.contains(it));
+        listed.map(|node| PeerAddress::new(node, "")).collect()
+    }
+
+    /// Some processes compact their logs soon, so that members need snapshots.
+    fn settings(&self) -> Settings {
+        let mut settings = Node::settings();
+        settings.election_timeout_min = ELECTION_TIMEOUT;
+        settings.heartbeat_interval = ELECTION_TIMEOUT / 4;
+        settings.first_election = self.setup.first_election;
+        if self.shared.one_in(2) {
+            settings.compaction.kept_entries_max = 2 + self.shared.below(20);
+            settings.compaction.follower_bytes_max = 1 << 10;
+        }
+        settings
+    }
+}

@@ -1,0 +1,154 @@
+//! Runs many seeds.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::sync::{Mutex, PoisonError};
+
+use super::run::run;
+use crate::node_swarm::counts::Counts;
+use crate::seeds::lowest_failure;
+
+/// What enough runs all have.
+const EXPECTED: &[&str] = &[
+    "additions",
+    "alerts",
+    "backups",
+    "confirmations",
+    "confirmations after a yield",
+    "creations",
+    "deletions",
+    "founders without the backup",
+    "new tokens",
+    "old copies",
+    "partitions",
+    "reads",
+    "recoveries",
+    "removals",
+    "replacements",
+    "restores",
+    "returns after a yield",
+    "second restores",
+    "snapshots",
+    "wipes",
+    "writes",
+    "yields",
+];
+
+/// Random runs of whole nodes and of hosts of groups, with an operator who makes mistakes.
+///
+/// ```
+/// use raft_testkit::node_swarm::OperatorSwarm;
+///
+/// assert_eq!(OperatorSwarm::of_seeds(0..3).run().count("runs"), 3);
+/// ```
+///
+/// The operator has five machines; in one run in three they are hosts of two groups. It begins with one, two or three of them,
+/// adds and removes members, wipes disks and starts with unchanged configurations, restores and recovers with members absent
+/// or cut off, and follows the advice of every node. Clients write and read at every member meanwhile.
+///
+/// A run may have several histories, so it has rules of its own:
+///
+/// - Histories never mix. Each one is linearizable.
+/// - Of two histories that meet, a young and implicit one yields if the other has an earlier incarnation of its node.
+///   Otherwise both raise an alert.
+/// - Advice destroys no last copy of an acknowledged write.
+/// - A healthy majority serves within a bound.
+///
+/// In one run in five the operator also puts back old copies of directories. That breaks an assumption of Raft: only the first
+/// rule applies then, and that nothing panics.
+#[derive(Clone, Debug)]
+pub struct OperatorSwarm {
+    seeds: Range<u64>,
+}
+
+/// A run with the operator in which a rule was violated.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[non_exhaustive]
+pub struct OperatorFailure {
+    /// It determines the run.
+    pub seed: u64,
+    /// The rule, a colon, and what was observed.
+    pub violation: String,
+    /// All steps of the operator, one line each.
+    pub steps: Vec<String>,
+    /// The last events, one line each.
+    pub events: Vec<String>,
+}
+
+/// How often each kind of event happened in the runs of an [`OperatorSwarm`].
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct OperatorStatistics(Counts);
+
+impl OperatorSwarm {
+    /// One run for each of these seeds.
+    #[must_use]
+    pub const fn of_seeds(seeds: Range<u64>) -> Self {
+        Self { seeds }
+    }
+
+    /// Runs all seeds on as many threads as there are cores. Returns the statistics of all runs.
+    ///
+    /// # Panics
+    /// If a seed fails, with the steps of its operator.
+    #[must_use]
+    pub fn run(&self) -> OperatorStatistics {
+        match self.search() {
+            (statistics, None) => statistics,
+            (_, Some(failure)) => panic!("{failure}"),
+        }
+    }
+
+    /// Runs the seeds until one fails. Returns the statistics of the runs, and the lowest seed that failed.
+    #[must_use]
+    pub fn search(&self) -> (OperatorStatistics, Option<OperatorFailure>) {
+        let results = Mutex::new((Counts::default(), BTreeMap::new()));
+        let failed = lowest_failure(&self.seeds, |seed| {
+            let outcome = run(seed);
+            let (total, failures) = &mut *results.lock().unwrap_or_else(PoisonError::into_inner);
+            total.merge(&outcome.counts);
+            let Some(failure) = outcome.failure else { return true };
+            failures.insert(seed, failure);
+            false
+        });
+        let (total, mut failures) = results.into_inner().unwrap_or_else(PoisonError::into_inner);
+        (OperatorStatistics(total), failed.and_then(|seed| failures.remove(&seed)))
+    }
+
+    /// Runs one seed and returns a number that only equal runs have in common.
+    #[must_use]
+    pub fn digest(&self, seed: u64) -> u64 {
+        run(seed).digest
+    }
+}
+
+impl OperatorStatistics {
+    /// The count of a kind, as it is displayed: `"runs"`, `"wipes"`.
+    #[must_use]
+    pub fn count(&self, kind: &str) -> u64 {
+        self.0.count(kind)
+    }
+
+    /// The kinds of events that no run had.
+    #[must_use]
+    pub fn missing(&self) -> Vec<&'static str> {
+        self.0.missing(EXPECTED)
+    }
+}
+
+impl fmt::Display for OperatorStatistics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl fmt::Display for OperatorFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { seed, violation, steps, events } = self;
+        writeln!(f, "seed {seed} fails: {violation}\nthe steps of the operator:")?;
+        steps.iter().try_for_each(|step| writeln!(f, "{step}"))?;
+        writeln!(f, "the last events:")?;
+        events.iter().try_for_each(|event| writeln!(f, "{event}"))?;
+        write!(f, "repeat it with: raft-testkit swarm --operator --seeds {seed}..{}", seed + 1)
+    }
+}

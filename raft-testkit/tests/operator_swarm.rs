@@ -1,0 +1,21 @@
+//! Nodes and hosts in virtual time, with an operator who makes mistakes.
+
+use raft_testkit::node_swarm::OperatorSwarm;
+
+/// Enough runs that every kind of event happens.
+const RUNS: u64 = 100;
+
+#[test]
+fn histories_keep_the_rules_whatever_the_operator_does() {
+    let statistics = OperatorSwarm::of_seeds(0..RUNS).run();
+    assert_eq!(statistics.missing(), [""; 0], "{statistics}");
+}
+
+#[test]
+fn equal_seeds_have_equal_runs() {
+    let swarm = OperatorSwarm::of_seeds(0..6);
+    for seed in 0..6 {
+        assert_eq!(swarm.digest(seed), swarm.digest(seed), "seed {seed}");
+    }
+    assert_ne!(swarm.digest(0), swarm.digest(1));
+}
