@@ -141,7 +141,12 @@ fn search_on_all_cores(
 
 /// Runs schedules with one mistake until a rule is violated, or for this CPU time.
 fn search(runner: &Path, number: usize, mutant: &Mutant, seconds: u64) -> Result<Option<Found>> {
-    let kinds = [(mutant.in_groups, 3), (mutant.under_control, 2), (mutant.in_host, 1)];
+    let kinds = [
+        (mutant.in_life_cycle, 4),
+        (mutant.in_groups, 3),
+        (mutant.under_control, 2),
+        (mutant.in_host, 1),
+    ];
     let kind = kinds.into_iter().find_map(|(is_it, kind)| is_it.then_some(kind)).unwrap_or(0);
     // The system ends a step that does not end: a mistake in the list, which no rule can find.
     let output = Command::new("sh")
