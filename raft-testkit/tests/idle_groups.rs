@@ -49,6 +49,7 @@ async fn three_hosts(inboxes: &Inboxes) -> Vec<GroupHost> {
     let mut hosts = Vec::new();
     for node in NODES {
         let machine = Arc::new(Machine::new(Arc::new(Shared::new(1))));
+        machine.set_history(true);
         machine.start().await;
         let inboxes = Arc::clone(inboxes);
         let builder = GroupHost::builder(new_identity(CLUSTER, node))
