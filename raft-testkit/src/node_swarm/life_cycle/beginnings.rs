@@ -3,35 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use raft_core::{GroupId, LogId, LogIndex, Membership, NodeId};
+use raft_core::{GroupId, NodeId};
 use raft_server_node::{BoxError, CapturedState, Survivor};
 use raft_storage::SnapshotStores;
 use tokio::time::sleep;
 
+use super::backup::Backup;
 use super::directory::Replica;
-use super::list::{List, captured, writes_in};
+use super::list::List;
 use super::operator::{Operator, RESPONSE_TIME_MAX, list};
 use super::site::{Configuration, Creation, Member, Process};
 use crate::simulation::Snapshots;
-
-/// A captured state that can be restored any number of times.
-#[derive(Clone)]
-pub(super) struct Backup {
-    last: LogId,
-    membership: (LogIndex, Membership),
-    pub(super) writes: Vec<u64>,
-}
-
-impl Backup {
-    fn of(CapturedState { last, membership, mut source }: CapturedState) -> Self {
-        Self { last, membership, writes: writes_in(&mut *source) }
-    }
-
-    pub(super) fn open(self) -> CapturedState {
-        let Self { last, membership, writes } = self;
-        CapturedState { last, membership, source: captured(&writes) }
-    }
-}
 
 impl Operator {
     /// Begins with one, two or three nodes. Most clusters grow to three.

@@ -10,7 +10,7 @@ use raft_server_node::{BoxError, HistoryId, Removal};
 use raft_storage::shared_log::{SharedLog, SharedLogOptions};
 use raft_storage::{MemLogStore, MemSnapshotStores, SnapshotStores};
 
-use super::list::{captured, writes_in};
+use super::backup::{captured, writes_in};
 use crate::node_swarm::journal::decode;
 
 /// A single node has only group 0.
@@ -43,8 +43,6 @@ pub(super) struct Replica {
     pub(super) yielded: Option<HistoryId>,
     /// The proof in an event of its host that the operator has not acted on.
     pub(super) proof: Option<Removal>,
-    /// When the operator first requested its removal or failed to add it, unless it has become a voter since.
-    pub(super) removed_at: Option<Duration>,
 }
 
 /// How a founder was set up. Those with equal ones can begin a history.

@@ -1,6 +1,5 @@
 //! What members report about their histories: none changes its own, hears another one, or yields although it must not.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -8,7 +7,6 @@ use raft_core::{Effect, Input, Message, Node, NodeId};
 use raft_server_node::{HistoryId, HistoryStatus, NodeHandle, Yielded};
 use tokio::time::sleep;
 
-use super::directory::Beginning;
 use super::duties::YIELD_OR_ALERT;
 use super::ledger::NEVER_MIX;
 use super::site::{Member, Site};
@@ -16,16 +14,6 @@ use crate::simulation::Harness;
 
 /// No message takes so long, so an older identity was known when the message was sent.
 const MESSAGE_TIME_MAX: Duration = Duration::from_secs(2);
-
-/// What the operator has done for each history.
-#[derive(Default)]
-pub(super) struct Histories {
-    /// Those of the founders that have reported it.
-    beginnings: BTreeMap<HistoryId, Vec<Beginning>>,
-    confirmed: BTreeSet<HistoryId>,
-    /// The last token that was given out.
-    pub(super) last_token: u64,
-}
 
 /// Sees the inputs of the core of a member. Its host outlives its tasks, and the site has that host.
 pub(super) struct Listener(pub(super) Weak<Site>, pub(super) Member);
@@ -42,6 +30,10 @@ impl Site {
                 replica.first_start = replica.last_start;
             }
             (replica.is_established, replica.yielded) = (false, None);
+        }
+        // The commit index is stored later than it is known, but no later than the first entry of a client.
+        if reports.borrow().id.is_none() && self.has_only_first_state(member) {
+            self.state().replica(member).history = None;
         }
         reports.mark_changed();
         self.machines.get(member.node).spawn(Box::pin(async move {
@@ -132,12 +124,6 @@ impl Site {
                 state.histories.beginnings.entry(history).or_default().extend(beginning);
             }
         }
-    }
-}
-
-impl Histories {
-    fn beginnings_of(&self, history: HistoryId) -> &[Beginning] {
-        self.beginnings.get(&history).map_or(&[], Vec::as_slice)
     }
 }
 

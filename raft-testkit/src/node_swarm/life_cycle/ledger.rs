@@ -1,7 +1,6 @@
 //! What became of each write: no state has writes of two histories, and advice destroys no last copy.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 use raft_server_node::HistoryId;
 
@@ -10,40 +9,6 @@ use super::site::{Member, Site, State};
 
 pub(super) const NEVER_MIX: &str = "histories never mix";
 const LAST_COPY: &str = "advice destroys no last copy of an acknowledged write";
-
-/// Each write has a number of its own, whatever its group.
-#[derive(Default)]
-pub(super) struct Ledger {
-    /// The number of the last write that a client has begun.
-    pub(super) last_write: u64,
-    /// The write before each one, in the first state that had it.
-    previous: BTreeMap<u64, Option<u64>>,
-    /// The history of the member that has acknowledged each write.
-    acknowledged: BTreeMap<u64, Option<HistoryId>>,
-    /// The acknowledged writes of each history by their places, from 1.
-    places: BTreeMap<HistoryId, BTreeMap<u64, u64>>,
-    /// The states from which the operator has restored or recovered.
-    first_states: Vec<Vec<u64>>,
-    /// The writes of those states, which may be in any history.
-    inherited: BTreeSet<u64>,
-    /// When an accident last destroyed a copy of each write.
-    struck_at: BTreeMap<u64, Duration>,
-    /// The writes whose last copy an accident has destroyed.
-    lost: BTreeSet<u64>,
-}
-
-impl Ledger {
-    /// The place of the last write that a history has acknowledged.
-    pub(super) fn length(&self, history: HistoryId) -> u64 {
-        self.places.get(&history).and_then(|it| it.keys().last().copied()).unwrap_or(0)
-    }
-
-    /// A history begins with this state.
-    pub(super) fn on_first_state(&mut self, writes: &[u64]) {
-        self.inherited.extend(writes);
-        self.first_states.push(writes.to_vec());
-    }
-}
 
 /// Histories never mix.
 impl Site {
@@ -131,12 +96,18 @@ impl Site {
         self.state().place(member.node).directory.writes(member.group)
     }
 
+    /// Whether the directory of a member has no write beside those of a backup.
+    pub(super) fn has_only_first_state(&self, member: Member) -> bool {
+        let (writes, ledger) = (self.stored(member), &self.state().ledger);
+        writes.iter().all(|write| ledger.inherited.contains(write))
+    }
+
     /// The operator deletes these writes, because their member has reported its removal.
     pub(super) fn on_deletion(&self, member: Member, writes: Vec<u64>) {
         let state = &mut *self.state();
-        let removed_at = std::mem::take(state.replica(member)).removed_at;
+        let history = std::mem::take(state.replica(member)).history.map(|it| it.0);
         let ledger = &mut state.ledger;
-        if let Some(removed_at) = removed_at {
+        if let Some(&removed_at) = ledger.removed_at.get(&(member.node, member.group, history)) {
             // The members that remained had every write, until an accident after the removal.
             let is_struck = |write: &u64| ledger.struck_at.get(write) >= Some(&removed_at);
             ledger.lost.extend(writes.into_iter().filter(is_struck));

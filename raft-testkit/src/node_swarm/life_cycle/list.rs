@@ -1,13 +1,12 @@
 //! The state machine of these runs: the numbers of all writes, in their order.
 
-use std::io::Read;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::ports::{ApplyError, QueryError, SnapshotSource, StateMachine, StorageFailure};
 use raft_core::{LogId, LogIndex};
-use raft_server_node::SourceReader;
 
+use super::backup::{captured, writes_in};
 use super::site::{Member, Site};
 use crate::node_swarm::journal::{decode, encode};
 
@@ -28,18 +27,6 @@ impl List {
     fn show(&self, from: usize) {
         self.owner.iter().for_each(|(site, member)| site.on_state(*member, &self.writes, from));
     }
-}
-
-/// The captured state with these writes.
-pub(super) fn captured(writes: &[u64]) -> Box<dyn SnapshotSource> {
-    Box::new(writes.iter().flat_map(|write| write.to_be_bytes()).collect::<Bytes>())
-}
-
-/// The writes in a captured state.
-pub(super) fn writes_in(source: &mut dyn SnapshotSource) -> Vec<u64> {
-    let mut bytes = Vec::new();
-    SourceReader(source).read_to_end(&mut bytes).expect("states in memory can be read");
-    bytes.chunks_exact(size_of::<u64>()).filter_map(decode).collect()
 }
 
 impl StateMachine for List {

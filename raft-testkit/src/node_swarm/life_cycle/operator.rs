@@ -8,7 +8,7 @@ use raft_core::{GroupId, MemberInfo, MembershipChange, NodeId, RoleKind};
 use raft_server_node::NodeHandle;
 use tokio::time::{sleep, timeout};
 
-use super::beginnings::Backup;
+use super::backup::Backup;
 use super::directory::Directory;
 use super::site::{Configuration, Member, Site};
 use crate::node_swarm::conditions::Conditions;
@@ -109,7 +109,7 @@ impl Operator {
             let asked_at = site.shared.elapsed();
             if !self.change(&leader, MembershipChange::AddLearner { node, info }).await {
                 // Another leader may undo the addition, which removes the node.
-                site.state().replica(member).removed_at.get_or_insert(asked_at);
+                self.note_removal(&leader, member, asked_at);
             }
             self.promote(&leader, member).await;
         }
@@ -123,8 +123,19 @@ impl Operator {
         let Some(node) = self.any(members) else { return };
         let member = Member { node, group };
         site.step("removals", format_args!("removes {member} at node {at}"));
-        site.state().replica(member).removed_at.get_or_insert_with(|| site.shared.elapsed());
+        let asked_at = site.shared.elapsed();
         self.change(&leader, MembershipChange::Remove { node }).await;
+        self.note_removal(&leader, member, asked_at);
+    }
+
+    fn note_removal(&self, leader: &NodeHandle, member: Member, asked_at: Duration) {
+        let history = leader.history_now().id;
+        self.site
+            .state()
+            .ledger
+            .removed_at
+            .entry((member.node, member.group, history))
+            .or_insert(asked_at);
     }
 
     /// Wipes some disks, and starts their machines with unchanged configurations. The others may be out of reach.
@@ -189,7 +200,9 @@ impl Operator {
     pub(super) async fn promote(&self, leader: &NodeHandle, member: Member) {
         for _ in 0..3 {
             if self.change(leader, promotion(member.node)).await {
-                return self.site.state().replica(member).removed_at = None;
+                let promoted = (member.node, member.group, leader.history_now().id);
+                self.site.state().ledger.removed_at.remove(&promoted);
+                return;
             }
             sleep(Duration::from_millis(500)).await;
         }

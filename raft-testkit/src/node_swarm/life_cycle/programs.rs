@@ -10,7 +10,7 @@ use raft_server_groups::{GroupHost, HostEvent, HostEvents, Start};
 use raft_server_node::{BoxError, NewCluster, Node, SnapshotOptions, StopReason};
 use raft_storage::{MemLogStore, MemSnapshotStores, SnapshotStores};
 
-use super::beginnings::Backup;
+use super::backup::Backup;
 use super::directory::Beginning;
 use super::histories::Listener;
 use super::list::List;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::clients;
+use super::failure::OperatorFailure;
 use super::operator::Operator;
-use super::runner::OperatorFailure;
 use super::site::{Setup, Site};
 use crate::node_swarm::counts::Counts;
 use crate::node_swarm::run::paused_runtime;

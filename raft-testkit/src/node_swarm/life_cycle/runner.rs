@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
+use super::failure::OperatorFailure;
 use super::run::run;
 use crate::node_swarm::counts::Counts;
 use crate::seeds::lowest_failure;
@@ -60,20 +61,6 @@ const EXPECTED: &[&str] = &[
 #[derive(Clone, Debug)]
 pub struct OperatorSwarm {
     seeds: Range<u64>,
-}
-
-/// A run with the operator in which a rule was violated.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[non_exhaustive]
-pub struct OperatorFailure {
-    /// It determines the run.
-    pub seed: u64,
-    /// The rule, a colon, and what was observed.
-    pub violation: String,
-    /// All steps of the operator, one line each.
-    pub steps: Vec<String>,
-    /// The last events, one line each.
-    pub events: Vec<String>,
 }
 
 /// How often each kind of event happened in the runs of an [`OperatorSwarm`].
@@ -139,16 +126,5 @@ impl OperatorStatistics {
 impl fmt::Display for OperatorStatistics {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
-    }
-}
-
-impl fmt::Display for OperatorFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { seed, violation, steps, events } = self;
-        writeln!(f, "seed {seed} fails: {violation}\nthe steps of the operator:")?;
-        steps.iter().try_for_each(|step| writeln!(f, "{step}"))?;
-        writeln!(f, "the last events:")?;
-        events.iter().try_for_each(|event| writeln!(f, "{event}"))?;
-        write!(f, "repeat it with: raft-testkit swarm --operator --seeds {seed}..{}", seed + 1)
     }
 }

@@ -9,10 +9,9 @@ use raft_core::{FirstElection, GroupId, Incarnation, NodeId};
 use raft_server_groups::GroupHost;
 use raft_server_node::{HistoryId, NodeHandle};
 
-use super::beginnings::Backup;
+use super::backup::Backup;
 use super::directory::{Directory, Replica};
-use super::histories::Histories;
-use super::ledger::Ledger;
+use super::records::{Histories, Ledger};
 use crate::node_swarm::conditions::Conditions;
 use crate::node_swarm::counts::Counts;
 use crate::node_swarm::machines::Machines;

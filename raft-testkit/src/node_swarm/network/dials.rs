@@ -4,21 +4,12 @@ use std::time::Duration;
 
 use raft_core::NodeId;
 
-use super::{Network, NetworkEvent};
+use super::{Dial, Network, NetworkEvent};
 
 /// The longest pause between two dials, in milliseconds.
 const PAUSE_MILLIS_MAX: u64 = 500;
 /// In this time every peer has dialled.
 pub(super) const REDIAL_TIME: Duration = Duration::from_millis(PAUSE_MILLIS_MAX * 5 / 4);
-
-/// Why a process dials.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Dial {
-    /// Its peers have changed.
-    Once,
-    /// A pause has ended, and another one follows.
-    Again,
-}
 
 impl Network {
     /// `start` is the number of the process.

@@ -14,7 +14,6 @@ use raft_core::{LogId, Message, NodeId, wire};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use self::dials::Dial;
 use super::conditions::{Conditions, random_delay};
 use super::observers::Observers;
 use super::shared::Shared;
@@ -68,6 +67,15 @@ enum NetworkEvent {
     HostMessage { from: NodeId, to: NodeId, payload: Bytes },
     Notice(Notice),
     Dials { node: NodeId, start: u64, dial: Dial },
+}
+
+/// Why a process dials.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Dial {
+    /// Its peers have changed.
+    Once,
+    /// A pause has ended, and another one follows.
+    Again,
 }
 
 impl Network {

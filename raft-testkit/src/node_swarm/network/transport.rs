@@ -8,8 +8,8 @@ use raft_core::ports::{Inbox, SnapshotOutcome, SnapshotTransfer, Transport};
 use raft_core::{Incarnation, NodeId};
 use tokio::sync::watch;
 
-use super::dials::{Dial, REDIAL_TIME};
-use super::{Network, NetworkEvent, SnapshotLink};
+use super::dials::REDIAL_TIME;
+use super::{Dial, Network, NetworkEvent, SnapshotLink};
 use crate::node_swarm::conditions::Conditions;
 use crate::simulation::{Endpoint, Machine, SimulatedTransport, TransportCall};
 
