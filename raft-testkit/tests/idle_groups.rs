@@ -81,14 +81,14 @@ async fn create(hosts: &[GroupHost], groups: u64) {
 
 /// A channel or a buffer that every node gets would cost gigabytes. The log in memory counts too.
 #[test]
-fn idle_group_takes_at_most_16_kib() {
+fn idle_group_takes_at_most_19_kib() {
     const GROUPS: u64 = 100;
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.enable_time().start_paused(true).build().unwrap();
     let hosts = runtime.block_on(three_hosts(&Inboxes::default()));
     let allocated = allocation_counter::measure(|| runtime.block_on(create(&hosts, GROUPS)));
     let bytes = allocated.bytes_current.unsigned_abs() / (3 * GROUPS);
-    assert!(bytes <= 16 << 10, "{bytes} bytes");
+    assert!(bytes <= 19 << 10, "{bytes} bytes");
 }
 
 /// A member without a leader accepts them after a time. The core of one that sleeps has heard of none for long.

@@ -5,6 +5,7 @@ mod configuration;
 mod participation;
 mod priority;
 mod record;
+mod record_carriers;
 mod refusal;
 
 pub use change::{MembershipChange, MembershipRequest, PromoteWhen};

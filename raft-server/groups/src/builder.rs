@@ -14,11 +14,10 @@ use raft_storage::shared_log::{SharedLog, SharedLogOptions};
 
 use crate::connections::{HostInbox, UnknownGroups, Watcher, Wires};
 use crate::error::HostStartError;
-use crate::history_options::AdjustHistory;
 use crate::host::GroupHost;
 use crate::limits::HostLimits;
 use crate::log::write_log;
-use crate::parts::{AdjustSnapshots, Parts};
+use crate::parts::{AdjustHistory, AdjustSnapshots, Parts};
 use crate::registry::Registry;
 use crate::scheduling::Scheduler;
 use crate::supervisor::{Supervisor, silent_ticks_max};

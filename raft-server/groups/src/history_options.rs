@@ -6,8 +6,6 @@ use raft_server_node::NodeBuilder;
 
 use crate::builder::GroupHostBuilder;
 
-pub(crate) type AdjustHistory = Box<dyn Fn(NodeBuilder) -> NodeBuilder + Send + Sync>;
-
 /// The histories of the groups.
 impl GroupHostBuilder {
     /// As [`NodeBuilder::token`], for every group.

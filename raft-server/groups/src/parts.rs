@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::{GroupId, Identity, Prng, Settings};
-use raft_server_node::{HistoryId, NodeThread, SnapshotOptions, StopReason};
+use raft_server_node::{HistoryId, NodeBuilder, NodeThread, SnapshotOptions, StopReason};
 use raft_storage::SnapshotStores;
 use tokio::sync::{Notify, watch};
 
@@ -26,6 +26,7 @@ const SLOW_WRITE: Duration = Duration::from_millis(100);
 /// So is a queue of so many groups that wait for their turn.
 const LONG_QUEUE: usize = 1_024;
 
+pub(crate) type AdjustHistory = Box<dyn Fn(NodeBuilder) -> NodeBuilder + Send + Sync>;
 pub(crate) type AdjustSnapshots = Box<dyn Fn(SnapshotOptions) -> SnapshotOptions + Send + Sync>;
 
 /// The parts of one host.
@@ -36,7 +37,7 @@ pub(crate) struct Parts {
     /// Each start of a group gets its own.
     pub(crate) seeds: Mutex<Prng>,
     pub(crate) snapshot_options: AdjustSnapshots,
-    pub(crate) history_options: Vec<crate::history_options::AdjustHistory>,
+    pub(crate) history_options: Vec<AdjustHistory>,
     pub(crate) machine: Arc<Machine>,
     pub(crate) log: Arc<LogQueue>,
     /// Taken when the host stops: a handle must not keep their lock from the next start.

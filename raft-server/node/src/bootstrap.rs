@@ -7,7 +7,7 @@ use raft_core::{
 use tokio::sync::oneshot;
 
 use crate::error::StartError;
-use crate::life::Origin;
+use crate::history::Origin;
 use crate::snapshots::first_state::{FirstState, OpenFirstState};
 use crate::term_floor::{TERM_FLOOR_MAX, clock_floor};
 

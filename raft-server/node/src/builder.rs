@@ -18,8 +18,8 @@ use tracing::{Instrument, Span};
 
 use crate::bootstrap::Bootstrap;
 use crate::clock::Clock;
-use crate::driver::Driver;
 use crate::driver::pending_requests::PendingRequests;
+use crate::driver::{Connections, Driver};
 use crate::error::{BoxError, StartError};
 use crate::handle::NodeHandle;
 use crate::host::{Host, SimulatedHost};
@@ -28,7 +28,7 @@ use crate::life::{LifeOptions, Surroundings};
 use crate::mailbox::log_holds::LogHolds;
 use crate::mailbox::queue_limits::QueueLimits;
 use crate::new_cluster::NewCluster;
-use crate::peers::peer_set::{Connections, PeerSet};
+use crate::peers::peer_set::PeerSet;
 use crate::recordings::{Keeper, RecordingOptions};
 use crate::shared::Shared;
 use crate::snapshots::SnapshotOptions;

@@ -370,7 +370,7 @@ pub enum StopReason {
     },
     /// Its history has yielded to an earlier one.
     #[error(transparent)]
-    Yielded(crate::life::Yielded),
+    Yielded(crate::history::Yielded),
     /// The core halted.
     #[error(transparent)]
     Halted(#[from] HaltReason),

@@ -79,6 +79,8 @@ mod driver;
 mod encoding;
 mod error;
 mod handle;
+mod history;
+mod history_options;
 mod host;
 #[doc(hidden)]
 pub mod hosted;
@@ -124,11 +126,11 @@ pub use error::{
     StreamError, TransferError, WaitError,
 };
 pub use handle::{CommandStream, Leading, NodeHandle, RecordingError};
-pub use host::{NodeTask, NodeThread, SimulatedHost};
-pub use life::{
+pub use history::{
     Agreement, Conflict, HistoryId, HistoryStatus, Origin, Removal, ReplacedState, Yielded,
-    has_other_token,
 };
+pub use host::{NodeTask, NodeThread, SimulatedHost};
+pub use life::has_other_token;
 pub use mailbox::apply_waiters::PromptApply;
 pub use mailbox::queue_limits::QueueLimits;
 pub use new_cluster::NewCluster;

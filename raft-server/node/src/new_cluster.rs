@@ -7,7 +7,7 @@ use raft_core::{LogId, Membership, Term};
 
 use crate::bootstrap::Bootstrap;
 use crate::capture::CapturedState;
-use crate::life::Origin;
+use crate::history::Origin;
 
 /// The founders of a new cluster or group, and the state with which it begins
 /// ([`NodeBuilder::create_cluster`](crate::NodeBuilder::create_cluster)).

@@ -19,8 +19,8 @@ use raft_core::{
 };
 
 use crate::error::StopReason;
+use crate::history::{Conflict, HistoryStatus};
 use crate::host::Host;
-use crate::life::{Conflict, HistoryStatus};
 use crate::mailbox::Mailbox;
 use crate::mailbox::apply_waiters::ApplyWaiters;
 use crate::mailbox::log_holds::LogHolds;

@@ -13,7 +13,7 @@ use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStore, OpenError};
 
 use super::error::BackupError;
 use crate::capture::CapturedState;
-use crate::life::HistoryId;
+use crate::history::HistoryId;
 
 /// Bytes of entries that are applied as one batch.
 const BATCH_BYTES: u64 = 1 << 20;

@@ -2,49 +2,20 @@
 
 use std::mem;
 
-use raft_core::{Body, Input, LogId, Message, Refusal, RoleKind, Timestamp};
+use raft_core::{Body, Input, LogId, Message, Refusal, RoleKind};
 use tokio::sync::oneshot;
 
 use super::cycle::Driver;
+use super::surroundings::surroundings;
 use crate::error::StopReason;
 use crate::life::Surroundings;
 use crate::mailbox::arrivals::Arrivals;
-use crate::mailbox::request::{QueuedMembershipChange, QueuedProposal};
+use crate::mailbox::request::QueuedMembershipChange;
 
 /// For so many election timeouts requests wait for the identity of a history. Later ones are refused.
 const WAITING_TIMEOUTS: u32 = 4;
 /// The forwarded messages and the changes that may wait.
 const WAITING_MAX: usize = 64;
-
-/// The parts of a driver that its life cycle uses. A method would borrow the life cycle too.
-macro_rules! surroundings {
-    ($driver:ident) => {
-        crate::life::Surroundings {
-            core: &$driver.core,
-            transport: &*$driver.transport,
-            shared: &$driver.shared,
-            now: $driver.now,
-        }
-    };
-}
-pub(super) use surroundings;
-
-/// The requests that wait at a leader until its change of the record is committed.
-#[derive(Debug, Default)]
-pub(super) struct Waiting {
-    since: Option<Timestamp>,
-    proposals: Vec<QueuedProposal>,
-    changes: Vec<QueuedMembershipChange>,
-    forwarded: Vec<Message>,
-}
-
-impl Waiting {
-    /// Puts the requests of callers before those that have arrived since.
-    pub(super) fn return_to(&mut self, arrivals: &mut Arrivals) {
-        arrivals.proposals.splice(..0, mem::take(&mut self.proposals));
-        arrivals.membership_changes.splice(..0, mem::take(&mut self.changes));
-    }
-}
 
 impl Driver {
     /// Steps the core with a message of a peer, and with those that have waited for it.
@@ -108,7 +79,8 @@ impl Driver {
             // Without its ticks the core would not notice that its leader is silent.
             self.step(Input::PeerUnreachable(leader));
         }
-        self.peers.follow_life(&self.life);
+        let life = &self.life;
+        self.peers.follow_life(life.is_listening(), life.is_searching(), life.has_lost_data());
     }
 
     /// Holds the requests that the core must not get yet, or lets them go on.

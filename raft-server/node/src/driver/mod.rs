@@ -1,6 +1,7 @@
 //! The task that owns the core, and the requests that it has taken.
 
 mod ages;
+mod connections;
 mod cycle;
 mod digests;
 mod files_questions;
@@ -21,5 +22,8 @@ mod restarts;
 mod snapshots;
 mod stop;
 mod stored_commit;
+mod surroundings;
+mod waiting;
 
+pub(crate) use connections::Connections;
 pub(crate) use cycle::Driver;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError};
 
-use raft_core::{LogIndex, NodeId};
+use raft_core::{Finding, LeaderFinding, LogIndex, NodeId};
 use tokio::sync::watch;
 
 use super::node_handle::{NodeHandle, STATUS_TIME_MAX};
@@ -70,7 +70,12 @@ impl NodeHandle {
             insight.explain(&mut host);
         }
         let reworded = host.iter().filter_map(|it| Some((it.clone(), self.reword(it)?))).collect();
-        let raft = shared.status(|it| it.explanation.clone());
+        let mut raft = shared.status(|it| it.explanation.clone());
+        if history.has_lost_data || history.removal.is_some() {
+            // The core does not know that it gets no ticks.
+            raft.findings
+                .retain(|it| !matches!(it, Finding::Leader(LeaderFinding::ElectionDue { .. })));
+        }
         NodeExplanation { raft, host, reworded }
     }
 

@@ -4,6 +4,7 @@ mod backup;
 mod commands;
 mod fencing;
 mod handover;
+mod history;
 mod insight;
 mod members;
 mod node_handle;

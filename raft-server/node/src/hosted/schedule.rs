@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use raft_core::{Input, Node, NodeId, Timestamp};
 
-use crate::life::Removal;
+use crate::history::Removal;
 use crate::mailbox::Mailbox;
 
 /// The side of a host in the driver of one group. The driver calls it with its core.

@@ -3,21 +3,14 @@
 //! The cores have the same id for both states. So the founder answers appends as a node with an empty log does, until the
 //! leader has sent a snapshot.
 
-use raft_core::ports::SnapshotMetadata;
 use raft_core::{
     AppendEntries, AppendEntriesResponse, AppendOutcome, Body, Identity, LogId, LogIndex, LogSlice,
     Message, NodeId, Rpc,
 };
 
+use super::first_state::Adoption;
 use super::node_life::{Life, Surroundings};
-use super::status::ReplacedState;
-
-/// The state that is awaited.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Adoption {
-    leader: NodeId,
-    first_state: u64,
-}
+use crate::history::ReplacedState;
 
 impl Life {
     /// Ends an adoption whose state has arrived, or whose leader is gone. Returns whether the state machine has to be restored to
@@ -67,12 +60,6 @@ impl Life {
     fn first_state_of(&self, peer: NodeId) -> Option<u64> {
         self.gate.get(peer)?.introduced()?.0.sender.first_state
     }
-}
-
-/// Identifies the bytes of the first state among these snapshots.
-pub(super) fn first_state_in(snapshots: &[SnapshotMetadata]) -> Option<u64> {
-    let first = snapshots.iter().find(|snapshot| snapshot.last == LogId::FIRST_STATE)?;
-    Some(first.size_bytes << 32 | u64::from(first.checksum))
 }
 
 /// The response of an empty log to an append, and a heartbeat from which the core learns only who leads.

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use raft_core::{Incarnation, LogIndex, Node, NodeId};
 
 use super::gate::Gate;
-use super::history::HistoryId;
 use super::introduction::Introduction;
 use super::own::{Own, address_in, has_no_commands};
 use super::standing::Standing;
-use super::status::{Conflict, Removal, Yielded};
+use crate::history::record::HistoryId;
+use crate::history::{Conflict, Removal, Yielded};
 
 #[derive(Debug, Default)]
 pub(super) struct Evidence {
@@ -78,7 +78,9 @@ impl Evidence {
                 self.witnesses.clear();
             }
         }
-        verdict
+        // An old machine with another token does not outweigh the cluster that knows this node.
+        let is_known = self.witnesses.values().any(Option::is_some);
+        verdict.filter(|&it| it != Verdict::Established || !is_known)
     }
 
     fn weigh_removal(&mut self, own: &Own, gate: &Gate, core: &Node) {

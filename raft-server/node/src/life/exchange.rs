@@ -7,9 +7,9 @@ use raft_core::{Body, Incarnation, LogId, Message, NodeId, Term};
 use super::gate::{Held, Knowledge, Passage, Peer, Way, leads};
 use super::introduction::{self, Introduction, Kind, Occasion};
 use super::node_life::{Life, Surroundings};
-use super::origin::Origin;
 use super::own::position;
 use super::standing::Standing;
+use crate::history::Origin;
 
 /// A peer of an earlier release is asked again after so many election timeouts. After an upgrade it asks by itself.
 const EARLIER_RELEASE_PAUSE: u32 = 100;

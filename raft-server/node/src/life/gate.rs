@@ -9,7 +9,7 @@ use raft_core::{
 
 use super::introduction::Introduction;
 use super::standing::Standing;
-use super::status::Conflict;
+use crate::history::Conflict;
 
 /// The messages that wait for one peer. Older ones are lost, as in a network.
 const HELD_MAX: usize = 8;

@@ -8,8 +8,8 @@ use raft_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::history::History;
-use super::origin::Origin;
+use crate::history::Origin;
+use crate::history::record::History;
 
 /// No leader has this term, so a core ignores commands that are forwarded in it, and rejects appends.
 const NO_TERM: Term = Term(0);
@@ -182,16 +182,16 @@ pub fn has_other_token(introduction: &[u8], token: &str) -> bool {
 }
 
 /// The same number in every release.
-pub(super) fn hash(text: &str) -> u64 {
+pub(crate) fn hash(text: &str) -> u64 {
     BootstrapFingerprint(0xcbf2_9ce4_8422_2325).with(text.as_bytes()).0
 }
 
 #[cfg(test)]
 pub(super) mod tests {
-    use super::super::history::EARLIER_MAX;
     use super::super::options::{NAME_BYTES_MAX, SUPPORTS_MAX};
     use super::super::own::TAIL_MAX;
     use super::*;
+    use crate::history::record::EARLIER_MAX;
 
     /// A founder of an empty cluster before its first election.
     pub(in crate::life) fn founder(node: u64) -> Introduction {

@@ -5,10 +5,10 @@ use std::hash::{BuildHasher, RandomState};
 use raft_core::{MembershipChange, Node, NodeId, Record, RecordError, Term, Timestamp};
 
 use super::gate::{Gate, Knowledge, Peer};
-use super::history::{Agreement, History, Recorded};
 use super::introduction::hash;
-use super::origin;
 use super::own::{Own, has_no_commands};
+use crate::history::origin;
+use crate::history::record::{Agreement, History, Recorded};
 
 /// The name by which log filters select this file.
 const TARGET: &str = "raft_server::node::life";

@@ -8,23 +8,19 @@
 mod adoption;
 mod evidence;
 mod exchange;
+mod first_state;
 mod gate;
-mod history;
 mod introduction;
 mod leading;
 mod node_life;
 mod options;
-mod origin;
 mod own;
 mod porter;
 mod search;
 mod standing;
-mod status;
 
-pub use history::{Agreement, HistoryId};
+pub(crate) use introduction::hash;
 pub use introduction::{Occasion, has_other_token};
 pub(crate) use node_life::{Life, Surroundings};
 pub(crate) use options::LifeOptions;
-pub use origin::Origin;
 pub(crate) use porter::Porter;
-pub use status::{Conflict, HistoryStatus, Removal, ReplacedState, Yielded};

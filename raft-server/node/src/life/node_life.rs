@@ -6,10 +6,9 @@ use std::time::Duration;
 use raft_core::ports::{PeerRefusal, SnapshotMetadata, Transport};
 use raft_core::{MembershipChange, Node, NodeId, RoleKind, Timestamp};
 
-use super::adoption::{Adoption, first_state_in};
 use super::evidence::{Evidence, Verdict};
+use super::first_state::{Adoption, first_state_in};
 use super::gate::{Gate, Knowledge};
-use super::history::{Agreement, HistoryId};
 use super::introduction::Occasion;
 use super::leading::{Duty, Leading, View};
 use super::options::LifeOptions;
@@ -17,7 +16,8 @@ use super::own::{Known, Own, has_term};
 use super::porter::{Briefing, Porter};
 use super::search::Search;
 use super::standing::Judge;
-use super::status::{HistoryStatus, Removal, ReplacedState, Yielded};
+use crate::history::record::{Agreement, HistoryId};
+use crate::history::{HistoryStatus, Removal, ReplacedState, Yielded};
 use crate::shared::Shared;
 
 /// The name by which log filters select this file.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use raft_core::{LogId, LogIndex, Membership, Node, NodeId, Term};
 
-use super::history::{Agreement, EARLIER_MAX, Recorded};
 use super::introduction::{Description, Introduction, Member, Position, Regard, hash};
 use super::options::LifeOptions;
-use super::origin::Origin;
+use crate::history::Origin;
+use crate::history::record::{Agreement, EARLIER_MAX, Recorded};
 
 /// The terms in the tail of an introduction.
 pub(super) const TAIL_MAX: usize = 8;

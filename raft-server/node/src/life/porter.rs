@@ -6,8 +6,8 @@ use bytes::Bytes;
 use raft_core::{Incarnation, Message, NodeId};
 
 use super::introduction::{Description, Introduction};
-use super::origin::Origin;
 use super::own::Own;
+use crate::history::Origin;
 
 /// Answers for a node while its driver does other work. It knows nothing in a node without a history.
 #[derive(Debug, Default)]

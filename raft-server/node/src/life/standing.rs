@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use raft_core::{LogIndex, Term};
 
-use super::history::{Agreement, HistoryId};
 use super::introduction::{Description, Introduction};
-use super::origin::Origin;
-use super::status::Conflict;
+use crate::history::Conflict;
+use crate::history::Origin;
+use crate::history::record::{Agreement, HistoryId};
 
 /// What a peer may do with this node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -111,9 +111,9 @@ fn has_passed(commit: LogIndex, node: &Description) -> bool {
 mod tests {
     use raft_core::LogId;
 
-    use super::super::history::History;
     use super::super::introduction::tests::founder;
     use super::*;
+    use crate::history::record::History;
 
     /// A node with entries of these terms, the identity `id` at an index, and a commit index.
     struct Log(Introduction, Vec<u64>);

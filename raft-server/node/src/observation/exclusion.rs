@@ -7,7 +7,7 @@ use raft_core::ports::PeerRefusal;
 use raft_core::{Identity, Incarnation, NodeId, Participation};
 
 use super::peer_refusals::RefusedBy;
-use crate::life::HistoryStatus;
+use crate::history::HistoryStatus;
 
 /// Why a node takes no part in its cluster. Displayed with the call that ends it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize)]

@@ -86,10 +86,10 @@ pub enum HostFinding {
         /// The peer.
         node: NodeId,
         /// Why.
-        conflict: crate::life::Conflict,
+        conflict: crate::history::Conflict,
     },
     /// This founder has taken the first state of its leader.
-    ReplacedState(crate::life::ReplacedState),
+    ReplacedState(crate::history::ReplacedState),
     /// The group is idle, and its host watches the hosts of the other members in its place.
     Asleep,
     /// The group would campaign, but its host has as many elections as it permits.

@@ -9,7 +9,6 @@ use raft_core::{Event, LogIndex, Membership, NodeId, Participation, Timestamp};
 
 use super::in_force::{InForce, PublishedMembership};
 use super::outsiders::Outsiders;
-use crate::life::Life;
 
 /// The name by which filters of logs select these lines.
 const TARGET: &str = "raft_server::node::peer_set";
@@ -57,13 +56,6 @@ struct Removed {
     until: Option<Timestamp>,
 }
 
-/// The transport, its peers, and what decides whom the node talks to.
-pub(crate) struct Connections {
-    pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) peers: PeerSet,
-    pub(crate) life: Box<Life>,
-}
-
 impl PeerSet {
     /// Sets the peers of a transport for the first time. `is_committed` is whether the published
     /// configuration is known to be committed.
@@ -106,13 +98,9 @@ impl PeerSet {
     /// A founder that has had no leader also connects to the listed nodes, and so does a node that has had none for long: one of
     /// them may know that it has lost its data, or was removed. A founder that has lost its data accepts the leader that admits
     /// it, which its bootstrap may not name.
-    pub(crate) fn follow_life(&mut self, life: &Life) {
-        let asks =
-            life.is_listening() || life.is_searching() && self.outsiders == Outsiders::Accepted;
-        let now = (
-            asks && self.listed.keys().any(|&it| !self.current.contains(it)),
-            life.has_lost_data(),
-        );
+    pub(crate) fn follow_life(&mut self, listens: bool, searches: bool, has_lost_data: bool) {
+        let asks = listens || searches && self.outsiders == Outsiders::Accepted;
+        let now = (asks && self.listed.keys().any(|&it| !self.current.contains(it)), has_lost_data);
         if (self.asks_listed, self.has_lost_data) != now {
             (self.asks_listed, self.has_lost_data) = now;
             self.apply();

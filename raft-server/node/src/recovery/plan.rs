@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::report::Report;
-use crate::life::HistoryId;
+use crate::history::HistoryId;
 
 /// How much later the term of a recovered cluster is than every known one. Members that are believed to
 /// be lost may run and elect leaders in the next terms: no entry of theirs may have the index and the

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::life::HistoryId;
+use crate::history::HistoryId;
 
 /// What the data of one node holds.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -12,7 +12,7 @@ use raft_core::{
 
 use super::plan::{Force, Objection, Part, Plan, TERMS_SKIPPED};
 use super::report::{PendingRecovery, Report};
-use crate::life::{HistoryId, Origin};
+use crate::history::{HistoryId, Origin};
 
 /// What a program stores beside the log about recoveries. The default is that of a node which has had none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -12,7 +12,7 @@ pub(crate) struct Replacement(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     stage: Stage,
-    /// Set once the own state is set aside, with the place of the copy if the store has kept one.
+    /// Set once the state of this node is set aside, with the place of the copy if the store has kept one.
     kept_at: Option<Option<String>>,
 }
 

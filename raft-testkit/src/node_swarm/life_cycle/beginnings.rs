@@ -110,6 +110,11 @@ impl Operator {
         site.step("recoveries", format_args!("recovers {member}"));
         let backup = match self.salvage(member).await {
             Ok(state) => Backup::of(state),
+            // A member without a write has nothing to salvage.
+            Err(_) if site.has_only_first_state(member) => {
+                site.stop(member.node);
+                return site.start(member.node).await;
+            }
             Err(error) => {
                 return site.violate("survivors are salvaged", &format!("{member}: {error}"));
             }

@@ -17,7 +17,7 @@ const FIRST_STATE: &str = "first-state";
 const SUPPORTS: &str = "supports.";
 
 /// A node that joins can replay the identities of so many recoveries that no snapshot covers.
-pub(super) const EARLIER_MAX: usize = 4;
+pub(crate) const EARLIER_MAX: usize = 4;
 
 /// The random identity of a history. Each bootstrap, restore and recovery begins one. Displayed as 16 hex digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -35,27 +35,27 @@ pub struct Agreement {
 
 /// The identity of a history, and what its first leader has recorded with it.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub(super) struct History {
-    pub(super) id: u64,
+pub(crate) struct History {
+    pub(crate) id: u64,
     /// The first entry that has it.
-    pub(super) index: LogIndex,
+    pub(crate) index: LogIndex,
     /// The identities that the log has before that entry, the latest first.
-    pub(super) earlier: Vec<u64>,
+    pub(crate) earlier: Vec<u64>,
 }
 
 /// What a record has beside the origin and the agreements.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Recorded {
-    pub(super) history: History,
-    pub(super) is_established: bool,
+pub(crate) struct Recorded {
+    pub(crate) history: History,
+    pub(crate) is_established: bool,
     /// A hash of the token.
-    pub(super) token: Option<u64>,
+    pub(crate) token: Option<u64>,
     /// Identifies the bytes of the first state.
-    pub(super) first_state: Option<u64>,
+    pub(crate) first_state: Option<u64>,
 }
 
 impl Recorded {
-    pub(super) fn read(record: &Record) -> Option<Self> {
+    pub(crate) fn read(record: &Record) -> Option<Self> {
         let (id, index) = at_index(record.get(IDENTITY)?)?;
         let earlier = record.get(EARLIER).unwrap_or_default().split(',').filter_map(hex);
         Some(Self {
@@ -66,7 +66,7 @@ impl Recorded {
         })
     }
 
-    pub(super) fn write(&self, record: &mut Record) -> Result<(), RecordError> {
+    pub(crate) fn write(&self, record: &mut Record) -> Result<(), RecordError> {
         let History { id, index, earlier } = &self.history;
         let digits = |number: u64| HistoryId(number).to_string();
         let earlier: Vec<_> = earlier.iter().copied().map(digits).collect();
@@ -102,7 +102,7 @@ impl HistoryId {
 }
 
 impl Agreement {
-    pub(super) fn all_in(record: &Record) -> BTreeMap<String, Self> {
+    pub(crate) fn all_in(record: &Record) -> BTreeMap<String, Self> {
         let read = |(name, value): (&str, &str)| {
             let (version, since) = at_index(value)?;
             let agreement = Self { version: version.parse().ok()?, since };
@@ -111,7 +111,7 @@ impl Agreement {
         record.iter().filter_map(read).collect()
     }
 
-    pub(super) fn write(self, name: &str, record: &mut Record) -> Result<(), RecordError> {
+    pub(crate) fn write(self, name: &str, record: &mut Record) -> Result<(), RecordError> {
         record.set(&format!("{SUPPORTS}{name}"), &format!("{}@{}", self.version, self.since))
     }
 }

@@ -6,7 +6,7 @@ use raft_core::ports::BootstrapFingerprint;
 use raft_core::{Membership, Record};
 
 /// The name of the origin in the record.
-pub(super) const NAME: &str = "origin";
+pub(crate) const NAME: &str = "origin";
 
 /// What a history begins with. Until it has an identity, a founder follows only leaders with the same origin.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]

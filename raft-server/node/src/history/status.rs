@@ -6,7 +6,7 @@ use std::fmt;
 use raft_core::{Incarnation, LogIndex, NodeId};
 use serde::Serialize;
 
-use super::history::{Agreement, HistoryId};
+use super::record::{Agreement, HistoryId};
 
 /// The history of a node, and its place in it ([`NodeHandle::history`](crate::NodeHandle::history)).
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]

@@ -1,0 +1,59 @@
+//! What a program tells a node about its history.
+
+use std::time::Duration;
+
+use crate::builder::NodeBuilder;
+use crate::history::{HistoryId, Origin};
+use crate::life::hash;
+
+/// The history.
+impl NodeBuilder {
+    /// Names the installation. A history that this node begins records the token. It does not [yield](crate::Yielded) to one
+    /// that has recorded another token: so a new token begins a new cluster on the machines of an old one.
+    #[must_use]
+    pub fn token(mut self, token: &str) -> Self {
+        self.life.token = Some(hash(token));
+        self
+    }
+
+    /// Establishes this history, if it is the one of this node: for a node that has [yielded](crate::Yielded) and is to go on.
+    /// It has no effect on any other history, so it may stay in a configuration.
+    #[must_use]
+    pub const fn confirm_history(mut self, history: HistoryId) -> Self {
+        self.life.confirmed = Some(history);
+        self
+    }
+
+    /// A history that was begun implicitly is established once one process has served it for this long. The default is an hour.
+    #[must_use]
+    pub const fn established_after(mut self, time: Duration) -> Self {
+        self.life.established_after = time;
+        self
+    }
+
+    /// States that this program supports the versions up to `version` of something, such as its commands. Once every member
+    /// does, the leader commits an [`Agreement`](crate::Agreement), and nodes without that version are refused from then on.
+    ///
+    /// A node has at most 8 names, of at most 32 letters, digits and `-_.`; otherwise it does not start.
+    #[must_use]
+    pub fn supports(mut self, name: &str, version: u64) -> Self {
+        self.life.supports.insert(name.to_owned(), version);
+        self
+    }
+
+    /// While its log has no record, the node acts as one of release 0.1.2, which cannot read a record. So its cluster gets no
+    /// identity and can return to that release, but has none of the guards of a history.
+    #[must_use]
+    pub const fn allow_rollback(mut self, allows: bool) -> Self {
+        self.life.allows_rollback = allows;
+        self
+    }
+
+    /// For a node that has survived a recovery which has kept its log: it belongs to the history with this origin, and the
+    /// identities of others in that log do not bind it. Pass it at every start.
+    #[must_use]
+    pub const fn recovered_as(mut self, origin: Origin) -> Self {
+        self.life.origin = Some(origin);
+        self
+    }
+}
