@@ -182,6 +182,8 @@ fn change_of_the_record_does_not_fail_a_promotion_that_waits() {
     node.receive_at(late, 2, 1, matched(0));
     node.step(late, request(3, MembershipChange::set_record(&<_>::default()), None));
     assert!(node.node.membership().has_record());
+    // The first round of catching up took too long.
+    node.receive_at(late, 2, 1, matched(3));
     node.receive_at(late, 2, 1, matched(3));
     assert!(node.node.membership().voters.contains(&NodeId(2)));
 }

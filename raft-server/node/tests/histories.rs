@@ -334,14 +334,12 @@ async fn founder_with_an_uncommitted_entry_takes_the_state_of_the_leader() {
     elected.hard_state = Some(raft_core::HardState { term, ..log.hard_state() });
     log.restarted().persist(&[elected]).unwrap();
 
-    let (two, _) = founder(2, "common\n", MemLogStore::new(), MemSnapshotStore::new()).await;
+    // The founder that starts last has the latest term from the clock.
     let _three = founder(3, "common\n", MemLogStore::new(), MemSnapshotStore::new()).await;
-    // Its term must be later than that of the entry.
-    while two.leadership().term <= term {
-        two.step_down().await;
-        two.campaign().await;
-        within(two.leading()).await.unwrap();
-    }
+    let (two, _) = founder(2, "common\n", MemLogStore::new(), MemSnapshotStore::new()).await;
+    two.campaign().await;
+    within(two.leading()).await.unwrap();
+    assert!(two.leadership().term > term);
     let (one, machine) = founder(1, "own\n", log.restarted(), snapshots.restarted()).await;
     within(one.history().wait_for(|it| it.id.is_some())).await.unwrap();
     one.wait_for_applied(LogIndex(2), WAIT_MAX).await.unwrap();

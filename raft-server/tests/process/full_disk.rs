@@ -250,7 +250,8 @@ async fn fall_below_the_reserve(mounts: &Path) {
     let refused = client.put(put("a", "2")).await;
     assert!(matches!(refused, Err(Error::NoSpace(_))), "{refused:?}");
     println!("{}", refused.unwrap_err());
-    let metrics = super::http::get_from(&cluster, leader, "/metrics");
+    // The disks have filled one after the other, so the leader may have given way.
+    let metrics = [1, 2].map(|node| super::http::get_from(&cluster, node, "/metrics")).concat();
     assert!(metrics.contains("raft_storage_no_space_refusals_total 1\n"), "{metrics}");
     let status = super::http::get_from(&cluster, leader, "/v1/status");
     assert!(status.contains("\"level\":\"low\""), "{status}");
@@ -260,10 +261,10 @@ async fn fall_below_the_reserve(mounts: &Path) {
     assert_eq!(deleted.value.count, 1);
     assert_eq!(client.compact(deleted.revision).await.unwrap(), deleted.revision);
 
-    for ballast in ballast {
+    for (node, ballast) in (1..).zip(ballast) {
         ballast.remove();
+        cluster.until(&client, node, level(SpaceLevel::Ample)).await;
     }
-    cluster.until(&client, leader, level(SpaceLevel::Ample)).await;
     client.put(put("a", "2")).await.unwrap();
 
     // Elections work below the reserve, and a node starts below it.
