@@ -84,6 +84,22 @@ async fn identity_is_committed_before_the_first_command_and_is_no_command() {
     }
 }
 
+/// Its cluster no longer has an earlier incarnation of it.
+#[tokio::test(start_paused = true)]
+async fn wiped_founder_that_was_removed_and_added_again_begins_nothing() {
+    let mut site = Site::default();
+    site.grow().await;
+    site.wipe(&[1]).await;
+    let (node, info) = (NodeId(1), <_>::default());
+    site.write(2, "a").await;
+    site.change(2, MembershipChange::Remove { node }).await;
+    site.change(2, MembershipChange::AddLearner { node, info }).await;
+    site.found(&[1], &[1]).await;
+    sleep(LONG).await;
+    let (own, of_cluster) = (site.history(1).id, site.history(2).id);
+    assert!(own.is_none() || own == of_cluster, "{own:?} beside {of_cluster:?}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn caller_cannot_replace_the_record() {
     let mut site = Site::default();

@@ -332,6 +332,12 @@ fn wiped_member_that_begins_alone_yields_to_its_cluster_until_it_is_confirmed() 
     let log = members.refusal(0);
     let (variable, id) =
         log.split_whitespace().find_map(|word| word.split_once("_HISTORY=")).unwrap();
+    // A supervisor restarts it while the other member is down.
+    members.kill(1);
+    members.start(0, "");
+    assert!(members.refusal(0).contains("has yielded to the cluster"), "{}", members.log(0));
+    members.start(1, &both);
+
     let flags = members.flags(0).map(|(flag, value)| format!("--{flag}={value}"));
     members.spawn(0, members.etcd().args(flags).env(format!("{variable}_HISTORY"), id));
     until_blocking(|| members.log(0).contains("another history").then_some(()), || members.log(0));

@@ -88,7 +88,8 @@ fn place_in(cluster: &ClusterMembers, own: &[Url]) -> Result<Place, Failure> {
     if found.has_started {
         let message = format!(
             "the member with the peer URL {url} has run before, and this data directory is empty: correct \
-             --data-dir or, if the data is lost, run `etcdctl member remove {:x}` and `etcdctl member add`. {ANEW}",
+             --data-dir or, if the data is lost, run `etcdctl member remove {:x}` and `etcdctl member add`. If a \
+             majority has lost its data, first run `raft-server recover` at a member that has kept it. {ANEW}",
             found.node.get()
         );
         return Err(Failure::new(Exit::Config, message));

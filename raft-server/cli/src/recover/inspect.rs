@@ -58,7 +58,7 @@ impl Inspected {
     ) -> Result<(), Failure> {
         let (mark, record) = (self.log.mark_after(plan, request), &mut self.record);
         (record.epoch, record.recovered_at) = (mark.epoch, mark.recovered_at);
-        record.origin = mark.origin.map(|origin| origin.0);
+        (record.origin, record.yielded) = (mark.origin.map(|origin| origin.0), None);
         // The same at all survivors, also at one that had joined a running cluster.
         record.bootstrap = Some(fingerprint_of(members));
         record.write(data_dir).map_err(|error| open_failure(&error.into()))?;

@@ -26,6 +26,8 @@ const NONE: &str = "none";
 const RECOVERED_AT: &str = "recovered_at";
 /// The fact that names the history which a recovery begins.
 const ORIGIN: &str = "origin";
+/// The fact that names the history which has yielded.
+const YIELDED: &str = "yielded";
 /// The fact with the addresses of the members.
 const ADDRESSES: &str = "addresses";
 /// Held while a running node changes its record.
@@ -52,6 +54,9 @@ pub struct NodeRecord {
     /// The origin of the history that the last recovery began, the same at all its survivors. Identities of other origins
     /// in the log are void. `None` without a recovery, or after one by a release up to 0.1.2.
     pub origin: Option<u64>,
+    /// The history of this node, if it has yielded. The node then starts only with a confirmation: a supervisor may restart it
+    /// while the earlier history is out of contact.
+    pub yielded: Option<u64>,
     /// The ids in `members` of the configuration at the last start.
     pub members: BTreeSet<NodeId>,
     /// The addresses that these members have in the membership, as far as the configuration has had them. Empty
@@ -98,6 +103,7 @@ impl NodeRecord {
             Some(("epoch", self.epoch.to_string())),
             recovered_at.map(|last| (RECOVERED_AT, last)),
             self.origin.map(|origin| (ORIGIN, format!("{origin:016x}"))),
+            self.yielded.map(|history| (YIELDED, format!("{history:016x}"))),
             Some(("members", members.join(" "))),
             (!addresses.is_empty()).then(|| (ADDRESSES, addresses.join(" "))),
         ];
@@ -148,6 +154,7 @@ impl NodeRecord {
             epoch: epoch.parse().map_err(|_| wrong("epoch", epoch))?,
             recovered_at,
             origin: record.fact(ORIGIN).map(|hex| number(ORIGIN, hex)).transpose()?,
+            yielded: record.fact(YIELDED).map(|hex| number(YIELDED, hex)).transpose()?,
             members: ids.collect::<Result<_, _>>().map_err(|_| wrong("members", members))?,
             addresses: addresses.split_whitespace().filter_map(|it| it.parse().ok()).collect(),
         })
@@ -220,6 +227,7 @@ mod tests {
             epoch: 0,
             recovered_at: None,
             origin: None,
+            yielded: None,
             members: [1, 2, 3].map(NodeId).into(),
             addresses: Vec::new(),
         }
@@ -236,6 +244,7 @@ mod tests {
             epoch: 3,
             recovered_at,
             origin: Some(0xcd),
+            yielded: Some(0xef),
             addresses,
             ..record()
         };

@@ -78,6 +78,17 @@ pub(super) fn start_failure(error: &StartError, data_dir: &Path) -> Failure {
     }
 }
 
+/// A start after the node has yielded.
+pub(super) fn yielded_before(history: raft_server_node::HistoryId) -> Failure {
+    let message = format!(
+        "this node began history {history} after it had lost its data, and has yielded to the cluster that it was a \
+         member of. Keep its data directory: that may hold acknowledged writes. To return to that cluster, start the node \
+         with an empty directory, and replace the member. To go on with this history instead, start it with \
+         RAFT_SERVER_CONFIRM_HISTORY={history}"
+    );
+    Failure::new(Exit::Config, message)
+}
+
 /// A node that has stopped by itself.
 pub(super) fn stop_failure(reason: &StopReason) -> Failure {
     let exit = match reason {

@@ -5,11 +5,12 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use raft_core::{Identity, Membership};
+use raft_server_node::HistoryId;
 use raft_server_store::{KvOptions, KvStateMachine};
 use raft_storage::data_directory::{self, DirectoryLock, Stage, wait_until_unlocked};
 use raft_storage::{FileSnapshotStore, OpenError, new_identity};
 
-use super::failure::{open_failure, store_failure};
+use super::failure::{open_failure, store_failure, yielded_before};
 use super::member_list::{MembersOf, difference};
 use super::moved_members;
 use super::recovered_log::RecoveredLog;
@@ -67,6 +68,12 @@ impl Opened {
     fn open_all(config: &Config) -> Result<Self, Failure> {
         let log_dir = config.data_dir.join(LOG_DIRECTORY);
         let mut record = claim(config, &log_dir)?;
+        if let Some(history) = record.yielded.take().map(HistoryId) {
+            if config.confirmed_history != Some(history) {
+                return Err(yielded_before(history));
+            }
+            write(&record, &config.data_dir)?;
+        }
         if let Some(warning) = permissions::warning(&config.data_dir) {
             tracing::warn!(target: TARGET, "{warning}");
         }
@@ -206,6 +213,7 @@ pub(super) fn new_record(config: &Config, bootstrap: Option<u64>) -> NodeRecord 
         epoch: 0,
         recovered_at: None,
         origin: None,
+        yielded: None,
         members: config.member_ids(),
         addresses: config.members.clone(),
     }

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use raft_core::Identity;
-use raft_server_node::NodeHandle;
+use raft_server_node::{NodeHandle, StopReason};
 use raft_server_service::etcd_port::EtcdApi;
 use raft_server_service::native_port::ClientApi;
 use raft_server_service::service::Check;
@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 
 use super::failure::stop_failure;
 use super::membership_watch;
+use crate::data::node_record::NodeRecord;
 use crate::http::{Watched, probe};
 use crate::process::exit::{Exit, Failure};
 use crate::process::signals::Signals;
@@ -66,7 +67,7 @@ impl Server {
                 || probe::check(watched.get(), Check::LinearizableRead, true).await.is_ok()
         };
         tokio::select! {
-            reason = node.stopped() => return Err(stop_failure(&reason)),
+            reason = node.stopped() => return Err(self.on_stop(&reason)),
             failure = membership_watch::watch(node.clone(), self.identity, has_native_port) => return Err(failure),
             never = supervisor::report_running(&node, self.identity.node, serves) => match never {},
             signal = signals.next() => {
@@ -77,6 +78,16 @@ impl Server {
         signals.exit_at_next();
         supervisor::report_stopping(self.grace);
         self.shut_down().await
+    }
+
+    fn on_stop(&self, reason: &StopReason) -> Failure {
+        if let (StopReason::Yielded(yielded), Some(watched)) = (reason, self.watched.get()) {
+            let mark = |record: &mut NodeRecord| record.yielded = Some(yielded.history.0);
+            if let Err(error) = NodeRecord::update(&watched.about.data_dir, mark) {
+                tracing::error!(target: TARGET, %error, "a restart will not know that this node has yielded");
+            }
+        }
+        stop_failure(reason)
     }
 
     /// Transfers the leadership, completes the requests of clients, flushes and stops.

@@ -56,7 +56,7 @@ impl Evidence {
             {
                 self.witnesses.remove(&node);
             }
-            if this.is_established || !knows_earlier_incarnation(peer, own) {
+            if this.is_established || !knows_as_member(peer, own) {
                 continue;
             }
             if this.token.zip(peer.sender.token).is_some_and(|(ours, theirs)| ours != theirs) {
@@ -110,14 +110,18 @@ impl Evidence {
     }
 }
 
-/// Whether a committed membership of the peer has an earlier incarnation of this node. In another cluster the node has
-/// another id, and is known by its address.
-fn knows_earlier_incarnation(peer: &Introduction, own: &Own) -> bool {
-    let this = &own.description;
+/// Whether a committed membership of the peer has an earlier incarnation of this node. Any incarnation counts for a founder that
+/// would begin alone: it was added to that cluster. In another cluster the node has another id, and is known by its address.
+fn knows_as_member(peer: &Introduction, own: &Own) -> bool {
+    let (this, founders) = (&own.description, &own.in_force.1);
+    let is_added = this.is_unused
+        && peer.sender.is_bound
+        && !founders.contains(peer.sender.node)
+        && founders.is_quorum(|voter| voter == this.node);
     peer.receiver.member.is_some_and(|member| {
         let has_address =
-            member.address.is_some() && member.address == address_in(&own.in_force.1, this.node);
-        member.incarnation.is_some_and(|it| it < this.incarnation)
+            member.address.is_some() && member.address == address_in(founders, this.node);
+        (is_added || member.incarnation.is_some_and(|it| it < this.incarnation))
             && (peer.sender.cluster == this.cluster || has_address)
     })
 }
