@@ -99,7 +99,8 @@ impl Server {
         drop(tasks);
         let orderly = async {
             // Clients are redirected to the new leader while this port still responds.
-            if let Err(error) = node.hand_over().await {
+            // The ports need the rest of the time. A transfer that has begun goes on.
+            if let Ok(Err(error)) = tokio::time::timeout(grace / 5, node.hand_over()).await {
                 tracing::warn!(target: TARGET, %error, "shutting down a leader; the others elect another one");
             }
             if let Some(etcd) = etcd {
