@@ -32,6 +32,8 @@ const PERIOD: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(400);
 /// The real time that the sweeps get.
 const SWEEP_TIME_MAX: Duration = Duration::from_secs(30);
+/// The same between two writes. A sweep may wait for a reader that ends only later.
+const STEP_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// All runs have the quota, and every other one automatic compaction.
 pub(super) fn configure(services: &mut ServiceOptions, seed: u64) {
@@ -139,6 +141,7 @@ impl<'a> Churn<'a> {
             self.put("hot".to_owned(), MIB, 0).await;
             self.put("hot".to_owned(), MIB, 0).await;
             self.pause().await;
+            self.await_sweeps();
         }
         self.nodes.start(node).await;
         let reader = self.nodes.reader(node).unwrap();
@@ -146,6 +149,7 @@ impl<'a> Churn<'a> {
         self.nodes.agree().await;
         pass(3 * PERIOD).await;
         drop(held);
+        self.await_sweeps();
         self.pause().await;
         "space of a member that catches up"
     }
@@ -186,6 +190,14 @@ impl<'a> Churn<'a> {
             while readers.get(1).is_some_and(|(next, _)| *next < reader.compact_revision()) {
                 readers.pop_front();
             }
+        }
+    }
+
+    /// Virtual time must not outrun the sweeps, as it would on a busy machine. Only a store at its quota is waited for.
+    fn await_sweeps(&self) {
+        let began = Instant::now();
+        for reader in self.nodes.ids().into_iter().filter_map(|it| self.nodes.reader(it)) {
+            wait_until(|| reader.size_bytes() < QUOTA_BYTES || began.elapsed() > STEP_TIME_MAX);
         }
     }
 
