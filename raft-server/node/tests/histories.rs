@@ -84,12 +84,14 @@ async fn identity_is_committed_before_the_first_command_and_is_no_command() {
     }
 }
 
-/// Its cluster no longer has an earlier incarnation of it.
+/// Its cluster no longer has an earlier incarnation of it, and refuses its new bootstrap.
 #[tokio::test(start_paused = true)]
 async fn wiped_founder_that_was_removed_and_added_again_begins_nothing() {
     let mut site = Site::default();
-    site.grow().await;
+    site.found(ALL, ALL).await;
+    site.write(1, "first").await;
     site.wipe(&[1]).await;
+    sleep(LONG).await;
     let (node, info) = (NodeId(1), <_>::default());
     site.write(2, "a").await;
     site.change(2, MembershipChange::Remove { node }).await;
