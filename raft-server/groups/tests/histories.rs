@@ -26,10 +26,8 @@ async fn join(host: &GroupHost) {
     host.create(GROUP, Start::join(), Text::default()).await.expect("it is created");
 }
 
-#[tokio::test]
-async fn group_that_a_wiped_host_founds_again_yields() {
-    let hub = Hub::new();
-    let hosts = three_hosts(&hub, |host| host).await;
+/// The first host founds the group alone, adds the others, writes, and stops.
+async fn grow_and_lose_the_founder(hosts: &[GroupHost]) {
     create(&hosts[..1], 0..1).await;
     for (node, host) in (2..).zip(&hosts[1..]) {
         join(host).await;
@@ -37,6 +35,13 @@ async fn group_that_a_wiped_host_founds_again_yields() {
     }
     write(&hosts[0], 0, "a").await;
     hosts[0].shutdown().await;
+}
+
+#[tokio::test]
+async fn group_that_a_wiped_host_founds_again_yields() {
+    let hub = Hub::new();
+    let hosts = three_hosts(&hub, |host| host).await;
+    grow_and_lose_the_founder(&hosts).await;
 
     let wiped = builder(&hub, 1).start().await.unwrap();
     hub.isolate(NodeId(1));
@@ -59,13 +64,7 @@ async fn group_that_a_wiped_host_founds_again_yields() {
 async fn group_that_is_founded_again_with_a_new_token_goes_on() {
     let hub = Hub::new();
     let hosts = three_hosts(&hub, |host| host.token("first")).await;
-    create(&hosts[..1], 0..1).await;
-    for (node, host) in (2..).zip(&hosts[1..]) {
-        join(host).await;
-        add(&hosts[0], node).await;
-    }
-    write(&hosts[0], 0, "a").await;
-    hosts[0].shutdown().await;
+    grow_and_lose_the_founder(&hosts).await;
 
     let wiped = builder(&hub, 1).token("second").start().await.unwrap();
     create(std::slice::from_ref(&wiped), 0..1).await;
