@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the program that is installed and packaged (docs/decisions/0001-build-profiles.md): tuned/raft-server in the
+# Builds the program that is installed and packaged (docs/internals/decisions/0001-build-profiles.md): tuned/raft-server in the
 # target directory, and raft-server-static beside it if the static libraries are installed.
 #
 # usage: tuned_build.sh TARGET_DIR [OPTIMISATION...]

@@ -1,4 +1,4 @@
-# Alert rules of Prometheus for raft-server. docs/alerts.md describes them; `make alerts` tests them.
+# Alert rules of Prometheus for raft-server. docs/operating/alerts.md describes them; `make alerts` tests them.
 # They need the job name and the label `cluster` of prometheus.yml.
 groups:
   - name: raft-server-availability
@@ -12,7 +12,7 @@ groups:
           severity: critical
         annotations:
           summary: "Cluster {{ $labels.cluster }} has no leader, or none of its nodes responds"
-          runbook: docs/runbooks.md#lost-quorum
+          runbook: docs/operating/runbooks.md#lost-quorum
 
       - alert: RaftQuorumAtRisk
         expr: |
@@ -26,7 +26,7 @@ groups:
           severity: critical
         annotations:
           summary: "Cluster {{ $labels.cluster }} is down to {{ $value }} voters, and stops if another one fails"
-          runbook: docs/runbooks.md#node-down
+          runbook: docs/operating/runbooks.md#node-down
 
       - alert: RaftNodeDown
         expr: |
@@ -36,7 +36,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} does not respond"
-          runbook: docs/runbooks.md#node-down
+          runbook: docs/operating/runbooks.md#node-down
 
       - alert: RaftNodeCutOff
         expr: |
@@ -47,7 +47,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} has no contact with the leader"
-          runbook: docs/runbooks.md#node-down
+          runbook: docs/operating/runbooks.md#node-down
 
       # A restart of five nodes, one by one, stays below the threshold.
       - alert: RaftFrequentElections
@@ -58,7 +58,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} had {{ $value }} or more elections in 15 minutes"
-          runbook: docs/runbooks.md#slow-node
+          runbook: docs/operating/runbooks.md#slow-node
 
       # The lag is measured in time, so the rule needs no threshold that depends on the load.
       - alert: RaftFollowerLagging
@@ -71,7 +71,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} is more than a minute behind"
-          runbook: docs/runbooks.md#slow-node
+          runbook: docs/operating/runbooks.md#slow-node
 
       - alert: RaftOverloaded
         expr: |
@@ -81,7 +81,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} refuses {{ $value | humanize }} writes a second as busy"
-          runbook: docs/runbooks.md#sizing
+          runbook: docs/operating/runbooks.md#sizing
 
       - alert: RaftFileDescriptorsLow
         expr: |
@@ -91,7 +91,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} uses {{ $value | humanizePercentage }} of its file descriptors"
-          runbook: docs/runbooks.md#sizing
+          runbook: docs/operating/runbooks.md#sizing
 
   - name: raft-server-storage
     rules:
@@ -103,7 +103,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} has {{ $value | humanize1024 }}B free, which is less than its reserve"
-          runbook: docs/runbooks.md#full-disk
+          runbook: docs/operating/runbooks.md#full-disk
 
       - alert: RaftDiskLow
         expr: |
@@ -113,7 +113,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} has only {{ $value | humanize1024 }}B free"
-          runbook: docs/runbooks.md#full-disk
+          runbook: docs/operating/runbooks.md#full-disk
 
       - alert: RaftDiskFillingUp
         expr: |
@@ -124,7 +124,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} will reach its reserve of disk space within four hours"
-          runbook: docs/runbooks.md#full-disk
+          runbook: docs/operating/runbooks.md#full-disk
 
       - alert: RaftDiskSlow
         expr: |
@@ -134,7 +134,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} needs {{ $value | humanizeDuration }} for a sync of its log (p99)"
-          runbook: docs/runbooks.md#slow-node
+          runbook: docs/operating/runbooks.md#slow-node
 
       - alert: RaftDiskStalled
         expr: |
@@ -145,7 +145,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} has a disk that makes no progress"
-          runbook: docs/runbooks.md#slow-node
+          runbook: docs/operating/runbooks.md#slow-node
 
       - alert: RaftSnapshotsFailing
         expr: |
@@ -155,7 +155,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} cannot take the snapshot that a follower needs"
-          runbook: docs/disk-space.md#snapshots
+          runbook: docs/operating/disk-space.md#snapshots
 
       - alert: RaftDataDirectoryLost
         expr: |
@@ -165,7 +165,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} has a new data directory, and does not vote until it is admitted"
-          runbook: docs/runbooks.md#lost-disk
+          runbook: docs/operating/runbooks.md#lost-disk
 
       - alert: RaftOtherHistory
         expr: |
@@ -175,7 +175,7 @@ groups:
           severity: critical
         annotations:
           summary: "Nodes of cluster {{ $labels.cluster }} belong to different histories, and refuse each other"
-          runbook: docs/life-cycle.md#after-an-accident
+          runbook: docs/concepts/life-cycle.md#after-an-accident
 
       - alert: RaftStoreCorrupt
         expr: |
@@ -185,7 +185,7 @@ groups:
           severity: critical
         annotations:
           summary: "The store of {{ $labels.instance }} of cluster {{ $labels.cluster }} is damaged, or differs from those of the other members"
-          runbook: docs/runbooks.md#corrupt-store
+          runbook: docs/operating/runbooks.md#corrupt-store
 
       - alert: RaftEntriesLost
         expr: |
@@ -195,7 +195,7 @@ groups:
           severity: critical
         annotations:
           summary: "A follower of cluster {{ $labels.cluster }} has lost entries that it had acknowledged"
-          runbook: docs/runbooks.md#lost-disk
+          runbook: docs/operating/runbooks.md#lost-disk
 
   - name: raft-server-certificates
     rules:
@@ -208,7 +208,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that expires in {{ $value | humanizeDuration }}"
-          runbook: docs/runbooks.md#expired-certificate
+          runbook: docs/operating/runbooks.md#expired-certificate
 
       - alert: RaftCertificateAlmostExpired
         expr: |
@@ -218,7 +218,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that has expired or expires within two days"
-          runbook: docs/runbooks.md#expired-certificate
+          runbook: docs/operating/runbooks.md#expired-certificate
 
       - alert: RaftAuthorityExpiring
         expr: |
@@ -228,4 +228,4 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} trusts an authority that expires in {{ $value | humanizeDuration }}"
-          runbook: docs/certificates.md#replacing-the-authority
+          runbook: docs/operating/certificates.md#replacing-the-authority

@@ -64,19 +64,19 @@
 struct ReadmeDoctests;
 
 #[cfg(all(doctest, feature = "quic"))]
-#[doc = include_str!("../../docs/groups.md")]
+#[doc = include_str!("../../docs/embedding/groups.md")]
 struct GroupsDoctests;
 
 #[cfg(all(doctest, feature = "client"))]
-#[doc = include_str!("../../docs/rust-client.md")]
+#[doc = include_str!("../../docs/reference/rust-client.md")]
 struct ClientDoctests;
 
 #[cfg(all(doctest, feature = "client"))]
-#[doc = include_str!("../../docs/coordination.md")]
+#[doc = include_str!("../../docs/reference/coordination.md")]
 struct CoordinationDoctests;
 
 #[cfg(all(doctest, feature = "client", feature = "metrics"))]
-#[doc = include_str!("../../docs/embedding.md")]
+#[doc = include_str!("../../docs/embedding/node.md")]
 struct EmbeddingDoctests;
 
 #[cfg(feature = "client")]

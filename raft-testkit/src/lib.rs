@@ -214,5 +214,5 @@ pub use trace::record::CommandOutcome;
 struct ReadmeDoctests;
 
 #[cfg(doctest)]
-#[doc = include_str!("../../docs/flight-recorder.md")]
+#[doc = include_str!("../../docs/operating/flight-recorder.md")]
 struct FlightRecorderDoctests;

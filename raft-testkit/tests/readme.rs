@@ -44,9 +44,12 @@ fn the_page_on_traces_shows_rows_of_its_scenario() {
     let (statements, _golden_table) = file.split_once("\ntrace\n").unwrap();
     let scenario = Scenario::parse(statements).unwrap_or_else(|error| panic!("{error}"));
     let trace = scenario.run("docs_traces").unwrap_or_else(|error| panic!("{error}")).trace();
-    assert_excerpt(&first_block("docs/traces.md", "text"), &Format::Terminal.render(&trace));
+    assert_excerpt(
+        &first_block("docs/testing/traces.md", "text"),
+        &Format::Terminal.render(&trace),
+    );
 
-    let page = read("docs/traces.md");
+    let page = read("docs/testing/traces.md");
     let is_event = |row: &&str| row.starts_with("| N-1 Role |") || row.starts_with("| LEAD |");
     let events: Vec<&str> = page.lines().filter(is_event).collect();
     assert_excerpt(&events.join("\n"), &Format::Markdown.render(&trace));

@@ -1,4 +1,4 @@
-//! `docs/scenarios.md` is the grammar of scenario files: it has every keyword, and all its examples
+//! `docs/testing/scenarios.md` is the grammar of scenario files: it has every keyword, and all its examples
 //! are parsed.
 
 use std::fs;
@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use raft_testkit::script::{Scenario, keywords, statements};
 
 fn document() -> String {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/scenarios.md");
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../docs/testing/scenarios.md");
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 

@@ -180,10 +180,10 @@ mod tests {
         }
     }
 
-    /// Keep in step with docs/peer-protocol.md. Later releases must read these bytes.
+    /// Keep in step with docs/internals/peer-protocol.md. Later releases must read these bytes.
     #[test]
     fn control_stream_begins_with_the_documented_bytes() {
-        let document = include_str!("../../docs/peer-protocol.md");
+        let document = include_str!("../../docs/internals/peer-protocol.md");
         let old = Hello { versions: VersionRange::only(1), ..hello() };
         let line = "00  00000018  0001  0001  0000000000000007  0000000000000002  01000000\n";
         assert_eq!(hex(old), (line[14..].replace([' ', '\n'], ""), 0x18));

@@ -237,7 +237,7 @@ mod tests {
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         let line = "04  000000000000000000000000000000c1  0000000000000002";
         assert_eq!(hex, line.replace(' ', ""));
-        assert!(include_str!("../../docs/peer-protocol.md").contains(line));
+        assert!(include_str!("../../docs/internals/peer-protocol.md").contains(line));
         assert_eq!(decode_identity(&bytes[1..24]), None);
         bytes.push(9);
         assert_eq!(decode_identity(&bytes[1..]), Some(PeerIdentity::Node { cluster, node }));

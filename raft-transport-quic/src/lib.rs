@@ -21,7 +21,7 @@
 //! In a simulation all of this runs on one thread, in virtual time and over a simulated network
 //! ([`UdpNetwork::simulated`]).
 //!
-//! The bytes on the wire are described in `docs/peer-protocol.md`.
+//! The bytes on the wire are described in `docs/internals/peer-protocol.md`.
 //!
 //! # Example
 //!

@@ -202,10 +202,10 @@ mod tests {
         bytes.iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    /// Keep in step with docs/peer-protocol.md. Later releases must read and write these bytes.
+    /// Keep in step with docs/internals/peer-protocol.md. Later releases must read and write these bytes.
     #[test]
     fn frames_have_the_documented_bytes() {
-        let document = include_str!("../../docs/peer-protocol.md");
+        let document = include_str!("../../docs/internals/peer-protocol.md");
         let check = |frame: &[u8], line: &str| {
             assert_eq!(hex(frame), line.replace(' ', ""));
             assert!(document.contains(line), "{line}");

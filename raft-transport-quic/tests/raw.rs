@@ -202,7 +202,7 @@ pub(crate) fn frame_of_unknown_kind() -> Vec<u8> {
 }
 
 /// The tag of the control stream and a hello of a release that supports version 1 only
-/// (docs/peer-protocol.md).
+/// (docs/internals/peer-protocol.md).
 pub(crate) fn hello() -> Vec<u8> {
     hello_of(1, 1)
 }

@@ -55,7 +55,7 @@ fn offer(from: NodeId, to: NodeId) -> SnapshotOffer {
     SnapshotOffer { message: vote(from, to), last, size_bytes: SIZE, checksum: 1 }
 }
 
-/// The bytes of an offer (docs/peer-protocol.md), with its tag.
+/// The bytes of an offer (docs/internals/peer-protocol.md), with its tag.
 fn offer_bytes(offer: &SnapshotOffer) -> Vec<u8> {
     let mut content = Vec::new();
     for number in [offer.last.term.get(), offer.last.index.get(), offer.size_bytes] {

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Provokes the fault of each runbook, and runs the commands of docs/runbooks.md as they are written.
+"""Provokes the fault of each runbook, and runs the commands of docs/operating/runbooks.md as they are written.
 
 usage: runbooks.py PATH_OF_RAFT_SERVER PATH_OF_RELEASE_0_1_0 [RUNBOOK...]
 
@@ -26,7 +26,7 @@ ETCD_PORT = 'listen_etcd = "127.0.0.1:2379"\netcd_security = "plain"\n'
 def read_page():
     """The blocks of commands under each heading, with their machines."""
     page = {}
-    for section in (REPOSITORY / "docs" / "runbooks.md").read_text().split("\n## ")[1:]:
+    for section in (REPOSITORY / "docs" / "operating" / "runbooks.md").read_text().split("\n## ")[1:]:
         title = section.splitlines()[0]
         blocks = [textwrap.dedent(block) for block in re.findall(r"```sh\n(.*?) *```", section, re.DOTALL)]
         if title != "Testing this page":

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # ten_minutes.sh PACKAGES
-# Sets up a cluster on machines 1 to 3, from machine 4, with the commands that docs/operating.md has under
+# Sets up a cluster on machines 1 to 3, from machine 4, with the commands that docs/operating/setup.md has under
 # "Setting up a cluster". Prints each with its time. PACKAGES is the directory that `make package` wrote.
 # KEEP=1 leaves the machines running; KEEP=clean leaves them with the package file and nothing installed.
 set -euo pipefail
@@ -22,7 +22,7 @@ finish() {
 # The code blocks of the section, with a line that holds a form feed after each.
 blocks_of_the_manual() {
     awk '/^## Setting up a cluster/ { on = 1; next } /^##/ { on = 0 }
-        on && /^```/ { if (code) print "\f"; code = !code && $0 == "```sh"; next } on && code' docs/operating.md
+        on && /^```/ { if (code) print "\f"; code = !code && $0 == "```sh"; next } on && code' docs/operating/setup.md
 }
 
 # Runs on machine 4, in one shell, as a person would.

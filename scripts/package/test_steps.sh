@@ -72,7 +72,7 @@ installation_starts_nothing() {
     equal "$(systemd-analyze verify raft-server.service 2>&1)" ""
     man raft-server-serve | grep -e --bootstrap
     bash -n /usr/share/bash-completion/completions/raft-server
-    [ -s /usr/share/doc/raft-server/docs/operating.md ]
+    [ -s /usr/share/doc/raft-server/docs/operating/setup.md ]
 }
 
 start_without_configuration_is_not_repeated() {

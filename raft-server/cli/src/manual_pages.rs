@@ -12,7 +12,7 @@ use raft_server_daemon::terminal::stderr::lines;
 
 const SOURCE: &str = concat!("raft-server ", env!("CARGO_PKG_VERSION"));
 const SEE_ALSO: &str = "raft-server(1). The packages have the manual in share/doc/raft-server, below /usr or \
-                        /usr/local: begin with docs/operating.md.";
+                        /usr/local: begin with docs/operating/setup.md.";
 
 /// The arguments of `manual-pages`.
 #[derive(Args, Debug)]

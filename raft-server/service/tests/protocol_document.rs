@@ -1,4 +1,4 @@
-//! Keeps `docs/client-protocol.md` equal to the code: its examples, limits and close codes.
+//! Keeps `docs/reference/client-protocol.md` equal to the code: its examples, limits and close codes.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -282,7 +282,7 @@ fn examples() -> String {
 }
 
 fn path() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/client-protocol.md")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/client-protocol.md")
 }
 
 fn document() -> String {

@@ -7,5 +7,5 @@ pub use database::Database;
 pub use sql::{Rows, Statement, Value};
 
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/embedding-disk.md")]
+#[doc = include_str!("../../../docs/embedding/on-disk.md")]
 struct ManualDoctests;

@@ -13,7 +13,7 @@ use super::poll;
 
 const MIB: u64 = 1 << 20;
 const CONNECTIONS: u64 = 200;
-/// What docs/budgets.md states: of 64 connections, of each further one, and of the responses to one client.
+/// What docs/operating/budgets.md states: of 64 connections, of each further one, and of the responses to one client.
 const COUNTED_MAX: u64 = 64 * 5 * MIB / 2 + (CONNECTIONS - 64) * MIB / 5 + 128 * MIB;
 /// What is not counted, such as the unused parts of the allocator's pages, is up to half as much.
 const MEMORY_MAX: u64 = COUNTED_MAX * 3 / 2;

@@ -45,7 +45,7 @@ const KV: KvOptions = KvOptions { block_cache_bytes: 1 << 20, write_buffer_bytes
 
 /// What to do about a recording that cannot be read.
 const RECORD_AGAIN: &str = "a release must read it; a new version makes its own recording with RECORD=1 \
-                            (see docs/versioning.md)";
+                            (see docs/reference/versioning.md)";
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recorded")

@@ -121,7 +121,7 @@ impl Default for RocksOptions {
     }
 }
 
-/// A log store on disk. The disk format is documented in `docs/disk-format.md`.
+/// A log store on disk. The disk format is documented in `docs/internals/disk-format.md`.
 ///
 /// The directory stays locked until the store and all of its readers are dropped.
 #[derive(Debug)]

@@ -1,6 +1,6 @@
 //! The logs of many groups in one [`LogStore`](raft_core::ports::LogStore), with one sync for all of them.
 //!
-//! Each entry of that store is a *record* with one change of one group. `docs/disk-format.md` describes them.
+//! Each entry of that store is a *record* with one change of one group. `docs/internals/disk-format.md` describes them.
 //! Memory holds the terms, memberships and hard state of each group, and which record has each of its entries.
 //!
 //! # Cleaning

@@ -27,7 +27,7 @@ const KIND: &str = "raft-group-snapshots";
 const SHARDS: usize = 16;
 
 /// A [`FileSnapshotStore`] for each of many groups, in one directory. The format is documented in
-/// `docs/disk-format.md`.
+/// `docs/internals/disk-format.md`.
 ///
 /// A group gets its subdirectory with its first snapshot or reception. Its store has no thread and no open
 /// file. The directory stays locked until this value, the stores of the groups and their writers are dropped.

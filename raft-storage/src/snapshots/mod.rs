@@ -69,7 +69,7 @@ use self::file_sets::RemovedFiles;
 use crate::data_directory::DirectoryLock;
 use crate::removals::{Removals, Removed};
 
-/// A snapshot store in a directory. The format is documented in `docs/disk-format.md`.
+/// A snapshot store in a directory. The format is documented in `docs/internals/disk-format.md`.
 ///
 /// The directory stays locked until the store and all of its writers are dropped, and the readers of sets of
 /// files that it has removed.

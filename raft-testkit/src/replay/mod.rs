@@ -3,7 +3,7 @@
 //! [`Replay`] steps each node again and verifies its effects, joins the nodes by their messages, checks the rules that a
 //! recording permits, and finds the [incidents](Incident). [`Replay::trace`] has the steps around one of them, for every
 //! [format](crate::trace::format::Format). [`Cluster::from_recording`](crate::Cluster::from_recording) continues from a
-//! [`Point`] under the control of a test. `docs/flight-recorder.md` follows one incident.
+//! [`Point`] under the control of a test. `docs/operating/flight-recorder.md` follows one incident.
 //!
 //! ```no_run
 //! use raft_testkit::replay::{Replay, Window};

@@ -21,7 +21,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! `docs/scenarios.md` has the grammar. `expect` states what must hold. A golden table, which
+//! `docs/testing/scenarios.md` has the grammar. `expect` states what must hold. A golden table, which
 //! states what exactly happens, may follow the line `trace`: [`run_file`] compares it with the run,
 //! or replaces it if `UPDATE=1` is set.
 

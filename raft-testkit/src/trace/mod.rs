@@ -1,7 +1,7 @@
 //! Traces: what happened in a cluster, as a list of records.
 //!
 //! A cluster records a [`record::Trace`]. Every [`format::Format`] is rendered from the records
-//! alone, so that a saved trace can be rendered at any time. `docs/traces.md` describes the formats.
+//! alone, so that a saved trace can be rendered at any time. `docs/testing/traces.md` describes the formats.
 
 pub mod describe;
 mod describe_folded;

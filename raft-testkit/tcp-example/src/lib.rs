@@ -1,10 +1,10 @@
 //! An example of a [`Transport`](raft_core::ports::Transport): plain TCP, with threads.
-//! `docs/embedding-transport.md` explains it.
+//! `docs/embedding/transport.md` explains it.
 //!
 //! It neither authenticates nor encrypts: whoever reaches its port can pass for any node.
 
 #[cfg(doctest)]
-#[doc = include_str!("../../../docs/embedding-transport.md")]
+#[doc = include_str!("../../../docs/embedding/transport.md")]
 struct ManualDoctests;
 
 mod frame;

@@ -1,4 +1,4 @@
-//! `docs/traces.md` is true: its commands run, and it lists every format and every op.
+//! `docs/testing/traces.md` is true: its commands run, and it lists every format and every op.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ fn root() -> PathBuf {
 }
 
 fn document() -> String {
-    fs::read_to_string(root().join("docs/traces.md")).expect("the document can be read")
+    fs::read_to_string(root().join("docs/testing/traces.md")).expect("the document can be read")
 }
 
 /// A directory with the files that the commands read.

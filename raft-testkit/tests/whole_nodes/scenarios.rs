@@ -48,7 +48,7 @@ fn examples_of_the_document_pass() {
     c.run_for(Duration::from_secs(2));
     assert_eq!(c.machine(3).total(), 1);
 
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/whole-nodes.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/testing/whole-nodes.md");
     let document = fs::read_to_string(path).unwrap();
     let block = |fence| document.split(fence).nth(1).unwrap().split("```").next().unwrap();
     let shown: Vec<String> =

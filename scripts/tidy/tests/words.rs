@@ -1,4 +1,4 @@
-//! One term for each concept of `docs/glossary.md`.
+//! One term for each concept of `docs/reference/glossary.md`.
 
 use tidy::{SourceFile, files, report};
 

@@ -77,6 +77,6 @@ mod tests {
 
     #[test]
     fn document_is_the_reference_of_this_program() {
-        raft_server_fixtures::document::compare("docs/configuration.md", &reference());
+        raft_server_fixtures::document::compare("docs/reference/configuration.md", &reference());
     }
 }

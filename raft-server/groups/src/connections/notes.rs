@@ -1,4 +1,4 @@
-//! What hosts send each other beside the messages of groups. The format is in docs/peer-protocol.md.
+//! What hosts send each other beside the messages of groups. The format is in docs/internals/peer-protocol.md.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What hosts tell each other about sleep. The format is in docs/peer-protocol.md.
+//! What hosts tell each other about sleep. The format is in docs/internals/peer-protocol.md.
 
 use raft_core::{GroupId, LogIndex, NodeId, Term};
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,4 @@
-//! What the record says about a history. The format is in docs/peer-protocol.md.
+//! What the record says about a history. The format is in docs/internals/peer-protocol.md.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! What a node tells a peer about itself, and the messages that carry it. The format is in docs/peer-protocol.md.
+//! What a node tells a peer about itself, and the messages that carry it. The format is in docs/internals/peer-protocol.md.
 
 use bytes::Bytes;
 use raft_core::ports::BootstrapFingerprint;

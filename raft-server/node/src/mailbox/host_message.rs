@@ -1,6 +1,6 @@
 //! What the hosts of two nodes exchange: requests for the leader, and their responses.
 //!
-//! The format is in docs/peer-protocol.md. Variants keep their positions; new ones are appended.
+//! The format is in docs/internals/peer-protocol.md. Variants keep their positions; new ones are appended.
 
 use bytes::Bytes;
 use raft_core::ports::StateDigest;

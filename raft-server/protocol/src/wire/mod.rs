@@ -7,7 +7,7 @@
 //! responds to them however many requests wait on the first. Each [`Call`] about a watch or a lease has a stream
 //! of its own.
 //!
-//! `docs/client-protocol.md` describes it for clients in other languages.
+//! `docs/reference/client-protocol.md` describes it for clients in other languages.
 //! `raft-server-service` has the node's side, and `raft-server-client` the client's.
 
 mod calls;

@@ -12,7 +12,7 @@ use crate::whole_node::WholeNodes;
 impl<M: StateMachine, S: LogStore> Cluster<M, S> {
     /// Runs whole nodes in place of cores: those of `raft-server`, with their driver, their queues, their
     /// threads and their snapshots. They still run in one thread and in virtual time, and nothing happens
-    /// unless the test calls an action. `docs/whole-nodes.md` lists what differs.
+    /// unless the test calls an action. `docs/testing/whole-nodes.md` lists what differs.
     ///
     /// ```
     /// use raft_testkit::{Cluster, PortCall};

@@ -47,11 +47,14 @@ fn dashboard_uses_metrics_and_labels_that_exist() {
 
 #[test]
 fn every_alert_is_documented_and_leads_to_a_heading() {
-    let document = read("docs/alerts.md");
+    let document = read("docs/operating/alerts.md");
     for (name, rule) in alerts() {
         assert!(rule.contains("summary: "), "{name}");
         let severity = between(&rule, "severity: ", "\n")[0];
         let runbook = between(&rule, "runbook: docs/", "\n")[0];
+        let runbook = runbook
+            .strip_prefix("operating/")
+            .map_or_else(|| format!("../{runbook}"), String::from);
         // The links of the document are checked with those of all documents.
         let row =
             document.lines().find(|row| row.starts_with(&format!("| `{name}` | {severity} ")));

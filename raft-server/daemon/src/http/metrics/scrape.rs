@@ -246,10 +246,10 @@ mod tests {
     const INTRODUCTION: &str = "\
 # Metrics
 
-The page `/metrics` of the HTTP port and of the [port for clients of etcd](etcd.md), in the OpenMetrics
+The page `/metrics` of the HTTP port and of the [port for clients of etcd](../etcd/api.md), in the OpenMetrics
 text format. A metric with the same meaning
 as one of etcd has the name of etcd's. Counters start at zero with the process, except those that are
-an index of the log. An [embedded node](embedding.md#metrics) exports the rows up to `raft_snapshots_restored_total`.
+an index of the log. An [embedded node](../embedding/node.md#metrics) exports the rows up to `raft_snapshots_restored_total`.
 A test compares this document with the code.
 
 | metric | type | unit | meaning |
@@ -373,7 +373,7 @@ A test compares this document with the code.
         let rows = rows(&page());
         assert!(rows.lines().count() > 40, "{rows}");
         raft_server_fixtures::document::compare(
-            "docs/metrics.md",
+            "docs/reference/metrics.md",
             &format!("{INTRODUCTION}{rows}"),
         );
     }
