@@ -1,8 +1,7 @@
 # Every way to build, try and test this repository. `make help` lists them.
 #
 # The demo, the tests and the checks use cargo's profile dev; benchmarks and long trials use release; what is
-# installed or packaged uses tuned.
-# One directory holds what was built: CARGO_TARGET_DIR, or target.
+# packaged uses tuned. One directory holds what was built: CARGO_TARGET_DIR, or target. Plain cargo shares it.
 
 CARGO ?= cargo
 ROUNDS ?= 1000
@@ -13,6 +12,8 @@ SINCE ?= HEAD~1
 SEEDS ?= 2000
 PREFIX ?= $(or $(CARGO_HOME),$(HOME)/.cargo)
 PACKAGE_PREFIX ?= example
+# `make install` leaves the tuning out, unless TUNING is given.
+INSTALL_TUNING := $(TUNING)
 TUNING ?= lto unit pgo
 BENCH_ARGS ?=
 CRATE ?=
@@ -26,16 +27,27 @@ SERVER := $(TARGET_DIR)/release/raft-server
 SERVER_BUILD := $(if $(filter command line,$(origin SERVER)),,release-server)
 override SERVER := $(abspath $(SERVER))
 
+# The accelerator (docs/internals/decisions/0001-build-profiles.md). Cargo rebuilds nothing when these two variables change.
+ifneq ($(ACCELERATE),no)
+export PATH := $(CURDIR)/scripts/accelerator:$(PATH)
+export RUSTC_WRAPPER ?= $(CURDIR)/scripts/accelerator/rustc-wrapper
+endif
+
+COMMON_TARGETS := demo test check install build package book bench chaos acceptance
+DESCRIBE = sed -n 's/^\($(1)\):.*\#\# \(.*\)/  \1\t\2/p' $(MAKEFILE_LIST) | expand -t 22
+
 .DEFAULT_GOAL := help
+.PHONY: book deny advisories minimum-rust macos semver release-checks
 .PHONY: help prerequisites release-prerequisites build install demo test check fmt clippy docs no-std features tidy compatibility packages git-dependencies
 .PHONY: bench bench-groups bench-peers bench-tcp etcd-sizes bench-core-peers allocations endurance oversubscribed flame-graphs limits cores bounded-disk scale failover install-bench large crashloop swarm mutants mutants-listed mutants-generated fuzz chaos scenario-docs specification
 .PHONY: etcd-compare etcd-deployments etcd-go etcd-live-move etcd-clients etcd-migration kubernetes patroni alerts runbooks incidents
 .PHONY: server release-server tuned benchmarks debug-build lint outside acceptance package package-test ten-minutes dashboard-pictures
 
-help: ## What can be made
-	@echo "usage: make TARGET"
-	@echo
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/\1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
+help:
+	@printf 'usage: make TARGET\n\n'
+	@$(foreach target,$(COMMON_TARGETS),$(call DESCRIBE,$(target));)
+	@printf '\nFor contributors and releases:\n\n'
+	@$(call DESCRIBE,[a-z-]*) | grep -v $(foreach target,$(COMMON_TARGETS),-e '^  $(target) ')
 
 prerequisites:
 	@scripts/prerequisites.sh
@@ -59,10 +71,11 @@ debug-build: prerequisites
 build: benchmarks ## Build the programs raft-server and raft-testkit and the benchmarks, optimised
 	$(CARGO) build --release -p raft-testkit
 
-tuned: release-prerequisites ## Build raft-server as it is installed and packaged, in tuned/ of the target directory; takes TUNING
-	@scripts/tuned_build.sh "$(TARGET_DIR)" $(TUNING)
+tuned: release-prerequisites ## Build raft-server as it is packaged, in tuned/ of the target directory; takes TUNING
+	@STATIC=yes scripts/tuned_build.sh "$(TARGET_DIR)" $(TUNING)
 
-install: tuned ## Build the program raft-server and copy it to PREFIX/bin
+install: release-prerequisites ## Build the program raft-server, optimised, and copy it to PREFIX/bin
+	@scripts/tuned_build.sh "$(TARGET_DIR)" $(INSTALL_TUNING)
 	mkdir -p "$(PREFIX)/bin"
 	install "$(TUNED_SERVER)" "$(PREFIX)/bin"
 
@@ -82,7 +95,11 @@ demo: debug-build ## Start three nodes, kill the leader, show that no write is l
 test: prerequisites ## Run every test; CRATE=store those of one crate, TEST=word those with a word in their name
 	@scripts/test.sh "$(TARGET_DIR)" "$(CRATE)" "$(TEST)"
 
-check: fmt tidy lint clippy docs no-std features outside ## Format, lints, documentation, other features, all that tests do not build
+check: fmt tidy lint clippy docs no-std features outside deny ## Check format, lints, documentation, features and licences
+
+book: scenario-docs ## Build the manual as a searchable book, in book/ of the target directory
+	@bash -c 'source scripts/tools.sh && find_tool "$$1" mdbook && find_tool "$$1" mdbook-mermaid && scripts/book.py "$$@"' \
+		bash "$(TARGET_DIR)" "$(SCENARIO_DOCS)"
 
 acceptance: server debug-build ## Run the long trials with other programs and with faults, and show one table; takes TRIALS and SERVER
 	@scripts/acceptance.sh "$(TARGET_DIR)"
@@ -113,6 +130,17 @@ features:
 
 compatibility: prerequisites ## Compile the programs of each release with the crates as they are
 	@scripts/compatibility.sh "$(TARGET_DIR)"
+
+release-checks: minimum-rust macos semver ## Check the minimum Rust version, macOS, and the API against the last release
+
+minimum-rust macos semver: prerequisites
+	@scripts/release_checks.sh "$(TARGET_DIR)" $@
+
+deny:
+	@scripts/release_checks.sh "$(TARGET_DIR)" deny
+
+advisories: ## Look the dependencies up in the RustSec database of vulnerabilities
+	@scripts/release_checks.sh "$(TARGET_DIR)" advisories
 
 packages: git-dependencies ## Package the crates, also as PACKAGE_PREFIX-NAME, and build them from the packages
 	@scripts/packages.sh "$(TARGET_DIR)" "$(PACKAGE_PREFIX)"

@@ -16,6 +16,7 @@ fi
 target_dir="$(realpath -m "$1")"
 logs="$target_dir/acceptance"
 cd "$(dirname "$0")/.."
+source scripts/debian.sh
 
 all_trials=(
     kubernetes patroni etcd-compare etcd-migration etcd-deployments etcd-live-move etcd-clients etcd-go
@@ -48,6 +49,14 @@ main() {
             exit 2
         fi
     done
+
+    # The trials run in the background, where they cannot ask before they install a package.
+    if is_on_terminal; then
+        for trial in "${trials[@]}"; do
+            INSTALL_ONLY=1 scripts/acceptance_trial.sh "$target_dir" "$trial" || true
+        done
+        export INSTALL_PACKAGES=no
+    fi
 
     mkdir -p "$logs"
     trap 'interrupted=1' INT TERM HUP

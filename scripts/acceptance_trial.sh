@@ -5,7 +5,7 @@
 # usage: acceptance_trial.sh TARGET_DIR TRIAL
 #
 # Programs on PATH are used as they are. Missing servers go to the directory `tools` of the target directory, except
-# PostgreSQL and Patroni. These and small tools are installed as packages of Debian, where that needs no password.
+# PostgreSQL and Patroni. These and small tools are installed as packages of Debian, as scripts/debian.sh says.
 set -euo pipefail
 
 if [ "$#" != 2 ]; then
@@ -116,7 +116,8 @@ need_server() {
 
 unpack_package() (
     has apt-get && mkdir -p "$tools/debian" && cd "$tools/debian" && rm -f ./*.deb &&
-        { apt-get download -q "$1" || { as_root apt-get update -q && apt-get download -q "$1"; }; } &&
+        { apt-get download -q "$1" ||
+            { may_change_system apt-get update && as_root apt-get update -q && apt-get download -q "$1"; }; } &&
         dpkg-deb --extract ./*.deb . && rm ./*.deb
 )
 

@@ -6,6 +6,7 @@ set -euo pipefail
 
 target_dir="$1"
 shift
+source scripts/debian.sh
 source scripts/go.sh
 
 go_load=()
@@ -13,15 +14,12 @@ if find_new_etcd "$target_dir"; then
     go -C scripts/etcd/go build -o "$target_dir/tools/go-load" ./load
     go_load=(--go-load "$target_dir/tools/go-load")
 elif ! command -v etcd >/dev/null 2>&1; then
-    install="apt-get install -y etcd-server"
-    if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null 2>&1; then
-        echo "etcd is missing. On Debian and Ubuntu: sudo $install" >&2
+    if ! install_packages etcd-server; then
+        echo "etcd is missing. On Debian and Ubuntu: sudo apt-get install -y etcd-server" >&2
         exit 1
     fi
-    echo "installing: $install" >&2
-    apt-get update -q && DEBIAN_FRONTEND=noninteractive $install
     # The package starts a node, which would take part of the machine.
-    systemctl disable --now etcd >/dev/null 2>&1 || true
+    as_root systemctl disable --now etcd >/dev/null 2>&1 || true
 fi
 
 (cd bench/peers && CARGO_TARGET_DIR="$target_dir/peers" cargo build --release --bin peers-bench)

@@ -4,11 +4,16 @@
 # need a target directory of their own, or the next build of the workspace would compile it again.
 # A second argument names another directory than `debug`, whose programs may need a library in the target directory.
 link_compiled_rocksdb() {
-    local archives
+    local archives prebuilt
     [ -z "${ROCKSDB_LIB_DIR:-}" ] || return 0
     archives="$(ls -t "$1/${2:-debug}"/build/librocksdb-sys-*/out/librocksdb.a)"
     ROCKSDB_LIB_DIR="$(dirname "${archives%%$'\n'*}")"
-    export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
+    prebuilt="$(sed -n 's|^cargo:rustc-link-search=native=\(.*/tools/rocksdb-.*\)|\1|p' "$ROCKSDB_LIB_DIR/../output")"
+    if [ -n "$prebuilt" ]; then
+        export ROCKSDB_LIB_DIR="$prebuilt"
+    else
+        export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
+    fi
 }
 
 # Replaces a directory by a copy of the workspace, with changes that are not committed. Files keep their

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
 # prebuilt_rocksdb.sh TARGET_DIR
-# Installs conda-forge's build of our version of RocksDB into tools of the target directory, where scripts/unity/c++
-# finds it for the profile dev. Fails without micromamba, and where that build does not run.
+# Installs conda-forge's build of our version of RocksDB into tools of the target directory, where
+# scripts/accelerator/c++ finds it for the profile dev. Fails without micromamba, and where that build does not run.
 set -euo pipefail
 
 version="$(sed -n '/^name = "librocksdb-sys"/{n;s/.*+\(.*\)"/\1/p;}' Cargo.lock)"
 [ "$(uname)" = Linux ] && [ -z "${ROCKSDB_COMPILE:-}" ] || exit 1
 prefix="$(realpath -m "$1")/tools/rocksdb-$version"
-! grep -qsF "\"$prefix/" "$prefix/link.ld" || exit 0
+[ "$(readlink "$prefix/link/librocksdb.so")" != "$prefix/lib/librocksdb.so" ] || exit 0
 # The target directory has moved: what was built names the former place.
-[ ! -e "$prefix/link.ld" ] || rm -rf "$prefix" "$1"/debug/{build,.fingerprint}/librocksdb-sys-*
+[ ! -e "$prefix/check" ] || rm -rf "$prefix" "$1"/debug/{build,.fingerprint}/librocksdb-sys-*
 command -v micromamba >/dev/null || exit 1
 
 echo "Installing RocksDB $version of conda-forge in $prefix; ROCKSDB_COMPILE=1 compiles it instead."
@@ -27,4 +27,10 @@ done
 echo 'void *rocksdb_options_create(void); int main(void) { return !rocksdb_options_create(); }' |
     cc -x c - -x none -Wl,--no-as-needed,--allow-shlib-undefined -lgcc_s "${libraries[@]}" -o "$prefix/check"
 "$prefix/check"
-printf 'INPUT("%s" AS_NEEDED("%s"))\n' "${libraries[@]}" >"$prefix/link.ld"
+
+# The linker searches this directory, and so sees no other library of conda-forge. The build script of librocksdb-sys
+# uses the name `rocksdb` for its own archive, so the stand-in needs a second name.
+mkdir "$prefix/link"
+ln -s "${libraries[1]}" "$prefix/link/libstdc++.so"
+ln -s "${libraries[0]}" "$prefix/link/librocksdb_prebuilt.so"
+ln -s "${libraries[0]}" "$prefix/link/librocksdb.so"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs what is missing to build this repository where no password is needed (Debian, as root or
-# with passwordless sudo), names it elsewhere, and warns before a long build.
+# Installs what is missing to build this repository (on Debian, as scripts/debian.sh says), names it
+# elsewhere, and warns before a long build.
 set -euo pipefail
 source scripts/debian.sh
 
@@ -37,7 +37,7 @@ has_libclang() {
 
 # RocksDB is C++, and its Rust bindings are generated with libclang. The package clang has both.
 missing=()
-command -v c++ >/dev/null 2>&1 || missing+=("a C++ compiler")
+c++ --version >/dev/null 2>&1 || missing+=("a C++ compiler")
 has_libclang || missing+=("libclang (package clang or libclang-dev; clang-devel on Fedora)")
 
 if [ "${#missing[@]}" -gt 0 ]; then
@@ -54,7 +54,7 @@ version_of() {
     echo __clang_major__ __GNUC__ | "$1" -E -P -x c++ - 2>/dev/null | tail -n 1
 }
 for compiler in clang++ c++; do
-    # As scripts/unity/c++ chooses: clang++ is of no use without the headers of a C++ library.
+    # As scripts/accelerator/c++ chooses: clang++ is of no use without the headers of a C++ library.
     "$compiler" -x c++ -fsyntax-only -include string /dev/null 2>/dev/null || continue
     read -r clang gcc <<<"$(version_of "$compiler")"
     if { [ "$clang" = __clang_major__ ] && [ "$gcc" -lt 11 ]; } ||
@@ -66,13 +66,11 @@ for compiler in clang++ c++; do
     break
 done
 
-# With it the tests of raft-storage record system calls.
-if ! command -v strace >/dev/null 2>&1 && ! install_packages strace; then
-    echo "strace is missing: tests of power failures are skipped" >&2
-fi
-
 profile="${1:-debug}"
-if [ -z "${ROCKSDB_LIB_DIR:-}" ] && [ ! -e "$target_dir/$profile/build/rocksdb-objects" ] &&
-    { [ "$profile" = release ] || ! scripts/prebuilt_rocksdb.sh "$target_dir"; }; then
-    echo "The first build compiles RocksDB and takes some minutes; later ones reuse it (in $target_dir)."
+[ -z "${ROCKSDB_LIB_DIR:-}" ] && [ ! -e "$target_dir/$profile/build/rocksdb-objects" ] || exit 0
+# Cargo calls the compiler that CXX names, and not the accelerator.
+if [ "$profile" = debug ] && [ "${ACCELERATE:-}" != no ] && [ -z "${CXX:-}" ] && scripts/prebuilt_rocksdb.sh "$target_dir"; then
+    exit 0
 fi
+compgen -G "$target_dir/$profile/build/librocksdb-sys-*/out/librocksdb.a" >/dev/null ||
+    echo "The first build compiles RocksDB and takes some minutes; later ones reuse it (in $target_dir)."

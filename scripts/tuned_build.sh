@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the program that is installed and packaged (docs/internals/decisions/0001-build-profiles.md): tuned/raft-server in the
-# target directory, and raft-server-static beside it if the static libraries are installed.
+# target directory. With STATIC=yes, also raft-server-static beside it, if the static libraries are installed.
 #
 # usage: tuned_build.sh TARGET_DIR [OPTIMISATION...]
 #
@@ -8,10 +8,11 @@
 #   unit  one code generation unit for each crate
 #   pgo   profile-guided optimisation: builds an instrumented program, trains it, and builds again
 #
-# Each combination also keeps its program in a directory, such as tuned/with-lto-unit, so that they can be compared.
+# Without any, the program is compiled once and like the profile release. Each combination also keeps its program in a
+# directory, such as tuned/with-lto-unit, so that they can be compared.
 set -euo pipefail
 
-[ "$#" -ge 1 ] || { sed -n '2,11s/^# \{0,1\}//p' "$0" >&2 && exit 2; }
+[ "$#" -ge 1 ] || { sed -n '2,12s/^# \{0,1\}//p' "$0" >&2 && exit 2; }
 mkdir -p "$1/tuned"
 target_dir="$(realpath "$1")"
 shift
@@ -22,6 +23,8 @@ tuned="$target_dir/tuned"
 host="$(rustc -vV | sed -n 's/^host: //p')"
 llvm_major="$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')"
 built="$tuned/$host/tuned"
+cargo_home="${CARGO_HOME:-$HOME/.cargo}"
+standard_library="$(rustc --print sysroot)/lib/rustlib/src/rust"
 scratch="$(mktemp -d)"
 trap 'rm -rf "$scratch"' EXIT
 
@@ -46,9 +49,10 @@ main() {
     out="$tuned/with$lto$unit$pgo"
     [ -n "$lto$unit$pgo" ] || out="$tuned/plain"
 
-    # scripts/unity/c++ keeps the objects of RocksDB there. Those of the profile release have the same flags.
+    # scripts/accelerator/c++ keeps the objects of RocksDB there. Those of the profile release have the same flags.
     mkdir -p "$out" "$target_dir/release/build/rocksdb-objects" "$built/build"
     ln -sfn ../../../../release/build/rocksdb-objects "$built/build/rocksdb-objects"
+    hide_paths
     if [ -n "$pgo" ]; then
         build -Cprofile-generate
         cmp -s "$built/raft-server" "$out/instrumented" || train
@@ -56,18 +60,39 @@ main() {
     fi
     rm -f "$tuned"/raft-server{,-static}
     build_final "${flags[@]}"
+    refuse_paths "$out"/raft-server*
     ln "$out"/raft-server* "$tuned"
     echo "$tuned/raft-server is that of $out"
 }
 
+# Panic messages and logs name source files. Replaces the directories of this machine in those names.
+# The flags of rustc are in a file: if cargo sees them, it keeps only one of the two builds of `pgo`.
+hide_paths() {
+    local directory maps=("$PWD=." "$tuned=/target" "$standard_library=/rust")
+    "$cargo" fetch --locked --target "$host"
+    for directory in "$cargo_home"/registry/src/*; do maps+=("$directory=/crates"); done
+    printf -- '--remap-path-prefix=%s\n' "${maps[@]}" >"$tuned/paths"
+    # RocksDB is compiled with relative paths.
+    CFLAGS="${CFLAGS:-} $(printf -- '-ffile-prefix-map=%q ' "${maps[@]}")"
+    export CFLAGS CC_SHELL_ESCAPED_FLAGS=1
+}
+
+refuse_paths() {
+    local found
+    found="$(strings -a "$@" | grep -F -e "$PWD/raft-" -e "$tuned/" -e "$cargo_home/registry/" -e "$standard_library")" || return 0
+    head -n 10 <<<"$found" >&2
+    echo "the program contains paths of this machine (above). If it was built before, remove $tuned and build again" >&2
+    exit 1
+}
+
 # Takes a flag for rustc, or none. With --target, build scripts and macros do not get it, and are compiled once.
 build() (
-    local options=()
-    if [ "$#" = 1 ] && [ -n "${RUSTFLAGS+set}" ]; then
+    local options=() flags=("@$tuned/paths" "$@")
+    if [ -n "${RUSTFLAGS+set}" ]; then
         # Cargo ignores the flags of its configuration then.
-        export RUSTFLAGS="$RUSTFLAGS $1"
-    elif [ "$#" = 1 ]; then
-        options=(--config "target.'cfg(all())'.rustflags = ['$1']")
+        export RUSTFLAGS="$RUSTFLAGS ${flags[*]}"
+    else
+        options=(--config "target.'cfg(all())'.rustflags = [$(printf "'%s'," "${flags[@]}")]")
     fi
     CARGO_TARGET_DIR="$tuned" "$cargo" build --profile tuned --target "$host" --locked -p raft-server "${options[@]}"
 )
@@ -76,7 +101,7 @@ build() (
 build_final() {
     local -x PATH="$PATH" STATIC_PROGRAM="$out/raft-server-static"
     rm -f "$out/raft-server"
-    if echo 'int main(void) {}' | cc -x c - -static-pie -lstdc++ -o "$scratch/static" 2>/dev/null; then
+    if [ "${STATIC:-}" = yes ] && echo 'int main(void) {}' | cc -x c - -static-pie -lstdc++ -o "$scratch/static" 2>/dev/null; then
         PATH="$PWD/scripts/package/static:$PATH"
         build "$@"
         if [ "$built/raft-server" -nt "$STATIC_PROGRAM" ]; then

@@ -508,7 +508,7 @@ mod tests {
     #[test]
     fn indexes_and_filters_are_in_the_block_cache() {
         const KEYS: u64 = 100_000;
-        let directory = tempfile::tempdir().unwrap();
+        let directory = raft_server_fixtures::scratch::directory();
         let mut machine = open(directory.path());
         let id = |index| LogId::new(Term(1), LogIndex(index));
         for index in 1..=KEYS {
@@ -533,7 +533,7 @@ mod tests {
             rules.version = 77;
             rules
         };
-        let directory = tempfile::tempdir().unwrap();
+        let directory = raft_server_fixtures::scratch::directory();
         let mut machine = open(directory.path());
         let seed = 16;
         let mut rng = fastrand::Rng::with_seed(seed);

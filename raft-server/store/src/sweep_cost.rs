@@ -293,7 +293,7 @@ struct Filled {
 
 impl Filled {
     fn new() -> Self {
-        let mut filled = Self::open(tempfile::tempdir().unwrap());
+        let mut filled = Self::open(raft_server_fixtures::scratch::directory());
         filled.put(0..KEYS);
         filled.database().compact_versions(&[], None);
         filled

@@ -38,7 +38,7 @@ pub(crate) struct TestStore {
 
 impl TestStore {
     pub(crate) fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = raft_server_fixtures::scratch::directory();
         let machine = KvStateMachine::open(dir.path(), IDENTITY, &OPTIONS).unwrap();
         Self { machine, last: LogId::ORIGIN, dir }
     }
@@ -147,7 +147,7 @@ pub(crate) struct TestDatabase {
 
 impl TestDatabase {
     pub(crate) fn new() -> Self {
-        Self::open(tempfile::tempdir().unwrap())
+        Self::open(raft_server_fixtures::scratch::directory())
     }
 
     fn open(dir: TempDir) -> Self {

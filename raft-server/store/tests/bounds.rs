@@ -218,7 +218,7 @@ fn outcomes_do_not_depend_on_a_nodes_configuration() {
     one.run(reading(vec![first(1), first(10), counting(prefix("key/"))]));
     one.run(Op::Compact(Revision(2)));
 
-    let dir = tempfile::tempdir().unwrap();
+    let dir = raft_server_fixtures::scratch::directory();
     let options = KvOptions { block_cache_bytes: 8 << 20, write_buffer_bytes: 8 << 20 };
     let mut other = KvStateMachine::open(dir.path(), IDENTITY, &options).unwrap();
     let mut last = LogId::ORIGIN;

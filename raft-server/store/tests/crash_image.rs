@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::store::IDENTITY;
 
 pub(crate) fn take(store: &Path, options: &KvOptions) -> TempDir {
-    let image = tempfile::tempdir().unwrap();
+    let image = raft_server_fixtures::scratch::directory();
     let opens = || KvStateMachine::open(image.path(), IDENTITY, options).is_ok();
     crash_image::take(store, image.path(), opens);
     image

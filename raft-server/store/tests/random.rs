@@ -155,7 +155,7 @@ fn release_compacted(store: &mut Store) {
 }
 
 fn replay_in_one_batch(store: &Store, expected: &raft_server_protocol::commands::HashResult) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = raft_server_fixtures::scratch::directory();
     let options = KvOptions { write_buffer_bytes: 1 << 20, ..OPTIONS };
     let mut machine = KvStateMachine::open(dir.path(), IDENTITY, &options).unwrap();
     let mut last = LogId::ORIGIN;

@@ -24,7 +24,7 @@ struct Puts {
 
 impl Puts {
     fn new() -> Self {
-        Self { directory: tempfile::tempdir().unwrap() }
+        Self { directory: raft_server_fixtures::scratch::directory() }
     }
 }
 

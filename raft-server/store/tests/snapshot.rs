@@ -202,7 +202,7 @@ fn remainders_of_a_crash_are_removed_at_the_next_start() {
     assert!(names(store.dir.path()).contains(&"capture-1".to_owned()));
     // It is never dropped, so the store stays locked: the crash is that of a copy.
     let _ = Box::leak(source);
-    let crashed = tempfile::tempdir().unwrap();
+    let crashed = raft_server_fixtures::scratch::directory();
     store.close();
     copy(store.dir.path(), crashed.path());
     copy(&store.dir.path().join("db"), &crashed.path().join("db-1"));
@@ -380,7 +380,7 @@ fn summary_counts_what_a_state_contains() {
 /// The state of another cluster, of another entry or of a later release is refused with its reason.
 #[test]
 fn state_of_another_origin_is_refused_with_its_reason() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = raft_server_fixtures::scratch::directory();
     let others = [
         Identity { cluster: ClusterId(8), ..IDENTITY },
         Identity { group: GroupId(9), ..IDENTITY },
@@ -418,7 +418,7 @@ fn state_that_cannot_be_restored_is_known_by_its_beginning() {
     newer[b"raft-kv snapshot\n".len() + 3] = 9;
     assert!(refusal(at, &newer).contains("format 9"), "{}", refusal(at, &newer));
     assert!(refusal(LogId::ORIGIN, beginning).contains("ends at entry"));
-    let dir = tempfile::tempdir().unwrap();
+    let dir = raft_server_fixtures::scratch::directory();
     let other = Identity { cluster: ClusterId(8), ..IDENTITY };
     let machine = KvStateMachine::open(dir.path(), other, &OPTIONS).unwrap();
     let refused = machine.state_check().unwrap()(at, beginning).unwrap_err();
@@ -428,7 +428,7 @@ fn state_that_cannot_be_restored_is_known_by_its_beginning() {
 /// The state of another cluster can be the beginning of a new one.
 #[test]
 fn state_of_another_cluster_is_imported() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = raft_server_fixtures::scratch::directory();
     let other = Identity { cluster: ClusterId(8), ..IDENTITY };
     let mut source = KvStateMachine::open(dir.path(), other, &OPTIONS).unwrap();
     let first = LogId::new(Term(1), LogIndex(1));

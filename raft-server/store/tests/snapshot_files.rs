@@ -43,7 +43,7 @@ fn restored_database_shares_its_tables_with_the_snapshot_and_does_not_change_tha
     let (mut source, mut restored) = (filled(), Store::new());
     let format = source.machine().files_format().expect("RocksDB states its release");
     assert_eq!(restored.machine().files_format(), Some(format));
-    let directory = tempfile::tempdir().unwrap();
+    let directory = raft_server_fixtures::scratch::directory();
     let snapshots = FileSnapshotStore::open(directory.path(), IDENTITY).unwrap();
     let (mut captured, at) = (source.machine().capture_files().unwrap(), last(&source));
     let mut writer = snapshots.create(at, (LogIndex::ZERO, Membership::default())).unwrap();
@@ -72,7 +72,7 @@ fn files_of_another_cluster_or_entry_are_refused_by_their_beginning() {
     let check = source.machine().state_check().unwrap();
     check(at, beginning).unwrap();
     check(LogId::new(at.term, at.index.next()), beginning).unwrap_err();
-    let directory = tempfile::tempdir().unwrap();
+    let directory = raft_server_fixtures::scratch::directory();
     let identity = Identity { cluster: ClusterId(0xbad), ..IDENTITY };
     let other = KvStateMachine::open(directory.path(), identity, &OPTIONS).unwrap();
     other.state_check().unwrap()(at, beginning).unwrap_err();
@@ -81,7 +81,7 @@ fn files_of_another_cluster_or_entry_are_refused_by_their_beginning() {
 #[test]
 fn files_that_are_not_those_of_their_label_do_not_replace_the_state() {
     let (mut source, mut store) = (filled(), Store::new());
-    let directory = tempfile::tempdir().unwrap();
+    let directory = raft_server_fixtures::scratch::directory();
     let earlier = directory.path().join("earlier");
     file_set::restore(&mut files(&mut source), &earlier).unwrap();
     source.run(put("later", "1"));

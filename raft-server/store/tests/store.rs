@@ -37,7 +37,7 @@ impl Store {
     }
 
     pub(crate) fn with_options(options: KvOptions) -> Self {
-        let dir = tempfile::tempdir().unwrap();
+        let dir = raft_server_fixtures::scratch::directory();
         let machine = KvStateMachine::open(dir.path(), IDENTITY, &options).unwrap();
         Self { machine: Some(machine), dir, log: Vec::new(), options }
     }

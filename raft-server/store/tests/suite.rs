@@ -98,7 +98,7 @@ struct Stores {
 
 impl Stores {
     fn new(options: KvOptions) -> Self {
-        Self { directory: tempfile::tempdir().unwrap(), options }
+        Self { directory: raft_server_fixtures::scratch::directory(), options }
     }
 }
 

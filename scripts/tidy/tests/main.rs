@@ -7,6 +7,8 @@ mod dependency_lines;
 mod documents;
 mod log_targets;
 mod packages;
+#[cfg(target_os = "linux")]
+mod scripts;
 mod skips;
 mod sources;
 mod words;

@@ -121,7 +121,7 @@ mod tests {
     /// A node may run an earlier release again for some time.
     #[test]
     fn sessions_that_an_earlier_release_has_written_are_indexed() {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = raft_server_fixtures::scratch::directory();
         let identity = Identity {
             cluster: ClusterId(1),
             group: GroupId(0),

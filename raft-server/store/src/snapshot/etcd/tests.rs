@@ -102,7 +102,7 @@ fn exported(reader: &KvReader) -> Vec<u8> {
 }
 
 fn converted(file: &[u8]) -> Result<ImportedState, EtcdSnapshotError> {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = raft_server_fixtures::scratch::directory();
     let path = directory.path().join("snapshot");
     std::fs::write(&path, file).unwrap();
     EtcdSnapshot::open(&path, drop)?.convert(directory.path(), drop)
@@ -197,7 +197,7 @@ type Bucket = (&'static str, Vec<(Vec<u8>, Vec<u8>)>);
 
 /// A database without a hash.
 fn database(buckets: Vec<Bucket>) -> Vec<u8> {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = raft_server_fixtures::scratch::directory();
     let path = directory.path().join("db");
     let mut writer = BoltWriter::new(ScratchFile::create(path.clone(), 0).unwrap()).unwrap();
     for (name, records) in buckets {

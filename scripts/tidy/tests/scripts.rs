@@ -1,0 +1,111 @@
+//! The scripts behind `make`, with stand-ins for the programs that they call.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::process::{Command, Output, Stdio};
+
+use tempfile::TempDir;
+use tidy::root;
+
+const EXAMPLES_PASS: &str = "echo 'test result: ok. 2 passed; 0 failed; 0 ignored'";
+
+#[test]
+fn test_runner_adds_up_both_reports() {
+    let output = run_tests(&report(3, 0), EXAMPLES_PASS, "");
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(output.stdout, b"\n5 passed, 0 failed, 0 skipped\n");
+    assert!(run_tests(&report(0, 0), EXAMPLES_PASS, "only_an_example").status.success());
+}
+
+#[test]
+fn test_runner_fails_unless_tests_have_run_and_passed() {
+    let cases = [
+        ("no report", "true".to_owned(), EXAMPLES_PASS, ""),
+        ("no test", report(0, 0), EXAMPLES_PASS, ""),
+        ("no example", report(3, 0), "true", ""),
+        ("no match", report(0, 0), "true", "word"),
+        ("a failure in the report", report(3, 1), EXAMPLES_PASS, ""),
+        ("a failure in the exit code", report(3, 0) + "; false", EXAMPLES_PASS, ""),
+        ("an example fails", report(3, 0), "false", "word"),
+    ];
+    for (case, nextest, examples, filter) in cases {
+        let output = run_tests(&nextest, examples, filter);
+        assert_eq!(output.status.code(), Some(1), "{case}: {output:?}");
+    }
+}
+
+#[test]
+fn on_a_terminal_packages_are_installed_only_with_permission() {
+    // `script` runs a command on a terminal, and types its own input.
+    let typing = |answer| format!("echo {answer} | script -qec '{INSTALL}' /dev/null");
+    assert!(installs(&typing("y")));
+    assert!(!installs(&typing("n")));
+    assert!(!installs(&typing("")));
+    assert!(installs(&format!("export INSTALL_PACKAGES=yes; {}", typing("n"))));
+}
+
+#[test]
+fn without_a_terminal_packages_are_installed_unless_that_is_refused() {
+    assert!(installs(INSTALL));
+    assert!(!installs(&format!("INSTALL_PACKAGES=no {INSTALL}")));
+}
+
+const INSTALL: &str = r#"bash -c "source scripts/debian.sh; install_packages clang""#;
+
+fn installs(command: &str) -> bool {
+    let machine = Machine::with(&[
+        ("apt-get", r#"[ "$1" != install ] || touch "$MACHINE/installed""#),
+        ("sudo", r#"[ "$1" = -n ] || "$@""#),
+    ]);
+    let output = machine.run(command);
+    let is_installed = machine.0.path().join("installed").exists();
+    assert_eq!(output.status.success(), is_installed, "{output:?}");
+    is_installed
+}
+
+/// A command that writes the report of cargo-nextest.
+fn report(tests: u32, failures: u32) -> String {
+    format!(
+        r#"mkdir "$MACHINE/test-logs/default"
+        echo '<testsuites name="x" tests="{tests}" failures="{failures}">' >"$MACHINE/test-logs/default/junit.xml""#
+    )
+}
+
+/// Runs the runner with a cargo that answers with these commands.
+fn run_tests(nextest: &str, examples: &str, filter: &str) -> Output {
+    let cargo = format!("case \"$*\" in nextest*) {nextest} ;; *--doc*) {examples} ;; esac");
+    let programs = [("cargo", cargo.as_str()), ("cargo-nextest", "echo 1.0.0"), ("strace", "")];
+    Machine::with(&programs).run(&format!(r#"scripts/test.sh "$MACHINE" '' '{filter}'"#))
+}
+
+/// A directory of shell scripts that come first in `PATH`. Commands find it in `MACHINE`.
+struct Machine(TempDir);
+
+impl Machine {
+    fn with(programs: &[(&str, &str)]) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        for (name, text) in programs {
+            // Another process writes it: a file that this one has open cannot be run while a thread forks.
+            let path = directory.path().join(name);
+            let write = r##"printf '#!/bin/sh\n%s\n' "$1" >"$0""##;
+            assert!(
+                Command::new("sh")
+                    .args(["-c", write])
+                    .arg(&path)
+                    .arg(text)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+            fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        Self(directory)
+    }
+
+    fn run(&self, command: &str) -> Output {
+        let mut shell = Command::new("bash");
+        shell.args(["-c", command]).current_dir(root()).stdin(Stdio::null()).env_clear();
+        shell.env("MACHINE", self.0.path());
+        shell.env("PATH", format!("{}:/usr/bin:/bin", self.0.path().display())).output().unwrap()
+    }
+}
