@@ -4,8 +4,7 @@
 # crates. Each package of a release loses its library, and depends on that of this checkout instead.
 set -euo pipefail
 
-# Each release: its version, its commit, and its recording in raft-server/tests/recorded.
-releases=("0.1.0 8f323cd 0.1.0" "0.1.1 11a992f format-4" "0.1.2 beee87c 0.1.2")
+mapfile -t releases < <(grep -v '^#' scripts/releases.txt)
 # What the code of a release has written after its commit, and the start of the digest of all of it.
 later_recordings=(raft-server/tests/recorded/0.1.2-final raft-testkit/tests/replay/altered-core.recording)
 later_digest=5ae0d3f7b7ae68b584276e3cc7bfeec4

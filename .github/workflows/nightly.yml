@@ -1,0 +1,46 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  trial:
+    name: ${{ matrix.command }}
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1.95-bookworm
+      options: --privileged --shm-size 4g
+    timeout-minutes: 150
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - make advisories
+          - make acceptance
+          - make crashloop
+          - make fuzz MINUTES=30
+          - make swarm SEEDS=20000
+          - make packages book
+          # Without the accelerator, as plain cargo builds it.
+          - make test ACCELERATE=no
+    env:
+      CARGO_TARGET_DIR: /target
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: ./.github/prepare
+      - run: ${{ matrix.command }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ strategy.job-index }}
+          path: |
+            /target/acceptance
+            /target/fuzz/failures
+            /target/test-logs
