@@ -45,6 +45,27 @@ fn slug(heading: &str) -> String {
     kept.map(|char| if char == ' ' { '-' } else { char }).collect()
 }
 
+/// The book's table of contents is made from these lists too.
+#[test]
+fn every_page_of_the_manual_is_in_an_index() {
+    let pages = documents();
+    let is_listed_in = |index: &SourceFile, page: &str| {
+        let directory = index.path.trim_end_matches("README.md");
+        page.strip_prefix(directory).is_some_and(|link| index.text.contains(&format!("]({link})")))
+    };
+    let indexes: Vec<_> = pages
+        .iter()
+        .filter(|page| page.path.starts_with("docs/") && page.path.ends_with("/README.md"))
+        .collect();
+    let violations: Vec<_> = pages
+        .iter()
+        .map(|page| page.path.clone())
+        .filter(|page| page.starts_with("docs/") && page != "docs/README.md")
+        .filter(|page| !indexes.iter().any(|index| is_listed_in(index, page)))
+        .collect();
+    report("pages that no index lists", &violations);
+}
+
 #[test]
 fn paths_in_documents_exist() {
     let top: Vec<String> = std::fs::read_dir(root())
