@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Provokes the fault of each runbook, and runs the commands of docs/operating/runbooks.md as they are written.
+"""Provokes the fault of each runbook, and runs its commands in docs/operating as they are written.
 
 usage: runbooks.py PATH_OF_RAFT_SERVER PATH_OF_RELEASE_0_1_0 [RUNBOOK...]
 
@@ -17,6 +17,7 @@ import threading
 sys.dont_write_bytecode = True
 from machines import DATA, DISK_MIB, FAULTS, MIB, REPOSITORY, Cluster, Failure, Machine, run
 
+PAGES = ("runbooks.md", "upgrades.md")
 KEYS = 20
 EXAMPLE_REVISION = " 1000"
 EXAMPLE_INCARNATION = " 243812345678"
@@ -24,12 +25,13 @@ ETCD_PORT = 'listen_etcd = "127.0.0.1:2379"\netcd_security = "plain"\n'
 
 
 def read_page():
-    """The blocks of commands under each heading, with their machines."""
+    """The blocks of commands of each runbook, with their machines. A section that names no machine is no runbook."""
     page = {}
-    for section in (REPOSITORY / "docs" / "operating" / "runbooks.md").read_text().split("\n## ")[1:]:
+    texts = [(REPOSITORY / "docs" / "operating" / name).read_text() for name in PAGES]
+    for section in [section for text in texts for section in text.split("\n## ")[1:]]:
         title = section.splitlines()[0]
         blocks = [textwrap.dedent(block) for block in re.findall(r"```sh\n(.*?) *```", section, re.DOTALL)]
-        if title != "Testing this page":
+        if any(block.startswith("# on ") for block in blocks):
             page[title] = [block.split("\n", 1) for block in blocks]
     return page
 
@@ -248,7 +250,7 @@ def sizing(book):
 RUNBOOKS = {
     node_down: ["Node down"], full_disk: ["Full disk"], lost_disk: ["Lost disk"], lost_quorum: ["Lost quorum"],
     expired_certificate: ["Expired certificate"], slow_node: ["Slow node"], moving: ["Moving to other machines"],
-    upgrade: ["Upgrade", "Way back"], sizing: ["Sizing"], corrupt_store: ["Corrupt store", "Lost disk"],
+    upgrade: ["Upgrade", "Downgrade"], sizing: ["Sizing"], corrupt_store: ["Corrupt store", "Lost disk"],
 }
 
 
