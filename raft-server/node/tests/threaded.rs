@@ -67,11 +67,13 @@ impl Ports {
     }
 }
 
-/// Starts a node, and waits until it leads and serves reads.
+/// Starts a node, and waits until it leads and has committed the identity of its history. It then writes nothing by
+/// itself, so that a fault hits the write of the test.
 pub(crate) async fn leader(builder: NodeBuilder) -> NodeHandle {
     let node = builder.start().await.expect("it starts");
     node.campaign().await;
     within(node.leading()).await.expect("it leads");
+    within(node.history().wait_for(|history| history.id.is_some())).await.expect("it runs");
     node
 }
 
