@@ -25,6 +25,8 @@ check_macos() {
     for library in mimalloc "ring_core_$(sed -n '/^name = "ring"/{n;s/.*"\(.*\)"/\1/;y/./_/;p;}' Cargo.lock)_" bzip2 z; do
         options+=(--config "target.$macos.$library.rustc-cfg=[]")
     done
+    # The header of RocksDB's C interface needs only those of the compiler.
+    export "BINDGEN_EXTRA_CLANG_ARGS_${macos//-/_}=-ffreestanding"
     cargo check --locked --lib --all-features --target "$macos" "${options[@]}" "${libraries[@]/#/--package=}"
 }
 
