@@ -22,7 +22,7 @@ pub(super) fn version() -> String {
 
 /// What `--help` prints.
 pub(super) fn help() -> String {
-    let mut text = "raft-server in the place of etcd. It takes etcd's flags, their variables ETCD_*, or --config-file,\n\
+    let mut text = "Runs raft-server as a replacement for etcd. It accepts etcd's flags, ETCD_* variables or --config-file,\n\
                     and translates them into the settings that `raft-server config reference` describes."
         .to_owned();
     for (heading, flags) in GROUPS {
@@ -71,7 +71,7 @@ mod tests {
         let mut text = written.split("\n### ").next().unwrap().to_owned();
         for (heading, flags) in GROUPS {
             text += &format!(
-                "\n### {heading}\n\n| flag | here | setting or reason |\n| --- | --- | --- |\n"
+                "\n### {heading}\n\n| flag | support | setting or reason |\n| --- | --- | --- |\n"
             );
             for flag in *flags {
                 let (treatment, detail) = treatment(flag);

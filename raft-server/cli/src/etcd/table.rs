@@ -10,30 +10,30 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
     ("Member", &[
         flag("name", Text, Honoured("`etcd_name`; default `default`")),
         flag("data-dir", Text, Honoured("`data_dir`; default `NAME.etcd`")),
-        flag("config-file", Text, Honoured("the YAML file that replaces all other flags and variables")),
-        flag("version", Switch, Honoured("prints the version of etcd's API, and that of this program")),
-        flag("listen-peer-urls", Text, Honoured("`listen_peer`, for UDP and TCP; `0.0.0.0` includes IPv6. Of several URLs one is bound: the advertised one, or else the first that is not on loopback. No unix sockets")),
+        flag("config-file", Text, Honoured("a YAML file that replaces all other flags and `ETCD_*` variables")),
+        flag("version", Switch, Honoured("prints the etcd API version and this program's version")),
+        flag("listen-peer-urls", Text, Honoured("`listen_peer`, for UDP and TCP; `0.0.0.0` also listens on IPv6. The node binds only one URL: the advertised URL, or else the first URL that is not on loopback. Unix sockets are not supported")),
         flag("listen-client-urls", Text, Honoured("`etcd_listen_urls`")),
-        flag("listen-client-http-urls", Text, Honoured("further `etcd_listen_urls`; each URL serves both gRPC and HTTP")),
+        flag("listen-client-http-urls", Text, Honoured("added to `etcd_listen_urls`; every URL serves both gRPC and HTTP")),
         flag("advertise-client-urls", Text, Honoured("`etcd_url`")),
         flag("heartbeat-interval", Number, Honoured("`heartbeat_interval`; default 100 ms")),
         flag("election-timeout", Number, Honoured("`election_timeout`; default 1000 ms")),
         flag("pre-vote", Switch, Setting("pre_vote")),
-        flag("initial-election-tick-advance", Switch, NoEffect("the first election timeout is as long as later ones")),
+        flag("initial-election-tick-advance", Switch, NoEffect("the first election timeout is never shortened")),
         flag("raft-read-timeout", Time, NoEffect(PEER_TIMERS)),
         flag("raft-write-timeout", Time, NoEffect(PEER_TIMERS)),
         flag("socket-reuse-port", Switch, NoEffect("ports are not shared with other processes")),
         flag("socket-reuse-address", Switch, NoEffect("a port can always be bound again after a restart")),
     ]),
     ("Cluster", &[
-        flag("initial-advertise-peer-urls", Text, Honoured("the address of this member at its first start, and `etcd_peer_url`")),
-        flag("initial-cluster", Text, Honoured("`members`, `node_id` and `cluster_id` at the first start")),
-        flag("initial-cluster-state", Text, Honoured("`new` is `bootstrap`, unless the cluster runs already; with `existing` the node asks the other members for its id")),
-        flag("initial-cluster-token", Text, Honoured("a part of `cluster_id`, and `cluster_token`")),
-        flag("strict-reconfig-check", Switch, NoEffect("a removal that would cost the quorum is always refused")),
+        flag("initial-advertise-peer-urls", Text, Honoured("`etcd_peer_url`, and this member's peer address at its first start")),
+        flag("initial-cluster", Text, Honoured("determines `members`, `node_id` and `cluster_id` at the first start")),
+        flag("initial-cluster-state", Text, Honoured("`new` sets `bootstrap`, unless the cluster is already running; with `existing` the node asks the other members for its id")),
+        flag("initial-cluster-token", Text, Honoured("`cluster_token`; it is also hashed into `cluster_id`")),
+        flag("strict-reconfig-check", Switch, NoEffect("a removal that would cause quorum loss is always refused")),
         flag("force-new-cluster", Switch, Refused(&["false"], "run `raft-server recover` on the data directory, and start without the flag")),
-        flag("max-learners", Number, NoEffect("learners count only for the limit on all members")).or("experimental-max-learners"),
-        flag("downgrade-check-time", Time, NoEffect("Downgrade is not served")).or("experimental-downgrade-check-time"),
+        flag("max-learners", Number, NoEffect("only the total number of members is limited")).or("experimental-max-learners"),
+        flag("downgrade-check-time", Time, NoEffect("the Downgrade API is not supported")).or("experimental-downgrade-check-time"),
         flag("discovery", Text, Honoured(DISCOVERY)),
         flag("discovery-srv", Text, Honoured(DISCOVERY)),
         flag("discovery-endpoints", Text, Honoured(DISCOVERY)),
@@ -53,49 +53,49 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
         flag("discovery-user", Text, NoEffect(NO_DISCOVERY)),
         flag("discovery-password", Text, NoEffect(NO_DISCOVERY)),
     ]),
-    ("Security of clients", &[
+    ("Client security", &[
         flag("cert-file", Text, Honoured("`etcd_tls_certificate`")),
         flag("key-file", Text, Honoured("`etcd_tls_key`")),
-        flag("trusted-ca-file", Text, Honoured("`etcd_tls_ca`; at URLs with TLS, clients then need a certificate")),
-        flag("client-cert-auth", Switch, Honoured("the common name of a certificate is its user. Refused without `--trusted-ca-file`")),
+        flag("trusted-ca-file", Text, Honoured("`etcd_tls_ca`; clients then need a certificate on every TLS URL")),
+        flag("client-cert-auth", Switch, Honoured("uses the client certificate's common name as the user name. Refused without `--trusted-ca-file`")),
         flag("client-crl-file", Text, Honoured("`etcd_tls_crl`. Refused without `--trusted-ca-file`")),
         flag("client-cert-allowed-hostname", Text, Honoured("`client_allowed_hostname`. Refused without `--trusted-ca-file`")),
-        flag("auto-tls", Switch, Honoured("without `--cert-file`, a self-signed certificate in `fixtures/client` of the data directory. A start replaces one that expires soon, or that etcd has written")),
-        flag("self-signed-cert-validity", Number, Honoured("the years for which that certificate is valid")),
+        flag("auto-tls", Switch, Honoured("without `--cert-file`, creates a self-signed certificate in `fixtures/client` in the data directory. At startup the node replaces the certificate if it expires soon, or if etcd wrote it")),
+        flag("self-signed-cert-validity", Number, Honoured("the validity of the `--auto-tls` certificate, in years")),
         flag("cipher-suites", Text, Honoured("`etcd_cipher_suites`")),
         flag("tls-min-version", Text, Setting("etcd_tls_version_min")),
         flag("tls-max-version", Text, Setting("etcd_tls_version_max")),
         flag("auth-token", Text, Setting("auth_token")),
         flag("auth-token-ttl", Number, Honoured("`etcd_token_idle_time`")),
-        flag("bcrypt-cost", Number, Refused(&["10"], "passwords are hashed with the cost 10")),
-        flag("cors", Text, NoEffect("requests of web pages are never served")),
-        flag("host-whitelist", Text, Refused(&["*"], "the header `Host` is checked on loopback only, against the names of the node")),
-        flag("enable-grpc-gateway", Switch, Refused(&["true"], "every client URL serves JSON, with the same rights as gRPC")),
+        flag("bcrypt-cost", Number, Refused(&["10"], "passwords are always hashed with cost 10")),
+        flag("cors", Text, NoEffect("requests from web pages are always refused")),
+        flag("host-whitelist", Text, Refused(&["*"], "the `Host` header is checked only on loopback, against the node's own names")),
+        flag("enable-grpc-gateway", Switch, Refused(&["true"], "every client URL serves JSON, with the same access control as gRPC")),
         flag("client-cert-file", Text, NoEffect(NO_GATEWAY)),
         flag("client-key-file", Text, NoEffect(NO_GATEWAY)),
     ]),
-    ("Security of peers", &[
+    ("Peer security", &[
         flag("peer-cert-file", Text, Honoured("`tls_certificate`")),
         flag("peer-key-file", Text, Honoured("`tls_key`")),
         flag("peer-trusted-ca-file", Text, Honoured("`tls_ca`, with `peer_identity = \"address\"`. Required with `--peer-cert-file`")),
-        flag("peer-client-cert-auth", Switch, Honoured("implied by `--peer-trusted-ca-file`, and refused without it")),
+        flag("peer-client-cert-auth", Switch, Honoured("always on with `--peer-trusted-ca-file`, and refused without that flag")),
         flag("peer-crl-file", Text, Honoured("`tls_crl`. Refused without `--peer-trusted-ca-file`")),
         flag("peer-cert-allowed-cn", Text, Honoured("`peer_allowed_cn`. Refused without `--peer-trusted-ca-file`")),
         flag("peer-cert-allowed-hostname", Text, Honoured("`peer_allowed_hostname`. Refused without `--peer-trusted-ca-file`")),
-        flag("peer-auto-tls", Switch, Honoured("without `--peer-cert-file`, `peer_identity = \"none\"`: encrypted, and not authenticated")),
-        flag("peer-client-cert-file", Text, Honoured("refused unless it is `--peer-cert-file`: a node has one certificate for its peers")),
-        flag("peer-client-key-file", Text, Honoured("refused unless it is `--peer-key-file`")),
+        flag("peer-auto-tls", Switch, Honoured("without `--peer-cert-file`, sets `peer_identity = \"none\"`: peer traffic is encrypted, but not authenticated")),
+        flag("peer-client-cert-file", Text, Honoured("refused unless equal to `--peer-cert-file`: a node uses one certificate for all peer connections")),
+        flag("peer-client-key-file", Text, Honoured("refused unless equal to `--peer-key-file`: a node uses one key for all peer connections")),
         flag("peer-skip-client-san-verification", Switch, Honoured("`peer_check_source = false`")).or("experimental-peer-skip-client-san-verification"),
     ]),
     ("Storage", &[
         flag("auto-compaction-mode", Text, Honoured("`auto_compaction_mode`")),
         flag("auto-compaction-retention", Text, Honoured("`auto_compaction_retention`")),
-        flag("quota-backend-bytes", Number, Honoured("`quota_bytes`. Without a positive value there is no quota, where etcd has one of 2 GiB")),
+        flag("quota-backend-bytes", Number, Honoured("`quota_bytes`. Without a positive value there is no quota, whereas etcd defaults to 2 GiB")),
         flag("snapshot-catchup-entries", Number, Setting("compaction_kept_entries")).or("experimental-snapshot-catchup-entries"),
         flag("corrupt-check-time", Time, Honoured("`corruption_check_interval`")).or("experimental-corrupt-check-time"),
         flag("compact-hash-check-time", Time, Honoured("the interval of `CompactHashCheck`; default 1m")).or("experimental-compact-hash-check-time"),
-        flag("unsafe-no-fsync", Switch, NoEffect("every write is synced")),
-        flag("wal-dir", Text, NoEffect("the log is in the data directory")),
+        flag("unsafe-no-fsync", Switch, NoEffect("every write is fsynced")),
+        flag("wal-dir", Text, NoEffect("the Raft log is always in the data directory")),
         flag("snapshot-count", Number, NoEffect(LOG)),
         flag("max-snapshots", Number, NoEffect(LOG)),
         flag("max-wals", Number, NoEffect(LOG)),
@@ -108,29 +108,29 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
         flag("compaction-sleep-interval", Time, NoEffect(SWEEP)).or("experimental-compaction-sleep-interval"),
     ]),
     ("Requests", &[
-        flag("max-request-bytes", Number, Honoured("`etcd_request_bytes_max`; more than 15 MiB counts as that, and is logged")),
-        flag("max-txn-ops", Number, Honoured("`etcd_txn_operations_max`; more than 65,536 counts as that, and is logged")),
+        flag("max-request-bytes", Number, Honoured("`etcd_request_bytes_max`; a value above 15 MiB is reduced to 15 MiB, and logged")),
+        flag("max-txn-ops", Number, Honoured("`etcd_txn_operations_max`; a value above 65,536 is reduced to 65,536, and logged")),
         flag("watch-progress-notify-interval", Time, Honoured("`etcd_progress_interval`")).or("experimental-watch-progress-notify-interval"),
-        flag("max-concurrent-streams", Number, Honoured("a connection has at most 16,384 streams; a lower value is refused")),
+        flag("max-concurrent-streams", Number, Honoured("refused if below 16,384: a connection may always have 16,384 streams")),
         flag("grpc-keepalive-min-time", Time, NoEffect("clients may ping at any rate")),
         flag("grpc-keepalive-interval", Time, NoEffect(PINGS)),
         flag("grpc-keepalive-timeout", Time, NoEffect(PINGS)),
-        flag("experimental-wait-cluster-ready-timeout", Time, NoEffect("the ports open without a quorum")),
+        flag("experimental-wait-cluster-ready-timeout", Time, NoEffect("the node opens its ports without waiting for a quorum")),
     ]),
-    ("Log and metrics", &[
-        flag("listen-metrics-urls", Text, Honoured("`listen_http`, which also serves `/status`. Only `http://` URLs")),
-        flag("log-level", Text, Honoured("`log_level`; `panic` and `fatal` are `error`")),
+    ("Logging and metrics", &[
+        flag("listen-metrics-urls", Text, Honoured("`listen_http`, which also serves `/v1/status`, `/dashboard` and `/v1/overview`, without authentication. Only `http://` URLs are accepted")),
+        flag("log-level", Text, Honoured("`log_level`; `panic` and `fatal` map to `error`")),
         flag("debug", Switch, Honoured("`log_level = \"debug\"`")),
-        flag("log-format", Text, Honoured("`log_format`; default `json`, with other fields than etcd's")),
+        flag("log-format", Text, Honoured("`log_format`; default `json`. The JSON fields differ from etcd's")),
         flag("warning-unary-request-duration", Time, Honoured("`slow_request_time`; default 300ms")).or("experimental-warning-unary-request-duration"),
-        flag("warning-apply-duration", Time, NoEffect("the line about a slow request names its stages")).or("experimental-warning-apply-duration"),
+        flag("warning-apply-duration", Time, NoEffect("the log line for a slow request shows the time of each stage")).or("experimental-warning-apply-duration"),
         flag("logger", Text, NoEffect(STDERR)),
         flag("log-outputs", Text, NoEffect(STDERR)).or("log-output"),
-        flag("log-package-levels", Text, NoEffect("it names packages of etcd")),
+        flag("log-package-levels", Text, NoEffect("it refers to etcd's Go packages")),
         flag("enable-log-rotation", Switch, NoEffect(STDERR)),
         flag("log-rotation-config-json", Text, NoEffect(STDERR)),
         flag("metrics", Text, NoEffect("all metrics are always served")),
-        flag("enable-pprof", Switch, NoEffect("there are no profiles of Go")),
+        flag("enable-pprof", Switch, NoEffect("pprof profiles only Go programs")),
         flag("enable-distributed-tracing", Switch, NoEffect(TRACES)).or("experimental-enable-distributed-tracing"),
         flag("distributed-tracing-address", Text, NoEffect(TRACES)).or("experimental-distributed-tracing-address"),
         flag("distributed-tracing-service-name", Text, NoEffect(TRACES)).or("experimental-distributed-tracing-service-name"),
@@ -138,7 +138,7 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
         flag("distributed-tracing-sampling-rate", Number, NoEffect(TRACES)).or("experimental-distributed-tracing-sampling-rate"),
     ]),
     ("Feature gates", &[
-        flag("feature-gates", Text, Honoured("a list of `GATE=true` and `GATE=false`, with the gates below")),
+        flag("feature-gates", Text, Honoured("a comma-separated list of `GATE=true` or `GATE=false`, for the gates below")),
         flag("InitialCorruptCheck", Gate, Setting("corruption_check_at_start")).or("experimental-initial-corrupt-check"),
         flag("CompactHashCheck", Gate, Honoured("`corruption_check_interval`, unless `--corrupt-check-time` is shorter")).or("experimental-compact-hash-check-enabled"),
         flag("LeaseCheckpoint", Gate, NoEffect(LEASES)).or("experimental-enable-lease-checkpoint"),
@@ -148,14 +148,14 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
         flag("SetMemberLocalAddr", Gate, NoEffect("a node dials from the address of `--listen-peer-urls`")),
         flag("FastLeaseKeepAlive", Gate, NoEffect(INTERNAL)),
         flag("PriorityRequest", Gate, NoEffect(INTERNAL)),
-        flag("AllAlpha", Gate, Refused(&["false"], "name the gates one by one")),
+        flag("AllAlpha", Gate, Refused(&["false"], "enable each gate by name")),
         flag("AllBeta", Gate, NoEffect(INTERNAL)),
     ]),
-    ("Version 2 of the API", &[
+    ("v2 API and obsolete flags", &[
         flag("enable-v2", Switch, NoEffect(V2)),
         flag("v2-deprecation", Text, NoEffect(V2)),
         flag("experimental-enable-v2v3", Text, NoEffect(V2)),
-        flag("proxy", Text, Refused(&["off"], "this program is no proxy")),
+        flag("proxy", Text, Refused(&["off"], "proxy mode is not supported")),
         flag("proxy-failure-wait", Number, NoEffect(V2)),
         flag("proxy-refresh-interval", Number, NoEffect(V2)),
         flag("proxy-dial-timeout", Number, NoEffect(V2)),
@@ -186,16 +186,16 @@ const fn obsolete(name: &'static str) -> Flag {
     flag(name, Obsolete, NoEffect("etcd ignores it too"))
 }
 
-const BOLT: &str = "it tunes bbolt, and the store is not bbolt";
-const DISCOVERY: &str = "refused at a first start: list the members in `--initial-cluster`";
-const INTERNAL: &str = "it selects code inside etcd";
-const LEASES: &str = "a new leader gives each lease its whole TTL again";
-const LOG: &str = "the log is shortened as the store becomes durable";
+const BOLT: &str = "the store does not use bbolt";
+const DISCOVERY: &str = "refused at the first start: list the members in `--initial-cluster`";
+const INTERNAL: &str = "it concerns etcd's internals";
+const LEASES: &str = "a new leader gives every lease its full TTL again";
+const LOG: &str = "the Raft log is compacted as the store is flushed to disk";
 const NO_DISCOVERY: &str = "no discovery service is contacted";
 const NO_GATEWAY: &str = "a node does not connect to its own client URLs";
-const PEER_TIMERS: &str = "connections between peers have timers of their own";
+const PEER_TIMERS: &str = "peer connections use their own timeouts";
 const PINGS: &str = "an idle connection is probed every 30 seconds";
 const STDERR: &str = "the log is written to stderr";
-const SWEEP: &str = "a compaction runs beside the writes";
-const TRACES: &str = "traces are sent over HTTP, to `RAFT_SERVER_TRACE_ENDPOINT`";
-const V2: &str = "version 2 of the API is not served";
+const SWEEP: &str = "compaction runs in the background, without blocking writes";
+const TRACES: &str = "set `RAFT_SERVER_TRACE_ENDPOINT` to export traces over HTTP";
+const V2: &str = "the v2 API is not supported";

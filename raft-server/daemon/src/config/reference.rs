@@ -6,24 +6,55 @@ use super::setting::{DefaultValue, Group, Setting};
 use super::settings::groups;
 
 const INTRODUCTION: &str = "\
-# Configuration
+# Configuration reference
 
-The settings of `raft-server serve` and `raft-server check`. Each is a key of the configuration
-file (TOML), a flag and an environment variable. A flag overrides the variable, which overrides the
-file, which overrides the default. Paths in the file are relative to the directory of the file.
-`--config` or `RAFT_SERVER_CONFIG` names the file.
-
-Some settings can be changed for the whole cluster while it runs: `raft-server settings` shows and
-changes them. The value of the cluster then replaces that of each node.
-
+This page lists every setting of `raft-server serve`. `raft-server config reference` prints it, and
 `raft-server check --config node.toml` validates a configuration and the files that it names.
-`raft-server config reference` prints this document, and a test compares the two.
+";
+
+const SYNTAX: &str = "
+## Files, flags and variables
+
+Each setting is a key in the TOML configuration file, a flag, and an environment variable. A flag
+overrides the variable, and the variable overrides the file. Name the file with `--config` or
+`RAFT_SERVER_CONFIG`. Relative paths in the file start from the file's directory.
+
+Some settings can also be set cluster-wide at run time, with `raft-server settings`. A cluster-wide
+value overrides each node's own value.
+
+## Durations and sizes
+
+A duration is a number with a unit, or a sum of such parts: `300ms`, `1.5h`, `90min`, `1h30m`, `1d`.
+The units are `ns`, `us`, `ms`, `s`, `m` or `min`, `h` and `d` (24 hours). Every setting, variable
+and flag that takes a duration accepts these forms. Zero needs no unit. Any other number without a
+unit is refused, except in these places:
+
+| where | a number without a unit means |
+| --- | --- |
+| `lease grant`, `--timeout`, `--ttl`, `--wait`, `status --watch`, `top --interval` | seconds |
+| `auto_compaction_retention` | hours, or revisions in the mode `revision` |
+| etcd's YAML configuration file | nanoseconds |
+| etcd's `--heartbeat-interval` and `--election-timeout`, which take no unit | milliseconds |
+| etcd's `--auth-token-ttl`, which takes no unit | seconds |
+
+A size is a whole number of bytes, with or without a unit: `4096`, `64KiB`, `2MiB`, `1GiB`.
+
+In the configuration file, put quotes around a value that has a unit: `election_timeout = \"500ms\"`.
 ";
 
 /// The configuration reference as Markdown.
 pub fn reference() -> String {
-    let groups: Vec<String> = groups().iter().map(group).collect();
-    format!("{INTRODUCTION}{}", groups.concat())
+    let groups = groups();
+    let index: String = groups.iter().map(index_row).collect();
+    let sections: String = groups.iter().map(group).collect();
+    format!("{INTRODUCTION}\n| section | settings |\n| --- | --- |\n{index}{SYNTAX}{sections}")
+}
+
+fn index_row(group: &Group) -> String {
+    let anchor = group.name.to_lowercase().replace(',', "").replace(' ', "-");
+    let links: Vec<String> =
+        group.settings.iter().map(|Setting { key, .. }| format!("[`{key}`](#{key})")).collect();
+    format!("| [{}](#{anchor}) | {} |\n", group.name, links.join(", "))
 }
 
 fn group(group: &Group) -> String {
@@ -38,18 +69,18 @@ fn setting(setting: &Setting) -> String {
         DefaultValue::Value(value) => format!("`{value}`"),
         DefaultValue::Text(text) => text.clone(),
     };
-    let (toml_type, unit) = (kind.toml_type(), kind.unit());
+    let toml_type = kind.toml_type();
     let flag = key.replace('_', "-");
     let meaning = if names().contains(key) {
-        wrapped(&format!("{meaning} Can be changed for the whole cluster."))
+        wrapped(&format!("{meaning} Can be set cluster-wide at run time."))
     } else {
         wrapped(meaning)
     };
     format!(
         "\n### `{key}`\n\n{meaning}\n\n\
-         | type | unit | default | range | flag | variable |\n\
-         | --- | --- | --- | --- | --- | --- |\n\
-         | {toml_type} | {unit} | {default} | {range} | `--{flag}` | `{variable}` |\n"
+         | type | default | allowed values | flag | variable |\n\
+         | --- | --- | --- | --- | --- |\n\
+         | {toml_type} | {default} | {range} | `--{flag}` | `{variable}` |\n"
     )
 }
 

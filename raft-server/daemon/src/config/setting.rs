@@ -66,41 +66,15 @@ impl Kind {
             | Self::LogFormat
             | Self::LogFilter => "string",
             Self::Names | Self::Urls => "string, or array of strings",
-            Self::List => "array of strings, or string with commas",
+            Self::List => "array of strings, or comma-separated string",
             Self::CompactionMode => "string",
             Self::Number => "integer",
-            Self::Bytes | Self::Retention => "integer, or string with a unit",
-            Self::Duration => "string with a unit",
+            Self::Bytes => "size",
+            Self::Retention => "duration or integer",
+            Self::Duration => "duration",
             Self::Boolean => "boolean",
-            Self::Directory | Self::File => "string, a path",
+            Self::Directory | Self::File => "path",
             Self::Members | Self::Roles => "array of tables",
-        }
-    }
-
-    /// The units of a value.
-    pub(super) const fn unit(self) -> &'static str {
-        match self {
-            Self::Bytes => "bytes; `KiB`, `MiB`, `GiB`",
-            Self::Duration => "`ms`, `s`, `m`",
-            Self::Retention => "hours or revisions; `s`, `m`, `h`",
-            Self::ClusterId
-            | Self::Number
-            | Self::Boolean
-            | Self::Directory
-            | Self::File
-            | Self::Address
-            | Self::Members
-            | Self::Roles
-            | Self::List
-            | Self::CompactionMode
-            | Self::Name
-            | Self::Names
-            | Self::Url
-            | Self::Urls
-            | Self::Security
-            | Self::LogStore
-            | Self::LogFormat
-            | Self::LogFilter => "-",
         }
     }
 }

@@ -98,403 +98,421 @@ pub fn variables_of_one_node() -> impl Iterator<Item = &'static str> {
 }
 
 /// The groups of these settings.
-const OF_ONE_NODE: [&str; 4] =
-    ["Node", "Network", "Certificates", "Certificates for clients of etcd"];
+const OF_ONE_NODE: [&str; 4] = ["Node", "Network", "Certificates", "TLS for etcd clients"];
 
 settings! {
     "Node" {
-        /// The cluster of this node, the same on every node.
+        /// The cluster's id. It must be the same on every node.
         cluster_id: String, "RAFT_SERVER_CLUSTER_ID", ClusterId, required, "32 hexadecimal digits";
-        /// The id of this node.
-        node_id: u64, "RAFT_SERVER_NODE_ID", Number, required, "an id of `members`";
-        /// The directory of the log, the key-value store and the snapshots. The node creates it with mode 0700.
+        /// This node's id.
+        node_id: u64, "RAFT_SERVER_NODE_ID", Number, required, "one of the ids in `members`";
+        /// The directory that holds the Raft log, the key-value store and the snapshots. The node creates it with mode
+        /// 0700.
         data_dir: PathBuf, "RAFT_SERVER_DATA_DIR", Directory, required, "-";
-        /// Make a node with an empty data directory a member of a new cluster, which consists of
-        /// `members`. Set it for the first start of each of these nodes. Without it, such a node waits until a leader adds it.
+        /// If the data directory is empty, start a new cluster that consists of `members`. Set this for the first start
+        /// of each initial member. Without it, a node with an empty data directory waits until a leader adds it.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         bootstrap: bool, "RAFT_SERVER_BOOTSTRAP", Boolean, value(bool::default()), "-";
-        /// Let a majority of `members` elect the first leader; otherwise all of them have to start once. Under etcd's
-        /// flags it is on by default. A majority that has lost its data then begins a new cluster, which yields when it
-        /// meets a member of the earlier one.
+        /// Let a majority of `members` elect the first leader. Otherwise the first election needs every member.
+        /// `raft-server etcd` turns this on by default. The risk is that a majority that has lost its data starts a
+        /// second cluster. Within its first hour, that cluster stops if it meets a member of the original cluster.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         majority_bootstrap: bool, "RAFT_SERVER_MAJORITY_BOOTSTRAP", Boolean, value(bool::default()), "-";
-        /// Names the installation. A new cluster does not yield to an earlier one that has recorded another token.
+        /// A name for this installation, like etcd's `--initial-cluster-token`. A new cluster keeps running when it
+        /// meets a member of an earlier cluster that recorded a different token. Use a new token whenever you rebuild a
+        /// cluster.
         cluster_token: String, "RAFT_SERVER_CLUSTER_TOKEN", Name, text("none"), "-";
-        /// Go on with this history, which has yielded to an earlier cluster. The error of the node names it.
+        /// Restart a node that stopped because it met a member of an earlier cluster, and keep the new cluster's data.
+        /// The value is the history id from the node's error message.
         confirm_history: String, "RAFT_SERVER_CONFIRM_HISTORY", ClusterId, text("none"), "16 hexadecimal digits";
-        /// After an upgrade from release 0.1.2 or earlier, keep the way back open: the cluster gets no identity while one
-        /// member has this, and so lacks the guards against a second history.
+        /// Keep a rollback possible after a rolling upgrade from release 0.1.2 or earlier. While any member has this
+        /// set, the cluster does not record its history id, and so is not protected against a second cluster that is
+        /// bootstrapped by accident.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         allow_rollback: bool, "RAFT_SERVER_ALLOW_ROLLBACK", Boolean, value(bool::default()), "-";
-        /// The members of a new cluster, this node included; later, addresses to try. The members
-        /// of a running cluster are changed with `raft-server members`, not here. In the file each is
-        /// a table
-        /// `[[members]]` with the keys `id`, `peer` and `client`; in a flag or variable each is
-        /// ID=PEER/CLIENT. Peer and client addresses are HOST:PORT. A member with `listen_client = "off"` has
-        /// no client address: leave out `client`, or write ID=PEER.
+        /// The initial members of a new cluster, including this node. After the first start, the node uses them only as
+        /// addresses to try; change a running cluster with `raft-server members`. In the file, each member is a
+        /// `[[members]]` table with the keys `id`, `peer` and `client`. In a flag or variable, each member is
+        /// ID=PEER/CLIENT. Both addresses are HOST:PORT. For a member with `listen_client = "off"`, omit `client`, or
+        /// write ID=PEER.
         members: Members, "RAFT_SERVER_MEMBERS", Members, required,
-            format!("1 to {MEMBERS_MAX} members with distinct ids from 1 and distinct addresses");
+            format!("1 to {MEMBERS_MAX} members, with distinct ids above 0 and distinct addresses");
     }
     "Network" {
-        /// The address to bind for the other nodes (UDP, and TCP with `tcp_fallback`).
+        /// The address to listen on for other nodes (UDP, and also TCP with `tcp_fallback`).
         listen_peer: String, "RAFT_SERVER_LISTEN_PEER", Address,
-            text("this member's peer address, if that is numeric"), "-";
-        /// The address to bind for clients of the native protocol (UDP, and TCP with `tcp_fallback`), or `off`. The commands of this program that
-        /// send requests, and the dashboard, need that port.
+            text("this member's peer address, if its host is an IP address"), "-";
+        /// The address to listen on for native clients (UDP, and also TCP with `tcp_fallback`), or `off`. The
+        /// `raft-server` commands that send requests, such as `status` and `get`, need this port.
         listen_client: String, "RAFT_SERVER_LISTEN_CLIENT", Address,
-            text("this member's client address, if that is numeric"), "differs from `listen_peer`, or `off`";
-        /// Use TCP, at the port numbers of `listen_peer` and `listen_client`, where UDP is blocked or the MTU is too
-        /// small for it. If such a TCP port is taken, the node starts with a warning, and that port is reached over UDP only.
+            text("this member's client address, if its host is an IP address"), "not the same as `listen_peer`; or `off`";
+        /// Fall back to TCP where UDP is blocked or the MTU is too small. TCP uses the same port numbers as
+        /// `listen_peer` and `listen_client`. If one of these TCP ports is in use, the node logs a warning and serves
+        /// that port over UDP only.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         tcp_fallback: bool, "RAFT_SERVER_TCP_FALLBACK", Boolean, value(TCP_FALLBACK), "-";
-        /// The addresses to bind for probes, metrics and status over HTTP (TCP), or `off`. The port
-        /// has no authentication: use a loopback address or a firewall.
-        /// On a loopback address, the header `Host` must be `localhost`, an IP address, the host name of the
-        /// machine, or a name in this node's addresses or certificate. Other requests get 403, so that web
-        /// pages cannot read the port. `/livez`, `/readyz` and `/health` are served for any host.
+        /// The addresses to listen on for HTTP, or `off`. This port serves health probes, metrics, the status and the
+        /// dashboard. It has no authentication, so use a loopback address or a firewall. On a loopback address, the
+        /// `Host` header must be `localhost`, an IP address, the machine's host name, or a name in this node's
+        /// addresses or certificate. Other requests get 403, which keeps web pages from reading the port. `/livez`,
+        /// `/readyz` and `/health` accept any host.
         listen_http: List, "RAFT_SERVER_LISTEN_HTTP", List, value("off"), "addresses (IP:PORT), or `off`";
-        /// Give `/readyz` all checks of etcd: a learner is not ready, and the HTTP port makes a linearizable read.
+        /// Make `/readyz` run all of etcd's checks. A learner is then not ready, and `/readyz` on the HTTP port
+        /// performs a linearizable read.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         strict_readiness: bool, "RAFT_SERVER_STRICT_READINESS", Boolean, value(bool::default()), "-";
-        /// The address to bind for clients of etcd (TCP), or `off`. Once all members support it, the store is
-        /// upgraded to a format that release 0.1.0 cannot read.
+        /// The address to listen on for etcd clients (TCP), or `off`. Enabling this port upgrades the store's format
+        /// once all members support the new format. The upgrade cannot be undone.
         listen_etcd: String, "RAFT_SERVER_LISTEN_ETCD", Address, value("off"), "an address or `off`";
-        /// Several sockets for that port, in place of `listen_etcd`. The host is an IP address or `localhost`, and
-        /// `0.0.0.0` includes IPv6. All that follows `unix://` or `unixs://` is the path of a Unix socket. Only `https` and
-        /// `unixs` have TLS, and only there does `etcd_security` apply.
+        /// The URLs to listen on for etcd clients, as an alternative to `listen_etcd`. The host must be an IP address
+        /// or `localhost`; `0.0.0.0` also listens on IPv6. Everything after `unix://` or `unixs://` is the path of a
+        /// Unix socket. Only `https` and `unixs` URLs use TLS, and `etcd_security` applies only to them.
         etcd_listen_urls: List, "RAFT_SERVER_ETCD_LISTEN_URLS", Urls, text("none"),
             "URLs with `http`, `https`, `unix` or `unixs`";
-        /// How that port is secured. `mutual-tls`: every client has a certificate. `tls`: clients
-        /// without one may connect, and log in with a password. `plain`: no encryption.
+        /// How the etcd port is secured. `mutual-tls`: every client needs a certificate (mTLS). `tls`: clients may also
+        /// connect without a certificate, and log in with a password. `plain`: no encryption.
         etcd_security: EtcdSecurity, "RAFT_SERVER_ETCD_SECURITY", Security, value("mutual-tls"),
             "`mutual-tls`, `tls` or `plain`";
-        /// Where clients reach that port, for the list of members. With TLS, the certificate of the node must name
-        /// each host.
+        /// The client URLs that this node advertises in etcd's member list. With TLS, the node's certificate must be
+        /// valid for the host of each URL.
         etcd_url: List, "RAFT_SERVER_ETCD_URL", Urls,
-            text("`listen_etcd`; if that is a wildcard, the host of this member's client address"),
+            text("`listen_etcd`; a wildcard host is replaced by the host of this member's client address"),
             "`http://HOST:PORT`, `https://HOST:PORT`, `unix://PATH` or `unixs://PATH`";
-        /// The peer URLs of this node in that list. They count until the list has URLs with the peer address of the
-        /// member; `etcdctl member update` changes those.
-        etcd_peer_url: List, "RAFT_SERVER_ETCD_PEER_URL", Urls, text("`https://` and this member's peer address"),
-            "`http://HOST:PORT` or `https://HOST:PORT`; one has the peer address";
-        /// The name of this node in that list.
-        etcd_name: String, "RAFT_SERVER_ETCD_NAME", Name, text("`node-` and its id"), "-";
+        /// The peer URLs that this node advertises in etcd's member list. These URLs are used until the member list
+        /// stores URLs for this node's peer address. `etcdctl member update` changes the stored URLs.
+        etcd_peer_url: List, "RAFT_SERVER_ETCD_PEER_URL", Urls, text("`https://` followed by this member's peer address"),
+            "`http://HOST:PORT` or `https://HOST:PORT`; one URL must match the peer address";
+        /// This node's name in etcd's member list.
+        etcd_name: String, "RAFT_SERVER_ETCD_NAME", Name, text("`node-` followed by the node id"), "-";
     }
     "Certificates" {
-        /// The certificates of the certificate authorities that issue certificates for nodes, and without `tls_client_ca` also
-        /// for clients (PEM).
+        /// The CA certificates that node certificates must chain to (PEM). Unless `tls_client_ca` is set, they also
+        /// verify client certificates.
         tls_ca: PathBuf, "RAFT_SERVER_TLS_CA", File, required, "-";
-        /// The certificates of the certificate authorities that issue certificates for clients (PEM). Then only these count
-        /// for clients, and only those of `tls_ca` for nodes.
-        tls_client_ca: PathBuf, "RAFT_SERVER_TLS_CLIENT_CA", File, text("those of `tls_ca`"), "-";
-        /// The certificate chain of this node (PEM).
+        /// The CA certificates that client certificates must chain to (PEM). If this is set, only these CAs are trusted
+        /// for clients, and only `tls_ca` is trusted for nodes.
+        tls_client_ca: PathBuf, "RAFT_SERVER_TLS_CLIENT_CA", File, text("`tls_ca`"), "-";
+        /// This node's certificate chain (PEM).
         tls_certificate: PathBuf, "RAFT_SERVER_TLS_CERTIFICATE", File, required, "-";
-        /// The private key of this node's certificate (PEM).
+        /// The private key for `tls_certificate` (PEM).
         tls_key: PathBuf, "RAFT_SERVER_TLS_KEY", File, required, "-";
-        /// The certificate revocation lists of the certificate authorities (PEM, or one in DER). An authority without a list has revoked
-        /// no certificate.
+        /// The CAs' certificate revocation lists (PEM), or a single list in DER. If a CA has no list, none of its
+        /// certificates counts as revoked.
         tls_crl: PathBuf, "RAFT_SERVER_TLS_CRL", File, text("no certificate is revoked"), "-";
-        /// How nodes recognise each other; set the same on every node. `uri`: the certificate names the cluster and the
-        /// node. `address`: as in etcd, it is of an authority in `tls_ca` and names the host of the node. `none`: peers
-        /// are not authenticated, and `tls_ca`, `tls_certificate` and `tls_key` are not required.
+        /// How nodes authenticate each other. Use the same value on every node. `uri`: a peer's certificate must have a
+        /// `raft://` URI with the cluster id and the node id. `address`: as in etcd, the certificate must come from a
+        /// CA in `tls_ca` and be valid for the peer's host. `none`: peers are not authenticated, and `tls_ca`,
+        /// `tls_certificate` and `tls_key` are optional.
         peer_identity: PeerIdentityKind, "RAFT_SERVER_PEER_IDENTITY", Security, value("uri"),
             "`uri`, `address` or `none`";
-        /// With `address`: the certificate of a peer must have one of these common names.
-        peer_allowed_cn: List, "RAFT_SERVER_PEER_ALLOWED_CN", Names, text("every name"),
+        /// With `peer_identity = "address"`, a peer's certificate must have one of these common names.
+        peer_allowed_cn: List, "RAFT_SERVER_PEER_ALLOWED_CN", Names, text("any name"),
             "not together with `peer_allowed_hostname`";
-        /// With `address`: the certificate of a peer must be valid for one of these host names or IP addresses.
-        peer_allowed_hostname: List, "RAFT_SERVER_PEER_ALLOWED_HOSTNAME", Names, text("every host"), "-";
-        /// With `address`: a peer must dial from an address that its certificate names, itself or by a host name. Turn
-        /// it off if addresses are translated between the nodes.
+        /// With `peer_identity = "address"`, a peer's certificate must be valid for one of these host names or IP
+        /// addresses.
+        peer_allowed_hostname: List, "RAFT_SERVER_PEER_ALLOWED_HOSTNAME", Names, text("any host"), "-";
+        /// With `peer_identity = "address"`, a peer must connect from an IP address that its certificate lists, or that
+        /// a host name in its certificate resolves to. Turn this off if there is NAT between the nodes.
         peer_check_source: bool, "RAFT_SERVER_PEER_CHECK_SOURCE", Boolean, value(true), "-";
     }
-    "Certificates for clients of etcd" {
-        /// The certificate chain that clients of etcd see (PEM). With it, their port uses no file of the node.
+    "TLS for etcd clients" {
+        /// The certificate chain that the etcd port presents to clients (PEM). If this is set, the etcd port uses only
+        /// the `etcd_tls_` files, and none of the node's `tls_` files.
         etcd_tls_certificate: PathBuf, "RAFT_SERVER_ETCD_TLS_CERTIFICATE", File, text("`tls_certificate`"), "-";
-        /// The private key of that certificate (PEM).
+        /// The private key for `etcd_tls_certificate` (PEM).
         etcd_tls_key: PathBuf, "RAFT_SERVER_ETCD_TLS_KEY", File, text("`tls_key`"), "-";
-        /// The certificate authorities of clients of etcd (PEM). Without any, no client is asked for a certificate.
+        /// The CA certificates that verify etcd clients (PEM). If the port has no CA, clients are not asked for a
+        /// certificate.
         etcd_tls_ca: PathBuf, "RAFT_SERVER_ETCD_TLS_CA", File,
-            text("none with `etcd_tls_certificate`; otherwise `tls_client_ca` or `tls_ca`"), "-";
-        /// The revocation lists of these authorities (PEM), or one list in DER.
+            text("none if `etcd_tls_certificate` is set; otherwise `tls_client_ca` or `tls_ca`"), "-";
+        /// The revocation lists for the CAs in `etcd_tls_ca` (PEM), or a single list in DER.
         etcd_tls_crl: PathBuf, "RAFT_SERVER_ETCD_TLS_CRL", File,
-            text("none with `etcd_tls_certificate`; otherwise `tls_crl`"), "-";
-        /// What names a client of etcd in its certificate. `uri`: its `raft://` URI, which it must have. `common-name`:
-        /// its common name, as with etcd's `--client-cert-auth`. `none`: nothing, so that users need passwords.
+            text("none if `etcd_tls_certificate` is set; otherwise `tls_crl`"), "-";
+        /// Which part of an etcd client's certificate names the client. `uri`: the `raft://` URI, which the certificate
+        /// must have. `common-name`: the common name, as with etcd's `--client-cert-auth`. `none`: certificates name no
+        /// user, so users must log in with a password.
         client_identity: ClientIdentity, "RAFT_SERVER_CLIENT_IDENTITY", Security, value("uri"),
             "`uri`, `common-name` or `none`";
-        /// Host names or IP addresses. The certificate of a client of etcd must be valid for one of them.
-        client_allowed_hostname: List, "RAFT_SERVER_CLIENT_ALLOWED_HOSTNAME", Names, text("any"),
+        /// An etcd client's certificate must be valid for one of these host names or IP addresses.
+        client_allowed_hostname: List, "RAFT_SERVER_CLIENT_ALLOWED_HOSTNAME", Names, text("any host"),
             "needs `mutual-tls`";
-        /// The oldest version of TLS for clients of etcd.
+        /// The minimum TLS version for etcd clients.
         etcd_tls_version_min: String, "RAFT_SERVER_ETCD_TLS_VERSION_MIN", Name, value("TLS1.2"),
             "`TLS1.2` or `TLS1.3`";
-        /// The newest one.
+        /// The maximum TLS version for etcd clients.
         etcd_tls_version_max: String, "RAFT_SERVER_ETCD_TLS_VERSION_MAX", Name, value("TLS1.3"),
             "`TLS1.2` or `TLS1.3`";
-        /// The cipher suites for clients of etcd, by their names in Go. Those of TLS 1.3 are restricted only if one of
-        /// them is named. Suites without ECDHE, or with CBC or RC4, are left out with a warning.
-        etcd_cipher_suites: List, "RAFT_SERVER_ETCD_CIPHER_SUITES", Names, text("all that are supported"),
+        /// The cipher suites for etcd clients, by their Go names. TLS 1.3 suites are restricted only if you list at
+        /// least one TLS 1.3 suite. Suites without ECDHE, and suites with CBC or RC4, are skipped with a warning.
+        etcd_cipher_suites: List, "RAFT_SERVER_ETCD_CIPHER_SUITES", Names, text("all supported suites"),
             "names such as `TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256`";
     }
-    "Rights of clients" {
-        /// Accept passwords and tokens in plain text from other machines too. Whoever reads the network can use them.
+    "Authentication and roles" {
+        /// Accept passwords and tokens without TLS from any address, not only from this machine. Anyone who can read
+        /// the network traffic can then steal them.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         etcd_plain_passwords: bool, "RAFT_SERVER_ETCD_PLAIN_PASSWORDS", Boolean, value(bool::default()), "-";
-        /// The tokens that a login returns. `simple`: random ones, which a member forgets when it restarts; `ttl` replaces
-        /// `etcd_token_idle_time`. `jwt`: signed ones, which every member with the key accepts until `ttl` (5m) has passed.
+        /// The kind of token that a login returns. `simple`: a random token, which a member forgets when it restarts;
+        /// the `ttl` option overrides `etcd_token_idle_time`. `jwt`: a signed token, which every member that has the
+        /// key accepts until `ttl` has passed (5m by default).
         auth_token: String, "RAFT_SERVER_AUTH_TOKEN", Name, value("simple"),
             "`simple[,ttl=TIME]` or `jwt,sign-method=METHOD,priv-key=FILE[,pub-key=FILE][,ttl=TIME]`";
-        /// The roles of clients. Without any, every certificate of the cluster has every right; with roles, a
-        /// certificate has the rights of the roles that name it. Each is a table `[[roles]]` with the keys
-        /// `clients` (names in certificates, or `*` for all), `read` and `write` (prefixes of keys; an empty
-        /// one permits all keys) and `administer` (a boolean). In a flag or variable: `[{clients = ["web"],
-        /// read = ["app/"]}]`. Set the same on every node.
-        roles: Roles, "RAFT_SERVER_ROLES", Roles, text("every client has every right"), "-";
+        /// Role-based access control for client certificates. Without roles, every certificate from the cluster's CA
+        /// has full access. With roles, a certificate has the permissions of all roles that list its name. Each role is
+        /// a `[[roles]]` table with the keys `clients` (certificate names, or `*` for all), `read` and `write` (key
+        /// prefixes; the empty prefix matches all keys), and `administer` (a boolean). In a flag or variable, write
+        /// `[{clients = ["web"], read = ["app/"]}]`. Use the same roles on every node.
+        roles: Roles, "RAFT_SERVER_ROLES", Roles, text("all clients have full access"), "-";
     }
     "Raft" {
-        /// The shortest time without contact with a leader after which a node campaigns. Each
-        /// timeout is drawn between this value and twice this value.
+        /// The minimum time that a follower waits without hearing from a leader before it starts an election. Each
+        /// actual timeout is chosen at random between this value and twice this value.
         election_timeout: Span, "RAFT_SERVER_ELECTION_TIMEOUT", Duration,
             |raft: &RaftSettings| given(Span(raft.election_timeout_min)),
             "at least three times `heartbeat_interval`";
-        /// The time between the heartbeats of a leader.
+        /// The time between the leader's heartbeats.
         heartbeat_interval: Span, "RAFT_SERVER_HEARTBEAT_INTERVAL", Duration,
             |raft: &RaftSettings| given(Span(raft.heartbeat_interval)),
             "above 0, at most a third of `election_timeout`";
-        /// The time without progress after which the disk of the log counts as stalled. A leader
-        /// with a stalled disk steps down, and the node does not campaign. A node whose store applies nothing
-        /// for this time leaves the leadership to healthier voters.
+        /// How long the log's disk may make no progress before it counts as stalled. A node with a stalled disk steps
+        /// down if it is the leader, and starts no elections. A node whose store applies nothing for this long also
+        /// leaves the leadership to healthier voters.
         storage_stall_timeout: Span, "RAFT_SERVER_STORAGE_STALL_TIMEOUT", Duration,
             text("five times `election_timeout`"), "at least twice `election_timeout`";
-        /// Request pre-votes before the term is raised in an election.
+        /// Run a pre-vote before an election. A node then increases its term only if it could win.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         pre_vote: bool, "RAFT_SERVER_PRE_VOTE", Boolean,
             |raft: &RaftSettings| given(raft.pre_vote), "-";
-        /// A leader without contact with a quorum for an election timeout steps down, and nodes with
-        /// recent contact with a leader refuse to vote.
+        /// Make a leader step down when it has not heard from a quorum for an election timeout. Also make nodes refuse
+        /// to vote while they have recently heard from a leader.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         check_quorum: bool, "RAFT_SERVER_CHECK_QUORUM", Boolean,
             |raft: &RaftSettings| given(raft.check_quorum), "-";
-        /// Forward the writes of clients to the leader, and repeat them if it is lost, so that every node
-        /// serves every client. Without it a node that does not lead refuses writes and names the
-        /// leader.
+        /// Make followers forward writes to the leader, and retry them after a failover, so that a client can use any
+        /// node. If this is off, a follower refuses writes and tells the client which node is the leader.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         forward_writes: bool, "RAFT_SERVER_FORWARD_WRITES", Boolean, value(FORWARD_WRITES), "-";
-        /// Send a new commit index to the followers at once, rather than with the next message.
+        /// Send a new commit index to the followers immediately, instead of with the next message.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         commit_at_once: bool, "RAFT_SERVER_COMMIT_AT_ONCE", Boolean,
             |raft: &RaftSettings| {
                 given(raft.commit_notification == CommitNotification::Immediate)
             },
             "-";
-        /// How long a leader with eight or more writes in progress lets a write wait for others, to
-        /// replicate them together. Under steady writes, a follower without watches and requests applies
-        /// those of such a time together, with the next message of the leader. That saves syncs and CPU
-        /// time. 0 disables both.
+        /// How long writes may be delayed to form batches, which saves fsyncs and CPU time. A leader with eight or more
+        /// writes in progress delays a write by up to this time, to replicate it together with other writes. Under a
+        /// steady load, a follower that has no watches or requests applies the writes of each `batch_delay` interval as
+        /// one batch, when the leader's next message arrives. 0 disables both delays.
         batch_delay: Span, "RAFT_SERVER_BATCH_DELAY", Duration,
             value(Span(QueueLimits::default().batch_delay_max)), "at most 100ms";
-        /// Retry a command at which the state machine failed. Without it the node stops and marks
-        /// its log as broken, until `raft-server log mark-fixed --data-dir DIRECTORY` removes the
-        /// mark.
+        /// Retry a command if the state machine fails to apply it. If this is off, the node stops and marks its log as
+        /// broken. Remove the mark with `raft-server log mark-fixed --data-dir DIRECTORY`.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         commands_idempotent: bool, "RAFT_SERVER_COMMANDS_IDEMPOTENT", Boolean,
             |raft: &RaftSettings| given(raft.apply_failure == ApplyFailurePolicy::Retry), "-";
     }
-    "Leases" {
-        /// Let the leader serve leased reads without messages while no other node can be elected.
-        /// Linearizable only as long as the clocks of the nodes keep to `lease_clock_drift_max`. All
-        /// nodes need the same setting: change it for the whole cluster, or on a stopped one.
+    "Leader leases" {
+        /// Enable lease reads. While no other node can be elected, the leader serves reads that ask for a lease read
+        /// without contacting the followers. Such reads are linearizable only while clock drift stays within
+        /// `lease_clock_drift_max`. All nodes need the same value, so change it cluster-wide, or while the whole
+        /// cluster is stopped.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         lease: bool, "RAFT_SERVER_LEASE", Boolean, value(bool::default()),
             "needs `check_quorum`, and Linux";
-        /// How far the clocks of two nodes may diverge while one of them advances by
-        /// `election_timeout`. Leases are shorter by this. Has an effect with `lease` only.
+        /// The maximum drift between any two nodes' clocks during one `election_timeout`. The leader's lease is
+        /// shortened by this time. Used only with `lease`.
         lease_clock_drift_max: Span, "RAFT_SERVER_LEASE_CLOCK_DRIFT_MAX", Duration,
             text("a tenth of `election_timeout`"),
             "less than `election_timeout` minus `heartbeat_interval`";
     }
-    "Limits of replication" {
-        /// Entries in one append message.
+    "Replication limits" {
+        /// The maximum number of entries in one append message (AppendEntries).
         limit_append_entries: usize, "RAFT_SERVER_LIMIT_APPEND_ENTRIES", Number,
             |raft: &RaftSettings| given(raft.limits.append_entries_max), "1 or more";
-        /// Bytes of entries in one append message. A larger entry is sent alone.
+        /// The maximum total size of the entries in one append message. A larger entry is sent alone.
         limit_append_bytes: Size, "RAFT_SERVER_LIMIT_APPEND_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.limits.append_bytes_max)),
-            "1 or more; an append message must fit into a frame of the transport (16 MiB)";
-        /// Append messages with entries to one follower that await a response.
+            "1 or more; an append message must fit into a transport frame (16 MiB)";
+        /// The maximum number of unacknowledged append messages to one follower. Heartbeats do not count.
         limit_inflight_appends: usize, "RAFT_SERVER_LIMIT_INFLIGHT_APPENDS", Number,
             |raft: &RaftSettings| given(raft.limits.inflight_appends_max), "1 or more";
-        /// Bytes of entries to one follower that await a response.
+        /// The maximum total size of the unacknowledged entries sent to one follower.
         limit_inflight_bytes: Size, "RAFT_SERVER_LIMIT_INFLIGHT_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.limits.inflight_bytes_max)), "1 or more";
-        /// Bytes of one command in the log.
+        /// The maximum size of one command in the log.
         limit_command_bytes: Size, "RAFT_SERVER_LIMIT_COMMAND_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.limits.command_bytes_max)),
-            "1 or more; must fit into `limit_unapplied_bytes` and into a frame of the transport";
-        /// Bytes of commands that a leader has accepted and not applied. Further writes wait, and are
-        /// refused as `Busy` if the node applies nothing.
+            "1 or more; must fit into `limit_unapplied_bytes` and into a transport frame";
+        /// The maximum total size of the commands that the leader has accepted but not yet applied. At this limit the
+        /// leader applies backpressure: further writes wait, and are refused with `Busy` if the node makes no progress.
         limit_unapplied_bytes: Size, "RAFT_SERVER_LIMIT_UNAPPLIED_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.limits.unapplied_bytes_max)),
-            "at least `limit_command_bytes` and the overhead of an entry";
-        /// Bytes of recent durable entries that are kept in memory. Older entries are read from the
-        /// disk.
+            "at least `limit_command_bytes` plus the overhead of one entry";
+        /// The size of the in-memory cache of recent, durable log entries. Older entries are read from disk.
         limit_tail_bytes: Size, "RAFT_SERVER_LIMIT_TAIL_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.limits.tail_bytes_max)), "1 or more";
     }
     "Storage" {
-        /// How a new data directory stores the log. `files` writes fewer bytes than `rocksdb` and syncs
-        /// sooner, but reads the whole log at a start. An existing log keeps its
-        /// store: to change it, replace the members one at a time.
+        /// The storage engine for the Raft log in a new data directory. `files` has lower write amplification and fsync
+        /// latency than `rocksdb`, but reads the whole log at startup. An existing log keeps its engine; to switch,
+        /// replace the members one at a time.
         log_store: LogStoreKind, "RAFT_SERVER_LOG_STORE", LogStore, value("rocksdb"),
             "`rocksdb` or `files`";
-        /// Free space on the disk of the data directory below which a node leads only if no voter is healthier. Such a
-        /// leader refuses writes. Reads,
-        /// deletions, compactions and elections continue; below a quarter of it fewer deletions and
-        /// compactions. 0 disables the check.
+        /// The free space to keep on the data directory's disk. With less free space, a node leads only if no other
+        /// voter is healthier, and then refuses writes. Reads, deletions, compactions and elections continue. Below a
+        /// quarter of the reserve, deletions and compactions are throttled. 0 disables the check.
         storage_reserve_bytes: Size, "RAFT_SERVER_STORAGE_RESERVE_BYTES", Bytes,
             text("an eighth of the volume, and at most `512MiB`"), "0 or more";
     }
     "Corruption check" {
-        /// The time from the end of one comparison of the members' stores to the next one; `0s` for none. Each member
-        /// reads its whole store, at 64 MiB a second at most. One that differs from the majority gets the alarm CORRUPT
-        /// and stops serving. The value of the leader counts, and is raised to 64 seconds for each GiB of the store. The
-        /// check needs the port for clients of etcd.
+        /// The time from the end of one corruption check to the start of the next; `0s` disables periodic checks. In a
+        /// check, each member reads its whole store at up to 64 MiB per second. A member that differs from the majority
+        /// gets the CORRUPT alarm and stops serving. The leader's value applies, and is raised to at least 64 seconds
+        /// per GiB of store. The check needs the etcd port.
         corruption_check_interval: Span, "RAFT_SERVER_CORRUPTION_CHECK_INTERVAL", Duration, value("0s"), "-";
-        /// Compare the stores of all members when this one starts. It serves clients after the result, after 5 seconds
-        /// and two election timeouts, or after three election timeouts without a leader, whichever is first. With
-        /// a store that is too large to be read in that time, it does not wait.
+        /// Run a corruption check when this member starts, and wait for the result before serving clients. The member
+        /// waits at most 5 seconds plus two election timeouts, or three election timeouts if there is no leader. It
+        /// does not wait at all if its store is too large to read in that time.
         #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
         corruption_check_at_start: bool, "RAFT_SERVER_CORRUPTION_CHECK_AT_START", Boolean, value(false), "-";
     }
-    "History of keys" {
-        /// What `auto_compaction_retention` counts. `periodic` is time: the leader compacts once in that time, but at
-        /// least every hour. `revision` is revisions: it compacts every five minutes.
+    "Key history and quota" {
+        /// How `auto_compaction_retention` is measured. `periodic`: the retention is a time, and the leader compacts
+        /// once per retention period, but at least every hour. `revision`: the retention is a number of revisions, and
+        /// the leader compacts every five minutes.
         auto_compaction_mode: CompactionMode, "RAFT_SERVER_AUTO_COMPACTION_MODE", CompactionMode,
             value("periodic"), "`periodic`, `revision`";
-        /// The history that automatic compaction keeps: a time such as `30m`, or a number of hours or revisions. 0
-        /// keeps all. The value of the leader is in force, unless `auto_compaction_period` or
-        /// `auto_compaction_revisions` is set for the whole cluster.
+        /// How much key history automatic compaction keeps. Give a duration such as `30m`, or a plain number, which
+        /// counts hours or revisions depending on `auto_compaction_mode`. 0 keeps all history. The leader's value
+        /// applies, unless `auto_compaction_period` or `auto_compaction_revisions` is set cluster-wide.
         auto_compaction_retention: CompactionRetention, "RAFT_SERVER_AUTO_COMPACTION_RETENTION", Retention,
             value(0), "0 or more";
-        /// The size of its key-value store at which this node raises the alarm `NOSPACE`: the cluster refuses writes
-        /// until that is disarmed. 0 disables the quota.
+        /// The store size at which this node raises the `NOSPACE` alarm. The cluster then refuses writes until you
+        /// disarm the alarm. 0 disables the quota.
         quota_bytes: Size, "RAFT_SERVER_QUOTA_BYTES", Bytes,
-            value(Size(0)), "0, or 8MiB or more with a port for clients of etcd";
+            value(Size(0)), "0, or at least 8MiB; a quota needs the etcd port";
     }
-    "Compaction and snapshots" {
-        /// Entries that the log keeps although they are durable in the key-value store, so that a
-        /// node that was away for a short time needs no snapshot. Earlier ones are removed.
+    "Log compaction and snapshots" {
+        /// How many entries log compaction keeps after their effects are durable in the key-value store. They let a
+        /// follower that was briefly down catch up without a snapshot.
         compaction_kept_entries: u64, "RAFT_SERVER_COMPACTION_KEPT_ENTRIES", Number,
             |raft: &RaftSettings| given(raft.compaction.kept_entries_max), "0 or more";
-        /// Bytes of such entries; the lower of the two limits applies.
+        /// The maximum total size of the entries that `compaction_kept_entries` keeps. The stricter of the two limits
+        /// applies.
         compaction_kept_bytes: Size, "RAFT_SERVER_COMPACTION_KEPT_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.compaction.kept_bytes_max)), "0 or more";
-        /// Bytes of such entries that a leader keeps for a follower that lacks them. A follower that
-        /// lacks more gets a snapshot.
+        /// How much log the leader holds back from compaction for a follower that is behind. A follower that is further
+        /// behind gets a snapshot.
         compaction_follower_bytes: Size, "RAFT_SERVER_COMPACTION_FOLLOWER_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.compaction.follower_bytes_max)),
             "at least `compaction_kept_bytes`";
-        /// Bytes of such entries that a leader keeps for a follower that needs a snapshot and has not
-        /// responded for a minute. For one that responds it keeps as many as its disk has space for.
+        /// How much log the leader holds back from compaction for a follower that needs a snapshot and has not
+        /// responded for a minute. While such a follower responds, the leader keeps as much log as its disk has room
+        /// for.
         compaction_snapshot_bytes: Size, "RAFT_SERVER_COMPACTION_SNAPSHOT_BYTES", Bytes,
             |raft: &RaftSettings| given(Size(raft.compaction.snapshot_bytes_max)),
             "at least `compaction_follower_bytes`";
-        /// Bytes of a snapshot that are sent to a follower in one second. 0 disables the limit.
+        /// The rate limit for sending a snapshot to a follower, in bytes per second. 0 disables the limit.
         snapshot_bytes_per_second: Size, "RAFT_SERVER_SNAPSHOT_BYTES_PER_SECOND", Bytes,
             value(Size(SNAPSHOT_BYTES_PER_SECOND)), "0 or more";
     }
-    "Limits of clients" {
-        /// Client connections. Further ones are refused.
+    "Client limits" {
+        /// The maximum number of client connections. Further connections are refused.
         limit_connections: usize, "RAFT_SERVER_LIMIT_CONNECTIONS", Number,
             value(CONNECTIONS_MAX_DEFAULT), "1 or more";
-        /// Bytes of requests above 16 KiB that arrive or are in progress on all connections together whose
-        /// certificates name the same client. Further ones wait before the node receives them. Short requests, and
-        /// the beginnings of large ones, may take as much again.
+        /// The memory for one client's requests larger than 16 KiB, while they are being received or processed. All
+        /// connections whose certificates name the same client share it. At this limit, further requests wait before
+        /// the node receives them. Small requests, and the first bytes of large requests, may use the same amount
+        /// again.
         limit_identity_request_bytes: Size, "RAFT_SERVER_LIMIT_IDENTITY_REQUEST_BYTES", Bytes,
             value(Size(IDENTITY_REQUEST_BYTES_MAX_DEFAULT as u64)), "1 or more";
-        /// Bytes of keys and values in responses of one client connection that are being produced or
-        /// that the client has not received. Further requests of the connection wait. At the port for clients of etcd,
-        /// short responses and streams may take as much again, and reads first use half of the next setting.
+        /// The memory for keys and values in one connection's responses, from when a response is built until the client
+        /// has received it. At this limit, the connection's further requests wait. On the etcd port, small responses
+        /// and streams may use the same amount again, and reads first draw on half of `limit_identity_response_bytes`.
         limit_connection_response_bytes: Size, "RAFT_SERVER_LIMIT_CONNECTION_RESPONSE_BYTES", Bytes,
             value(Size(CONNECTION_RESPONSE_BYTES_MAX_DEFAULT as u64)), "1 or more";
-        /// The same for all connections together whose certificates name the same client. Set it to
-        /// several times `limit_connection_response_bytes`.
+        /// The memory for keys and values in responses, shared by all connections whose certificates name the same
+        /// client. Set it to several times `limit_connection_response_bytes`.
         limit_identity_response_bytes: Size, "RAFT_SERVER_LIMIT_IDENTITY_RESPONSE_BYTES", Bytes,
             value(Size(IDENTITY_RESPONSE_BYTES_MAX_DEFAULT as u64)), "1 or more";
-        /// Bytes of one write of etcd's API at this node. Set the same on every node: above 2 MiB it raises the default of
-        /// `limit_command_bytes`, and that of the leader counts. The native protocol returns no value of 8 MiB or more.
+        /// The maximum size of a write request to this node's etcd port. Use the same value on every node: a value
+        /// above 2 MiB raises the default of `limit_command_bytes`, and every write must also fit the leader's
+        /// `limit_command_bytes`. Native clients cannot read values of 8 MiB or more.
         etcd_request_bytes_max: Size, "RAFT_SERVER_ETCD_REQUEST_BYTES_MAX", Bytes,
             value(Size(ServiceOptions::default().request_bytes_max as u64)),
             format!("1 to {}, and less than `limit_command_bytes`", Size(ETCD_REQUEST_BYTES_MAX));
-        /// Comparisons, or operations of one branch, in a transaction of etcd's API at this node.
+        /// The maximum number of comparisons, and of operations in each branch, in a transaction sent to this node's
+        /// etcd port.
         etcd_txn_operations_max: usize, "RAFT_SERVER_ETCD_TXN_OPERATIONS_MAX", Number,
             value(ServiceOptions::default().txn_operations_max), format!("1 to {ETCD_TXN_OPERATIONS_MAX}");
-        /// Concurrent reads of single keys that wait for the disk, and as many of ranges.
+        /// The maximum number of concurrent disk reads for single keys. Range reads have a separate limit of the same
+        /// size.
         limit_disk_reads: usize, "RAFT_SERVER_LIMIT_DISK_READS", Number,
-            text("two for each core, at least 4 and at most 64"), "1 or more";
+            text("two per core, at least 4 and at most 64"), "1 or more";
     }
     "Watches, leases and tokens" {
-        /// The time between two notifications of progress for a quiet watch that requests them.
+        /// The time between progress notifications on an idle watch that has requested them.
         etcd_progress_interval: Span, "RAFT_SERVER_ETCD_PROGRESS_INTERVAL", Duration,
             value(Span(ServiceOptions::default().progress_interval)), "above 0";
-        /// How long a token lasts after its last use at this node, in whole seconds.
+        /// How long a simple token stays valid on this node after its last use, in whole seconds.
         etcd_token_idle_time: Span, "RAFT_SERVER_ETCD_TOKEN_IDLE_TIME", Duration,
             value(Span(ServiceOptions::default().token_idle_time_max)), "above 0";
-        /// Watches of one identity at this node: of a user, or else a name in certificates, or else an IP address.
+        /// The maximum number of watches that one client identity may have on this node. A client's identity is its
+        /// user; without a user, the name in its certificate; and without a certificate, its IP address.
         limit_watches: usize, "RAFT_SERVER_LIMIT_WATCHES", Number,
             value(ServiceLimits::default().watches_max), "1 or more";
-        /// Bytes of events that wait for the streams of one identity. Beyond, its watches read the history, and
-        /// lose nothing.
+        /// The memory for watch events that are waiting to be sent to one client identity. Above this limit, the
+        /// client's watches catch up from the store, and lose no events.
         limit_event_bytes: Size, "RAFT_SERVER_LIMIT_EVENT_BYTES", Bytes,
             value(Size(ServiceLimits::default().event_bytes_max as u64)), "1 or more";
-        /// Leases that one identity has granted, in the whole cluster.
+        /// The maximum number of leases that one client identity may own in the cluster.
         limit_leases: usize, "RAFT_SERVER_LIMIT_LEASES", Number,
             value(ServiceLimits::default().leases_max), "1 or more";
-        /// Keep-alives of one identity that are in progress at this node. Beyond it, each stream is served one
-        /// keep-alive at a time.
+        /// The maximum number of keep-alives that this node processes concurrently for one client identity. Above this
+        /// limit, the node processes one keep-alive at a time on each stream.
         limit_keep_alives: usize, "RAFT_SERVER_LIMIT_KEEP_ALIVES", Number,
             value(ServiceLimits::default().keep_alives_max), "1 or more";
     }
-    "Log on stderr" {
-        /// The format of log lines.
+    "Logging" {
+        /// The format of the log lines that the node writes to stderr.
         log_format: LogFormat, "RAFT_SERVER_LOG_FORMAT", LogFormat, value("text"),
             "`text` or `json`";
-        /// The filter of log lines: a level, or a list of levels for modules, such as
-        /// `info,raft_transport_quic=debug`.
+        /// Which messages to log: a level, or a list of levels by module, such as `info,raft_transport_quic=debug`.
         log_level: String, "RAFT_SERVER_LOG_LEVEL", LogFilter, value(LogFilter::default()),
             "`error`, `warn`, `info`, `debug`, `trace`, or a list";
-        /// The time from which a read or write is logged as slow, with its stages: one line a second at most. 0
-        /// disables that.
+        /// Log each read or write that takes at least this long, with the time spent in each stage. The node logs at
+        /// most one such line per second. 0 disables these lines.
         slow_request_time: Span, "RAFT_SERVER_SLOW_REQUEST_TIME", Duration,
             value(Span(SLOW_REQUEST_TIME)), "0 or more";
     }
     "Flight recorder" {
-        /// The memory in which the node records its last minutes, without keys and values. 0 turns the recorder off.
+        /// The memory for the flight recorder, which records the node's last minutes of activity without keys or
+        /// values. 0 disables the recorder.
         recording_bytes: Size, "RAFT_SERVER_RECORDING_BYTES", Bytes,
             value(Size(RECORDING_BYTES)), format!("0, or {} to {}", Size(RECORDING_BYTES_MIN), Size(RECORDING_BYTES_MAX));
-        /// The size of the files in `recordings` of the data directory. The oldest are removed. With 0 the node saves none.
+        /// The maximum total size of the saved recordings, which are in `recordings` in the data directory. The node
+        /// deletes the oldest files first. With 0 it saves no recordings.
         recording_directory_bytes: Size, "RAFT_SERVER_RECORDING_DIRECTORY_BYTES", Bytes,
             text(&format!("{RECORDINGS} times `recording_bytes`")), "0, or at least twice `recording_bytes`";
     }
-    "Traces" {
-        /// The collector of OpenTelemetry to which traces of requests are sent (OTLP over HTTP, without TLS), or
-        /// `off`. The default path is `/v1/traces`.
+    "Tracing" {
+        /// The OpenTelemetry collector that receives request traces (OTLP over HTTP, without TLS), or `off`. If the URL
+        /// has no path, the node uses `/v1/traces`.
         trace_endpoint: String, "RAFT_SERVER_TRACE_ENDPOINT", Url, value("off"),
             "`http://HOST:PORT`, or `off`";
-        /// One of so many requests is traced. So is each one that is slow, or whose client traces it.
+        /// Trace one request in N. Slow requests, and requests that the client is tracing, are always traced.
         trace_one_in: u64, "RAFT_SERVER_TRACE_ONE_IN", Number, value(TRACE_ONE_IN),
             "1 or more";
     }
     "Process" {
-        /// Threads of the asynchronous runtime, which serves the network and the clients.
+        /// The number of threads in the async runtime, which handles network traffic and clients.
         runtime_threads: usize, "RAFT_SERVER_RUNTIME_THREADS", Number,
             text(&format!(
                 "half the number of cores, at least 1 and at most {RUNTIME_THREADS_DEFAULT_MAX}"
             )),
             format!("1 to {RUNTIME_THREADS_MAX}");
-        /// The time limit of an orderly shutdown, and of the wait for background work that follows.
-        /// Then the process exits.
+        /// The timeout for a graceful shutdown, and for the wait for background work after it. When the time is up, the
+        /// process exits.
         shutdown_grace: Span, "RAFT_SERVER_SHUTDOWN_GRACE", Duration, value(Span(SHUTDOWN_GRACE)),
             "-";
     }

@@ -31,7 +31,7 @@ fn shared_with_etcd(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result
     page.gauge("etcd_server_is_learner", "1 if this node is a learner", is_learner)?;
     page.counter(
         "etcd_server_leader_changes_seen",
-        "Leaders that this node has learned of, each after another one or after none",
+        "Leader changes that this node has seen, including each time it found a leader after having none",
         counters.leaders_seen,
     )?;
     page.counter(
@@ -45,21 +45,25 @@ fn shared_with_etcd(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result
         raft.applied_index.get(),
     )?;
     let pending = status.queues.proposals + status.queues.pending_proposals;
-    page.gauge("etcd_server_proposals_pending", "Proposals without a response", pending as u64)?;
+    page.gauge(
+        "etcd_server_proposals_pending",
+        "Proposals that are waiting for a response",
+        pending as u64,
+    )?;
     page.counter(
             "etcd_server_proposals_failed",
-            "Proposals without an output, except those that were refused as busy or redirected to the leader",
+            "Proposals that failed, were cancelled or have an unknown outcome. Excludes busy refusals and redirects to the leader",
             counters.proposals_failed_otherwise,
         )?;
     page.histogram(
         "etcd_disk_wal_fsync_duration_seconds",
-        "Time to make a batch of log entries durable",
+        "Time to write and fsync a batch of log entries",
         &counters.persist_time,
         &counters.long_persists,
     )?;
     page.histogram(
         "etcd_disk_backend_commit_duration_seconds",
-        "Time in which the state machine applies and flushes a batch of entries",
+        "Time for the state machine to apply and flush a batch of entries",
         &counters.batch_time,
         &counters.long_batches,
     )
@@ -73,7 +77,7 @@ fn state(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
         ("raft_term", "Current term", raft.term.get()),
         (
             "raft_membership_version",
-            "Index of the membership in force",
+            "Log index of the current membership",
             raft.membership_version.get(),
         ),
         ("raft_leader_id", "Node id of the leader, 0 if unknown", raft.leader.map_or(0, |l| l.0)),
@@ -82,23 +86,23 @@ fn state(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
         ("raft_log_persisted_index", "Index of the last durable entry", raft.persisted_index.get()),
         (
             "raft_unapplied_bytes",
-            "Bytes of commands that were proposed at this node and are not applied",
+            "Size of the commands that were proposed on this node and are not applied yet",
             raft.unapplied_bytes,
         ),
         (
             "raft_storage_waiting_milliseconds",
-            "Time since the last progress of the disk of the log, 0 if no write is outstanding",
+            "Time since the log's disk last made progress, 0 if no write is pending",
             u64::try_from(raft.storage_waiting.as_millis()).unwrap_or(u64::MAX),
         ),
-        ("raft_tail_bytes", "Bytes of log entries in memory", raft.tail_bytes),
+        ("raft_tail_bytes", "Size of the log entries cached in memory", raft.tail_bytes),
         (
             "raft_apply_failed",
-            "1 if the state machine failed at an entry",
+            "1 if the state machine failed to apply an entry",
             u64::from(raft.apply_failed_at.is_some()),
         ),
         (
             "raft_inbox_messages",
-            "Messages from peers that wait to be processed",
+            "Messages from peers that are waiting to be processed",
             queues.inbox as u64,
         ),
     ] {
@@ -114,40 +118,48 @@ fn counters(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
         ("raft_proposals", "Proposals accepted from callers", counters.proposals),
         (
             "raft_proposals_busy",
-            "Proposals refused because a budget was used up",
+            "Proposals refused as busy because a queue or memory limit was reached",
             counters.proposals_busy,
         ),
         (
             "raft_proposals_redirected",
-            "Proposals refused because another node leads",
+            "Proposals refused because another node is the leader",
             counters.proposals_redirected,
         ),
         ("raft_reads", "Reads accepted from callers", counters.reads),
-        ("raft_reads_failed", "Reads without a result", counters.reads_failed),
+        (
+            "raft_reads_failed",
+            "Reads that were refused, failed or were cancelled",
+            counters.reads_failed,
+        ),
         (
             "raft_storage_stalls",
-            "Times that leadership or a candidacy ended because of a stalled disk",
+            "Times that this node stepped down as leader or candidate because its disk stalled",
             counters.storage_stalls,
         ),
         ("raft_persist_changes", "Changes to the log made durable", counters.persists),
-        ("raft_applied_entries", "Entries applied since the start", counters.applied_entries),
+        ("raft_applied_entries", "Entries applied since startup", counters.applied_entries),
         (
             "raft_apply_failures",
-            "Entries at which the state machine failed",
+            "Entries that the state machine failed to apply",
             counters.apply_failures,
         ),
         (
             "raft_digests_compared",
-            "Digests of the state of a peer that were compared with one of this node",
+            "Comparisons of a peer's state digest with this node's digest",
             counters.digests_compared,
         ),
-        ("raft_digests_differing", "Compared digests that differed", counters.digests_differing),
+        (
+            "raft_digests_differing",
+            "Digest comparisons that found a difference",
+            counters.digests_differing,
+        ),
         ("raft_messages_received", "Messages received from peers", counters.messages_received),
         ("raft_messages_sent", "Messages sent to peers", counters.messages_sent),
         ("raft_messages_refused", "Messages refused as invalid", counters.messages_refused),
         (
             "raft_acknowledgements_fell",
-            "Times that a follower had lost entries that it had acknowledged",
+            "Times that a follower was found to have lost entries that it had acknowledged",
             counters.acknowledgements_fell,
         ),
         (
@@ -165,7 +177,7 @@ fn counters(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
 /// The voters, and whether this node counts.
 fn membership(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
     let voters = status.raft.membership.voters.len() as u64;
-    page.gauge("raft_voters", "Voters in the membership in force", voters)?;
+    page.gauge("raft_voters", "Voters in the current membership", voters)?;
     page.gauge(
         "raft_not_admitted",
         "1 if this node has a new data directory that the cluster has not admitted",
@@ -176,7 +188,7 @@ fn membership(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
     let foreign = status.refused_by.values().filter(|by| is_foreign(by.refusal)).count();
     page.gauge(
         "raft_peers_of_other_history",
-        "Peers that are refused because they belong to another history",
+        "Peers that are refused because they come from a different bootstrap, restore or recovery of the cluster",
         foreign as u64,
     )
 }
@@ -198,18 +210,22 @@ fn snapshots(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
     let bytes: u64 = snapshots.iter().map(|snapshot| snapshot.size_bytes).sum();
     let latest = snapshots.last().map_or(0, |snapshot| snapshot.last.index.get());
     for (name, help, value) in [
-        ("raft_log_bytes", "Approximate bytes of the entries in the log", raft.log_bytes),
+        ("raft_log_bytes", "Approximate size of the entries in the log", raft.log_bytes),
         (
             "raft_durably_applied_index",
-            "Index of the last entry whose effect is durable outside of the log",
+            "Index of the last entry whose effect is durable in the state machine or in a snapshot",
             raft.durably_applied_index.get(),
         ),
-        ("raft_snapshots", "Snapshots on the disk", snapshots.len() as u64),
-        ("raft_snapshots_bytes", "Bytes of the snapshots on the disk", bytes),
-        ("raft_snapshot_last_index", "Last entry of the latest snapshot, 0 without one", latest),
+        ("raft_snapshots", "Snapshots on disk", snapshots.len() as u64),
+        ("raft_snapshots_bytes", "Total size of the snapshots on disk", bytes),
+        (
+            "raft_snapshot_last_index",
+            "Index of the last entry in the latest snapshot, 0 if there is no snapshot",
+            latest,
+        ),
         (
             "raft_followers_installing",
-            "Followers that need or install a snapshot, for which the log is kept",
+            "Followers that need or are installing a snapshot. The leader holds back log compaction for them",
             installing as u64,
         ),
     ] {
@@ -222,7 +238,7 @@ fn snapshots(page: &mut Page<'_, '_>, status: &NodeStatus) -> fmt::Result {
         ("raft_snapshots_received", "Snapshots received completely", counters.snapshots_received),
         (
             "raft_snapshots_restored",
-            "Restores of the state machine from a snapshot",
+            "Times that the state machine was restored from a snapshot",
             counters.snapshots_restored,
         ),
     ] {

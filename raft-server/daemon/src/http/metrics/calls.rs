@@ -10,7 +10,7 @@ use raft_server_store::etcd_types::Code;
 pub(super) fn write(page: &mut Page<'_, '_>, methods: &[MethodStatus]) -> fmt::Result {
     page.labelled_counters(
         "grpc_server_started",
-        "Calls at the port for clients of etcd that have begun, in gRPC or JSON",
+        "Calls started on the etcd port, over gRPC or JSON",
         methods.iter().map(|method| (labels(method), method.started)),
     )?;
     let handled = methods.iter().flat_map(|method| {
@@ -21,20 +21,24 @@ pub(super) fn write(page: &mut Page<'_, '_>, methods: &[MethodStatus]) -> fmt::R
             ([("grpc_code", name_of(*code)), name, service, kind], *count)
         })
     });
-    page.labelled_counters("grpc_server_handled", "Those that have ended, by their code", handled)?;
+    page.labelled_counters(
+        "grpc_server_handled",
+        "Calls completed on the etcd port, by gRPC status code",
+        handled,
+    )?;
     page.labelled_histograms(
         "grpc_server_handling_seconds",
-        "Time from the beginning of a call to its end",
+        "Duration of calls on the etcd port",
         methods.iter().filter(|it| it.started > 0).map(|method| (labels(method), &method.times)),
     )?;
     page.counter(
         "etcd_network_client_grpc_received_bytes",
-        "Bytes of the requests of those calls",
+        "Request bytes received on the etcd port",
         methods.iter().map(|method| method.received_bytes).sum(),
     )?;
     page.counter(
         "etcd_network_client_grpc_sent_bytes",
-        "Bytes of their responses",
+        "Response bytes sent on the etcd port",
         methods.iter().map(|method| method.sent_bytes).sum(),
     )
 }

@@ -30,22 +30,22 @@ impl Expiries {
         for (name, help, value) in [
             (
                 "raft_tls_certificate_expiry_timestamp_seconds",
-                "Expiry of this node's certificate, in seconds since 1970",
+                "Unix time at which this node's certificate expires",
                 self.certificate,
             ),
             (
                 "raft_tls_certificate_days_left",
-                "Whole days until this node's certificate expires, 0 once it has",
+                "Whole days until this node's certificate expires, 0 after expiry",
                 days_left(self.certificate),
             ),
             (
                 "raft_tls_authority_expiry_timestamp_seconds",
-                "Earliest expiry of an authority of nodes or clients, in seconds since 1970",
+                "Unix time at which the first trusted CA certificate expires",
                 self.authority,
             ),
             (
                 "raft_tls_authority_days_left",
-                "Whole days until the first of these authorities expires, 0 once it has",
+                "Whole days until the first trusted CA certificate expires, 0 after expiry",
                 days_left(self.authority),
             ),
         ] {

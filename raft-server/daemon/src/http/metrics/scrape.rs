@@ -97,7 +97,7 @@ impl Scrape {
         let SpaceReport { free_bytes, reserve_bytes, level: _, refused } = self.space;
         page.gauge(
             "raft_storage_free_bytes",
-            "Free space on the disk of the data directory",
+            "Free space on the data directory's disk",
             free_bytes,
         )?;
         page.gauge(
@@ -121,7 +121,7 @@ impl Scrape {
                 c.dropped_unconnected + c.dropped_full + c.dropped_oversize
             }),
             ("raft_peer_connections", "Connections established with a peer", |c| c.connections),
-            ("raft_peer_failed_dials", "Failed dials of a peer", |c| c.failed_dials),
+            ("raft_peer_failed_dials", "Failed attempts to connect to a peer", |c| c.failed_dials),
         ];
         let received: [(&str, &str, Count); 4] = [
             ("etcd_network_peer_received_bytes", "Bytes received from a peer", |c| {
@@ -132,12 +132,16 @@ impl Scrape {
                 "Connections closed because of a protocol violation by a peer",
                 |c| c.violations,
             ),
-            ("raft_peer_skipped_messages", "Messages of unknown kinds, skipped", |c| {
-                c.skipped_messages
-            }),
-            ("raft_peer_skipped_streams", "Streams of unknown kinds, skipped", |c| {
-                c.skipped_streams
-            }),
+            (
+                "raft_peer_skipped_messages",
+                "Messages from a peer that were skipped because their kind is unknown",
+                |c| c.skipped_messages,
+            ),
+            (
+                "raft_peer_skipped_streams",
+                "Streams from a peer that were skipped because their kind is unknown",
+                |c| c.skipped_streams,
+            ),
         ];
         let labelled = [("To", sent), ("From", received)];
         for (label, counters) in labelled {
@@ -148,7 +152,11 @@ impl Scrape {
         }
         let accepts = &self.accepts;
         for (name, help, value) in [
-            ("raft_peer_port_handshakes", "Incoming handshakes", accepts.handshakes),
+            (
+                "raft_peer_port_handshakes",
+                "Incoming handshakes on the peer port",
+                accepts.handshakes,
+            ),
             (
                 "raft_peer_port_failed",
                 "Incoming handshakes that failed or were refused",
@@ -156,7 +164,7 @@ impl Scrape {
             ),
             (
                 "raft_peer_port_refused_not_a_peer",
-                "Connections refused because the node is not a configured peer",
+                "Connections refused because the connecting node is not a known peer",
                 accepts.refused_not_a_peer,
             ),
             (
@@ -166,7 +174,7 @@ impl Scrape {
             ),
             (
                 "raft_peer_port_address_checks",
-                "Connections whose source address was verified first",
+                "Connections that had to prove their source address before the handshake",
                 accepts.address_checks,
             ),
         ] {
@@ -189,25 +197,29 @@ impl Scrape {
         } = self.clients;
         page.gauge(
             "raft_client_response_bytes",
-            "Bytes reserved for responses to clients",
+            "Memory reserved for responses to clients",
             response_bytes,
         )?;
         page.gauge(
             "raft_client_response_bytes_peak",
-            "Most bytes reserved for responses to clients since the start",
+            "Peak memory reserved for responses to clients since startup",
             response_bytes_peak,
         )?;
         page.counter(
             "raft_client_response_waits",
-            "Requests that waited for the budget of their response",
+            "Requests that had to wait for memory for their response",
             response_waits,
         )?;
         page.counter(
             "raft_client_request_waits",
-            "Large requests that waited for space before they were received",
+            "Large requests that had to wait for memory before they were received",
             request_waits,
         )?;
-        page.counter("raft_client_disk_reads", "Reads of clients that needed the disk", disk_reads)
+        page.counter(
+            "raft_client_disk_reads",
+            "Client reads that had to read from disk",
+            disk_reads,
+        )
     }
 
     /// The standard metrics of a process.
@@ -224,7 +236,7 @@ impl Scrape {
             page.gauge("process_open_fds", "Open file descriptors", count)?;
         }
         if let Some(count) = process.open_files_max {
-            page.gauge("process_max_fds", "Most file descriptors that may be open", count)?;
+            page.gauge("process_max_fds", "Maximum number of open file descriptors", count)?;
         }
         Ok(())
     }
@@ -246,11 +258,12 @@ mod tests {
     const INTRODUCTION: &str = "\
 # Metrics
 
-The page `/metrics` of the HTTP port and of the [port for clients of etcd](../etcd/api.md), in the OpenMetrics
-text format. A metric with the same meaning
-as one of etcd has the name of etcd's. Counters start at zero with the process, except those that are
-an index of the log. An [embedded node](../embedding/node.md#metrics) exports the rows up to `raft_snapshots_restored_total`.
-A test compares this document with the code.
+This page lists the Prometheus metrics of `raft-server`. A node serves them in the OpenMetrics text format at `/metrics`,
+on its HTTP port and on its [etcd port](../etcd/api.md). [Alerts](../operating/alerts.md) describes ready-made alert rules.
+
+A metric that means the same as an etcd metric has the same name. Counters start at zero when the process starts, except
+for the counters that report a log index. An [embedded node](../embedding/node.md#metrics) exports the metrics from the
+top of the table down to `raft_snapshots_restored_total`.
 
 | metric | type | unit | meaning |
 | --- | --- | --- | --- |

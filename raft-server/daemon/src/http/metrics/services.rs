@@ -13,15 +13,15 @@ pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Re
     for (name, help, value) in [
         (
             "etcd_debugging_mvcc_watcher_total",
-            "Open watches, including those of locks and elections",
+            "Open watches, including the watches that locks and elections use",
             status.watches,
         ),
         (
             "etcd_debugging_mvcc_slow_watcher_total",
-            "Watches that read the history, because they began in the past or their client is slow",
+            "Watches that are catching up from the store, because they started at a past revision or their client is slow",
             status.slow_watches,
         ),
-        ("etcd_debugging_mvcc_watch_stream_total", "Open streams of watches", status.watch_streams),
+        ("etcd_debugging_mvcc_watch_stream_total", "Open watch streams", status.watch_streams),
         ("raft_leases", "Leases in the store", status.leases),
         (
             "raft_corrupt_alarms",
@@ -30,12 +30,12 @@ pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Re
         ),
         (
             "raft_state_differs",
-            "1 while the corruption check has named this member, or has found no majority",
+            "1 if the corruption check found that this member differs, or that no majority agrees",
             status.state_differs.into(),
         ),
         (
             "raft_divergent_peers",
-            "Peers whose store differs from that of this node in the last corruption check. A follower knows only of its leader",
+            "Peers whose store differed from this node's store in the last corruption check. A follower compares only with the leader",
             status.divergent_peers,
         ),
     ] {
@@ -44,22 +44,22 @@ pub(super) fn write(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Re
     page.counter("etcd_debugging_mvcc_events", "Events sent to watches", status.events_sent)?;
     page.counter(
         "etcd_debugging_server_lease_expired",
-        "Leases that this node has ended as the leader, because their time was over",
+        "Leases that this node expired while it was the leader",
         status.leases_expired,
     )?;
     page.counter(
         "raft_client_reads",
-        "Reads of clients that have a result, at both ports",
+        "Successful client reads, on the native port and the etcd port",
         status.reads,
     )?;
     page.counter(
         "raft_slow_requests",
-        "Reads and writes at both ports that have taken slow_request_time or longer",
+        "Reads and writes that took at least slow_request_time, on the native port and the etcd port",
         status.slow_requests,
     )?;
     page.counters(
         "raft_etcd_requests",
-        "Requests to the port for clients of etcd, by their code in gRPC. A stream counts once, when it opens",
+        "Requests on the etcd port, by gRPC status code. A stream counts once, when it opens",
         "grpc_code",
         status.requests.iter().map(|(code, count)| (name_of(*code), *count)),
     )
@@ -75,12 +75,12 @@ fn store(page: &mut Page<'_, '_>, status: &ServicesStatus) -> fmt::Result {
         ),
         (
             "etcd_mvcc_db_total_size_in_use_in_bytes",
-            "Estimated size of the store without the compacted versions that are still on disk",
+            "Estimated size of the store, excluding compacted versions that are still on disk",
             store.used_bytes,
         ),
         (
             "etcd_server_quota_backend_bytes",
-            "quota_bytes; without one, the size of the store plus the free space above the reserve",
+            "The setting quota_bytes. Without a quota, the store's size plus the free disk space above the reserve",
             status.store_bytes_max,
         ),
         ("etcd_debugging_mvcc_keys_total", "Keys in the store", store.keys),

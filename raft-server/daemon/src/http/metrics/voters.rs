@@ -15,7 +15,7 @@ pub(super) fn write(
 ) -> fmt::Result {
     page.gauge(
         "raft_voters_connected",
-        "Voters that this node is connected to, itself included if it is one",
+        "Voters that this node is connected to, including itself if it is a voter",
         connected(&status.raft, peers),
     )
 }
