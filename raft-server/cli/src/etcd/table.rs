@@ -155,7 +155,7 @@ pub(super) const GROUPS: &[(&str, &[Flag])] = &[
         flag("enable-v2", Switch, NoEffect(V2)),
         flag("v2-deprecation", Text, NoEffect(V2)),
         flag("experimental-enable-v2v3", Text, NoEffect(V2)),
-        flag("proxy", Text, Refused(&["off"], "proxy mode is not supported")),
+        flag("proxy", Text, Refused(&["off"], "this program has no proxy mode")),
         flag("proxy-failure-wait", Number, NoEffect(V2)),
         flag("proxy-refresh-interval", Number, NoEffect(V2)),
         flag("proxy-dial-timeout", Number, NoEffect(V2)),
