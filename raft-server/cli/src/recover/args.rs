@@ -39,8 +39,7 @@ pub(crate) struct RecoverArgs {
     /// Recover although a majority has its data, or another node has a more up-to-date log
     #[arg(long)]
     force: bool,
-    /// Revisions to skip: clients may have seen some that only the lost members had. With 0 the survivors may run
-    /// release 0.1.1
+    /// Revisions to skip: clients may have seen some that only the lost members had
     #[arg(long, value_name = "N", default_value_t = 1_000_000_000)]
     bump_revision: u64,
     #[command(flatten)]
@@ -114,8 +113,7 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), Failure> {
 fn check_same_skip(args: &RecoverArgs, inspected: &Inspected) -> Result<(), Failure> {
     let message = match inspected.log.pending_first_command() {
         Some(true) if args.bump_revision == 0 => {
-            "an earlier attempt skips revisions, which cannot be undone: repeat it without `--bump-revision 0`, and \
-             upgrade members of release 0.1.1 before you start them"
+            "an earlier attempt skips revisions, which cannot be undone: repeat it without `--bump-revision 0`"
         }
         Some(false) if args.bump_revision > 0 => {
             "an earlier attempt skips no revisions: repeat it with `--bump-revision 0`, and restart all clients"

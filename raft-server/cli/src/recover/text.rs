@@ -70,8 +70,7 @@ fn skip(revisions: u64) -> String {
             "- revisions that only the lost nodes had are used again: restart all clients\n".into()
         }
         _ => format!(
-            "- {revisions} revisions are skipped and the history is compacted, so all watches end. If a member \
-             runs release 0.1.1, use --bump-revision 0\n"
+            "- {revisions} revisions are skipped and the history is compacted, so all watches end\n"
         ),
     }
 }
