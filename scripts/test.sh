@@ -14,12 +14,13 @@ filter="${3:-}"
 logs="$target_dir/test-logs"
 # Many tests wait for processes or threads, and would leave cores idle.
 jobs="${JOBS:-$((2 * $(getconf _NPROCESSORS_ONLN)))}"
-# For all examples together: rustdoc has no limit for one.
-examples_seconds_max=1200
+example_seconds_max=600
 arguments=(${filter:+"$filter"})
 status=0
 
 main() {
+    # cargo-nextest catches these signals and ends normally, after which bash would go on.
+    trap 'exit 130' INT TERM
     select_packages
     # With it the tests of raft-storage record system calls. A run for another crate does not ask for it again.
     if [[ $crate =~ ^((raft-)?storage)?$ ]] && ! command -v strace >/dev/null && ! install_packages strace; then
@@ -67,13 +68,12 @@ run_tests() {
 }
 
 run_examples() {
-    local code=0
+    local limit="--test-runtool=timeout --test-runtool-arg=--foreground --test-runtool-arg=--verbose"
     echo "Running the examples in the documentation." >&2
-    timeout --foreground "$examples_seconds_max" "$cargo" test "${selection[@]}" --doc --no-fail-fast -- ${filter:+"$filter"} \
-        >"$logs/examples.log" 2>&1 || code=$?
-    [ "$code" = 0 ] || grep -v '^test .* \.\.\. ok$' "$logs/examples.log"
-    [ "$code" != 124 ] || echo "the examples were stopped after $examples_seconds_max s" >&2
-    return "$code"
+    RUSTDOCFLAGS="${RUSTDOCFLAGS:-} $limit --test-runtool-arg=$example_seconds_max" \
+        "$cargo" test "${selection[@]}" --doc --no-fail-fast -- ${filter:+"$filter"} >"$logs/examples.log" 2>&1 && return
+    grep -v '^test .* \.\.\. ok$' "$logs/examples.log"
+    return 1
 }
 
 # Takes an attribute of the JUnit report's root element.
@@ -96,8 +96,8 @@ summarise() {
     failed=$(($(count_tests failures) + $(count_tests errors) + $(count_examples failed)))
     skipped="$(sort -u "$logs/skipped" | wc -l)"
     [ "$skipped" = 0 ] || { echo && sort -u "$logs/skipped"; }
-    if [ "$tests" = 0 ] && { [ -z "$filter" ] || [ "$examples" = 0 ]; }; then
-        echo "no test has run${filter:+: none has $filter in its name}" >&2
+    if [ "$tests" = "$skipped" ] && { [ -z "$filter" ] || [ "$examples" = 0 ]; }; then
+        echo "no test has run${filter:+ that has $filter in its name}" >&2
         status=1
     elif [ "$examples" = 0 ] && [ -z "$crate$filter" ]; then
         echo "no example has run: see $logs/examples.log" >&2

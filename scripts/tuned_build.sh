@@ -73,8 +73,7 @@ hide_paths() {
     for directory in "$cargo_home"/registry/src/*; do maps+=("$directory=/crates"); done
     printf -- '--remap-path-prefix=%s\n' "${maps[@]}" >"$tuned/paths"
     # RocksDB is compiled with relative paths.
-    CFLAGS="${CFLAGS:-} $(printf -- '-ffile-prefix-map=%q ' "${maps[@]}")"
-    export CFLAGS CC_SHELL_ESCAPED_FLAGS=1
+    c_flags="$(printf -- '-ffile-prefix-map=%q ' "${maps[@]}")"
 }
 
 refuse_paths() {
@@ -88,9 +87,15 @@ refuse_paths() {
 # Takes a flag for rustc, or none. With --target, build scripts and macros do not get it, and are compiled once.
 build() (
     local options=() flags=("@$tuned/paths" "$@")
-    if [ -n "${RUSTFLAGS+set}" ]; then
-        # Cargo ignores the flags of its configuration then.
-        export RUSTFLAGS="$RUSTFLAGS ${flags[*]}"
+    export CFLAGS="${CFLAGS:-} $c_flags" CC_SHELL_ESCAPED_FLAGS=1
+    if [ -n "${CARGO_ENCODED_RUSTFLAGS+set}${RUSTFLAGS+set}" ]; then
+        # Cargo ignores the flags of its configuration then. In this variable a flag may contain a blank.
+        local given
+        read -r -a given <<<"${RUSTFLAGS:-}"
+        [ -z "${CARGO_ENCODED_RUSTFLAGS:-}" ] || given=("$CARGO_ENCODED_RUSTFLAGS")
+        flags=("${given[@]}" "${flags[@]}")
+        CARGO_ENCODED_RUSTFLAGS="$(IFS=$'\x1f' && echo "${flags[*]}")"
+        export CARGO_ENCODED_RUSTFLAGS
     else
         options=(--config "target.'cfg(all())'.rustflags = [$(printf "'%s'," "${flags[@]}")]")
     fi

@@ -23,6 +23,7 @@ fn test_runner_fails_unless_tests_have_run_and_passed() {
         ("no report", "true".to_owned(), EXAMPLES_PASS, ""),
         ("no test", report(0, 0), EXAMPLES_PASS, ""),
         ("no example", report(3, 0), "true", ""),
+        ("all skipped", report(1, 0) + r#"; echo skipped >"$SKIPPED_TESTS_FILE""#, "true", "word"),
         ("no match", report(0, 0), "true", "word"),
         ("a failure in the report", report(3, 1), EXAMPLES_PASS, ""),
         ("a failure in the exit code", report(3, 0) + "; false", EXAMPLES_PASS, ""),
