@@ -98,7 +98,7 @@ test: prerequisites ## Run every test; CRATE=store those of one crate, TEST=word
 check: fmt tidy lint clippy docs no-std features outside deny ## Check format, lints, documentation, features and licences
 
 book: scenario-docs ## Build the manual as a searchable book, in book/ of the target directory
-	@bash -c 'source scripts/tools.sh && find_tool "$$1" mdbook && find_tool "$$1" mdbook-mermaid && scripts/book.py "$$@"' \
+	@bash -c 'source scripts/tools.sh && find_tool "$$1" mdbook && scripts/book.py "$$@"' \
 		bash "$(TARGET_DIR)" "$(SCENARIO_DOCS)"
 
 acceptance: server debug-build ## Run the long trials with other programs and with faults, and show one table; takes TRIALS and SERVER

@@ -30,7 +30,6 @@ def main() -> None:
     contents += add_scenarios(Path(sys.argv[2]), pages / "scenarios")
     (pages / "SUMMARY.md").write_text("\n".join(with_other_pages(contents, others)) + "\n")
     shutil.copy(ROOT / "docs/book.toml", book)
-    subprocess.run(["mdbook-mermaid", "install", book], check=True, capture_output=True)
     subprocess.run(["mdbook", "build", book], check=True)
     # mdBook copies the first page to the root, where its links would lead nowhere.
     (book / "html/index.html").write_text('<meta http-equiv="refresh" content="0; url=docs/index.html">\n')

@@ -10,7 +10,6 @@ version_of_tool() {
         # It reads the JSON of rustdoc, whose format changes: this version knows that of our minimum Rust version.
         cargo-semver-checks) echo 0.46.0 ;;
         mdbook) echo 0.5.2 ;;
-        mdbook-mermaid) echo 0.17.0 ;;
     esac
 }
 
