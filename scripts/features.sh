@@ -18,6 +18,7 @@ forbid '^(rocksdb|axum|clap|mimalloc) ' -p raft-server --no-default-features --f
 forbid '^(rocksdb|quinn|prometheus-client) ' -p raft-server --no-default-features
 forbid '^(rocksdb|quinn) ' -p raft-server --no-default-features --features metrics
 forbid '^(rocksdb|rcgen|raft-server-node) ' -p raft-server-client
+forbid '^(rocksdb|quinn|hyper|rustls) ' -p raft-server-etcd-client
 forbid '^(rocksdb |raft-server( |-[^ng]))' -p raft-testkit --all-features
 forbid 'test-util|conformance|^raft-testkit ' -p raft-server
 forbid 'test-util' -p bench

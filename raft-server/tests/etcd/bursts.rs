@@ -1,22 +1,16 @@
 //! Many calls at once, which are far more than the budgets.
 
-use std::convert::Infallible;
 use std::io::Write;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use futures_util::{StreamExt, stream};
-use http_body_util::StreamBody;
-use hyper::body::Frame;
-use hyper::client::conn::http2::handshake;
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use raft_server::kv::messages::etcd::{AuthenticateRequest, LeaseKeepAliveResponse, LeaseRequest};
+use raft_server::kv::messages::Code;
+use raft_server::kv::messages::etcd::{AuthenticateRequest, Empty, LeaseRequest};
+use raft_server_etcd_client::methods::{AUTHENTICATE, LEASE_KEEP_ALIVE, PUT, SNAPSHOT};
 use serde_json::json;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
-use tonic::Code;
 
-use super::connection::Connection;
+use super::connection::{put, rest};
 use super::nodes::{Nodes, bytes};
 use crate::process::poll::PATIENCE;
 use crate::runtime::runtime;
@@ -29,15 +23,13 @@ fn burst_of_puts_waits_for_the_budget_on_one_connection_and_on_many() {
     let nodes = Nodes::started_with(1, SMALL_BUDGET);
     for connections in [1, 30] {
         runtime().block_on(async {
-            let all =
-                join_all((0..connections).map(|_| Connection::plain(&nodes, 1, 1 << 16))).await;
+            let all = join_all((0..connections).map(|_| nodes.connect())).await;
             let put = |number: usize| {
-                let mut connection = all[number % connections].clone();
-                async move {
-                    connection
-                        .put("a".into(), [70_000, 70_000, 70_000, 30_000, 1][number % 5])
-                        .await
-                }
+                put(
+                    &all[number % connections],
+                    "a",
+                    [70_000, 70_000, 70_000, 30_000, 1][number % 5],
+                )
             };
             let puts = timeout(PATIENCE, join_all((0..750).map(put))).await.unwrap();
             puts.into_iter().for_each(|put| drop(put.unwrap()));
@@ -87,20 +79,17 @@ fn requests_that_never_arrive_hold_up_no_other() {
 fn wait_for_the_budget_ends_at_the_deadline_of_the_caller() {
     let nodes = Nodes::started_with(1, "limit_identity_request_bytes = 1\n");
     runtime().block_on(async {
-        let stream = TokioIo::new(TcpStream::connect(nodes.address(1)).await.unwrap());
-        let (mut sender, connection) = handshake(TokioExecutor::new(), stream).await.unwrap();
-        tokio::spawn(connection);
-        let [_first, second] = ["1H", "50m"].map(|time_max| {
+        let connection = nodes.connect().await;
+        let begin = async |time_max| {
             let begun = Bytes::from([&[0, 0, 8, 0, 0][..], &[0; 20_000]].concat());
-            let body =
-                stream::iter([Ok::<_, Infallible>(Frame::data(begun))]).chain(stream::pending());
-            let request = hyper::Request::post("http://localhost/etcdserverpb.KV/Put")
-                .header("content-type", "application/grpc")
-                .header("grpc-timeout", time_max);
-            sender.send_request(request.body(StreamBody::new(body)).unwrap())
-        });
-        let response = timeout(PATIENCE, second).await.unwrap().unwrap();
-        assert_eq!(response.headers()["grpc-status"], "4");
+            let connection = connection.clone().with_metadata("grpc-timeout", time_max).unwrap();
+            connection.open_stream(PUT, [begun]).await
+        };
+        tokio::select! {
+            biased;
+            first = begin("1H") => panic!("{first:?}"),
+            second = begin("50m") => assert_eq!(second.unwrap_err().code(), Code::DeadlineExceeded),
+        }
     });
 }
 
@@ -113,9 +102,9 @@ fn burst_of_logins_waits() {
     nodes.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
     nodes.ok(1, "auth/enable", &json!({}));
     runtime().block_on(async {
-        let connection = Connection::plain(&nodes, 1, 1 << 16).await;
+        let connection = nodes.connect_with_window(1, 1 << 16).await.unwrap();
         let request = AuthenticateRequest { name: "root".into(), password: "password".into() };
-        let login = async |_| connection.clone().call::<()>("Auth/Authenticate", &request).await;
+        let login = async |_| connection.call(AUTHENTICATE, &request).await.map(drop);
         join_all((0..150).map(login)).await.into_iter().for_each(Result::unwrap);
     });
 }
@@ -125,17 +114,17 @@ fn keep_alives_and_snapshots_beyond_their_limits_wait() {
     let nodes = Nodes::started_with(1, "limit_keep_alives = 4\n");
     nodes.ok(1, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
     runtime().block_on(async {
-        let connection = Connection::plain(&nodes, 1, 1 << 16).await;
+        let connection = nodes.connect_with_window(1, 1 << 16).await.unwrap();
         let renew = async |_| {
             let requests = [LeaseRequest { id: 7 }; 50];
-            let responses = connection.clone().stream("Lease/LeaseKeepAlive", &requests).await;
-            let (responses, status) = responses.unwrap().rest::<LeaseKeepAliveResponse>().await;
-            assert_eq!((responses.len(), status.code()), (requests.len(), Code::Ok));
+            let responses = connection.stream(LEASE_KEEP_ALIVE, &requests).await;
+            let (responses, code) = rest(responses.unwrap()).await;
+            assert_eq!((responses.len(), code), (requests.len(), Code::Ok));
         };
         join_all((0..8).map(renew)).await;
         let save = async |_| {
-            let parts = connection.clone().stream("Maintenance/Snapshot", &[()]).await;
-            assert_eq!(parts.unwrap().rest::<()>().await.1.code(), Code::Ok);
+            let parts = connection.stream(SNAPSHOT, &[Empty {}]).await;
+            assert_eq!(rest(parts.unwrap()).await.1, Code::Ok);
         };
         join_all((0..5).map(save)).await;
     });

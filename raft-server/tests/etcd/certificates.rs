@@ -4,7 +4,9 @@ use std::io::{Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::Arc;
 
-use raft_server::kv::messages::etcd::{AlarmRequest, Empty, HeaderResponse};
+use raft_server::kv::messages::Code;
+use raft_server::kv::messages::etcd::{AlarmRequest, Empty};
+use raft_server_etcd_client::methods::{ALARM, DEFRAGMENT, STATUS};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
     IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
@@ -14,10 +16,9 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned, SupportedProtocolVersion, version,
 };
-use tonic::Code;
 
 use super::auth::enable_with;
-use super::connection::Connection;
+use super::connection::put;
 use super::nodes::Nodes;
 use crate::process::poll::{PATIENCE, until_blocking};
 use crate::runtime::runtime;
@@ -145,11 +146,11 @@ impl Port {
     /// The codes of a write to `app/a`, of a write to `b`, and of a defragmentation.
     fn codes(&self, name: &str) -> [Code; 3] {
         runtime().block_on(async {
-            let mut client = Connection::with_tls(&self.nodes, Some(name)).await.unwrap();
+            let client = self.nodes.connect_with_tls(Some(name)).await.unwrap();
             let results = [
-                client.put("app/a".into(), 1).await.err(),
-                client.put("b".into(), 1).await.err(),
-                client.call::<HeaderResponse>("Maintenance/Defragment", &Empty {}).await.err(),
+                put(&client, "app/a", 1).await.err(),
+                put(&client, "b", 1).await.err(),
+                client.call(DEFRAGMENT, &Empty {}).await.err(),
             ];
             results.map(|error| error.map_or(Code::Ok, |it| it.code()))
         })
@@ -186,9 +187,9 @@ fn common_name_is_the_user_in_grpc_and_not_in_json() {
     assert_eq!(port.codes("stranger")[0], Code::PermissionDenied);
     // `etcdctl endpoint health` and `endpoint status` need no user.
     runtime().block_on(async {
-        let mut client = Connection::with_tls(&port.nodes, Some("stranger")).await.unwrap();
-        client.call::<HeaderResponse>("Maintenance/Status", &Empty {}).await.unwrap();
-        client.call::<HeaderResponse>("Maintenance/Alarm", &AlarmRequest::default()).await.unwrap();
+        let client = port.nodes.connect_with_tls(Some("stranger")).await.unwrap();
+        client.call(STATUS, &Empty {}).await.unwrap();
+        client.call(ALARM, &AlarmRequest::default()).await.unwrap();
     });
     let call =
         |path, token, body| port.secure(Some("root"), &version::TLS12, &post(path, token, body));
@@ -222,7 +223,7 @@ fn refused_certificate_is_logged_with_the_cause_and_one_that_is_accepted_may_nam
     port.enable_users();
     assert_eq!(port.codes("root")[0], Code::InvalidArgument);
     runtime().block_on(async {
-        let _open = Connection::with_tls(&port.nodes, Some("test")).await.unwrap();
+        let _open = port.nodes.connect_with_tls(Some("test")).await.unwrap();
         port.revoke(3);
         port.until_logged("is revoked by");
     });

@@ -1,43 +1,49 @@
-//! A client for gRPC.
+//! Connections of the gRPC client to the nodes of a test.
 
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper::client::conn::http2::{Builder, SendRequest, handshake};
-use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
-use raft_server::kv::messages::etcd::{PutRequest, PutResponse};
+use raft_server_etcd_client::messages::{PutRequest, PutResponse};
+use raft_server_etcd_client::methods::PUT;
+use raft_server_etcd_client::{Code, Connection, Error, Options, Responses};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tonic::{Code, Status};
 
 use super::nodes::Nodes;
 use crate::process::poll::PATIENCE;
 
-#[derive(Clone)]
-pub(super) struct Connection(SendRequest<Full<Bytes>>);
+const OPTIONS: Options =
+    Options { connection_window_bytes: 1 << 30, silence_max: Some(PATIENCE), ..Options::DEFAULT };
 
-/// The responses of a stream.
-pub(super) struct Responses(Incoming, BytesMut);
+impl Nodes {
+    /// Connects to the first node in plain text.
+    pub(super) async fn connect(&self) -> Connection {
+        self.connect_with_window(1, OPTIONS.stream_window_bytes).await.unwrap()
+    }
 
-impl Connection {
+    /// Responses that are not read stop at the window of their stream.
+    pub(super) async fn connect_with_window(
+        &self,
+        node: u64,
+        bytes: u32,
+    ) -> Result<Connection, Error> {
+        let options = Options { stream_window_bytes: bytes, ..OPTIONS };
+        Connection::open(&format!("http://{}", self.address(node)), options).await
+    }
+
     /// Connects to the first node, with the certificate of this name.
-    pub(super) async fn with_tls(nodes: &Nodes, name: Option<&str>) -> Option<Self> {
+    pub(super) async fn connect_with_tls(&self, name: Option<&str>) -> Option<Connection> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap();
         let config = config.dangerous().with_custom_certificate_verifier(Arc::new(AnyNode));
         let mut config = match name
-            .map(|name| ["pem", "key"].map(|kind| nodes.cluster.path(&format!("{name}.{kind}"))))
+            .map(|name| ["pem", "key"].map(|kind| self.cluster.path(&format!("{name}.{kind}"))))
         {
             None => config.with_no_client_auth(),
             Some([certificate, key]) => {
@@ -48,110 +54,30 @@ impl Connection {
             }
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
-        let stream = TcpStream::connect(nodes.address(1)).await.ok()?;
+        let stream = TcpStream::connect(self.address(1)).await.ok()?;
         let stream = TlsConnector::from(Arc::new(config))
             .connect("localhost".try_into().unwrap(), stream)
             .await
             .ok()?;
         assert_eq!(stream.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
-        Self::over(stream).await
-    }
-
-    pub(super) async fn over(
-        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-    ) -> Option<Self> {
-        let (sender, connection) =
-            handshake(TokioExecutor::new(), TokioIo::new(stream)).await.ok()?;
-        tokio::spawn(connection);
-        Some(Self(sender))
-    }
-
-    /// Connects to a node in plain text. Responses that are not read stop at the window of their stream.
-    pub(super) async fn plain(nodes: &Nodes, node: u64, window_bytes: u32) -> Self {
-        let stream = TcpStream::connect(nodes.address(node)).await.unwrap();
-        stream.set_nodelay(true).unwrap();
-        let mut builder = Builder::new(TokioExecutor::new());
-        builder.initial_stream_window_size(window_bytes).initial_connection_window_size(1 << 30);
-        let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.unwrap();
-        tokio::spawn(connection);
-        Self(sender)
-    }
-
-    pub(super) async fn call<M: Message + Default>(
-        &mut self,
-        method: &str,
-        request: &impl Message,
-    ) -> Result<M, Status> {
-        let Responses(body, _) = self.stream(method, std::slice::from_ref(request)).await?;
-        let body = body.collect().await.unwrap();
-        assert_eq!(Status::from_header_map(body.trailers().unwrap()).unwrap().code(), Code::Ok);
-        let mut message = body.to_bytes();
-        let prefix = message.split_to(5);
-        assert_eq!(prefix[1..], u32::try_from(message.len()).unwrap().to_be_bytes());
-        Ok(M::decode(message).unwrap())
-    }
-
-    pub(super) async fn stream(
-        &mut self,
-        method: &str,
-        requests: &[impl Message],
-    ) -> Result<Responses, Status> {
-        let mut body = Vec::new();
-        for request in requests {
-            body.push(0);
-            body.extend(u32::try_from(request.encoded_len()).unwrap().to_be_bytes());
-            request.encode(&mut body).unwrap();
-        }
-        let package = if method.contains('.') { "" } else { "etcdserverpb." };
-        let request = hyper::Request::post(format!("http://localhost/{package}{method}"));
-        let request = request.header("content-type", "application/grpc");
-        let response = self.0.send_request(request.body(Full::new(body.into())).unwrap());
-        let (head, body) =
-            response.await.map_err(|error| Status::unavailable(error.to_string()))?.into_parts();
-        Status::from_header_map(&head.headers)
-            .map_or_else(|| Ok(Responses(body, BytesMut::new())), Err)
-    }
-
-    /// The body of a page, once its head has arrived.
-    pub(super) async fn page(&mut self, path: &str) -> Incoming {
-        let request = hyper::Request::get(format!("http://localhost{path}")).body(Full::default());
-        self.0.send_request(request.unwrap()).await.unwrap().into_body()
-    }
-
-    pub(super) async fn put(&mut self, key: String, length: usize) -> Result<PutResponse, Status> {
-        self.call(
-            "KV/Put",
-            &PutRequest { key: key.into(), value: vec![7; length].into(), ..Default::default() },
-        )
-        .await
+        Connection::over(stream, "https://localhost", OPTIONS).await.ok()
     }
 }
 
-impl Responses {
-    /// The messages that were not read yet, and the status.
-    pub(super) async fn rest<M: Message + Default>(self) -> (Vec<M>, Status) {
-        let Self(body, mut bytes) = self;
-        let body = timeout(PATIENCE, body.collect()).await.expect("the stream ends").unwrap();
-        let status = Status::from_header_map(body.trailers().unwrap()).unwrap();
-        bytes.extend_from_slice(&body.to_bytes());
-        let mut messages = Vec::new();
-        while let Some(&[_, a, b, c, d]) = bytes.first_chunk() {
-            let message = bytes.split_to(5 + u32::from_be_bytes([a, b, c, d]) as usize);
-            messages.push(M::decode(&message[5..]).unwrap());
-        }
-        (messages, status)
-    }
+/// Sets a key to a value of this length.
+pub(super) async fn put(at: &Connection, key: &str, length: usize) -> Result<PutResponse, Error> {
+    let (key, value) = (key.to_owned().into(), vec![7; length].into());
+    at.call(PUT, &PutRequest { key, value, ..Default::default() }).await
+}
 
-    pub(super) async fn next<M: Message + Default>(&mut self) -> M {
-        loop {
-            if let Some(&[_, a, b, c, d]) = self.1.first_chunk()
-                && let length = 5 + u32::from_be_bytes([a, b, c, d]) as usize
-                && self.1.len() >= length
-            {
-                return M::decode(&self.1.split_to(length)[5..]).unwrap();
-            }
-            let frame = timeout(PATIENCE, self.0.frame()).await.expect("a response arrives");
-            self.1.extend_from_slice(frame.unwrap().unwrap().data_ref().unwrap());
+/// The responses that were not read yet, and the status.
+pub(super) async fn rest<A: Message + Default>(mut responses: Responses<A>) -> (Vec<A>, Code) {
+    let mut all = Vec::new();
+    loop {
+        match responses.next().await {
+            Ok(Some(response)) => all.push(response),
+            Ok(None) => return (all, Code::Ok),
+            Err(error) => return (all, error.code()),
         }
     }
 }

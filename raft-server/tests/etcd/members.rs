@@ -1,11 +1,11 @@
 //! The service Cluster.
 
 use raft_core::NodeId;
+use raft_server::kv::messages::etcd::Empty;
 use raft_server::kv::protocol::MemberChange;
+use raft_server_etcd_client::methods::STATUS;
 use serde_json::json;
-use tokio::net::TcpStream;
 
-use super::connection::Connection;
 use super::nodes::{Nodes, PLAIN, bytes};
 use crate::process::cluster::Cluster;
 use crate::process::poll::until_blocking;
@@ -70,9 +70,8 @@ fn removed_member_ends_its_streams_and_takes_no_client_of_grpc() {
     nodes.ok(leader, "cluster/member/remove", &json!({ "ID": removed }));
     assert_eq!(watch.next()["error"]["grpc_code"], 14);
     runtime().block_on(async {
-        let stream = TcpStream::connect(nodes.address(removed)).await.unwrap();
-        let Some(mut connection) = Connection::over(stream).await else { return };
-        connection.call::<()>("Maintenance/Status", &()).await.unwrap_err();
+        let Ok(connection) = nodes.connect_with_window(removed, 1 << 16).await else { return };
+        connection.call(STATUS, &Empty {}).await.unwrap_err();
     });
     assert_eq!(nodes.send(removed, "GET /health HTTP/1.0", "").status(), 503);
 }

@@ -2,12 +2,11 @@
 
 use std::io::{Read, Write};
 
-use raft_server::kv::messages::etcd::{HealthCheckRequest, HealthCheckResponse};
+use raft_server::kv::messages::etcd::HealthCheckRequest;
 use raft_server::loopback_ports::LoopbackPorts;
+use raft_server_etcd_client::methods::HEALTH_WATCH;
 use serde_json::json;
-use tokio::net::TcpStream;
 
-use super::connection::Connection;
 use super::nodes::{Nodes, PLAIN, bytes};
 use crate::process::poll::until_blocking;
 use crate::runtime::runtime;
@@ -60,13 +59,11 @@ fn member_reports_what_etcd_3_7_reports() {
     let (_, part) = nodes.post(1, "maintenance/snapshot", &json!({}));
     assert_eq!(part["result"]["version"], "3.7.0");
     runtime().block_on(async {
-        let stream = TcpStream::connect(nodes.address(1)).await.unwrap();
-        let mut connection = Connection::over(stream).await.unwrap();
+        let connection = nodes.connect().await;
         for (service, status) in [("", 1), ("other", 3)] {
             let request = [HealthCheckRequest { service: service.to_owned() }];
-            let mut watch =
-                connection.stream("grpc.health.v1.Health/Watch", &request).await.unwrap();
-            assert_eq!(watch.next::<HealthCheckResponse>().await.status, status);
+            let mut watch = connection.stream(HEALTH_WATCH, &request).await.unwrap();
+            assert_eq!(watch.expect().await.unwrap().status, status);
         }
     });
 }

@@ -2,43 +2,37 @@
 
 use prost::Message;
 use raft_server::kv::messages::etcd::{RangeRequest, RangeResponse, RangeStreamResponse};
+use raft_server_etcd_client::methods::{RANGE, RANGE_STREAM};
+use raft_server_etcd_client::{Code, Connection, Responses};
 use serde_json::json;
-use tokio::net::TcpStream;
-use tonic::Code;
 
-use super::connection::{Connection, Responses};
+use super::connection::{put, rest};
 use super::nodes::{Nodes, bytes};
 use crate::runtime::runtime;
-
-const METHOD: &str = "KV/RangeStream";
 
 fn all() -> RangeRequest {
     RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() }
 }
 
-async fn connect(nodes: &Nodes) -> Connection {
-    Connection::over(TcpStream::connect(nodes.address(1)).await.unwrap()).await.unwrap()
-}
-
 /// Writes keys of a megabyte each.
 async fn filled(nodes: &Nodes, keys: usize) -> Connection {
-    let mut connection = connect(nodes).await;
+    let connection = nodes.connect().await;
     for number in 0..keys {
-        connection.put(format!("k{number:02}"), 1_000_000).await.unwrap();
+        put(&connection, &format!("k{number:02}"), 1_000_000).await.unwrap();
     }
     connection
 }
 
-async fn parts(responses: Responses) -> (Vec<RangeResponse>, Code) {
-    let (messages, status) = responses.rest::<RangeStreamResponse>().await;
-    (messages.into_iter().map(|it| it.range_response.unwrap()).collect(), status.code())
+async fn parts(responses: Responses<RangeStreamResponse>) -> (Vec<RangeResponse>, Code) {
+    let (messages, code) = rest(responses).await;
+    (messages.into_iter().map(|it| it.range_response.unwrap()).collect(), code)
 }
 
 #[test]
 fn merged_parts_are_the_range_and_only_the_last_has_the_header() {
     let nodes = Nodes::started(1);
     runtime().block_on(async {
-        let mut connection = filled(&nodes, 7).await;
+        let connection = filled(&nodes, 7).await;
         for (request, count) in [
             (all(), 3),
             (RangeRequest { limit: 6, ..all() }, 2),
@@ -47,8 +41,8 @@ fn merged_parts_are_the_range_and_only_the_last_has_the_header() {
             (RangeRequest { count_only: true, ..all() }, 1),
             (RangeRequest { key: "none".into(), ..Default::default() }, 1),
         ] {
-            let whole: RangeResponse = connection.call("KV/Range", &request).await.unwrap();
-            let stream = connection.stream(METHOD, std::slice::from_ref(&request)).await;
+            let whole = connection.call(RANGE, &request).await.unwrap();
+            let stream = connection.stream(RANGE_STREAM, std::slice::from_ref(&request)).await;
             let (parts, code) = parts(stream.unwrap()).await;
             assert_eq!((parts.len(), code), (count, Code::Ok), "{request:?}");
             let has_keys_only =
@@ -65,7 +59,7 @@ fn merged_parts_are_the_range_and_only_the_last_has_the_header() {
             (RangeRequest { sort_order: 2, ..Default::default() }, Code::InvalidArgument),
             (RangeRequest { revision: 99, ..all() }, Code::OutOfRange),
         ] {
-            let refused = connection.stream(METHOD, &[request]).await.err();
+            let refused = connection.stream(RANGE_STREAM, &[request]).await.err();
             assert_eq!(refused.map(|status| status.code()), Some(code));
         }
     });
@@ -77,8 +71,8 @@ fn slow_reader_gets_one_revision_until_it_loses_its_right() {
     const KEYS: usize = 24;
     let (nodes, runtime) = (Nodes::started(1), runtime());
     let (early, late) = runtime.block_on(async {
-        let early = filled(&nodes, KEYS).await.stream(METHOD, &[all()]).await.unwrap();
-        (early, connect(&nodes).await.stream(METHOD, &[all()]).await.unwrap())
+        let early = filled(&nodes, KEYS).await.stream(RANGE_STREAM, &[all()]).await.unwrap();
+        (early, nodes.connect().await.stream(RANGE_STREAM, &[all()]).await.unwrap())
     });
     nodes.ok(1, "kv/deleterange", &json!({ "key": bytes("k"), "range_end": bytes("l") }));
     nodes.ok(1, "kv/compaction", &json!({ "revision": KEYS + 2 }));
@@ -91,6 +85,7 @@ fn slow_reader_gets_one_revision_until_it_loses_its_right() {
     nodes.ok(1, "auth/enable", &json!({}));
     let (read, code) = runtime.block_on(parts(late));
     assert_eq!((read.last().unwrap().header, code), (None, Code::InvalidArgument));
-    let refused = runtime.block_on(async { connect(&nodes).await.stream(METHOD, &[all()]).await });
-    assert_eq!(refused.err().unwrap().message(), "etcdserver: user name is empty");
+    let refused =
+        runtime.block_on(async { nodes.connect().await.stream(RANGE_STREAM, &[all()]).await });
+    assert_eq!(refused.err().unwrap().to_string(), "etcdserver: user name is empty");
 }

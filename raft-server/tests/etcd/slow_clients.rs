@@ -1,63 +1,48 @@
 //! Clients that send more than they read.
 
-use std::convert::Infallible;
-
-use bytes::Bytes;
 use futures_util::future::join_all;
-use futures_util::stream;
-use http_body_util::{BodyExt, StreamBody};
-use hyper::body::Frame;
-use hyper::client::conn::http2::Builder;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use prost::Message;
 use raft_server::kv::messages::etcd::request_op::Request;
 use raft_server::kv::messages::etcd::{
-    PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse,
+    LeaseRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
+    WatchRequest, watch_request,
 };
+use raft_server_etcd_client::encode;
+use raft_server_etcd_client::methods::{LEASE_KEEP_ALIVE, Method, TXN, WATCH};
 use serde_json::json;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::connection::Connection;
-use super::nodes::{Nodes, PLAIN, bytes};
+use super::connection::put;
+use super::nodes::{Nodes, bytes};
 use crate::process::poll::{PATIENCE, until_blocking};
 use crate::runtime::runtime;
 
 #[test]
 fn burst_of_keep_alives_is_answered_on_the_same_connection() {
-    answers_a_burst("Lease/LeaseKeepAlive", b"\0\0\0\0\x02\x08\x07", 30_000);
+    answers_a_burst(LEASE_KEEP_ALIVE, LeaseRequest { id: 7 });
 }
 
 #[test]
 fn burst_of_new_watches_is_answered_on_the_same_connection() {
-    answers_a_burst("Watch/Watch", b"\0\0\0\0\x05\x0a\x03\x0a\x01a", 30_000);
+    let create = WatchCreateRequest { key: "a".into(), ..Default::default() };
+    answers_a_burst(
+        WATCH,
+        WatchRequest { request: Some(watch_request::Request::CreateRequest(create)) },
+    );
 }
 
 /// Each message has a frame of its own, as with etcd's client for Go.
-fn answers_a_burst(method: &str, message: &'static [u8], count: usize) {
+fn answers_a_burst<Q: Message, A: Message + Default>(method: &Method<Q, A>, request: Q) {
+    const COUNT: usize = 30_000;
     let nodes = Nodes::started(1);
     nodes.ok(1, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
     runtime().block_on(async {
-        let stream = TokioIo::new(TcpStream::connect(nodes.address(1)).await.unwrap());
-        let mut builder = Builder::new(TokioExecutor::new());
         // The responses leave far more slowly than the requests arrive.
-        builder.initial_stream_window_size(1 << 10);
-        let (mut sender, connection) = builder.handshake(stream).await.unwrap();
-        tokio::spawn(connection);
-        let frame = move |_| Ok::<_, Infallible>(Frame::data(Bytes::from_static(message)));
-        let request = hyper::Request::post(format!("http://localhost/etcdserverpb.{method}"));
-        let body = StreamBody::new(stream::iter((0..count).map(frame)));
-        let request = request.header("content-type", "application/grpc").body(body).unwrap();
-        let mut body = sender.send_request(request).await.unwrap().into_body();
-        let (mut unread, mut responses) = (Vec::new(), 0);
-        while responses < count {
-            let frame = timeout(PATIENCE, body.frame()).await.unwrap().unwrap().unwrap();
-            unread.extend(frame.into_data().unwrap());
-            while let Some(end) = unread.get(4).map(|length| 5 + usize::from(*length))
-                && end <= unread.len()
-            {
-                unread.drain(..end);
-                responses += 1;
-            }
+        let connection = nodes.connect_with_window(1, 1 << 10).await.unwrap();
+        let frames = std::iter::repeat_n(encode(&[request]), COUNT);
+        let mut responses = connection.open_stream(method, frames).await.unwrap();
+        for _ in 0..COUNT {
+            responses.expect().await.unwrap();
         }
     });
 }
@@ -65,15 +50,12 @@ fn answers_a_burst(method: &str, message: &'static [u8], count: usize) {
 #[test]
 fn writes_with_large_responses_wait_until_their_client_has_read_earlier_ones() {
     const WRITES: usize = 12;
-    let mut nodes = Nodes::new(1, &format!("{PLAIN}limit_connection_response_bytes = \"4MiB\"\n"));
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
+    let nodes = Nodes::started_with(1, "limit_connection_response_bytes = \"4MiB\"\n");
     let runtime = runtime();
     let connection = runtime.block_on(async {
-        let stream = TcpStream::connect(nodes.address(1)).await.unwrap();
-        let mut connection = Connection::over(stream).await.unwrap();
+        let connection = nodes.connect().await;
         for number in 0..3 {
-            connection.put(format!("k{number}"), 1_000_000).await.unwrap();
+            put(&connection, &format!("k{number}"), 1_000_000).await.unwrap();
         }
         connection
     });
@@ -84,11 +66,11 @@ fn writes_with_large_responses_wait_until_their_client_has_read_earlier_ones() {
     let txn = TxnRequest { success, ..Default::default() };
     let (may_read, allowed) = tokio::sync::watch::channel(false);
     let write = |_| {
-        let (mut connection, txn, mut allowed) = (connection.clone(), txn.clone(), allowed.clone());
+        let (connection, txn, mut allowed) = (connection.clone(), txn.clone(), allowed.clone());
         runtime.spawn(async move {
-            let mut response = connection.stream("KV/Txn", &[txn]).await.unwrap();
+            let mut response = connection.stream(TXN, &[txn]).await.unwrap();
             allowed.wait_for(|it| *it).await.unwrap();
-            response.next::<TxnResponse>().await.responses.len()
+            response.expect().await.unwrap().responses.len()
         })
     };
     let writes: Vec<_> = (0..WRITES).map(write).collect();

@@ -1,16 +1,15 @@
 //! Responses that their client does not read.
 
 use futures_util::future::join_all;
-use http_body_util::BodyExt;
 use raft_server::kv::messages::etcd::watch_request::Request;
 use raft_server::kv::messages::etcd::{
-    LeaderRequest, LeaderResponse, RangeRequest, RangeResponse, RangeStreamResponse,
-    WatchCreateRequest, WatchRequest,
+    LeaderRequest, RangeRequest, WatchCreateRequest, WatchRequest,
 };
+use raft_server_etcd_client::Code;
+use raft_server_etcd_client::methods::{OBSERVE, RANGE, RANGE_STREAM, WATCH};
 use tokio::time::timeout;
-use tonic::Code;
 
-use super::connection::Connection;
+use super::connection::{put, rest};
 use super::nodes::Nodes;
 use crate::process::poll::{PATIENCE, until_blocking};
 use crate::runtime::runtime;
@@ -27,36 +26,33 @@ fn unread_ranges_and_watches_hold_up_no_other_call_of_their_connection() {
         "limit_connection_response_bytes = \"1MiB\"\nlimit_identity_response_bytes = \"32MiB\"\n";
     let nodes = Nodes::started_with(1, limits);
     let test = async {
-        let mut connection = Connection::plain(&nodes, 1, 1 << 16).await;
+        let connection = nodes.connect_with_window(1, 1 << 16).await.unwrap();
         let create = WatchCreateRequest { key: "large".into(), ..Default::default() };
         let create = [WatchRequest { request: Some(Request::CreateRequest(create)) }];
-        let (mut streams, mut others) = (Vec::new(), Vec::new());
+        let (mut watches, mut streams, mut others) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..4 {
-            others.push(connection.stream("Watch/Watch", &create).await.unwrap());
-            others.last_mut().unwrap().next::<()>().await;
+            watches.push(connection.stream(WATCH, &create).await.unwrap());
+            watches.last_mut().unwrap().expect().await.unwrap();
         }
-        connection.put("large".into(), 1_000_000).await.unwrap();
+        put(&connection, "large", 1_000_000).await.unwrap();
         for number in 0..KEYS {
-            connection.put(format!("k{number:02}"), 100_000).await.unwrap();
+            put(&connection, &format!("k{number:02}"), 100_000).await.unwrap();
         }
         for _ in 0..20 {
-            streams.push(connection.stream("KV/RangeStream", &[range("k", "l")]).await.unwrap());
+            streams.push(connection.stream(RANGE_STREAM, &[range("k", "l")]).await.unwrap());
         }
         for request in [range("k", "l"), range("large", "")].iter().cycle().take(8) {
-            others
-                .push(connection.stream("KV/Range", std::slice::from_ref(request)).await.unwrap());
+            others.push(connection.stream(RANGE, std::slice::from_ref(request)).await.unwrap());
         }
         for (request, keys) in
             [(range("k00", ""), 1), (range("large", ""), 1), (range("k", "l"), KEYS)]
         {
-            let response: RangeResponse = connection.call("KV/Range", &request).await.unwrap();
+            let response = connection.call(RANGE, &request).await.unwrap();
             assert_eq!(response.kvs.len(), keys);
         }
-        for (parts, status) in
-            join_all(streams.into_iter().map(|it| it.rest::<RangeStreamResponse>())).await
-        {
+        for (parts, code) in join_all(streams.into_iter().map(rest)).await {
             let keys = parts.into_iter().map(|it| it.range_response.unwrap().kvs.len());
-            assert_eq!((keys.sum::<usize>(), status.code()), (KEYS, Code::Ok));
+            assert_eq!((keys.sum::<usize>(), code), (KEYS, Code::Ok));
         }
     };
     runtime().block_on(async { timeout(PATIENCE, test).await.expect("no call waits") });
@@ -82,19 +78,25 @@ fn expect_budget_to_be_reached(nodes: &Nodes) {
 fn unread_pages_wait_for_the_budget_and_arrive_whole() {
     let (nodes, runtime) = (Nodes::started_with(1, SMALL_BUDGETS), runtime());
     let pages = runtime.block_on(async {
-        let (mut connection, mut pages) = (Connection::plain(&nodes, 1, 1 << 12).await, Vec::new());
+        let (connection, mut pages) =
+            (nodes.connect_with_window(1, 1 << 12).await.unwrap(), Vec::new());
         for _ in 0..100 {
-            pages.push(connection.page("/metrics").await);
+            let request = http::Request::get("http://localhost/metrics").body(()).unwrap();
+            let (response, _) = connection.http2().send_request(request, true).unwrap();
+            pages.push(response.await.unwrap().into_body());
         }
-        connection.put("a".into(), 1).await.unwrap();
+        put(&connection, "a", 1).await.unwrap();
         pages
     });
     expect_budget_to_be_reached(&nodes);
-    for page in runtime.block_on(join_all(pages.into_iter().map(BodyExt::collect))) {
-        assert!(
-            String::from_utf8_lossy(&page.unwrap().to_bytes()).contains("etcd_server_has_leader 1")
-        );
-    }
+    runtime.block_on(join_all(pages.into_iter().map(async |mut body| {
+        let mut page = Vec::new();
+        while let Some(part) = body.data().await.transpose().unwrap() {
+            body.flow_control().release_capacity(part.len()).unwrap();
+            page.extend(part);
+        }
+        assert!(String::from_utf8_lossy(&page).contains("etcd_server_has_leader 1"));
+    })));
 }
 
 #[test]
@@ -102,24 +104,23 @@ fn unread_observers_wait_for_the_budget_and_miss_nothing() {
     const LENGTHS: [usize; 4] = [1, 15_000, 15_001, 2];
     let (nodes, runtime) = (Nodes::started_with(1, SMALL_BUDGETS), runtime());
     let observers = runtime.block_on(async {
-        let (mut connection, mut observers) =
-            (Connection::plain(&nodes, 1, 1 << 12).await, Vec::new());
-        connection.put("e/1".into(), 0).await.unwrap();
+        let (connection, mut observers) =
+            (nodes.connect_with_window(1, 1 << 12).await.unwrap(), Vec::new());
+        put(&connection, "e/1", 0).await.unwrap();
         for _ in 0..200 {
             let request = [LeaderRequest { name: "e".into() }];
-            observers
-                .push(connection.stream("v3electionpb.Election/Observe", &request).await.unwrap());
-            observers.last_mut().unwrap().next::<LeaderResponse>().await;
+            observers.push(connection.stream(OBSERVE, &request).await.unwrap());
+            observers.last_mut().unwrap().expect().await.unwrap();
         }
         for length in LENGTHS {
-            connection.put("e/1".into(), length).await.unwrap();
+            put(&connection, "e/1", length).await.unwrap();
         }
         observers
     });
     expect_budget_to_be_reached(&nodes);
     runtime.block_on(join_all(observers.into_iter().map(async |mut observer| {
         for length in LENGTHS {
-            assert_eq!(observer.next::<LeaderResponse>().await.kv.unwrap().value.len(), length);
+            assert_eq!(observer.expect().await.unwrap().kv.unwrap().value.len(), length);
         }
     })));
 }

@@ -10,8 +10,9 @@ use raft_server::kv::messages::etcd::request_op::Request;
 use raft_server::kv::messages::etcd::response_op::Response;
 use raft_server::kv::messages::etcd::{
     DeleteRangeRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveResponse,
-    LeaseRequest, PutRequest, PutResponse, RangeRequest, RequestOp, TxnRequest, TxnResponse,
+    LeaseRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse,
 };
+use raft_server_etcd_client::methods::{LEASE_GRANT, LEASE_KEEP_ALIVE, PUT, TXN};
 use tokio::time::sleep;
 
 use super::port::{Failure, Port};
@@ -69,10 +70,10 @@ pub(super) async fn hold_leases(
 /// Grants a lease, and attaches a key to it.
 async fn grant(port: &Port, rng: &mut Rng) -> Result<(HeldLease, Bytes), Failure> {
     let (request, renewed_after) = (LeaseGrantRequest { ttl: rng.i64(2..=3), id: 0 }, port.now());
-    let LeaseGrantResponse { id, ttl, .. } = port.call("lease/grant", &request).await?;
+    let LeaseGrantResponse { id, ttl, .. } = port.call(LEASE_GRANT, &request).await?;
     let (key, renewed_before) = (Bytes::from(format!("{PREFIX}{id}")), port.now());
     let put = PutRequest { key: key.clone(), lease: id, ..PutRequest::default() };
-    port.call::<PutResponse>("kv/put", &put).await?;
+    port.call(PUT, &put).await?;
     let ttl = Duration::from_secs(ttl.unsigned_abs());
     Ok((HeldLease { id, ttl, renewed_after, renewed_before, ..HeldLease::default() }, key))
 }
@@ -92,7 +93,7 @@ async fn keep_alive(
             break;
         }
         let (request, sent) = (LeaseRequest { id: lease.id }, port.now());
-        let delay = match port.call("lease/keepalive", &request).await {
+        let delay = match port.call(LEASE_KEEP_ALIVE, &request).await {
             Ok(LeaseKeepAliveResponse { ttl: ..=0, .. }) => return Some(port.now()),
             Ok(_) => {
                 (lease.renewed_after, lease.renewals) = (sent, lease.renewals + 1);
@@ -117,7 +118,7 @@ async fn observe(port: &Port, key: Bytes) -> (Vec<Sighting>, Duration) {
     loop {
         sleep(INTERVAL).await;
         let sent = port.now();
-        let Ok(TxnResponse { header, responses, .. }) = port.call("kv/txn", &txn).await else {
+        let Ok(TxnResponse { header, responses, .. }) = port.call(TXN, &txn).await else {
             continue;
         };
         let first = responses.first().and_then(|op| op.response.as_ref());

@@ -12,7 +12,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use fastrand::Rng;
-use raft_server::kv::messages::etcd::{Empty, LeaseLeasesResponse, PutRequest, PutResponse};
+use raft_server::kv::messages::etcd::{Empty, PutRequest};
+use raft_server_etcd_client::methods::{LEASE_LEASES, PUT};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -88,7 +89,7 @@ impl EtcdClients {
         let ended = async {
             let leases = holders.join_all().await.concat();
             // A holder forgets a lease if the outcome of its grant or its put is unknown.
-            let list = || port.call::<LeaseLeasesResponse>("lease/leases", &Empty {});
+            let list = || port.call(LEASE_LEASES, &Empty {});
             while !list().await.is_ok_and(|listed| listed.leases.is_empty()) {
                 sleep(INTERVAL).await;
             }
@@ -111,7 +112,7 @@ async fn put(port: &Port, key: &'static str) -> anyhow::Result<i64> {
     let request = PutRequest { key: key.into(), ..PutRequest::default() };
     let attempts = async {
         loop {
-            if let Ok(response) = port.call::<PutResponse>("kv/put", &request).await {
+            if let Ok(response) = port.call(PUT, &request).await {
                 return response.header.unwrap_or_default().revision;
             }
             sleep(INTERVAL).await;

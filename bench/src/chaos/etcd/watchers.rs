@@ -11,6 +11,7 @@ use raft_server::kv::messages::etcd::{
     Empty, Event, WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use raft_server::kv::state_machine::KeyRange;
+use raft_server_etcd_client::methods::WATCH;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -101,10 +102,11 @@ impl Watcher {
         // The request for progress arrives while the watch is still behind.
         let requests = [Request::CreateRequest(create), Request::ProgressRequest(Empty {})];
         let requests = requests.map(|request| WatchRequest { request: Some(request) });
-        let mut responses = port.open("watch", &requests).await.ok()?;
+        let (node, connection) = port.connect().await?;
+        let mut responses = connection.stream(WATCH, &requests).await.ok()?;
         while !self.has_ended() {
-            let response = responses.next().await?;
-            self.record(responses.node, &response);
+            let response = responses.expect().await.ok()?;
+            self.record(node, &response);
             if self.rng.u32(..1_000) == 0 {
                 self.pause().await;
             }

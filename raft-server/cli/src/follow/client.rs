@@ -4,22 +4,20 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::header::HeaderValue;
 use prost::Message;
+use raft_server_etcd_client::methods::{AUTHENTICATE, Method, RANGE};
+use raft_server_etcd_client::{Connection, Error as CallError};
 use raft_server_store::etcd_types::Error;
-use raft_server_store::etcd_types::etcd::{
-    AuthenticateRequest, AuthenticateResponse, RangeRequest, RangeResponse,
-};
+use raft_server_store::etcd_types::etcd::{AuthenticateRequest, RangeRequest, RangeResponse};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::endpoints::Endpoints;
 use super::fault::{Fault, Kind};
-use super::responses::{Connection, Responses, broken, silent};
+use super::responses::Responses;
 
 /// As `key` the lowest key, and as `range_end` no end.
 pub(super) const ZERO: Bytes = Bytes::from_static(&[0]);
-pub(super) const AUTHENTICATE: &str = "etcdserverpb.Auth/Authenticate";
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
 /// A call is repeated for so long, which outlasts an election, and at each member.
@@ -45,26 +43,28 @@ impl Client {
     }
 
     /// A call with one response. It may take effect several times.
-    pub(super) async fn call<M: Message + Default>(
+    pub(super) async fn call<Q: Message, A: Message + Default>(
         &self,
-        path: &str,
-        request: &impl Message,
-    ) -> Result<M, Fault> {
-        self.patiently(async |connection| connection.call(path, request).await).await
+        method: &Method<Q, A>,
+        request: &Q,
+    ) -> Result<A, Fault> {
+        Ok(self.patiently(async |connection| connection.call(method, request).await).await?.0)
     }
 
     /// A call with many responses, at a member that has every write from before it.
-    pub(super) async fn stream(
+    pub(super) async fn stream<Q: Message, A>(
         &self,
-        path: &str,
-        request: &impl Message,
-    ) -> Result<Responses, Fault> {
+        method: &Method<Q, A>,
+        requests: &[Q],
+    ) -> Result<Responses<A>, Fault> {
         self.revision().await?;
-        self.patiently(async |connection| connection.begin(path, request).await).await
+        let (stream, number) =
+            self.patiently(async |connection| connection.stream(method, requests).await).await?;
+        Ok(Responses { origin: self.origin(number), stream })
     }
 
     pub(super) async fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Fault> {
-        self.call("etcdserverpb.KV/Range", request).await
+        self.call(RANGE, request).await
     }
 
     /// The newest revision, by a linearizable read.
@@ -73,19 +73,20 @@ impl Client {
         Ok(self.range(&request).await?.header.unwrap_or_default().revision)
     }
 
+    /// Also returns the number of the connection on which the attempt has succeeded.
     async fn patiently<T>(
         &self,
-        attempt: impl AsyncFn(&Connection) -> Result<T, Fault>,
-    ) -> Result<T, Fault> {
+        attempt: impl AsyncFn(&Connection) -> Result<T, CallError>,
+    ) -> Result<(T, usize), Fault> {
         let (deadline, mut attempts) = (Instant::now() + PATIENCE, 0);
         loop {
             let (number, connection) = self.connection().await;
             let outcome = match connection {
-                Ok(connection) => attempt(&connection).await,
+                Ok(connection) => attempt(&connection).await.map_err(|it| self.fault(number, it)),
                 Err(fault) => Err(fault),
             };
             let fault = match outcome {
-                Ok(value) => return Ok(value),
+                Ok(value) => return Ok((value, number)),
                 Err(fault) => self.with_advice(fault, attempts == 0),
             };
             if !matches!(fault.kind, Kind::Connection | Kind::Silent) {
@@ -132,28 +133,35 @@ impl Client {
     }
 
     async fn connect(&self, number: usize) -> Result<Connection, Fault> {
-        let url = self.endpoints.url(number);
-        let origin = format!("{} at {url}", self.side);
-        let sender = timeout(CONNECT_TIME_MAX, self.endpoints.connect(url)).await;
-        let sender =
-            sender.map_err(|_| silent(&origin))?.map_err(|error| broken(&origin, &error))?;
-        let mut connection = Connection { sender, url: url.to_string(), origin, token: None };
+        let (url, fault) = (self.endpoints.url(number), |error| self.fault(number, error));
+        let connected = timeout(CONNECT_TIME_MAX, self.endpoints.connect(url)).await;
+        let connection = connected.unwrap_or(Err(CallError::Silent)).map_err(fault)?;
+        // A member that is cut off ends the call, instead of sending no events.
+        let connection = connection.with_metadata("hasleader", "true").map_err(fault)?;
         let Some((name, file)) = &self.login else { return Ok(connection) };
         let password = std::fs::read_to_string(file).map_err(|error| {
             Fault::new(Kind::Lasting, format!("reading {} failed: {error}", file.display()))
         })?;
         let password = password.trim_end_matches(['\r', '\n']).to_owned();
         let request = AuthenticateRequest { name: name.clone(), password };
-        match connection.call::<AuthenticateResponse>(AUTHENTICATE, &request).await {
-            Ok(response) => connection.token = HeaderValue::try_from(response.token).ok(),
-            Err(fault) if fault.is(&Error::AUTH_NOT_ENABLED) => {}
+        match connection.call(AUTHENTICATE, &request).await.map_err(fault) {
+            Ok(response) => connection.with_metadata("token", &response.token).map_err(fault),
+            Err(fault) if fault.is(&Error::AUTH_NOT_ENABLED) => Ok(connection),
             Err(fault) if matches!(fault.kind, Kind::Refused(_)) => {
                 let message = format!("{fault} (user {name}, password in {})", file.display());
-                return Err(Fault::new(Kind::Lasting, message));
+                Err(Fault::new(Kind::Lasting, message))
             }
-            Err(fault) => return Err(fault),
+            Err(fault) => Err(fault),
         }
-        Ok(connection)
+    }
+
+    fn fault(&self, number: usize, error: CallError) -> Fault {
+        Fault::of_call(&self.origin(number), error)
+    }
+
+    /// The side and the URL of a connection, for messages.
+    fn origin(&self, number: usize) -> String {
+        format!("{} at {}", self.side, self.endpoints.url(number))
     }
 }
 

@@ -4,9 +4,10 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use raft_server_daemon::terminal::stderr::note;
+use raft_server_etcd_client::methods::ALARM;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
-use raft_server_store::etcd_types::etcd::{AlarmMember, AlarmRequest, AlarmResponse, AlarmType};
+use raft_server_store::etcd_types::etcd::{AlarmMember, AlarmRequest, AlarmType};
 use raft_server_store::etcd_types::follow::Finish;
 use raft_server_store::etcd_types::follow::step::Action;
 use tokio::time::{Instant, sleep, timeout};
@@ -28,7 +29,6 @@ const LAST_LOOK_TIME_MAX: Duration = Duration::from_secs(2);
 /// The members that the alarms of fences name: "moved" in ASCII, and three random bytes. So a command that fails clears
 /// neither the alarm of a real member, nor the fence behind which another command finishes.
 const FENCE_MEMBERS: RangeInclusive<u64> = 0x6d6f_7665_6400_0000..=0x6d6f_7665_64ff_ffff;
-const ALARM: &str = "etcdserverpb.Maintenance/Alarm";
 
 /// What the source had, and the revision up to which the sides are compared.
 pub(super) struct Seen {
@@ -135,7 +135,7 @@ impl Sides {
     async fn fence(&self, action: AlarmAction, member_id: u64) -> Result<(), Fault> {
         let (action, alarm) = (action.into(), AlarmType::Corrupt.into());
         let request = AlarmRequest { action, member_id, alarm };
-        self.source.call::<AlarmResponse>(ALARM, &request).await.map(drop)
+        self.source.call(ALARM, &request).await.map(drop)
     }
 
     async fn finish(&self, quiet: Duration, may_be_finished: &mut bool) -> Result<Equal, Fault> {
@@ -197,5 +197,5 @@ impl Sides {
 
 async fn alarms(client: &Client) -> Result<Vec<AlarmMember>, Fault> {
     let request = AlarmRequest { action: AlarmAction::Get.into(), ..AlarmRequest::default() };
-    Ok(client.call::<AlarmResponse>(ALARM, &request).await?.alarms)
+    Ok(client.call(ALARM, &request).await?.alarms)
 }

@@ -1,27 +1,25 @@
-//! The URLs of a cluster, and connections of HTTP/2 to them.
+//! The URLs of a cluster, and connections to them.
 
 use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::Full;
-use hyper::Uri;
-use hyper::client::conn::http2::{Builder, SendRequest};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use http::Uri;
+use raft_server_etcd_client::{Connection, Error, Options};
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 /// A watch that is not read fills the window of its stream, and must leave room for the other calls.
-const STREAM_WINDOW_BYTES: u32 = 4 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 64 << 20;
-
-pub(super) type Sender = SendRequest<Full<Bytes>>;
+const OPTIONS: Options = Options {
+    stream_window_bytes: 4 << 20,
+    connection_window_bytes: 64 << 20,
+    silence_max: Some(Duration::from_secs(30)),
+};
 
 /// The URL of a member for clients.
 #[derive(Clone, Debug)]
@@ -96,28 +94,18 @@ impl Endpoints {
         self.urls.len()
     }
 
-    pub(super) async fn connect(&self, url: &Url) -> std::io::Result<Sender> {
-        let host = url.host.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((host, url.port)).await?;
-        stream.set_nodelay(true)?;
-        let Some(tls) = &self.tls else { return handshake(stream).await };
-        let name = ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?;
-        handshake(tls.connect(name, stream).await?).await
+    pub(super) async fn connect(&self, url: &Url) -> Result<Connection, Error> {
+        let Some(tls) = &self.tls else { return Connection::open(&url.to_string(), OPTIONS).await };
+        let stream = async {
+            let host = url.host.trim_matches(['[', ']']);
+            let stream = TcpStream::connect((host, url.port)).await?;
+            stream.set_nodelay(true)?;
+            let name = ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?;
+            tls.connect(name, stream).await
+        };
+        let stream = stream.await.map_err(|error| Error::Broken(error.into()))?;
+        Connection::over(stream, &url.to_string(), OPTIONS).await
     }
-}
-
-async fn handshake(
-    stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
-) -> std::io::Result<Sender> {
-    let (sender, connection) = Builder::new(TokioExecutor::new())
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
-        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-        .handshake(TokioIo::new(stream))
-        .await
-        .map_err(std::io::Error::other)?;
-    // It ends with the last sender and the last stream.
-    tokio::spawn(connection);
-    Ok(sender)
 }
 
 fn connector(

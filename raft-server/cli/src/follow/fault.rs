@@ -3,6 +3,8 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_server_etcd_client::Error as CallError;
 use raft_server_store::etcd_types::{Code, Error};
 use tokio::time::sleep;
 
@@ -41,6 +43,26 @@ pub(super) enum Kind {
 impl Fault {
     pub(super) fn new(kind: Kind, message: impl Display) -> Self {
         Self { kind, message: message.to_string() }
+    }
+
+    /// A failed call at the member that `origin` names.
+    pub(super) fn of_call(origin: &str, error: CallError) -> Self {
+        let (kind, text) = match error {
+            CallError::Status(code, text) => {
+                return Self::of_status(origin, Error::new(code, text));
+            }
+            CallError::Silent => (Kind::Silent, " does not respond".to_owned()),
+            CallError::TooLong(bytes) => {
+                (Kind::TooLong, format!(" sends a response of {bytes} bytes"))
+            }
+            CallError::NotGrpc(status) => {
+                (Kind::Connection, format!(" serves no gRPC: it responds with {status}"))
+            }
+            CallError::Broken(_) | _ => {
+                (Kind::Connection, format!(": {}", Failure::with_sources(Exit::Failure, &error)))
+            }
+        };
+        Self::new(kind, format!("{origin}{text}"))
     }
 
     /// The error with which a server has ended a call.

@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use raft_server_store::etcd_types::etcd::{
-    Empty, LeaseGrantRequest, LeaseLeasesResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-};
+use raft_server_etcd_client::methods::{LEASE_LEASES, LEASE_TIME_TO_LIVE};
+use raft_server_store::etcd_types::etcd::{Empty, LeaseGrantRequest, LeaseTimeToLiveRequest};
 use raft_server_store::etcd_types::follow::step::Action;
 use raft_server_store::etcd_types::follow::{State, StateRequest};
 use raft_server_store::etcd_types::store;
@@ -39,8 +38,7 @@ impl Sides {
                 return Ok::<_, Fault>(known.map(|ttl| (id, ttl)));
             }
             let request = LeaseTimeToLiveRequest { id, keys: false };
-            let LeaseTimeToLiveResponse { granted_ttl: ttl, .. } =
-                self.source.call("etcdserverpb.Lease/LeaseTimeToLive", &request).await?;
+            let ttl = self.source.call(LEASE_TIME_TO_LIVE, &request).await?.granted_ttl;
             // It is 0 for a lease that has ended meanwhile.
             if ttl > 0 && known != Some(ttl) {
                 self.step(Action::Grant(LeaseGrantRequest { id, ttl })).await?;
@@ -61,8 +59,7 @@ impl Sides {
     pub(super) async fn source_leases(&self) -> Result<BTreeSet<i64>, Fault> {
         // etcd lists what its member has applied.
         self.source.revision().await?;
-        let LeaseLeasesResponse { leases, .. } =
-            self.source.call("etcdserverpb.Lease/LeaseLeases", &Empty {}).await?;
+        let leases = self.source.call(LEASE_LEASES, &Empty {}).await?.leases;
         Ok(leases.iter().map(|lease| lease.id).collect())
     }
 

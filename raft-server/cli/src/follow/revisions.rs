@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use prost::Message;
+use raft_server_etcd_client::methods::WATCH;
 use raft_server_store::etcd_types::STEP_BYTES_MAX;
 use raft_server_store::etcd_types::etcd::watch_request::Request;
 use raft_server_store::etcd_types::etcd::{Event, WatchCreateRequest, WatchRequest, WatchResponse};
@@ -24,7 +25,7 @@ pub(super) struct Changes {
 }
 
 pub(super) struct Revisions {
-    responses: Responses,
+    responses: Responses<WatchResponse>,
     received: Received,
 }
 
@@ -49,7 +50,7 @@ impl Revisions {
             ..WatchCreateRequest::default()
         };
         let request = WatchRequest { request: Some(Request::CreateRequest(create)) };
-        let responses = client.stream("etcdserverpb.Watch/Watch", &request).await?;
+        let responses = client.stream(WATCH, &[request]).await?;
         Ok(Self { responses, received: Received { after, ..Received::default() } })
     }
 
@@ -59,7 +60,7 @@ impl Revisions {
             if let Some(changes) = self.received.complete.pop_front() {
                 return Ok(changes);
             }
-            let response: WatchResponse = self.responses.expect().await?;
+            let response = self.responses.expect().await?;
             let (origin, compacted) = (&self.responses.origin, response.compact_revision);
             if compacted > 0 {
                 let message =

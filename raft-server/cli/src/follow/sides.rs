@@ -1,15 +1,17 @@
 //! The source and the new cluster, and the two calls that only the latter serves.
 
+use raft_server_etcd_client::methods::Method;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::HeaderResponse;
 use raft_server_store::etcd_types::follow::step::Action;
-use raft_server_store::etcd_types::follow::{State, StateRequest, Step};
+use raft_server_store::etcd_types::follow::{Part, State, StateRequest, Step};
 use tokio::sync::Mutex;
 
 use super::client::Client;
 use super::fault::{Fault, Kind};
 
-const STATE: &str = "raftserver.Follow/State";
+const STATE: &Method<StateRequest, State> = &Method::new("/raftserver.Follow/State");
+const STEP: &Method<Part, HeaderResponse> = &Method::new("/raftserver.Follow/Step");
 
 pub(super) struct Sides {
     pub(super) source: Client,
@@ -25,7 +27,7 @@ impl Sides {
     }
 
     pub(super) async fn state_with(&self, request: StateRequest) -> Result<State, Fault> {
-        match self.target.call::<State>(STATE, &request).await {
+        match self.target.call(STATE, &request).await {
             Ok(state) if state.is_following => Ok(state),
             Ok(_) => Err(Fault::of_status("--to", Error::not_following())),
             Err(fault) if fault.is_unimplemented() => {
@@ -39,7 +41,7 @@ impl Sides {
 
     /// Whether the source is a cluster that follows, as the new one is if both flags name it.
     pub(super) async fn source_follows(&self) -> Result<bool, Fault> {
-        match self.source.call::<State>(STATE, &StateRequest::default()).await {
+        match self.source.call(STATE, &StateRequest::default()).await {
             Err(fault) if fault.is_unimplemented() => Ok(false),
             state => Ok(state?.is_following),
         }
@@ -50,7 +52,7 @@ impl Sides {
         let parts = Step { action: Some(action) }.parts();
         let _turn = if parts.len() > 1 { Some(self.long_step.lock().await) } else { None };
         for part in &parts {
-            self.target.call::<HeaderResponse>("raftserver.Follow/Step", part).await?;
+            self.target.call(STEP, part).await?;
         }
         Ok(())
     }

@@ -7,17 +7,19 @@ use std::io::Write;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use raft_server_daemon::terminal::stderr::note;
+use raft_server_etcd_client::methods::{
+    AUTH_STATUS, AUTHENTICATE, ROLE_GET, ROLE_LIST, SNAPSHOT, USER_GET, USER_LIST,
+};
 use raft_server_store::EtcdSnapshot;
 use raft_server_store::access::ROOT;
 use raft_server_store::etcd_types::Error;
 use raft_server_store::etcd_types::etcd::permission::Type;
 use raft_server_store::etcd_types::etcd::{
-    AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty, NameRequest, Permission,
-    RoleGetResponse, RoleRequest, RolesResponse, SnapshotResponse, UserListResponse,
+    AuthStatusResponse, AuthenticateRequest, Empty, NameRequest, Permission, RoleRequest,
 };
 use raft_server_store::etcd_types::follow::step::Action;
 
-use super::client::{AUTHENTICATE, Client};
+use super::client::Client;
 use super::fault::{Fault, Kind};
 use super::sides::Sides;
 
@@ -74,9 +76,9 @@ impl Sides {
         };
         // Only its owner can read it.
         let mut file = tempfile::NamedTempFile::new().map_err(|error| unusable(&error))?;
-        let mut parts = self.source.stream("etcdserverpb.Maintenance/Snapshot", &Empty {}).await?;
-        while let Some(SnapshotResponse { blob, .. }) = parts.next().await? {
-            file.write_all(&blob).map_err(|error| unusable(&error))?;
+        let mut parts = self.source.stream(SNAPSHOT, &[Empty {}]).await?;
+        while let Some(part) = parts.next().await? {
+            file.write_all(&part.blob).map_err(|error| unusable(&error))?;
         }
         let read =
             tokio::task::spawn_blocking(move || EtcdSnapshot::open(file.path(), drop)?.users());
@@ -94,8 +96,7 @@ impl Rights {
         };
         let users = stream::iter(user_names(client).await?).map(|name| user(client, name));
         let users = users.buffer_unordered(CALLS_MAX).try_collect().await?;
-        let RolesResponse { roles, .. } =
-            client.call("etcdserverpb.Auth/RoleList", &Empty {}).await?;
+        let roles = client.call(ROLE_LIST, &Empty {}).await?.roles;
         let roles = stream::iter(roles).map(|name| role(client, name));
         let roles = roles.buffer_unordered(CALLS_MAX).try_collect().await?;
         Ok(Self { is_enabled, revision, users, roles })
@@ -111,7 +112,7 @@ impl Rights {
 
 /// Whether authentication is enabled, and the revision of the users. `None` for etcd 3.4.
 async fn status(client: &Client) -> Result<Option<(bool, u64)>, Fault> {
-    match client.call("etcdserverpb.Auth/AuthStatus", &Empty {}).await {
+    match client.call(AUTH_STATUS, &Empty {}).await {
         Ok(AuthStatusResponse { enabled, auth_revision, .. }) => Ok(Some((enabled, auth_revision))),
         Err(fault) if fault.is_unimplemented() => Ok(None),
         Err(fault) => Err(fault),
@@ -120,7 +121,7 @@ async fn status(client: &Client) -> Result<Option<(bool, u64)>, Fault> {
 
 /// etcd 3.4 tells only by its refusal of a login without a name whether authentication is enabled.
 async fn takes_logins(client: &Client) -> Result<bool, Fault> {
-    match client.call::<AuthenticateResponse>(AUTHENTICATE, &AuthenticateRequest::default()).await {
+    match client.call(AUTHENTICATE, &AuthenticateRequest::default()).await {
         Err(fault) if fault.is(&Error::AUTH_NOT_ENABLED) => Ok(false),
         Err(fault) if !fault.is(&Error::AUTH_FAILED) => Err(fault),
         Ok(_) | Err(_) => Ok(true),
@@ -128,12 +129,12 @@ async fn takes_logins(client: &Client) -> Result<bool, Fault> {
 }
 
 async fn user_names(client: &Client) -> Result<Vec<String>, Fault> {
-    Ok(client.call::<UserListResponse>("etcdserverpb.Auth/UserList", &Empty {}).await?.users)
+    Ok(client.call(USER_LIST, &Empty {}).await?.users)
 }
 
 async fn user(client: &Client, name: String) -> Result<(String, BTreeSet<String>), Fault> {
     let request = NameRequest { name };
-    let RolesResponse { roles, .. } = client.call("etcdserverpb.Auth/UserGet", &request).await?;
+    let roles = client.call(USER_GET, &request).await?.roles;
     Ok((request.name, roles.into_iter().collect()))
 }
 
@@ -143,8 +144,7 @@ async fn role(
     role: String,
 ) -> Result<(String, BTreeSet<(Type, Bytes, Bytes)>), Fault> {
     let (request, mut ranges) = (RoleRequest { role }, BTreeSet::new());
-    let RoleGetResponse { perm, .. } = client.call("etcdserverpb.Auth/RoleGet", &request).await?;
-    for Permission { perm_type, key, range_end } in perm {
+    for Permission { perm_type, key, range_end } in client.call(ROLE_GET, &request).await?.perm {
         for kind in [Type::Read, Type::Write] {
             let is_granted = [kind, Type::Readwrite].map(i32::from).contains(&perm_type);
             if is_granted && !key.is_empty() && request.role != ROOT {

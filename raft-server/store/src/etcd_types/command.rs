@@ -5,9 +5,9 @@ use prost::Message;
 use raft_server_protocol::space::SpaceUse;
 
 use super::error::Error;
+use super::generated::etcd::TxnResponse;
 use super::generated::etcd::request_op::Request;
 use super::generated::etcd::response_op::Response;
-use super::generated::etcd::{RequestOp, TxnRequest, TxnResponse};
 use super::generated::released;
 use super::generated::store::command::Op;
 use super::generated::store::output::Outcome;
@@ -98,20 +98,6 @@ impl Op {
             | Self::Login(_)
             | Self::Auth(_) => SpaceUse::Compacts,
         }
-    }
-}
-
-impl TxnRequest {
-    /// The operations of both branches.
-    #[doc(hidden)]
-    pub fn ops(&self) -> impl Iterator<Item = &Request> {
-        self.success.iter().chain(&self.failure).filter_map(|op: &RequestOp| op.request.as_ref())
-    }
-
-    /// Whether an operation of any branch, nested ones included, has a property.
-    #[doc(hidden)]
-    pub fn any(&self, has: &dyn Fn(&Request) -> bool) -> bool {
-        self.ops().any(|op| has(op) || matches!(op, Request::RequestTxn(nested) if nested.any(has)))
     }
 }
 

@@ -10,11 +10,7 @@
     reason = "generated code"
 )]
 
-/// Requests and responses of etcd's API.
-pub mod etcd {
-    include!(concat!(env!("OUT_DIR"), "/etcd.rs"));
-    include!(concat!(env!("OUT_DIR"), "/etcd.serde.rs"));
-}
+pub use raft_server_etcd_client::messages as etcd;
 
 /// The messages, commands and records of a cluster that follows a source.
 #[doc(hidden)]

@@ -69,10 +69,7 @@ pub fn revision_of(field: i64) -> Option<Revision> {
     u64::try_from(field).ok().filter(|revision| *revision > 0).map(Revision)
 }
 
-impl ResponseHeader {
-    /// The header of a response inside a transaction.
-    #[doc(hidden)]
-    pub fn at(revision: Revision) -> Option<Self> {
-        Some(Self { revision: revision.field(), ..Self::default() })
-    }
+/// The header of a response inside a transaction.
+pub(crate) fn header_at(revision: Revision) -> Option<ResponseHeader> {
+    Some(ResponseHeader { revision: revision.field(), ..ResponseHeader::default() })
 }

@@ -1,6 +1,7 @@
 //! The messages of etcd's API, and the commands of version 3, which contain them.
 //!
-//! The types are generated from the files in `raft-server/store/proto`. Nothing here needs a database.
+//! The types are generated from the files in `raft-server/store/proto`, or come from `raft-server-etcd-client`.
+//! Nothing here needs a database.
 
 mod check;
 mod command;
@@ -18,6 +19,7 @@ pub use command::VERSION;
 pub use error::{Code, Error};
 pub use following::{PART_BYTES_MAX, STEP_BYTES_MAX};
 pub use generated::{etcd, follow, released, store};
+pub(crate) use keys::header_at;
 pub use keys::{Interval, LeaseId, key_range, revision_of, successor};
 pub use nesting::check_nesting;
 pub use release::{ETCD_CLUSTER_VERSION, ETCD_VERSION};

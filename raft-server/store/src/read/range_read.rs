@@ -12,8 +12,8 @@ use super::scan::Scan;
 use super::selection::{Selected, Selection, Selections, Tail};
 use super::work::Work;
 use crate::error::{CallError, ReadError};
-use crate::etcd_types::etcd::{KeyValue, RangeRequest, RangeResponse, ResponseHeader};
-use crate::etcd_types::{Interval, key_range, revision_of};
+use crate::etcd_types::etcd::{KeyValue, RangeRequest, RangeResponse};
+use crate::etcd_types::{Interval, header_at, key_range, revision_of};
 use crate::storage::database::Database;
 use crate::storage::lookup::Record;
 
@@ -61,12 +61,12 @@ impl KvReader {
         }
         let read = self.newest_in_memory(&request.key, |record| {
             let version = record.as_ref().map(Record::version).transpose()?;
-            let returned = version.filter(|it| !request.count_only && request.passes(it));
-            let kv = returned.map(|it| request.returned(&it).message(request.key.clone()));
+            let returned = version.filter(|it| !request.count_only && it.passes(request));
+            let kv = returned.map(|it| it.returned_by(request).message(request.key.clone()));
             Ok((kv, i64::from(version.is_some())))
         })?;
         Ok(read.map(|(revision, (kv, count))| RangeResponse {
-            header: ResponseHeader::at(revision),
+            header: header_at(revision),
             kvs: kv.into_iter().collect(),
             more: false,
             count,
@@ -144,7 +144,7 @@ impl RangeRead {
         let kvs = rest.next_selected()?;
         rest.bytes -= prost::encoding::message::encoded_len_repeated(2, &kvs);
         let count = i64::try_from(count).unwrap_or(i64::MAX);
-        let response = RangeResponse { header: ResponseHeader::at(newest), kvs, more, count };
+        let response = RangeResponse { header: header_at(newest), kvs, more, count };
         Ok((response, Some(rest).filter(|rest| !rest.has_ended())))
     }
 }
@@ -197,8 +197,8 @@ impl RangeRest {
             if bytes >= part_bytes || self.tail_keys == 0 {
                 return ControlFlow::Break(());
             }
-            if let Some(version) = version.filter(|version| self.request.passes(version)) {
-                let kv = self.request.returned(version).message(Bytes::copy_from_slice(key));
+            if let Some(version) = version.filter(|version| version.passes(&self.request)) {
+                let kv = version.returned_by(&self.request).message(Bytes::copy_from_slice(key));
                 bytes += size_of::<KeyValue>() + kv.key.len() + kv.value.len();
                 self.tail_keys -= 1;
                 kvs.push(kv);

@@ -71,7 +71,7 @@ impl Selection {
 
     pub(crate) fn add(&mut self, key: &[u8], version: &Version<'_>) {
         self.result.count += 1;
-        if self.only_counts() || !self.request.passes(version) {
+        if self.only_counts() || !version.passes(&self.request) {
             return;
         }
         let tail = &mut self.result.tail;
@@ -82,7 +82,7 @@ impl Selection {
                 return;
             }
         }
-        let returned = self.request.returned(version);
+        let returned = version.returned_by(&self.request);
         let bytes = returned.response_bytes(key);
         let fits = self.kept_bytes < self.kept_bytes_max;
         if !fits && !self.is_sorted {
@@ -158,33 +158,19 @@ impl Selected {
     }
 }
 
-impl RangeRequest {
-    /// Whether its order is another than that of the keys.
-    pub(crate) fn is_sorted(&self) -> bool {
-        self.sort_target() != SortTarget::Key || self.sort_order() == SortOrder::Descend
-    }
-
-    /// Whether it selects keys by their revisions.
-    #[doc(hidden)]
-    pub fn has_filters(&self) -> bool {
-        let mods = [self.min_mod_revision, self.max_mod_revision];
-        mods != [0, 0] || [self.min_create_revision, self.max_create_revision] != [0, 0]
-    }
-
-    /// Whether a version passes the filters.
-    pub(crate) fn passes(&self, version: &Version<'_>) -> bool {
-        let within = |found: i64, min, max| found >= min && (max == 0 || found <= max);
-        within(version.modified.field(), self.min_mod_revision, self.max_mod_revision)
-            && within(version.created.field(), self.min_create_revision, self.max_create_revision)
-    }
-
-    /// What is returned of a version.
-    pub(crate) const fn returned<'a>(&self, version: &Version<'a>) -> Version<'a> {
-        if self.keys_only { Version { value: &[], ..*version } } else { *version }
-    }
-}
-
 impl Version<'_> {
+    /// Whether it passes the filters of a range.
+    pub(crate) fn passes(&self, range: &RangeRequest) -> bool {
+        let within = |found: i64, min, max| found >= min && (max == 0 || found <= max);
+        within(self.modified.field(), range.min_mod_revision, range.max_mod_revision)
+            && within(self.created.field(), range.min_create_revision, range.max_create_revision)
+    }
+
+    /// What a range returns of it.
+    pub(crate) const fn returned_by(&self, range: &RangeRequest) -> Self {
+        if range.keys_only { Self { value: &[], ..*self } } else { *self }
+    }
+
     /// As a message of etcd's API.
     pub(crate) fn message(&self, key: Bytes) -> KeyValue {
         KeyValue {

@@ -12,13 +12,13 @@ use crate::etcd_types::etcd::{
     DeleteRangeRequest, DeleteRangeResponse, KeyValue, PutRequest, PutResponse, ResponseHeader,
     ResponseOp, TxnRequest, TxnResponse,
 };
-use crate::etcd_types::{Error, LeaseId, key_range};
+use crate::etcd_types::{Error, LeaseId, header_at, key_range};
 
 pub(super) fn put(executor: &mut Executor<'_>, put: &PutRequest) -> Result<PutResponse, CallError> {
     check_lease(executor.store, put)?;
     let (value, lease) = value_and_lease(executor.store, put)?;
     let prev_kv = executor.put(&put.key, value, lease, returns(put.prev_kv))?;
-    Ok(PutResponse { header: ResponseHeader::at(executor.revision()), prev_kv })
+    Ok(PutResponse { header: header_at(executor.revision()), prev_kv })
 }
 
 pub(super) fn delete(
@@ -28,7 +28,7 @@ pub(super) fn delete(
     let range = key_range(&delete.key, &delete.range_end);
     let (count, prev_kvs) = executor.delete(&range, returns(delete.prev_kv))?;
     let deleted = i64::try_from(count).unwrap_or(i64::MAX);
-    Ok(DeleteRangeResponse { header: ResponseHeader::at(executor.revision()), deleted, prev_kvs })
+    Ok(DeleteRangeResponse { header: header_at(executor.revision()), deleted, prev_kvs })
 }
 
 pub(super) fn txn(executor: &mut Executor<'_>, txn: &TxnRequest) -> Result<TxnResponse, CallError> {

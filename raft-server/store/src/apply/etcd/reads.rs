@@ -14,9 +14,9 @@ use crate::etcd_types::etcd::compare::{self, CompareResult, CompareTarget};
 use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::etcd::response_op::Response;
 use crate::etcd_types::etcd::{
-    Compare, RangeRequest, RangeResponse, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+    Compare, RangeRequest, RangeResponse, ResponseOp, TxnRequest, TxnResponse,
 };
-use crate::etcd_types::{Error, Interval, key_range, revision_of};
+use crate::etcd_types::{Error, Interval, header_at, key_range, revision_of};
 use crate::format::layout::State;
 use crate::read::budget::Budget;
 use crate::read::reader;
@@ -103,7 +103,7 @@ pub(super) fn range(
     let kvs: Vec<_> = selected.keys.into_iter().map(|selected| selected.kv).collect();
     kvs.iter().try_for_each(|kv| budget.charge_output(&kv.key, &kv.value))?;
     let count = i64::try_from(selected.count).unwrap_or(i64::MAX);
-    Ok(RangeResponse { header: ResponseHeader::at(newest), kvs, more: selected.more, count })
+    Ok(RangeResponse { header: header_at(newest), kvs, more: selected.more, count })
 }
 
 /// An operand of another property than the target counts as 0, or as empty.
@@ -152,7 +152,7 @@ impl KvReader {
                 responses.push(ResponseOp { response: Some(Response::ResponseRange(response)) });
             }
         }
-        let header = ResponseHeader::at(state.revision);
+        let header = header_at(state.revision);
         Ok(TxnResponse { header, succeeded: path.succeeded, responses })
     }
 
