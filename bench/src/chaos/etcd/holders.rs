@@ -13,6 +13,7 @@ use raft_server::kv::messages::etcd::{
     LeaseRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse,
 };
 use raft_server_etcd_client::methods::{LEASE_GRANT, LEASE_KEEP_ALIVE, PUT, TXN};
+use raft_server_fixtures::checks::{LeaseLife, Sighting};
 use tokio::time::sleep;
 
 use super::port::{Failure, Port};
@@ -24,67 +25,44 @@ const INTERVAL: Duration = Duration::from_millis(50);
 /// How long after its failure a keep-alive may still arrive: a member may be stopped, and then tries for a while.
 const KEEP_ALIVE_DELAY_MAX: Duration = Duration::from_secs(15);
 
-/// The life of a lease, at times since the beginning of the run.
-#[derive(Clone, Debug, Default)]
-pub(super) struct HeldLease {
-    pub(super) id: i64,
-    pub(super) ttl: Duration,
-    pub(super) renewals: usize,
-    /// When the grant or the last keep-alive that succeeded was sent.
-    pub(super) renewed_after: Duration,
-    /// No grant or keep-alive has reached a leader later.
-    pub(super) renewed_before: Duration,
-    /// The writes that found its key, one after the other.
-    pub(super) sightings: Vec<Sighting>,
-    /// When the first response arrived that showed its end.
-    pub(super) ended_before: Duration,
-}
-
-/// A write that found the key of a lease.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Sighting {
-    pub(super) sent: Duration,
-    pub(super) received: Duration,
-    /// Of the member that responded.
-    pub(super) term: u64,
-}
-
-/// Holds one lease after the other. Returns them once the last one has ended.
+/// Holds one lease after the other. Once the last one has ended, returns each with its number of renewals.
 pub(super) async fn hold_leases(
     port: Port,
     is_stopped: Arc<AtomicBool>,
     mut rng: Rng,
-) -> Vec<HeldLease> {
+) -> Vec<(LeaseLife, usize)> {
     let mut leases = Vec::new();
     while !is_stopped.load(Ordering::Relaxed) {
         sleep(INTERVAL).await;
         let Ok((mut lease, key)) = grant(&port, &mut rng).await else { continue };
         let renewals = keep_alive(&port, &mut lease, &is_stopped, &mut rng);
-        let (reported, (sightings, deleted)) = tokio::join!(renewals, observe(&port, key));
+        let ((renewals, reported), (sightings, deleted)) =
+            tokio::join!(renewals, observe(&port, key));
         let ended_before = reported.map_or(deleted, |reported| reported.min(deleted));
-        leases.push(HeldLease { sightings, ended_before, ..lease });
+        leases.push((LeaseLife { sightings, ended_before, ..lease }, renewals));
     }
     leases
 }
 
 /// Grants a lease, and attaches a key to it.
-async fn grant(port: &Port, rng: &mut Rng) -> Result<(HeldLease, Bytes), Failure> {
+async fn grant(port: &Port, rng: &mut Rng) -> Result<(LeaseLife, Bytes), Failure> {
     let (request, renewed_after) = (LeaseGrantRequest { ttl: rng.i64(2..=3), id: 0 }, port.now());
     let LeaseGrantResponse { id, ttl, .. } = port.call(LEASE_GRANT, &request).await?;
     let (key, renewed_before) = (Bytes::from(format!("{PREFIX}{id}")), port.now());
     let put = PutRequest { key: key.clone(), lease: id, ..PutRequest::default() };
     port.call(PUT, &put).await?;
     let ttl = Duration::from_secs(ttl.unsigned_abs());
-    Ok((HeldLease { id, ttl, renewed_after, renewed_before, ..HeldLease::default() }, key))
+    Ok((LeaseLife { id, ttl, renewed_after, renewed_before, ..LeaseLife::default() }, key))
 }
 
-/// Sends some keep-alives. Returns when one of them has reported the end of the lease, if any has.
+/// Sends some keep-alives. Returns how many have succeeded, and when one has reported the end of the lease, if any has.
 async fn keep_alive(
     port: &Port,
-    lease: &mut HeldLease,
+    lease: &mut LeaseLife,
     is_stopped: &AtomicBool,
     rng: &mut Rng,
-) -> Option<Duration> {
+) -> (usize, Option<Duration>) {
+    let mut renewals = 0;
     for _ in 0..rng.usize(..10) {
         // Some arrive at about the time at which the lease ends.
         let share = if rng.u8(..8) == 0 { 0.95 + rng.f64() / 10.0 } else { rng.f64() / 3.0 };
@@ -94,9 +72,9 @@ async fn keep_alive(
         }
         let (request, sent) = (LeaseRequest { id: lease.id }, port.now());
         let delay = match port.call(LEASE_KEEP_ALIVE, &request).await {
-            Ok(LeaseKeepAliveResponse { ttl: ..=0, .. }) => return Some(port.now()),
+            Ok(LeaseKeepAliveResponse { ttl: ..=0, .. }) => return (renewals, Some(port.now())),
             Ok(_) => {
-                (lease.renewed_after, lease.renewals) = (sent, lease.renewals + 1);
+                (lease.renewed_after, renewals) = (sent, renewals + 1);
                 Duration::ZERO
             }
             Err(Failure::Unknown) => KEEP_ALIVE_DELAY_MAX,
@@ -104,7 +82,7 @@ async fn keep_alive(
         };
         lease.renewed_before = lease.renewed_before.max(port.now() + delay);
     }
-    None
+    (renewals, None)
 }
 
 /// Looks at a key until it is gone. Returns the sightings, and when it has learned that.

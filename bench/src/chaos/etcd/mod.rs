@@ -2,27 +2,24 @@
 
 mod holders;
 mod port;
-mod verify_leases;
-mod verify_watches;
 mod watchers;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use fastrand::Rng;
 use raft_server::kv::messages::etcd::{Empty, PutRequest};
 use raft_server_etcd_client::methods::{LEASE_LEASES, PUT};
-use tokio::sync::watch;
+use raft_server_fixtures::checks::{self, Counts, Filter, History, LeaseLife, Watch, Written};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use self::holders::HeldLease;
 use self::port::Port;
-use self::watchers::{Received, Watched};
+use self::watchers::{Watcher, lock};
 use crate::nodes::Nodes;
-use crate::record::Call;
+use crate::record::{Call, Outcome};
 use crate::verify::Violation;
 
 /// Quiet watches report progress often, and a burst of events puts the others behind.
@@ -43,22 +40,20 @@ const EXPIRIES_MIN: f64 = 8.0;
 #[derive(Debug)]
 pub(crate) struct EtcdClients {
     port: Port,
-    first_revision: i64,
-    /// Set once nothing is written any more.
-    last_revision: watch::Sender<Option<i64>>,
+    history: Arc<Mutex<History>>,
     is_stopped: Arc<AtomicBool>,
-    watchers: JoinSet<Watched>,
-    holders: JoinSet<Vec<HeldLease>>,
+    watchers: JoinSet<Option<checks::Violation>>,
+    holders: JoinSet<Vec<(LeaseLife, usize)>>,
 }
 
 /// What the clients saw.
 #[derive(Debug, Default)]
 pub(crate) struct Observations {
-    /// Every watcher has to cover the revisions from the first to the last.
-    first_revision: i64,
-    last_revision: i64,
-    watched: Vec<Watched>,
-    leases: Vec<HeldLease>,
+    history: Arc<Mutex<History>>,
+    /// What the watchers have found during the run.
+    found: Vec<checks::Violation>,
+    /// With their numbers of renewals.
+    leases: Vec<(LeaseLife, usize)>,
 }
 
 impl EtcdClients {
@@ -70,21 +65,21 @@ impl EtcdClients {
     ) -> anyhow::Result<Self> {
         let (port, mut rng) = (Port::new(nodes, begun), Rng::with_seed(seed));
         let first_revision = put(&port, "first").await?;
-        let (last_revision, is_stopped) = (watch::Sender::new(None), Arc::<AtomicBool>::default());
+        let (history, is_stopped) = (Arc::default(), Arc::<AtomicBool>::default());
         let watch = |prefix| {
-            let last = last_revision.subscribe();
-            watchers::watch(port.clone(), prefix, first_revision, last, rng.fork())
+            let watch = Watch::new(1, Filter::of_prefix(prefix), Some(first_revision));
+            Watcher { port: port.clone(), watch, history: Arc::clone(&history), rng: rng.fork() }
+                .run()
         };
         let watchers = PREFIXES.into_iter().map(watch).collect();
         let hold = |_| holders::hold_leases(port.clone(), Arc::clone(&is_stopped), rng.fork());
         let holders = (0..HOLDERS).map(hold).collect();
-        Ok(Self { port, first_revision, last_revision, is_stopped, watchers, holders })
+        Ok(Self { port, history, is_stopped, watchers, holders })
     }
 
     /// Waits until all leases have ended and all watchers have caught up. No other client may write any more.
     pub(crate) async fn stop(self) -> anyhow::Result<Observations> {
-        let Self { port, first_revision, last_revision: last, is_stopped, watchers, holders } =
-            self;
+        let Self { port, history, is_stopped, watchers, holders } = self;
         is_stopped.store(true, Ordering::Relaxed);
         let ended = async {
             let leases = holders.join_all().await.concat();
@@ -99,11 +94,11 @@ impl EtcdClients {
             format!("leases have not ended after {STEP_TIME_MAX:?} without keep-alives")
         })?;
         let last_revision = put(&port, "last").await?;
-        last.send_replace(Some(last_revision));
-        let watched = timeout(STEP_TIME_MAX, watchers.join_all()).await.with_context(|| {
+        lock(&history).last_revision = Some(last_revision);
+        let found = timeout(STEP_TIME_MAX, watchers.join_all()).await.with_context(|| {
             format!("a watcher has not reached revision {last_revision} in {STEP_TIME_MAX:?}")
         })?;
-        Ok(Observations { first_revision, last_revision, watched, leases })
+        Ok(Observations { history, found: found.into_iter().flatten().collect(), leases })
     }
 }
 
@@ -125,18 +120,21 @@ async fn put(port: &Port, key: &'static str) -> anyhow::Result<i64> {
 impl Observations {
     /// What no correct cluster does in a run of this length, with these calls of the other clients.
     pub(crate) fn violations(&self, calls: &[Call], time: Duration) -> Vec<Violation> {
-        let revisions = self.first_revision..=self.last_revision;
-        let mut texts = verify_watches::violations(&self.watched, &revisions, calls);
-        texts.extend(self.leases.iter().filter_map(verify_leases::violation));
-        texts.extend(self.shortages(time));
-        texts.into_iter().map(Violation::new).collect()
+        let checked = {
+            let mut history = lock(&self.history);
+            history.acknowledged = calls.iter().filter_map(acknowledged).collect();
+            history.check()
+        };
+        let leases = self.leases.iter().filter_map(|(lease, _)| lease.check().err());
+        let found = self.found.iter().cloned().chain(checked.err()).chain(leases);
+        let texts = found.map(|it| format!("{}: {}", it.rule, it.observed));
+        texts.chain(self.shortages(time)).map(Violation::new).collect()
     }
 
     /// One line with the sums.
     pub(crate) fn summary(&self) -> String {
-        let renewals: usize = self.leases.iter().map(|lease| lease.renewals).sum();
-        let watches: usize = self.watched.iter().map(|watched| watched.watches).sum();
-        let (events, progress) = self.responses();
+        let renewals: usize = self.leases.iter().map(|(_, renewals)| renewals).sum();
+        let Counts { creations: watches, events, progress, .. } = lock(&self.history).counts;
         format!(
             "{watches} watches with {events} events and {progress} reports of progress; \
              {} leases expired after {renewals} keep-alives",
@@ -145,7 +143,7 @@ impl Observations {
     }
 
     fn shortages(&self, time: Duration) -> Vec<String> {
-        let (events, progress) = self.responses();
+        let Counts { events, progress, .. } = lock(&self.history).counts;
         let counts = [
             ("events", events, EVENTS_MIN),
             ("reports of progress", progress, PROGRESS_MIN),
@@ -158,16 +156,14 @@ impl Observations {
         };
         counts.into_iter().filter_map(shortage).collect()
     }
+}
 
-    /// The numbers of events and of reports of progress.
-    fn responses(&self) -> (usize, usize) {
-        let all = self.watched.iter().flat_map(|watched| &watched.received);
-        all.fold((0, 0), |(events, progress), (_, received)| match received {
-            Received::Revision(_, changes) => (events + changes.len(), progress),
-            Received::Progress(_) => (events, progress + 1),
-            Received::Canceled(_) => (events, progress),
-        })
-    }
+/// The revision of a write, and its only change.
+fn acknowledged(call: &Call) -> Option<(i64, Vec<Written>)> {
+    let Outcome::Written { at, before } = call.outcome else { return None };
+    let before = Some(before.map_or(0, |before| before.revision.get().cast_signed()));
+    let written = Written { key: call.key.clone(), value: Some(call.number.value()), before };
+    Some((at.get().cast_signed(), vec![written]))
 }
 
 #[cfg(test)]

@@ -40,6 +40,8 @@ fn request_ends_when_its_port_is_dropped() {
             pass(Duration::from_millis(1)).await;
             cluster.nodes.start(follower).await;
         };
-        let _ = tokio::join!(client.put(put("a", "1")), restart);
+        let written = tokio::join!(client.put(put("a", "1")), restart).0.unwrap();
+        let kv = client.get("a".into()).await.unwrap().value.unwrap();
+        assert_eq!((kv.mod_revision, kv.version), (written.revision, 1), "it is applied once");
     });
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use raft_core::NodeId;
+use raft_server_fixtures::checks::LeaseLife;
 use raft_server_protocol::commands::{KeyRange, QueryResultBody, RangeRequest};
 use raft_server_store::etcd_types::etcd::{LeaseGrantRequest, LeaseRequest, PutRequest};
 use tokio::time::timeout;
@@ -30,12 +31,18 @@ struct Lease {
     requested: Duration,
 }
 
+impl Lease {
+    fn life(&self, renewed_after: Duration, ended_before: Duration) -> LeaseLife {
+        LeaseLife { id: self.id, ttl: TTL, renewed_after, ended_before, ..LeaseLife::default() }
+    }
+}
+
 impl Run {
     pub(super) async fn hold_leases(self: Arc<Self>) {
         while !self.shared.faults_ended() {
             if let Ok(Some(lease)) = timeout(TTL / 2, self.grant()).await {
                 let (renewed, deleted) = tokio::join!(self.renew(&lease), self.deletion(&lease));
-                self.require_time(renewed, deleted);
+                self.require(lease.life(renewed, deleted).check());
                 self.count("expiry");
             }
             pass(self.shared.millis(10..100)).await;
@@ -46,15 +53,10 @@ impl Run {
         let leader = self.nodes.leader();
         let Some(lease) = self.grant().await else { return };
         let granted = self.shared.elapsed();
-        let deleted = self.deletion(&lease).await;
-        self.require_time(lease.requested, deleted);
-        if self.nodes.leader() == leader {
-            self.count("expiry without faults");
-            if deleted > granted + TTL + DELAY_MAX {
-                let observed = format!("granted at {granted:?}, ended at {deleted:?}");
-                self.shared.violate("no lease expires late", &observed);
-            }
-        }
+        let life = lease.life(lease.requested, self.deletion(&lease).await);
+        let delay_max = (self.nodes.leader() == leader).then_some(DELAY_MAX);
+        delay_max.inspect(|_| self.count("expiry without faults"));
+        self.require(LeaseLife { renewed_before: granted, delay_max, ..life }.check());
     }
 
     /// Each keep-alive must succeed soon: a client gives its lease up when it has no response for its time.
@@ -100,7 +102,7 @@ impl Run {
         };
         let ((), renewed, deleted) =
             tokio::join!(self.disturb(leader, time), renew, self.deletion(&lease));
-        self.require_time(renewed, deleted);
+        self.require(lease.life(renewed, deleted).check());
     }
 
     async fn disturb(&self, node: NodeId, time: Duration) {
@@ -119,13 +121,6 @@ impl Run {
             Some(timeout(time_max, responses.next()).await.ok()??.ok()?.ttl)
         });
         renewal.await.flatten()
-    }
-
-    fn require_time(&self, renewed: Duration, ended: Duration) {
-        if ended < renewed + TTL {
-            let observed = format!("renewed at {renewed:?}, ended at {ended:?}");
-            self.shared.violate("no lease expires early", &observed);
-        }
     }
 
     async fn grant(&self) -> Option<Lease> {
@@ -158,7 +153,7 @@ impl Run {
                     self.count("renewal");
                 }
                 Some(_) => {
-                    self.require_time(renewed, self.shared.elapsed());
+                    self.require(lease.life(renewed, self.shared.elapsed()).check());
                     self.count("late renewal");
                     break;
                 }

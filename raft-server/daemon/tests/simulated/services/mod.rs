@@ -3,27 +3,23 @@
 //! In addition to the planned faults, leaders are paused and hand over, and state machines are slow. The services of a paused node keep running,
 //! and take it for the leader still.
 //!
-//! - Every revision has events, so a watch of all keys must see consecutive revisions, whichever node it continues
-//!   at. They fit the version before and the writes that were acknowledged.
-//! - Every other watch sees exactly its part of these events, and progress skips none of them.
-//! - No key is deleted before the time of its lease has passed since its last renewal was sent. Without renewals it
-//!   is deleted, and without faults in the stated time.
+//! - Watches and leases pass the checks of [`raft_server_fixtures::checks`].
 //! - After the faults, a lease that is renewed in time lasts however slowly the leader applies.
 //! - A lock has one holder, and contenders whose calls have all failed leave no key ([`locks`]).
 //! - Space is freed in the end ([`space`]).
 
-mod history;
 mod leases;
 mod locks;
 mod watchers;
 mod writers;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
 use raft_core::{NodeId, Prng};
+use raft_server_fixtures::checks::{History, Violation};
 use raft_server_service::service::{Caller, Services};
 use raft_server_store::access::Access;
 use raft_server_store::etcd_types::store::Command;
@@ -33,7 +29,6 @@ use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use self::history::History;
 use self::locks::Locks;
 use self::writers::Workload;
 use super::faults::{Fault, Faults, join};
@@ -80,6 +75,8 @@ struct Run {
     caller: Caller,
     workload: Workload,
     history: Mutex<History>,
+    /// Those that clients have requested.
+    compactions: Mutex<BTreeSet<i64>>,
     locks: Mutex<Locks>,
     situations: Mutex<BTreeMap<String, u64>>,
 }
@@ -113,6 +110,7 @@ pub(super) async fn run_in(
         caller: Caller::new(Access::default().grants_without_certificate(), client_ip(1), true),
         workload: Workload::random(prng),
         history: Mutex::default(),
+        compactions: Mutex::default(),
         locks: Mutex::default(),
         situations: Mutex::default(),
     });
@@ -152,8 +150,7 @@ pub(super) async fn run_in(
             run.require_withdrawals().await;
         }
         nodes.agree().await;
-        let last = nodes.reader(NodeId(1)).unwrap().revision().get();
-        run.history().last_revision = Some(last.try_into().unwrap());
+        run.history().last_revision = Some(nodes.reader(NodeId(1)).unwrap().revision().field());
         join(shared, &mut watchers).await;
     };
     if timeout(END_MAX, end).await.is_err() {
@@ -165,9 +162,15 @@ pub(super) async fn run_in(
 impl Run {
     /// Checks the history and the space. Returns the situations.
     async fn end(&self, seed: u64) -> BTreeMap<String, u64> {
-        if let Err((rule, observed)) = self.history().check() {
-            self.shared.violate(rule, &observed);
-        }
+        self.require(self.history().check());
+        let counts = self.history().counts;
+        let reached = [
+            ("event", counts.events),
+            ("progress", counts.progress),
+            ("compacted watch", counts.compactions),
+            ("watch from the next change", counts.from_next_change),
+        ];
+        reached.into_iter().for_each(|(name, count)| (0..count).for_each(|_| self.count(name)));
         (0..self.shared.statistics().snapshots).for_each(|_| self.count("snapshot"));
         if self.shared.violation().is_none() {
             match Churn::new(&self.shared, &self.nodes, &self.caller).run(seed).await {
@@ -179,12 +182,19 @@ impl Run {
     }
 
     /// Whether a client or a leader has requested a compaction at this revision.
-    fn has_compaction(&self, history: &History, revision: i64) -> bool {
+    fn has_compaction(&self, revision: i64) -> bool {
         let compacts = |(_, command, _): &(_, Bytes, _)| {
             let op = Command::from_bytes(command).and_then(|it| it.op);
             matches!(op, Some(Op::Compact(request)) if request.revision == revision)
         };
-        history.compactions.contains(&revision) || self.nodes.log().commands().iter().any(compacts)
+        self.compactions.lock().unwrap().contains(&revision)
+            || self.nodes.log().commands().iter().any(compacts)
+    }
+
+    fn require(&self, checked: Result<(), Violation>) {
+        if let Err(Violation { rule, observed }) = checked {
+            self.shared.violate(rule, &observed);
+        }
     }
 
     fn any_node(&self) -> NodeId {

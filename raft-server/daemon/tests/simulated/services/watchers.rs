@@ -1,59 +1,35 @@
 //! Clients with several watches on one stream. They are slow at times, and continue at another node every few seconds.
 
-use std::collections::BTreeMap;
 use std::future::pending;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
-use raft_server_protocol::commands::KeyRange;
+use raft_server_fixtures::checks::{Filter, Watch};
 use raft_server_service::service::Services;
-use raft_server_store::etcd_types::etcd::watch_create_request::FilterType;
 use raft_server_store::etcd_types::etcd::watch_request::Request;
-use raft_server_store::etcd_types::etcd::{
-    Empty, Event, KeyValue, WatchCreateRequest, WatchRequest, WatchResponse,
-};
+use raft_server_store::etcd_types::etcd::{Empty, WatchRequest};
 use tokio::time::timeout;
 
 use super::Run;
-use super::history::{Claim, Filter, kv};
 use crate::simulated::virtual_time::pass;
 
 /// The watches of each client.
 const FILTERS: [Filter; 4] = [
-    Filter { prefix: "", has_puts: true },
-    Filter { prefix: "key/3", has_puts: true },
-    Filter { prefix: "key/", has_puts: false },
-    Filter { prefix: "lease/", has_puts: true },
+    Filter::of_prefix(""),
+    Filter { prefix: "key/3", has_puts: true, has_previous: false },
+    Filter { prefix: "key/", has_puts: false, has_previous: false },
+    Filter { prefix: "lease/", has_puts: true, has_previous: false },
 ];
 const FIRST_REVISION: i64 = 2;
-/// The id in a response for all watches of a stream.
-const ALL_WATCHES: i64 = -1;
-
-/// What a client knows of one watch.
-struct Watch {
-    id: i64,
-    filter: Filter,
-    /// `None` if it begins with the next change.
-    next: Option<i64>,
-    /// On the present stream.
-    is_created: bool,
-    /// The last event of each key, if it has seen all since then. Only a watch of all keys requests previous versions.
-    versions: BTreeMap<Bytes, KeyValue>,
-}
 
 impl Run {
     pub(super) async fn watch_all(self: Arc<Self>) {
-        let watch = |(id, filter)| {
-            let next = Some(FIRST_REVISION);
-            Watch { id, filter, next, is_created: false, versions: BTreeMap::new() }
-        };
+        let watch = |(id, filter)| Watch::new(id, filter, Some(FIRST_REVISION));
         let mut watches: Vec<Watch> = (1..).zip(FILTERS).map(watch).collect();
         while !self.has_caught_up(&watches) {
             for watch in &mut watches {
-                watch.is_created = false;
                 if !watch.filter.selects_all() && self.shared.one_in(8) {
                     watch.next = None;
                 }
@@ -99,8 +75,7 @@ impl Run {
                 self.count("watch across a snapshot");
             }
         };
-        let (filter, versions) = (FILTERS[0], BTreeMap::new());
-        let mut watches = [Watch { id: 1, filter, next: None, is_created: false, versions }];
+        let mut watches = [Watch::new(1, FILTERS[0], None)];
         let watch = async |services| self.watch(&services, &mut watches, 0).await;
         let watch = self.nodes.call(follower, watch).then(|_| pending::<()>());
         tokio::select! {
@@ -111,12 +86,12 @@ impl Run {
     }
 
     fn has_caught_up(&self, watches: &[Watch]) -> bool {
-        let last = self.history().last_revision;
-        last.is_some() && watches.iter().all(|watch| watch.next > last)
+        watches.iter().all(|watch| self.history().has_caught_up(watch))
     }
 
     async fn watch(&self, services: &Services, watches: &mut [Watch], started_at: i64) {
-        let creations: Vec<_> = watches.iter().map(Watch::request).collect();
+        let creations: Vec<_> =
+            watches.iter_mut().map(Watch::resume).map(Request::CreateRequest).collect();
         let progress = stream::repeat(())
             .then(|()| pass(self.shared.millis(1..800)))
             .map(|()| Request::ProgressRequest(Empty {}));
@@ -137,19 +112,12 @@ impl Run {
                 None => responses.next().await,
             };
             let Some(Ok(response)) = response else { return };
-            let is_for = |watch: &&mut Watch| {
-                watch.id == response.watch_id
-                    || response.watch_id == ALL_WATCHES && watch.is_created
-            };
-            for watch in watches.iter_mut().filter(is_for) {
-                let is_late =
-                    watch.next.is_some() || response.header.unwrap().revision >= started_at;
-                self.require(
-                    is_late,
-                    "a watch from now has no event from before the start",
-                    &response,
-                );
-                self.on_response(watch, &response);
+            for watch in watches.iter_mut().filter(|watch| watch.receives(&response)) {
+                if watch.next.is_none() && response.header.unwrap().revision < started_at {
+                    let rule = "a watch from now has no event from before the start";
+                    self.shared.violate(rule, &format!("{response:?}"));
+                }
+                self.require(self.history().record(watch, &response, |at| self.has_compaction(at)));
             }
             if response.canceled {
                 return;
@@ -158,92 +126,5 @@ impl Run {
                 pass(self.shared.millis(1..1_000)).await;
             }
         }
-    }
-
-    fn on_response(&self, watch: &mut Watch, response: &WatchResponse) {
-        let require = |holds: bool, rule: &str| self.require(holds, rule, response);
-        let revision = response.header.unwrap().revision;
-        require(watch.is_created != response.created, "a watch is created first, and once");
-        if response.canceled {
-            self.count("compacted watch");
-            let compacted = response.compact_revision;
-            let is_compacted = self.has_compaction(&self.history(), compacted);
-            require(
-                is_compacted && Some(compacted) > watch.next,
-                "only a compaction cancels a watch",
-            );
-            watch.next = Some(compacted);
-            watch.versions.clear();
-        } else if response.created {
-            watch.is_created = true;
-            if watch.next.is_none() {
-                self.count("watch from the next change");
-                watch.next = Some(revision + 1);
-            }
-        } else if response.events.is_empty() {
-            self.count("progress");
-            let next = watch.next.replace(revision + 1).unwrap_or_default();
-            require(revision >= next - 1, "progress never falls");
-            if revision >= next {
-                require(!watch.filter.selects_all(), "progress skips no event");
-                let claim =
-                    Claim { filter: watch.filter, revisions: next..=revision, events: Vec::new() };
-                self.history().claims.push(claim);
-            }
-        }
-        for events in response.events.chunk_by(|a, b| kv(a).mod_revision == kv(b).mod_revision) {
-            self.count("event");
-            self.on_revision(watch, events, response);
-        }
-    }
-
-    fn on_revision(&self, watch: &mut Watch, events: &[Event], response: &WatchResponse) {
-        let require = |holds: bool, rule: &str| self.require(holds, rule, response);
-        let revision = kv(&events[0]).mod_revision;
-        let next = watch.next.replace(revision + 1).unwrap_or_default();
-        require(revision >= next, "no event is repeated or out of order");
-        let (mut history, mut events) = (self.history(), events.to_vec());
-        if watch.filter.selects_all() {
-            require(revision == next, "no event is lost");
-            for event in &mut events {
-                let (sent, now) = (event.prev_kv.take(), kv(event));
-                let before = watch.versions.insert(now.key.clone(), now.clone());
-                let fits = match (sent, before) {
-                    (None, _) => now.version == 1 || self.has_compaction(&history, revision),
-                    (Some(sent), Some(before)) => sent == before,
-                    (Some(_), None) => now.version != 1,
-                };
-                require(fits, "events have the version before");
-            }
-            history.events.entry(revision).or_insert_with(|| events.clone());
-        }
-        if revision >= next {
-            history.claims.push(Claim { filter: watch.filter, revisions: next..=revision, events });
-        }
-    }
-
-    fn require(&self, holds: bool, rule: &str, response: &WatchResponse) {
-        if !holds {
-            self.shared.violate(rule, &format!("{response:?}"));
-        }
-    }
-}
-
-impl Watch {
-    fn request(&self) -> Request {
-        let key = Bytes::from(self.filter.prefix);
-        Request::CreateRequest(WatchCreateRequest {
-            watch_id: self.id,
-            range_end: KeyRange::Prefix(key.clone()).end().unwrap_or_else(|| "\0".into()),
-            key,
-            start_revision: self.next.unwrap_or(0),
-            filters: (!self.filter.has_puts)
-                .then_some(FilterType::Noput.into())
-                .into_iter()
-                .collect(),
-            prev_kv: self.filter.selects_all(),
-            progress_notify: true,
-            ..Default::default()
-        })
     }
 }

@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use raft_core::Prng;
+use raft_server_fixtures::checks::Written;
 use raft_server_service::service::Services;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
-    CompactionRequest, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, KeyValue, PutRequest, RequestOp, TxnRequest,
 };
 use tokio::time::timeout;
 
 use super::Run;
-use super::history::Written;
 use crate::simulated::virtual_time::pass;
 
 const KEYS: u64 = 8;
@@ -55,33 +55,34 @@ impl Run {
         let Some((revision, written)) = acknowledged else { return };
         self.history().acknowledged.insert(revision, written);
         if self.shared.one_in(self.workload.writes_per_compaction) {
-            self.history().compactions.insert(revision);
+            self.compactions.lock().unwrap().insert(revision);
             let compaction = CompactionRequest { revision, physical: false };
             let _ = services.compact(&self.caller, compaction).await;
         }
     }
 
-    async fn put(&self, services: &Services) -> Option<(i64, Written)> {
+    async fn put(&self, services: &Services) -> Option<(i64, Vec<Written>)> {
         let put = self.put_of(self.shared.below(KEYS));
         let revision = services.put(&self.caller, put.clone()).await.ok()?.header?.revision;
-        Some((revision, vec![(put.key, put.value)]))
+        Some((revision, vec![written(put)]))
     }
 
     /// Events are in the order of the operations, which is not that of the keys.
-    async fn put_several(&self, services: &Services) -> Option<(i64, Written)> {
+    async fn put_several(&self, services: &Services) -> Option<(i64, Vec<Written>)> {
         let first = self.shared.below(KEYS);
         let puts = [0, 5, 2].map(|step| self.put_of((first + step) % KEYS));
-        let written = puts.clone().map(|put| (put.key, put.value)).into();
+        let written = puts.clone().map(written).into();
         let success = puts.map(|put| RequestOp { request: Some(Request::RequestPut(put)) }).into();
         let txn = TxnRequest { success, ..Default::default() };
         Some((services.txn(&self.caller, txn).await.ok()?.header?.revision, written))
     }
 
-    async fn delete(&self, services: &Services) -> Option<(i64, Written)> {
+    async fn delete(&self, services: &Services) -> Option<(i64, Vec<Written>)> {
         let key = key(self.shared.below(KEYS));
         let delete = DeleteRangeRequest { key, range_end: "key0".into(), prev_kv: true };
         let response = services.delete_range(&self.caller, delete).await.ok()?;
-        let written = response.prev_kvs.into_iter().map(|kv| (kv.key, Bytes::new())).collect();
+        let deleted = |kv: KeyValue| Written { key: kv.key, value: None, before: None };
+        let written = response.prev_kvs.into_iter().map(deleted).collect();
         (response.deleted > 0).then_some((response.header?.revision, written))
     }
 
@@ -90,6 +91,10 @@ impl Run {
         let value = self.shared.below(u64::MAX).to_string() + &".".repeat(padding);
         PutRequest { key: key(number), value: value.into(), ..Default::default() }
     }
+}
+
+fn written(put: PutRequest) -> Written {
+    Written { key: put.key, value: Some(put.value), before: None }
 }
 
 fn key(number: u64) -> Bytes {
