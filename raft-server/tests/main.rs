@@ -5,6 +5,8 @@ mod bad_input;
 mod copied_example;
 #[cfg(feature = "server")]
 mod etcd;
+#[cfg(feature = "server")]
+mod http_text;
 #[cfg(all(feature = "quic", feature = "server"))]
 mod over_quic;
 #[cfg(feature = "server")]

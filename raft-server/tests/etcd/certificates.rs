@@ -1,6 +1,5 @@
 //! Certificates without a URI, at a port with files and sockets of its own.
 
-use std::io::{Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::Arc;
 
@@ -20,11 +19,11 @@ use rustls::{
 use super::auth::enable_with;
 use super::connection::put;
 use super::nodes::Nodes;
+use crate::http_text::{exchange, json_call, request};
 use crate::process::poll::{PATIENCE, until_blocking};
 use crate::runtime::runtime;
 
 const OWN: &str = "etcd_tls_certificate = 'server.pem'\netcd_tls_key = 'server.key'\n";
-const HEALTH: &str = "GET /health HTTP/1.0\r\n\r\n";
 
 /// One node without a certificate for peers, with `https` at its address and `unixs` at `tls.sock`, and the authority of its clients.
 struct Port {
@@ -62,7 +61,8 @@ impl Port {
             format!("{urls}\npeer_identity = 'none'\n{OWN}{settings}\n{}", text.join("\n")),
         );
         port.nodes.cluster.start(1);
-        let is_ready = || port.plain(HEALTH).contains(" 200 ").then_some(());
+        let is_ready =
+            || port.plain(&request("GET /health", &[], "")).contains(" 200 ").then_some(());
         until_blocking(is_ready, || port.nodes.cluster.log(1));
         port
     }
@@ -135,7 +135,7 @@ impl Port {
     }
 
     fn accepts(&self, name: Option<&str>) -> bool {
-        self.secure(name, &version::TLS13, HEALTH).contains(" 200 ")
+        self.secure(name, &version::TLS13, &request("GET /health", &[], "")).contains(" 200 ")
     }
 
     fn until_logged(&self, text: &str) {
@@ -158,23 +158,10 @@ impl Port {
 
     fn enable_users(&self) {
         enable_with(|path, body| {
-            let response = self.plain(&post(path, "", &body.to_string()));
+            let response = self.plain(&json_call(path, "", &body.to_string()));
             assert!(response.contains(" 200 "), "{response}");
         });
     }
-}
-
-fn exchange(mut stream: impl Read + Write, request: &str) -> String {
-    let mut response = Vec::new();
-    let _ = stream.write_all(request.as_bytes()).and_then(|()| stream.read_to_end(&mut response));
-    String::from_utf8(response).unwrap()
-}
-
-fn post(path: &str, token: &str, body: &str) -> String {
-    let length = body.len();
-    format!(
-        "POST /v3/{path} HTTP/1.0\r\nAuthorization: {token}\r\nContent-Length: {length}\r\n\r\n{body}"
-    )
 }
 
 #[test]
@@ -191,8 +178,9 @@ fn common_name_is_the_user_in_grpc_and_not_in_json() {
         client.call(STATUS, &Empty {}).await.unwrap();
         client.call(ALARM, &AlarmRequest::default()).await.unwrap();
     });
-    let call =
-        |path, token, body| port.secure(Some("root"), &version::TLS12, &post(path, token, body));
+    let call = |path, token, body| {
+        port.secure(Some("root"), &version::TLS12, &json_call(path, token, body))
+    };
     let response = call("kv/put", "", r#"{"key":"YQ=="}"#);
     assert!(response.contains("user name is empty"), "{response}");
     assert!(call("maintenance/status", "", "{}").contains("user name is empty"));
@@ -235,8 +223,8 @@ fn refused_certificate_is_logged_with_the_cause_and_one_that_is_accepted_may_nam
 fn port_without_an_authority_asks_for_no_certificate_and_keeps_to_its_versions() {
     let mut port = Port::started("etcd_security = 'tls'\netcd_tls_version_min = 'TLS1.3'");
     assert_eq!([None, Some("stranger")].map(|name| port.accepts(name)), [true; 2]);
-    assert_eq!(port.secure(None, &version::TLS12, HEALTH), "");
-    let metrics = port.plain("GET /metrics HTTP/1.0\r\n\r\n");
+    assert_eq!(port.secure(None, &version::TLS12, &request("GET /health", &[], "")), "");
+    let metrics = port.plain(&request("GET /metrics", &[], ""));
     assert!(metrics.contains("certificate_expiry_timestamp_seconds 4102444800"), "{metrics}");
     port.nodes.cluster.stop();
     assert!(!port.nodes.cluster.path("plain.sock").exists());

@@ -96,7 +96,7 @@ fn altered_member_is_named_at_its_start_and_serves_nothing_until_it_is_repaired(
         let errors = &nodes.ok(node, "maintenance/status", &json!({}))["errors"];
         assert_eq!(*errors, json!(["memberID:3 alarm:CORRUPT "]));
         for page in ["health", "readyz"] {
-            assert_eq!(nodes.send(node, &format!("GET /{page} HTTP/1.0"), "").status(), status);
+            assert_eq!(nodes.get(node, &format!("/{page}")).status(), status);
         }
     }
     nodes.ok(1, "kv/put", &json!({ "key": bytes("b") }));

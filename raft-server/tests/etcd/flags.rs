@@ -13,6 +13,7 @@ use tempfile::TempDir;
 
 use super::migration::save;
 use super::nodes::{Nodes, bytes, send_to};
+use crate::http_text::json_call;
 use crate::process::cluster::{BINARY, capture};
 use crate::process::poll::{PATIENCE, ended, until_blocking};
 
@@ -125,8 +126,7 @@ impl Members {
         body: &Value,
     ) -> (u16, Value) {
         until_blocking(|| TcpStream::connect(self.address(member)).ok(), || self.log(member));
-        let head = format!("POST /v3/{path} HTTP/1.0\r\nAuthorization: {token}");
-        send_to(self.address(member), &head, &body.to_string()).whole()
+        send_to(self.address(member), &json_call(path, token, &body.to_string())).whole()
     }
 
     /// Repeats a call until it succeeds.

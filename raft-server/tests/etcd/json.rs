@@ -4,6 +4,7 @@ use raft_server::kv::state_machine::Put;
 use serde_json::{Value, json};
 
 use super::nodes::{Nodes, PLAIN, bytes};
+use crate::http_text::request;
 use crate::process::poll::until_blocking;
 use crate::runtime::runtime;
 
@@ -109,7 +110,7 @@ fn lock_passes_to_the_next_contender_when_its_lease_ends() {
 fn web_pages_are_refused() {
     let nodes = Nodes::started(1);
     let status = |header: &str| {
-        nodes.send(1, &format!("POST /v3/maintenance/status HTTP/1.0\r\n{header}"), "").status()
+        nodes.send(1, &request("POST /v3/maintenance/status", &[header], "")).status()
     };
     for header in [
         "Origin: https://example.org",
@@ -126,7 +127,7 @@ fn web_pages_are_refused() {
     ] {
         assert_eq!(status(header), 200, "{header}");
     }
-    let get = |path: &str| nodes.send(1, &format!("GET {path} HTTP/1.0"), "").whole();
+    let get = |path: &str| nodes.get(1, path).whole();
     assert_eq!(get("/health"), (200, json!({ "health": "true", "reason": "" })));
     assert_eq!(
         [get("/version").0, get("/metrics").0, get("/v3/kv/put").0, get("/v3/other").0],
@@ -138,7 +139,7 @@ fn web_pages_are_refused() {
 fn probes_may_name_any_host_and_other_requests_the_machine() {
     let nodes = Nodes::started(1);
     let status = |path: &str, host: &str| {
-        nodes.send(1, &format!("GET {path} HTTP/1.0\r\nHost: {host}"), "").status()
+        nodes.send(1, &request(&format!("GET {path}"), &[&format!("Host: {host}")], "")).status()
     };
     for path in ["/livez", "/readyz", "/health", "/version"] {
         assert_eq!(status(path, "other.example"), 200, "{path}");

@@ -4,6 +4,7 @@ use raft_server::kv::state_machine::{DeleteRange, KeyRange, Put};
 use serde_json::{Value, json};
 
 use super::nodes::{Nodes, PLAIN, bytes};
+use crate::http_text::json_call;
 use crate::runtime::runtime;
 
 #[test]
@@ -17,7 +18,7 @@ fn client_has_no_more_leases_and_watches_than_its_limits() {
     assert_eq!(grant(2), 200);
     // The stream counts as one.
     let create = json!({ "create_request": { "key": bytes("a") } }).to_string();
-    let mut watch = nodes.send(1, "POST /v3/watch HTTP/1.0", &create.repeat(2));
+    let mut watch = nodes.send(1, &json_call("watch", "", &create.repeat(2)));
     assert_eq!((watch.status(), &watch.next()["result"]["canceled"]), (200, &Value::Null));
     let reason = watch.next()["result"]["cancel_reason"].to_string();
     assert!(reason.contains("raise limit_watches"), "{reason}");

@@ -73,7 +73,7 @@ fn removed_member_ends_its_streams_and_takes_no_client_of_grpc() {
         let Ok(connection) = nodes.connect_with_window(removed, 1 << 16).await else { return };
         connection.call(STATUS, &Empty {}).await.unwrap_err();
     });
-    assert_eq!(nodes.send(removed, "GET /health HTTP/1.0", "").status(), 503);
+    assert_eq!(nodes.get(removed, "/health").status(), 503);
 }
 
 #[test]

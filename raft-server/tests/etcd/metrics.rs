@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use super::nodes::{Nodes, PLAIN, bytes};
+use crate::http_text::json_call;
 use crate::process::http;
 use crate::process::poll::until_blocking;
 
@@ -13,9 +14,7 @@ const REVOKE: &str =
 
 /// Waits until the pages of both ports have these lines.
 fn until_shown(nodes: &Nodes, lines: &[&str]) {
-    let pages = || {
-        [nodes.send(1, "GET /metrics HTTP/1.0", "").text(), http::get(&nodes.cluster, "/metrics")]
-    };
+    let pages = || [nodes.get(1, "/metrics").text(), http::get(&nodes.cluster, "/metrics")];
     let shows = |page: &String| lines.iter().all(|line| page.lines().any(|it| it == *line));
     until_blocking(
         || pages().iter().all(shows).then_some(()),
@@ -27,7 +26,7 @@ fn until_shown(nodes: &Nodes, lines: &[&str]) {
 fn watches_leases_and_requests_are_counted() {
     let nodes = Nodes::started(1);
     let create = json!({ "create_request": { "key": bytes("a") } });
-    let mut watch = nodes.send(1, "POST /v3/watch HTTP/1.0", &format!("{create}{create}"));
+    let mut watch = nodes.send(1, &json_call("watch", "", &format!("{create}{create}")));
     let _created = (watch.status(), watch.next(), watch.next());
     for lease in 1..=3 {
         nodes.ok(1, "lease/grant", &json!({ "ID": lease, "TTL": 600 }));
@@ -72,7 +71,7 @@ fn bytes_of_calls_flushes_and_round_trips_are_counted() {
     let create = json!({ "create_request": { "key": bytes("a"), "start_revision": 1 } });
     let mut watch = nodes.call(1, "", "watch", &create);
     let _event = (watch.status(), watch.next(), watch.next());
-    let page = nodes.send(1, "GET /metrics HTTP/1.0", "").text();
+    let page = nodes.get(1, "/metrics").text();
     let value = |name: &str| -> u64 {
         let sample = page.lines().find_map(|line| line.strip_prefix(name));
         sample.unwrap_or_else(|| panic!("{name} is not in {page}")).trim().parse().unwrap()
@@ -97,7 +96,7 @@ fn watch_whose_client_does_not_read_is_counted_as_slow() {
     let put = json!({ "key": bytes("a"), "value": bytes(&"v".repeat(256 << 10)) });
     let is_slow = || {
         nodes.ok(1, "kv/put", &put);
-        let page = nodes.send(1, "GET /metrics HTTP/1.0", "").text();
+        let page = nodes.get(1, "/metrics").text();
         page.contains("\netcd_debugging_mvcc_slow_watcher_total 1\n").then_some(())
     };
     until_blocking(is_slow, || "the watch is not counted as slow".to_owned());

@@ -7,6 +7,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use raft_server::loopback_ports::LoopbackPorts;
 use serde_json::{Value, json};
 
+use crate::http_text::{json_call, request};
 use crate::process::cluster::Cluster;
 use crate::process::poll::{PATIENCE, until_blocking};
 
@@ -76,18 +77,16 @@ impl Nodes {
         self.addresses[usize::try_from(node).unwrap() - 1]
     }
 
-    /// Sends a request with these lines of its head.
-    pub(crate) fn send(&self, node: u64, head: &str, body: &str) -> Reply {
-        send_to(self.address(node), head, body)
+    pub(crate) fn get(&self, node: u64, path: &str) -> Reply {
+        self.send(node, &request(&format!("GET {path}"), &[], ""))
     }
 
-    /// With HTTP/1.0 a stream has no chunks.
+    pub(crate) fn send(&self, node: u64, request: &str) -> Reply {
+        send_to(self.address(node), request)
+    }
+
     pub(crate) fn call(&self, node: u64, token: &str, path: &str, body: &Value) -> Reply {
-        self.send(
-            node,
-            &format!("POST /v3/{path} HTTP/1.0\r\nAuthorization: {token}"),
-            &body.to_string(),
-        )
+        self.send(node, &json_call(path, token, &body.to_string()))
     }
 
     pub(crate) fn post(&self, node: u64, path: &str, body: &Value) -> (u16, Value) {
@@ -102,11 +101,10 @@ impl Nodes {
     }
 }
 
-/// Sends a request with these lines of its head.
-pub(crate) fn send_to(address: SocketAddr, head: &str, body: &str) -> Reply {
+pub(crate) fn send_to(address: SocketAddr, request: &str) -> Reply {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+    stream.write_all(request.as_bytes()).unwrap();
     Reply(BufReader::new(stream))
 }
 

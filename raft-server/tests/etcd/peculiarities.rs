@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::nodes::{Nodes, bytes};
+use crate::http_text::request;
 
 fn txn(nodes: &Nodes, ops: &[&Value]) -> (u16, Value) {
     nodes.post(1, "kv/txn", &json!({ "success": ops }))
@@ -66,7 +67,7 @@ fn negative_revision_in_a_transaction_is_compacted_but_for_minus_one_before_a_co
 #[test]
 fn pages_and_errors_have_the_texts_and_codes_of_etcd() {
     let nodes = Nodes::started(1);
-    let page = |request: &str| nodes.send(1, &format!("{request} HTTP/1.0"), "");
+    let page = |target: &str| nodes.send(1, &request(target, &[], ""));
     for request in ["GET /absent", "POST /absent"] {
         assert_eq!(page(request).whole(), (404, json!("404 page not found\n")));
     }

@@ -1,6 +1,6 @@
 //! What a member says of its health and its version.
 
-use std::io::{Read, Write};
+use std::net::TcpStream;
 
 use raft_server::kv::messages::etcd::HealthCheckRequest;
 use raft_server::loopback_ports::LoopbackPorts;
@@ -8,6 +8,7 @@ use raft_server_etcd_client::methods::HEALTH_WATCH;
 use serde_json::json;
 
 use super::nodes::{Nodes, PLAIN, bytes};
+use crate::http_text::{exchange, request};
 use crate::process::poll::until_blocking;
 use crate::runtime::runtime;
 
@@ -22,10 +23,8 @@ fn every_port_has_the_checks_of_etcd() {
     nodes.cluster.start(1);
     nodes.wait_until_ready(1);
     let get = |address, target: &str| {
-        let (mut stream, mut page) =
-            (std::net::TcpStream::connect(address).unwrap(), String::new());
-        write!(stream, "GET {target} HTTP/1.0\r\nHost: other.example\r\n\r\n").unwrap();
-        stream.read_to_string(&mut page).unwrap();
+        let get = request(&format!("GET {target}"), &["Host: other.example"], "");
+        let page = exchange(TcpStream::connect(address).unwrap(), &get);
         format!("{} {}", &page[9..12], page.split_once("\r\n\r\n").unwrap().1)
     };
     let expect = |target: &str, expected: &str| {

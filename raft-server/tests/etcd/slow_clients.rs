@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::connection::put;
 use super::nodes::{Nodes, bytes};
+use crate::http_text::request_to;
 use crate::process::poll::{PATIENCE, until_blocking};
 use crate::runtime::runtime;
 
@@ -100,7 +101,8 @@ fn writes_with_large_responses_wait_until_their_client_has_read_earlier_ones() {
 fn each_chunk_of_a_watch_in_json_has_one_message() {
     let nodes = Nodes::started(1);
     let create = json!({ "create_request": { "key": bytes("a") } }).to_string();
-    let mut watch = nodes.send(1, "POST /v3/watch HTTP/1.1\r\nHost: localhost", &create.repeat(3));
+    let mut watch =
+        nodes.send(1, &request_to("localhost", "POST /v3/watch", &[], &create.repeat(3)));
     assert_eq!(watch.status(), 200);
     let mut three_chunks = || {
         for _ in 0..3 {

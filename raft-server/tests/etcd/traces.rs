@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::nodes::{Nodes, PLAIN, bytes};
+use crate::http_text::request;
 use crate::process::cluster::Cluster;
 use crate::process::http::get_from;
 use crate::process::membership::run;
@@ -112,9 +113,10 @@ fn the_trace_of_a_client_continues_through_every_node() {
     // A node that the machine delays is left out.
     let complete_trace = || {
         let id = ids.next()?;
-        let head = format!("POST /v3/kv/put HTTP/1.0\r\ntraceparent: 00-{id}-{CLIENT_SPAN}-01");
+        let parent = format!("traceparent: 00-{id}-{CLIENT_SPAN}-01");
         let put = json!({ "key": bytes("secret"), "value": bytes("secret") });
-        assert_eq!(nodes.send(follower, &head, &put.to_string()).status(), 200);
+        let put = request("POST /v3/kv/put", &[&parent], &put.to_string());
+        assert_eq!(nodes.send(follower, &put).status(), 200);
         let trace = collector.trace_with(|span| span["traceId"] == id);
         let writers = trace.iter().filter(is_write).map(|span| span["instance"].to_string());
         (writers.collect::<BTreeSet<_>>().len() == 3).then_some(trace)

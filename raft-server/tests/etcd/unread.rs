@@ -65,7 +65,7 @@ const SMALL_BUDGETS: &str =
 /// Waits until responses have had to wait, and checks the memory that the others take.
 fn expect_budget_to_be_reached(nodes: &Nodes) {
     let metric = |name: &str| {
-        let page = nodes.send(1, "GET /metrics HTTP/1.0", "").text();
+        let page = nodes.get(1, "/metrics").text();
         page.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok()).unwrap()
     };
     let has_waited = || (metric("raft_client_response_waits_total") > 0).then_some(());

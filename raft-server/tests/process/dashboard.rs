@@ -12,6 +12,7 @@ use super::cluster::{BINARY, Cluster};
 use super::http::{get, get_from, send};
 use super::membership::succeed;
 use super::poll;
+use crate::http_text::request_to;
 use crate::runtime::runtime;
 
 /// Waits until the overview that a node serves meets a condition.
@@ -87,15 +88,14 @@ fn serializable_reads_are_counted() {
 #[test]
 fn browsers_are_led_to_a_page_that_may_load_nothing_and_share_one_survey() {
     let cluster = Cluster::started(1);
-    let browser =
-        "GET / HTTP/1.1\r\nHost: localhost\r\nAccept: text/html,*/*\r\nConnection: close\r\n\r\n";
-    let led = send(&cluster, browser);
+    let browser = request_to("localhost", "GET /", &["Accept: text/html,*/*"], "");
+    let led = send(&cluster, &browser);
     assert!(led.starts_with("HTTP/1.1 303") && led.contains("location: dashboard\r\n"), "{led}");
     assert!(get(&cluster, "/").contains("\r\n\r\nraft-server\n/livez\n"));
     let page = get(&cluster, "/dashboard");
     assert!(page.contains("content-security-policy: default-src 'none'; script-src 'sha256-"));
     for path in ["/dashboard", "/v1/overview"] {
-        let post = format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+        let post = request_to("localhost", &format!("POST {path}"), &[], "");
         assert!(send(&cluster, &post).starts_with("HTTP/1.1 405"));
         let foreign = post.replace("POST", "GET").replace("localhost", "other.example");
         assert!(send(&cluster, &foreign).starts_with("HTTP/1.1 403"));

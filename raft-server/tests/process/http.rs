@@ -1,12 +1,12 @@
 //! The HTTP port, with the requests of probes, scrapers and unknown clients.
 
-use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use raft_core::LogIndex;
 
 use super::cluster::Cluster;
 use super::poll::{self, PATIENCE};
+use crate::http_text::{exchange, request_to};
 use crate::runtime::runtime;
 
 /// Sends a request to node 1 and returns the whole response.
@@ -17,16 +17,12 @@ pub(super) fn send(cluster: &Cluster, request: &str) -> String {
 fn send_to(cluster: &Cluster, node: u64, request: &str) -> String {
     let address = cluster.ports(node).http;
     // A process that has just been started has not bound the port yet.
-    let mut stream = poll::until_blocking(
+    let stream = poll::until_blocking(
         || TcpStream::connect(address).ok(),
         || format!("node {node} does not accept connections at {address}"),
     );
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    // A node that refuses a request may close before it has read everything.
-    let _ = stream.write_all(request.as_bytes());
-    let mut response = Vec::new();
-    let _ = stream.read_to_end(&mut response);
-    String::from_utf8_lossy(&response).into_owned()
+    exchange(stream, request)
 }
 
 pub(crate) fn get(cluster: &Cluster, path: &str) -> String {
@@ -35,8 +31,7 @@ pub(crate) fn get(cluster: &Cluster, path: &str) -> String {
 
 /// A page of one node, with its head.
 pub(crate) fn get_from(cluster: &Cluster, node: u64, path: &str) -> String {
-    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
-    send_to(cluster, node, &request)
+    send_to(cluster, node, &request_to("localhost", &format!("GET {path}"), &[], ""))
 }
 
 #[test]
@@ -103,13 +98,12 @@ fn invalid_requests_are_refused() {
     let mut cluster = Cluster::started(1);
     let runtime = runtime();
     runtime.block_on(cluster.leader(&cluster.client()));
-    let foreign = "GET /v1/status HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n";
-    let refusal = send(&cluster, foreign);
+    let foreign = request_to("evil.example", "GET /v1/status", &[], "");
+    let refusal = send(&cluster, &foreign);
     assert!(refusal.starts_with("HTTP/1.1 403") && refusal.contains("use localhost"), "{refusal}");
     assert!(send(&cluster, &foreign.replace("/v1/status", "/livez")).starts_with("HTTP/1.1 200"));
-    let post = "POST /v1/status HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
-                Content-Length: 2\r\n\r\n{}";
-    assert!(send(&cluster, post).starts_with("HTTP/1.1 405"));
+    let post = request_to("localhost", "POST /v1/status", &[], "{}");
+    assert!(send(&cluster, &post).starts_with("HTTP/1.1 405"));
     let long = format!("GET / HTTP/1.1\r\nHost: localhost\r\nX: {}\r\n\r\n", "x".repeat(100_000));
     let refused = send(&cluster, &long);
     assert!(refused.starts_with("HTTP/1.1 431") || refused.is_empty(), "{refused}");

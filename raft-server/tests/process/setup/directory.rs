@@ -1,6 +1,5 @@
 //! A directory that `init` has written, and its nodes.
 
-use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -13,6 +12,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::http_text::{exchange, request_to};
 use crate::process::cluster::{BINARY, capture};
 use crate::process::poll::{PATIENCE, until_blocking};
 
@@ -121,12 +121,7 @@ impl Directory {
         let tls = ClientConnection::new(Arc::new(config), self.etcd().ip().into()).unwrap();
         let socket = TcpStream::connect(self.etcd()).unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
-        let mut stream = StreamOwned::new(tls, socket);
-        let _ = stream
-            .write_all(b"GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n");
-        let mut response = Vec::new();
-        let _ = stream.read_to_end(&mut response);
-        String::from_utf8(response).unwrap()
+        exchange(StreamOwned::new(tls, socket), &request_to("127.0.0.1", "GET /metrics", &[], ""))
     }
 }
 
