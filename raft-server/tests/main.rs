@@ -16,3 +16,5 @@ mod readme;
 mod recorded;
 #[cfg(feature = "server")]
 mod runtime;
+#[cfg(feature = "server")]
+mod tutorial;
