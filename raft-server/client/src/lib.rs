@@ -48,9 +48,14 @@ mod inbox;
 mod keep_alive;
 mod leases;
 mod liveness;
+#[cfg(feature = "load")]
+#[doc(hidden)]
+pub mod load;
 mod local_ports;
 mod lock;
 mod long_ranges;
+#[doc(hidden)]
+pub mod loopback_ports;
 mod members_watch;
 mod moment;
 mod node_entry;

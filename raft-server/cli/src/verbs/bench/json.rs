@@ -1,8 +1,8 @@
 //! The report of a run as JSON.
 
+use raft_server_client::load::{Latencies, milliseconds};
 use serde_json::{Map, Value, json};
 
-use super::measurements::{Latencies, milliseconds};
 use super::plan::LoadSize;
 use super::report::{PERCENTILES, Report};
 use super::verdict::{Criterion, Figure, word};

@@ -3,13 +3,11 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use hdrhistogram::Histogram;
 use raft_server_client::Error;
+use raft_server_client::load::Latencies;
 
 use super::plan::Plan;
 
-/// The longest latency that is told apart, in microseconds: two days.
-const LATENCY_MAX: u64 = 2 * 86_400 * 1_000_000;
 /// Requests that were not sent are recorded in at most so many groups.
 const UNSENT_GROUPS_MAX: u64 = 10_000;
 
@@ -26,10 +24,6 @@ pub(super) struct Measurements {
     /// From the start to the last response.
     pub(super) elapsed: Duration,
 }
-
-/// A distribution of latencies, with three significant digits.
-#[derive(Clone, Debug)]
-pub(super) struct Latencies(Histogram<u64>);
 
 impl Measurements {
     pub(super) fn record(&mut self, is_read: bool, latency: Duration, error: Option<&Error>) {
@@ -64,39 +58,6 @@ impl Measurements {
     pub(super) fn throughput(&self) -> f64 {
         self.succeeded as f64 / self.elapsed.as_secs_f64().max(0.001)
     }
-}
-
-impl Latencies {
-    pub(super) fn count(&self) -> u64 {
-        self.0.len()
-    }
-
-    /// The latency that this percentage of the requests does not exceed.
-    pub(super) fn percentile(&self, percent: f64) -> Duration {
-        Duration::from_micros(self.0.value_at_percentile(percent))
-    }
-
-    pub(super) fn slowest(&self) -> Duration {
-        Duration::from_micros(self.0.max())
-    }
-
-    fn record(&mut self, latency: Duration, count: u64) {
-        if count > 0 {
-            let microseconds = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
-            self.0.saturating_record_n(microseconds, count);
-        }
-    }
-}
-
-impl Default for Latencies {
-    fn default() -> Self {
-        Self(Histogram::new_with_max(LATENCY_MAX, 3).expect("the bounds are valid"))
-    }
-}
-
-/// A latency in milliseconds, exact to a microsecond.
-pub(super) fn milliseconds(latency: Duration) -> f64 {
-    latency.as_micros() as f64 / 1000.0
 }
 
 #[cfg(test)]

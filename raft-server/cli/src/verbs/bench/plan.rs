@@ -4,8 +4,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use clap::ValueEnum;
-
-const NANOSECONDS_PER_SECOND: u128 = 1_000_000_000;
+use raft_server_client::load::Rate;
 
 /// The size of a check.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, ValueEnum)]
@@ -19,15 +18,6 @@ pub(super) enum LoadSize {
     L,
     /// 15,000 writes a second
     Xl,
-}
-
-/// When requests are due.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Rate {
-    /// At equal intervals, whatever has become of the earlier ones.
-    PerSecond(NonZeroU32),
-    /// As soon as a client has the response to its last one.
-    Unlimited,
 }
 
 /// A load. Its requests are numbered from 0.
@@ -55,29 +45,6 @@ impl LoadSize {
             Self::L => "l",
             Self::Xl => "xl",
         }
-    }
-}
-
-impl Rate {
-    pub(super) const fn per_second(self) -> Option<u32> {
-        match self {
-            Self::PerSecond(rate) => Some(rate.get()),
-            Self::Unlimited => None,
-        }
-    }
-
-    /// The time from the start at which a request is due.
-    pub(super) fn due_at(self, request: u64) -> Option<Duration> {
-        let rate = u128::from(self.per_second()?);
-        let nanoseconds = u128::from(request) * NANOSECONDS_PER_SECOND / rate;
-        Some(Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(u64::MAX)))
-    }
-
-    /// The number of requests that are due before this time from the start.
-    pub(super) fn due_before(self, time: Duration) -> Option<u64> {
-        let rate = u128::from(self.per_second()?);
-        let requests = (time.as_nanos() * rate).div_ceil(NANOSECONDS_PER_SECOND);
-        Some(u64::try_from(requests).unwrap_or(u64::MAX))
     }
 }
 

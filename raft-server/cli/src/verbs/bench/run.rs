@@ -4,11 +4,11 @@ use std::cell::RefCell;
 use std::pin::pin;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::try_join_all;
 use raft_server_client::Client;
+use raft_server_client::load::{Load, Request, Schedule};
 use raft_server_daemon::process::exit::Failure;
 use raft_server_daemon::server::start_conditions::raise_open_files;
 use raft_server_daemon::terminal::printable::printable;
@@ -128,29 +128,26 @@ impl Bench {
 
     /// Writes the keys after the first, as fast as the clients can.
     async fn fill(&mut self, interrupts: &mut Interrupts) -> Result<(), BenchError> {
-        let (count, next) = (self.plan.filled_keys(), AtomicU64::new(1));
+        let count = self.plan.filled_keys();
         let progress = RefCell::new(Progress::new("filling"));
         if count > 0 && !progress.borrow().is_shown() {
             note(format_args!("writing {count} keys for the reads"));
         }
-        let stop = || next.fetch_max(count, Ordering::Relaxed);
-        let write_all = async |client| loop {
-            let key = next.fetch_add(1, Ordering::Relaxed);
-            if key >= count {
-                return Ok::<_, BenchError>(());
-            }
-            self.keys.write(client, key).await.inspect_err(|_| _ = stop())?;
-            progress.borrow_mut().update(Reached::Keys(key, count));
+        let schedule = Schedule::counted(self.plan.clients, count.saturating_sub(1));
+        let load = Load::start(schedule).map_err(VerbError::Runtime)?;
+        let write = async |client: &Client, Request { number, .. }| {
+            self.keys.write(client, number + 1).await?;
+            progress.borrow_mut().update(Reached::Keys(number + 1, count));
+            Ok(())
         };
-        let clients = self.connections.iter().cycle().take(self.plan.clients);
-        let mut writers = pin!(join_all(clients.map(&write_all)));
+        let mut writers = pin!(load.run(&self.connections, write));
         let error = tokio::select! {
-            written = &mut writers => return written.into_iter().collect(),
+            written = &mut writers => return written,
             error = self.observer.danger() => error,
             name = interrupts.next() => BenchError::Interrupted(name),
         };
-        stop();
-        writers.await;
+        load.stop();
+        let _ = writers.await;
         Err(error)
     }
 

@@ -1,10 +1,10 @@
 //! The plan and the report of a run as text.
 
+use raft_server_client::load::{Latencies, milliseconds};
 use raft_server_daemon::config::Span;
 use raft_server_daemon::terminal::printable::printable;
 
 use super::key_space::{History, deletion};
-use super::measurements::{Latencies, milliseconds};
 use super::plan::Plan;
 use super::report::{PERCENTILES, Report};
 use super::verdict::{Criterion, Figure, word};

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use super::measurements::{Measurements, milliseconds};
+use raft_server_client::load::milliseconds;
+
+use super::measurements::Measurements;
 
 /// The part of the rate that a cluster must reach.
 const THROUGHPUT_MIN: f64 = 0.9;
