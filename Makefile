@@ -63,7 +63,7 @@ server: $(SERVER_BUILD)
 	@[ -x "$(SERVER)" ] || { echo "SERVER is $(SERVER), which is no program" >&2; exit 1; }
 
 benchmarks: release-server
-	$(CARGO) build --release -p bench
+	$(CARGO) build --release -p bench -p peers-bench
 
 debug-build: prerequisites
 	$(CARGO) build --workspace --bin raft-server
@@ -148,12 +148,12 @@ packages: git-dependencies ## Package the crates, also as PACKAGE_PREFIX-NAME, a
 git-dependencies: debug-build ## Build the examples of the documents outside of the checkout, with their dependency lines
 	@scripts/git_dependencies.sh "$(TARGET_DIR)"
 
-bench: benchmarks ## Run every benchmark; figures also as JSON in bench/ of the target directory
-	$(CARGO) build --release -p bench --features nodes --bin testkit-bench
-	@scripts/bench.sh
+bench: ONLY = core-bench storage-bench node-bench transport-bench testkit-bench load
+bench: benchmarks ## Run the short benchmarks, or with ONLY=NAME one program of bench/README.md; takes BENCH_ARGS
+	$(if $(filter testkit-bench,$(ONLY)),$(CARGO) build --release -p bench --features nodes --bin testkit-bench)
+	@set -e; for program in $(ONLY); do "$(TARGET_DIR)/release/$$program" $(BENCH_ARGS); done
 
 bench-peers: server release-prerequisites ## Measure raft-server and etcd side by side, in alternating turns; takes BENCH_ARGS and SERVER
-	$(CARGO) build --release -p bench --bin load
 	@scripts/bench_peers.sh "$(TARGET_DIR)" --server "$(SERVER)" $(BENCH_ARGS)
 
 bench-groups: ## Measure hosts of thousands of groups, and dragonboat beside them; takes BENCH_ARGS
@@ -162,52 +162,26 @@ bench-groups: ## Measure hosts of thousands of groups, and dragonboat beside the
 		bash "$(TARGET_DIR)" || echo "dragonboat-host was not built: the row dragonboat needs it, and Go to build it" >&2
 	"$(TARGET_DIR)/release/bench-groups" $(BENCH_ARGS)
 
-bench-tcp: benchmarks ## Measure writes over UDP and over TCP, in alternating turns; needs nft; takes BENCH_ARGS
-	@scripts/bench_tcp.py "$(TARGET_DIR)/release/load" $(BENCH_ARGS)
-
-etcd-sizes: server ## Serve 100,000 watchers, and end a lease with a million keys under load; takes BENCH_ARGS
-	cd bench/peers && CARGO_TARGET_DIR="$(TARGET_DIR)/peers" $(CARGO) run --release --bin etcd-sizes -- \
-		--server "$(SERVER)" $(BENCH_ARGS)
-
 bench-core-peers: benchmarks ## Measure raft-core and raft-rs side by side, in alternating turns
-	cd bench/peers && CARGO_TARGET_DIR="$(TARGET_DIR)/peers" $(CARGO) run --release --features raft-rs \
-		--bin raft-rs-bench -- --core-bench "$(TARGET_DIR)/release/core-bench" \
-		--json "$(TARGET_DIR)/bench/core-peers.json"
+	cd bench/peers/raft-rs && CARGO_TARGET_DIR="$(TARGET_DIR)/peers" $(CARGO) run --release -- \
+		--core-bench "$(TARGET_DIR)/release/core-bench" --json "$(TARGET_DIR)/bench/core-peers.json" $(BENCH_ARGS)
 
-allocations: benchmarks ## Count the heap allocations of each write
-	"$(TARGET_DIR)/release/allocations-bench"
-
-endurance: benchmarks ## Write for MINUTES; show throughput, memory and disk use of each minute
-	"$(TARGET_DIR)/release/endurance" --minutes $(MINUTES)
-
-oversubscribed: benchmarks ## Write for MINUTES while four times as many threads compute as there are cores
-	"$(TARGET_DIR)/release/endurance" --minutes $(MINUTES) --oversubscribe 4
-
-flame-graphs: benchmarks ## Draw where the nodes spend CPU time while clients write; needs Linux perf
-	"$(TARGET_DIR)/release/flame-graph" --out "$(TARGET_DIR)/bench"
-
-limits: server release-prerequisites ## Show what a request needs at least on this machine, and what it takes, also in the last bench-peers; takes BENCH_ARGS and SERVER
-	$(CARGO) build --release -p bench --bin limits
-	"$(TARGET_DIR)/release/limits" --server "$(SERVER)" --peers "$(TARGET_DIR)/bench/peers.json" $(BENCH_ARGS)
-
-cores: benchmarks ## Show how the writes a second depend on the number of cores
-	"$(TARGET_DIR)/release/cores"
-
-bounded-disk: benchmarks ## Write 2,000,000 values; show that log and snapshots stay within their budget
-	"$(TARGET_DIR)/release/bounded-disk"
-
-scale: benchmarks ## Measure writes with more clients, nodes and keys, and larger values; draw a plot
-	"$(TARGET_DIR)/release/scale"
-
-failover: benchmarks ## Kill the leader KILLS times under load; measure each failover
-	"$(TARGET_DIR)/release/load" --failovers-only --failovers $(KILLS) \
-		--json "$(TARGET_DIR)/bench/failover.json"
-
-install-bench: benchmarks ## Install a 1 GiB snapshot under load, over a connection that is cut three times
-	"$(TARGET_DIR)/release/install-bench"
-
-large: benchmarks ## Restart, kill, count, compact, back up, restore, replace and delete with GIB in each node, under load
-	"$(TARGET_DIR)/release/large" --gib $(GIB)
+# Short names for `make bench ONLY=PROGRAM BENCH_ARGS=...`.
+allocations: RUN = allocations-bench
+bench-tcp: RUN = tcp-bench
+endurance: RUN = endurance --minutes $(MINUTES)
+etcd-sizes: RUN = etcd-sizes --server "$(SERVER)"
+failover: RUN = load --failovers-only --failovers $(KILLS) --json "$(TARGET_DIR)/bench/failover.json"
+flame-graphs: RUN = flame-graph --out "$(TARGET_DIR)/bench"
+large: RUN = large --gib $(GIB)
+limits: RUN = limits --server "$(SERVER)" --peers "$(TARGET_DIR)/bench/peers.json"
+oversubscribed: RUN = endurance --minutes $(MINUTES) --oversubscribe 4
+bounded-disk: RUN = bounded-disk
+cores: RUN = cores
+install-bench: RUN = install-bench
+scale: RUN = scale
+allocations bench-tcp bounded-disk cores endurance etcd-sizes failover flame-graphs install-bench large limits oversubscribed scale: benchmarks
+	"$(TARGET_DIR)/release/"$(RUN) $(BENCH_ARGS)
 
 crashloop: prerequisites ## Kill leaders, wipe and change members ROUNDS times under load; count what was lost
 	CRASH_LOOP_ROUNDS=$(ROUNDS) $(CARGO) test -p raft-server -p same-features --test main -- \

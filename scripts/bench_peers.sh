@@ -22,6 +22,5 @@ elif ! command -v etcd >/dev/null 2>&1; then
     as_root systemctl disable --now etcd >/dev/null 2>&1 || true
 fi
 
-(cd bench/peers && CARGO_TARGET_DIR="$target_dir/peers" cargo build --release --bin peers-bench)
-exec "$target_dir/peers/release/peers-bench" --load "$target_dir/release/load" "${go_load[@]}" \
-    --json "$target_dir/bench/peers.json" "$@"
+"${CARGO:-cargo}" build --release -p peers-bench --bin peers-bench
+exec "$target_dir/release/peers-bench" "${go_load[@]}" --json "$target_dir/bench/peers.json" "$@"

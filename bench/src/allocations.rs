@@ -3,32 +3,25 @@
 //! process. RocksDB's own allocations are not counted.
 //!
 //! `allocations-bench [--clients N,..] [--profile FILE]`: the profile can be opened with DHAT's viewer.
-#![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use bench::writers::Writers;
+use anyhow::{Result, ensure};
+use bench_kit::report::Report;
+use bench_kit::{Cluster, Process, Setup, Traffic, row};
 use clap::Parser;
-use raft_core::{ClusterId, NodeId};
-use raft_server::NodeHandle;
-use raft_server::certificates::{Authority, Validity};
-use raft_server::kv::client::{Client, ClientConfig, Retry};
-use raft_server::loopback_ports::LoopbackPorts;
+use raft_core::NodeId;
+use raft_server::kv::client::{Client, ClientConfig};
 use raft_server_daemon::config::{Member, with_defaults};
 use raft_server_daemon::{Environment, Server, start};
-use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
-use tempfile::TempDir;
+use raft_transport_quic::tls::{TlsFiles, TlsIdentity};
 
 #[global_allocator]
 static ALLOCATOR: dhat::Alloc = dhat::Alloc;
 
-const CLUSTER: ClusterId = ClusterId(0xa110c);
-const NODES: usize = 3;
-const KEYS: usize = 100_000;
+const KEYS: u64 = 100_000;
 /// Writes before the measurement: connections, sessions and buffers exist then.
 const WARM_UP_WRITES: u64 = 2_000;
 const MEASURED: Duration = Duration::from_secs(3);
@@ -65,100 +58,62 @@ fn main() -> Result<()> {
 }
 
 async fn measure(cases: &[usize]) -> Result<()> {
-    let cluster = Cluster::start().await?;
-    println!("{:>7}  {:>9}  {:>17}  {:>11}", "clients", "writes", "allocations each", "bytes each");
+    // Only its ports and certificates are used.
+    let cluster = Cluster::new(Setup::new(PathBuf::new()))?;
+    let servers = start_servers(&cluster).await?;
+    let leader = servers[0].node.wait_for_leader(Duration::from_secs(30)).await?;
+    let leader = &servers[usize::try_from(leader.get())? - 1];
+    let applied = async || leader.node.status().await.counters.applied_entries;
+    let mut report = Report::default();
+    report.table("Heap allocations of three nodes for a write");
     for &clients in cases {
-        let mut writers = tokio::process::Command::new(std::env::current_exe()?)
-            .args(["--write-to", &cluster.leader_address, "--clients", &clients.to_string()])
-            .arg("--certificates")
-            .arg(cluster.directory.path())
-            .stdin(Stdio::null())
-            .kill_on_drop(true)
-            .spawn()
-            .context("the clients do not start")?;
-        let ready = cluster.writes().await + WARM_UP_WRITES;
-        while cluster.writes().await < ready {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(["--write-to", &leader.clients.address().to_string()]);
+        command.args(["--clients", &clients.to_string(), "--certificates"]).arg(cluster.path(""));
+        let mut writers = Process::start(&mut command)?;
+        let ready = applied().await + WARM_UP_WRITES;
+        while applied().await < ready {
+            ensure!(writers.status().is_none(), "the clients have failed");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        let (writes, before) = (cluster.writes().await, dhat::HeapStats::get());
+        let (writes, before) = (applied().await, dhat::HeapStats::get());
         tokio::time::sleep(MEASURED).await;
-        let (after, writes) = (dhat::HeapStats::get(), cluster.writes().await - writes);
-        writers.kill().await?;
-        let each = |total: u64| total as f64 / writes as f64;
-        println!(
-            "{clients:7}  {writes:9}  {:17.1}  {:11.0}",
-            each(after.total_blocks - before.total_blocks),
-            each(after.total_bytes - before.total_bytes)
-        );
+        let (after, writes) = (dhat::HeapStats::get(), applied().await - writes);
+        report.row(row![
+            "clients" => clients,
+            "writes" => writes,
+            "allocations" => (after.total_blocks - before.total_blocks) as f64 / writes as f64,
+            "bytes" => (after.total_bytes - before.total_bytes) as f64 / writes as f64,
+        ]);
     }
-    Ok(())
+    report.write("allocations", None)
 }
 
-struct Cluster {
-    leader: NodeHandle,
-    leader_address: String,
-    _servers: Vec<Server>,
-    directory: TempDir,
-}
-
-impl Cluster {
-    async fn start() -> Result<Self> {
-        let directory = tempfile::tempdir()?;
-        let authority = Authority::new("the benchmark")?;
-        std::fs::write(directory.path().join("ca.pem"), authority.certificate_pem())?;
-        let client = PeerIdentity::Client { cluster: CLUSTER, name: "writer".to_owned() };
-        issue(&authority, &client, directory.path(), "client")?;
-        let ports: Vec<SocketAddr> = LoopbackPorts::reserve(2 * NODES, 0)?.udp().collect();
-        let member = |(id, ports): (u64, &[SocketAddr])| Member {
-            id,
-            peer: ports[0].to_string(),
-            client: ports[1].to_string(),
-        };
-        let members: Vec<Member> = (1..).zip(ports.chunks(2)).map(member).collect();
-        let mut servers = Vec::new();
-        for node in members.iter().map(|member| NodeId(member.id)) {
-            let name = format!("node{node}");
-            let own = directory.path().join(&name);
-            let mut config = with_defaults(CLUSTER, node, members.clone(), &own)?;
-            let holder = PeerIdentity::Node { cluster: CLUSTER, node };
-            config.tls = Some(issue(&authority, &holder, directory.path(), &name)?);
-            config.bootstrap = true;
-            servers.push(start(config, Environment::default()).await?);
-        }
-        let leader = servers[0].node.wait_for_leader(Duration::from_secs(30)).await?;
-        let leader = &servers[usize::try_from(leader.get())? - 1];
-        let (leader_address, leader) = (leader.clients.address().to_string(), leader.node.clone());
-        Ok(Self { leader, leader_address, _servers: servers, directory })
+async fn start_servers(cluster: &Cluster) -> Result<Vec<Server>> {
+    let member = |id| {
+        let ports = cluster.ports(id);
+        Member { id, peer: ports.peer.to_string(), client: ports.client.to_string() }
+    };
+    let mut servers = Vec::new();
+    for node in cluster.ids() {
+        let members = cluster.ids().map(member).collect();
+        let mut config =
+            with_defaults(cluster.id(), NodeId(node), members, &cluster.data_dir(node))?;
+        config.tls = Some(cluster.tls_files(&format!("node-{node}")));
+        config.bootstrap = true;
+        servers.push(start(config, Environment::default()).await?);
     }
-
-    /// The number of entries that the leader has applied.
-    async fn writes(&self) -> u64 {
-        self.leader.status().await.counters.applied_entries
-    }
-}
-
-fn issue(
-    authority: &Authority,
-    holder: &PeerIdentity,
-    directory: &Path,
-    name: &str,
-) -> Result<TlsFiles> {
-    let files = tls_files(directory, name);
-    authority.issue(holder, Validity::ten_years())?.write(&files.certificate, &files.key)?;
-    Ok(files)
-}
-
-fn tls_files(directory: &Path, name: &str) -> TlsFiles {
-    TlsFiles {
-        ca: directory.join("ca.pem"),
-        certificate: directory.join(format!("{name}.pem")),
-        key: directory.join(format!("{name}.key")),
-    }
+    Ok(servers)
 }
 
 async fn write_until_killed(address: String, certificates: &Path, clients: usize) -> Result<()> {
-    let tls = TlsIdentity::load(&tls_files(certificates, "client"))?;
-    let mut config = ClientConfig::new(vec![address], tls);
-    config.retry = Retry::default();
-    Writers::start(&[Client::new(config)?], clients, KEYS)?.failure().await
+    let [ca, certificate, key] =
+        ["ca.pem", "client.pem", "client.key"].map(|it| certificates.join(it));
+    let tls = TlsIdentity::load(&TlsFiles { ca, certificate, key })?;
+    let client = Client::new(ClientConfig::new(vec![address], tls))?;
+    let writers = Traffic::writes(&[client], clients, KEYS, 256)?;
+    while writers.window().last_error.is_none() {
+        tokio::time::sleep(MEASURED).await;
+    }
+    writers.stop().await
 }

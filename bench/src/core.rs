@@ -2,15 +2,14 @@
 //! disk and network. 256-byte commands, proposed in batches of 1, 64 and 256.
 //!
 //! `core-bench [--rounds N] [--json FILE]`
-#![allow(
-    clippy::print_stdout,
-    clippy::unwrap_used,
-    reason = "a benchmark prints its figures and panics on errors"
-)]
+#![allow(clippy::unwrap_used, reason = "a benchmark panics on errors")]
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use bench_kit::report::Report;
+use bench_kit::row;
+use bench_kit::statistics::{maximum, median, percentile};
 use bytes::Bytes;
 use raft_core::{
     ClusterId, Config, Effect, GroupId, Identity, Incarnation, Input, LogIndex, Membership, Node,
@@ -115,29 +114,19 @@ impl Cluster {
     }
 }
 
-fn main() {
+fn main() -> anyhow::Result<()> {
     let option = |name: &str| std::env::args().skip_while(|argument| argument != name).nth(1);
-    let json_file = option("--json");
-    let rounds = option("--rounds").map_or(ROUNDS, |rounds| rounds.parse().unwrap());
-    let command = Bytes::from(vec![7; COMMAND_BYTES]);
-    let mut rows = Vec::new();
-    println!("raft-core alone: {NODES} nodes in one thread, {COMMAND_BYTES}-byte commands");
-    println!("{:>6}  {:>14}  {:>14}  {:>14}", "batch", "min/s", "median/s", "max/s");
+    let rounds = option("--rounds").map_or(Ok(ROUNDS), |rounds| rounds.parse())?;
+    let (command, mut report) = (Bytes::from(vec![7; COMMAND_BYTES]), Report::default());
+    report.table(format!("Committed entries a second of {NODES} nodes of raft-core in one thread"));
     for batch in [1, 64, 256] {
-        let mut rates: Vec<f64> =
-            (0..rounds).map(|_| Cluster::new().run(batch, &command)).collect();
-        rates.sort_by(f64::total_cmp);
-        let (min, median, max) = (rates[0], rates[rounds / 2], rates[rounds - 1]);
-        println!("{batch:>6}  {min:>14.0}  {median:>14.0}  {max:>14.0}");
-        rows.push(format!(
-            r#"{{"batch":{batch},"min":{min:.0},"median":{median:.0},"max":{max:.0}}}"#
-        ));
+        let rates: Vec<f64> = (0..rounds).map(|_| Cluster::new().run(batch, &command)).collect();
+        report.row(row![
+            "batch" => batch,
+            "least" => percentile(rates.clone(), 0),
+            "median" => median(rates.clone()),
+            "most" => maximum(rates),
+        ]);
     }
-    if let Some(file) = json_file {
-        let json = format!(
-            r#"{{"bench":"core","unit":"committed entries/s","nodes":{NODES},"command_bytes":{COMMAND_BYTES},"rows":[{}]}}"#,
-            rows.join(",")
-        );
-        std::fs::write(file, json).unwrap();
-    }
+    report.write("core", option("--json").map(Into::into))
 }

@@ -3,22 +3,19 @@
 //!
 //! In the model a write takes the same CPU time on any number of cores, and a thread uses one core at most. It leaves
 //! out that batches get smaller on a machine with idle cores, and that a disk can be the limit.
-#![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
-use std::collections::BTreeMap;
-use std::fs;
 use std::num::NonZero;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use bench::cluster::{Cluster, Setup};
-use bench::writers::Writers;
+use anyhow::{Result, ensure};
+use bench_kit::report::Report;
+use bench_kit::statistics::{maximum, order};
+use bench_kit::{Case, Figures, Location, Setup, Testbed, row};
 use clap::Parser;
-use raft_server::kv::client::Retry;
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
-const KEYS: usize = 100_000;
-const CONNECTIONS: usize = 16;
+/// Threads with fewer microseconds for a write are not listed.
+const LISTED_US_MIN: f64 = 0.1;
 
 /// Shows how the writes a second depend on the number of cores.
 #[derive(Parser, Debug)]
@@ -34,22 +31,6 @@ struct Args {
     turns: NonZero<usize>,
 }
 
-/// One case in one turn.
-#[derive(Debug)]
-struct Measured {
-    per_second: f64,
-    leader: Vec<Thread>,
-    followers: Vec<Thread>,
-    generator_us: f64,
-}
-
-/// A thread, and its CPU time for each write.
-#[derive(Debug)]
-struct Thread {
-    name: String,
-    us: f64,
-}
-
 /// As in `load`.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -62,120 +43,66 @@ async fn main() -> Result<()> {
     ensure!(cores.len() >= 2, "this takes two cores, and the process may use one");
     // The last one has the threads that a node has on four cores.
     let cases = [(&cores[..1], 1), (&cores[..2], 1), (&cores[..2], 2)];
-    let mut turns: [Vec<Measured>; 3] = Default::default();
-    for _ in 0..args.turns.get() {
-        for ((cores, runtime_threads), turns) in cases.into_iter().zip(&mut turns) {
-            turns.push(measure(&args, cores, runtime_threads).await?);
-        }
+    let mut turns: [Vec<Figures>; 3] = Default::default();
+    for place in (0..args.turns.get()).flat_map(|turn| order(cases.len(), turn)) {
+        turns[place].push(measure(&args, cases[place].0, cases[place].1).await?);
     }
+    // The threads of different turns cannot be matched, so the turn with the middle rate stands for all.
     let [one, two, four] = turns.map(|mut turns| {
         turns.sort_by(|a, b| a.per_second.total_cmp(&b.per_second));
         turns.swap_remove(turns.len() / 2)
     });
-    println!(
-        "three nodes and the load generator: {:.0} writes/s on one core, {:.0} on two, {:.2} times as many\n",
-        one.per_second,
-        two.per_second,
-        two.per_second / one.per_second
-    );
-    show_threads(&two, &four);
-    show_model(&two, &four);
-    Ok(())
+    let mut report = Report::default();
+    report.table("Three nodes and the load generator; CPU time in us for a write");
+    for (cores, runtime_threads, figures) in [(1, 1, &one), (2, 1, &two), (2, 2, &four)] {
+        let listed = figures.threads[0].iter().filter(|thread| thread.1 >= LISTED_US_MIN);
+        let listed: Vec<_> = listed.map(|(name, us)| format!("{name} {us:.1}")).collect();
+        report.row(row![
+            "cores" => cores,
+            "runtime_threads" => runtime_threads,
+            "writes/s" => figures.per_second,
+            "leader" => times(&figures.threads[..1]).sum::<f64>(),
+            "its threads" => listed.join(", "),
+            "both followers" => times(&figures.threads[1..]).sum::<f64>(),
+            "generator" => figures.generator_cpu_us,
+        ]);
+    }
+    report.table("A model of the writes a second");
+    for (name, is_shared) in
+        [("shared by the nodes and the generator", true), ("of each node", false)]
+    {
+        let (on_two, on_four) = (model(&two, 2.0, is_shared), model(&four, 4.0, is_shared));
+        report
+            .row(row!["cores" => name, "2" => on_two, "4" => on_four, "ratio" => on_four / on_two]);
+    }
+    report.write("cores", None)
 }
 
-async fn measure(args: &Args, cores: &[usize], runtime_threads: usize) -> Result<Measured> {
+/// The threads of the leader are first in the result.
+async fn measure(args: &Args, cores: &[usize], runtime_threads: usize) -> Result<Figures> {
     let mut set = CpuSet::new();
     cores.iter().for_each(|core| set.set(*core));
     // The nodes inherit it.
     sched_setaffinity(None, &set)?;
-    let directory = tempfile::tempdir()?;
-    let keys = format!("runtime_threads = {runtime_threads}");
-    let setup = Setup { keys, ..Setup::of_this_build(directory.path().join("nodes"))? };
-    let cluster = Cluster::start(&setup).await?;
-    let connections = cluster.clients_of_leader(CONNECTIONS, Retry::WhenSafe).await?;
-    let leader = cluster.leader(&connections[0]).await?;
-    let writers = Writers::start(&connections, args.clients, KEYS)?;
-    let time = Duration::from_secs_f64(args.seconds);
-    writers.measure(time / 3).await;
-    let read = || cluster.process_ids().map(thread_times).collect::<Result<Vec<_>>>();
-    let (before, generator_before) = (read()?, bench::process_cpu());
-    let per_second = writers.measure(time).await.per_second;
-    let (after, generator) = (read()?, bench::process_cpu() - generator_before);
-    writers.stop().await?;
-
-    let each = |time: Duration| time.as_secs_f64() * 1e6 / (per_second * args.seconds);
-    let mut nodes: Vec<Vec<Thread>> = Vec::new();
-    for (before, after) in before.iter().zip(after) {
-        let used = |(id, (name, time)): (u32, (String, Duration))| {
-            let earlier = before.get(&id).map_or(Duration::ZERO, |(_, time)| *time);
-            Thread { name, us: each(time.saturating_sub(earlier)) }
-        };
-        nodes.push(after.into_iter().map(used).collect());
-    }
-    let leader = nodes.swap_remove(leader);
-    let followers = nodes.into_iter().flatten().collect();
-    Ok(Measured { per_second, leader, followers, generator_us: each(generator) })
+    let settings = format!("runtime_threads = {runtime_threads}\n");
+    let testbed = Testbed::start(Setup { settings, ..Location::default().setup()? }).await?;
+    let time = Duration::try_from_secs_f64(args.seconds)?;
+    let case = Case { warm_up: time / 3, ..Case::writes(args.clients, time) };
+    let mut figures = testbed.measure(&case).await?;
+    figures.threads.swap(0, usize::try_from(testbed.leader().await? - 1)?);
+    Ok(figures)
 }
 
-/// The name and the CPU time of each thread of a process, by its id.
-fn thread_times(process: u32) -> Result<BTreeMap<u32, (String, Duration)>> {
-    let mut threads = BTreeMap::new();
-    for thread in fs::read_dir(format!("/proc/{process}/task"))? {
-        let thread = thread?;
-        let read = |name| fs::read_to_string(thread.path().join(name));
-        // A thread may end meanwhile.
-        let (Ok(name), Ok(times)) = (read("comm"), read("schedstat")) else { continue };
-        let nanos = times.split(' ').next().context("an empty schedstat")?.parse()?;
-        let id = thread.file_name().to_string_lossy().parse()?;
-        threads.insert(id, (name.trim().to_owned(), Duration::from_nanos(nanos)));
-    }
-    Ok(threads)
-}
-
-fn show_threads(two: &Measured, four: &Measured) {
-    /// Threads below this are not listed.
-    const US_MIN: f64 = 0.1;
-    println!(
-        "| runtime_threads | CPU us a write: leader | its threads | both followers | generator |"
-    );
-    println!("| --- | --- | --- | --- | --- |");
-    for (runtime_threads, Measured { leader, followers, generator_us, .. }) in [(1, two), (2, four)]
-    {
-        let listed = leader.iter().filter(|thread| thread.us >= US_MIN);
-        let listed: Vec<_> = listed.map(|Thread { name, us }| format!("{name} {us:.1}")).collect();
-        println!(
-            "| {runtime_threads} | {:.1} | {} | {:.1} | {generator_us:.1} |",
-            sum(leader),
-            listed.join(", "),
-            sum(followers)
-        );
-    }
-}
-
-fn show_model(two: &Measured, four: &Measured) {
-    let shared = |Measured { leader, followers, generator_us, .. }: &Measured, cores| {
-        let all = sum(leader) + sum(followers) + generator_us;
-        writes_a_second(all, busiest(leader).max(busiest(followers)), cores)
+/// Either all cores are busy, or one thread is. With cores of its own, the leader is the limit.
+fn model(figures: &Figures, cores: f64, is_shared: bool) -> f64 {
+    let (nodes, generator_us) = if is_shared {
+        (&figures.threads[..], figures.generator_cpu_us)
+    } else {
+        (&figures.threads[..1], 0.0)
     };
-    let own = |it: &Measured, cores| writes_a_second(sum(&it.leader), busiest(&it.leader), cores);
-    println!("\n| model | writes/s on 2 cores | on 4 | times |\n| --- | --- | --- | --- |");
-    for (name, on_two, on_four) in [
-        ("the nodes and the generator share them", shared(two, 2.0), shared(four, 4.0)),
-        ("each node has as many of its own", own(two, 2.0), own(four, 4.0)),
-    ] {
-        println!("| {name} | {on_two:.0} | {on_four:.0} | {:.2} |", on_four / on_two);
-    }
+    1e6 / ((times(nodes).sum::<f64>() + generator_us) / cores).max(maximum(times(nodes)))
 }
 
-/// Either all cores are busy, or one thread is.
-fn writes_a_second(all_us: f64, busiest_us: f64, cores: f64) -> f64 {
-    1e6 / (all_us / cores).max(busiest_us)
-}
-
-fn sum(threads: &[Thread]) -> f64 {
-    threads.iter().map(|thread| thread.us).sum()
-}
-
-fn busiest(threads: &[Thread]) -> f64 {
-    threads.iter().map(|thread| thread.us).fold(0.0, f64::max)
+fn times(nodes: &[Vec<(String, f64)>]) -> impl Iterator<Item = f64> {
+    nodes.iter().flatten().map(|thread| thread.1)
 }

@@ -1,24 +1,20 @@
 //! Writes to a cluster for a long time, and prints for each minute what it did, and how much memory and
 //! disk it used. With `--oversubscribe`, other threads compete for the cores and the disk: no leader may
 //! change because of that.
-#![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
 use std::fs::File;
 use std::io::{Seek, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use bench::cluster::{Cluster, Setup};
-use bench::disk_use::DiskUse;
-use bench::writers::{Figures, Writers};
+use bench_kit::report::Report;
+use bench_kit::{Footprint, Location, Testbed, Traffic, row};
 use clap::Parser;
 use raft_server::kv::client::Retry;
 
-const NODES: usize = 3;
-const KEYS: usize = 100_000;
-const MIB: u64 = 1 << 20;
+const KEYS: u64 = 100_000;
 /// What one write of the thread that keeps the disk busy has.
 const BUSY_BYTES: usize = 4 << 20;
 
@@ -37,48 +33,43 @@ struct Args {
     /// Computing threads for each core; if there are any, another thread writes to the disk
     #[arg(long, default_value_t = 0)]
     oversubscribe: usize,
-    /// Directory for the nodes' data [default: a temporary directory]
-    #[arg(long)]
-    dir: Option<PathBuf>,
+    #[command(flatten)]
+    location: Location,
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let args = Args::parse();
-    let temporary = tempfile::tempdir()?;
-    let directory = std::path::absolute(args.dir.as_deref().unwrap_or_else(|| temporary.path()))?;
-    let cluster = Cluster::start(&Setup::of_this_build(directory.clone())?).await?;
-    let client = cluster.client(Retry::ExactlyOnce)?;
-    let connections: Vec<_> =
-        (0..args.connections).map(|_| cluster.client(Retry::ExactlyOnce)).collect::<Result<_>>()?;
-    let begun_with = cluster.status(&client, cluster.leader(&client).await?).await?;
-    keep_busy(args.oversubscribe, &directory)?;
-
-    let writers = Writers::start(&connections, args.clients, KEYS)?;
-    println!("minute  writes/s  p50 ms  p99 ms  memory MiB  log MiB  store MiB  term  leader");
-    let mut last = begun_with.clone();
+    let (testbed, mut report) = (Testbed::start(args.location.setup()?).await?, Report::default());
+    let cluster = &testbed.cluster;
+    keep_busy(args.oversubscribe, &cluster.path(""))?;
+    let connections = testbed.clients(args.connections, Retry::ExactlyOnce);
+    let first_term = testbed.status(testbed.leader().await?).await?.term;
+    let writers = Traffic::writes(&connections, args.clients, KEYS, 256)?;
+    report
+        .table(format!("Each minute, at the largest node. The term was {first_term} at the start"));
     for minute in 1..=args.minutes {
-        let Figures { per_second, p50_ms, p99_ms } = writers.measure(Duration::from_secs(60)).await;
-        let memory = cluster.largest_memory_bytes()? / MIB;
-        let disk = DiskUse::largest(&directory, NODES)?;
-        last = cluster.status(&client, cluster.leader(&client).await?).await?;
-        println!(
-            "{minute:6}  {per_second:8.0}  {p50_ms:6.2}  {p99_ms:6.1}  {memory:10}  {:7}  {:9}  {:4}  {:6}",
-            disk.log / MIB,
-            disk.store / MIB,
-            last.term.get(),
-            last.node.get()
-        );
+        let figures = writers.measure(Duration::from_secs(60)).await;
+        let nodes =
+            cluster.running().map(|node| Ok(Footprint::of(cluster.pid(node))?.resident_bytes));
+        let memory = nodes.collect::<Result<Vec<_>>>()?.into_iter().max();
+        let leader = testbed.status(testbed.leader().await?).await?;
+        report.row(row![
+            "minute" => minute,
+            "writes/s" => figures.per_second,
+            "p50 ms" => figures.p50_ms,
+            "p99 ms" => figures.p99_ms,
+            "memory MiB" => memory.map(|bytes| bytes >> 20),
+            "log MiB" => testbed.largest(|used| used.log) >> 20,
+            "store MiB" => testbed.largest(|used| used.store) >> 20,
+            "term" => leader.term.get(),
+            "leader" => leader.node.get(),
+        ]);
         // Otherwise the store would keep every version of every key.
-        client.compact(last.revision.context("the store has a revision")?).await?;
+        testbed.client.compact(leader.revision.context("the store has a revision")?).await?;
     }
-    writers.stop().await?;
-    if last.term == begun_with.term {
-        println!("node {} led all the time", last.node);
-    } else {
-        println!("the term rose from {} to {}", begun_with.term, last.term);
-    }
-    Ok(())
+    report.write("endurance", None)?;
+    writers.stop().await
 }
 
 /// Starts threads that compute, this many for each core, and one that writes and syncs, until the

@@ -9,8 +9,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use bench::cluster::{Cluster, Setup};
-use bench::writers::Writers;
+use bench_kit::{Cluster, Location, Testbed, Traffic};
 use clap::Parser;
 use inferno::collapse::Collapse;
 use inferno::collapse::perf::Folder;
@@ -21,7 +20,7 @@ use tokio::process::Command;
 const WARM_UP: Duration = Duration::from_secs(2);
 /// Unwinds the stacks with tables of the program, of which 16 KiB are copied for each sample.
 const STACKS: &str = "dwarf,16384";
-const KEYS: usize = 100_000;
+const KEYS: u64 = 100_000;
 const SAMPLES_PER_SECOND: &str = "199";
 /// Functions with a smaller share of the time are left out, in percent.
 const SHARE_MIN: f64 = 0.3;
@@ -46,14 +45,13 @@ struct Args {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let args = Args::parse();
-    let directory = tempfile::tempdir()?;
-    let cluster = Cluster::start(&Setup::of_this_build(directory.path().to_owned())?).await?;
-    let connections: Vec<_> =
-        (0..args.connections).map(|_| cluster.client(Retry::WhenSafe)).collect::<Result<_>>()?;
+    fs::create_dir_all(&args.out)?;
+    let testbed = Testbed::start(Location::default().setup()?).await?;
+    let connections = testbed.clients(args.connections, Retry::WhenSafe);
     for &clients in &args.clients {
-        let writers = Writers::start(&connections, clients, KEYS)?;
+        let writers = Traffic::writes(&connections, clients, KEYS, 256)?;
         tokio::time::sleep(WARM_UP).await;
-        let stacks = sample(&cluster, directory.path(), args.seconds).await?;
+        let stacks = sample(&testbed.cluster, args.seconds).await?;
         writers.stop().await?;
         let file = args.out.join(format!("flame-{clients}.svg"));
         draw(&stacks, clients, &file)?;
@@ -63,9 +61,9 @@ async fn main() -> Result<()> {
 }
 
 /// Samples the call stacks of all nodes. Returns them as `perf script` prints them.
-async fn sample(cluster: &Cluster, directory: &Path, seconds: u64) -> Result<Vec<u8>> {
-    let data = directory.join("perf.data");
-    let nodes: Vec<String> = cluster.process_ids().map(|id| id.to_string()).collect();
+async fn sample(cluster: &Cluster, seconds: u64) -> Result<Vec<u8>> {
+    let data = cluster.path("perf.data");
+    let nodes: Vec<String> = cluster.running().map(|node| cluster.pid(node).to_string()).collect();
     let recorded = Command::new("perf")
         .args(["record", "--quiet", "--event", "cpu-clock", "--freq", SAMPLES_PER_SECOND])
         .args(["--call-graph", STACKS, "--pid", &nodes.join(","), "--output"])

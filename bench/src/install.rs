@@ -2,20 +2,17 @@
 //! and compares throughput and latency with the same load before and after.
 //!
 //! `install-bench [--mib MIB]`: three processes on this machine; the store holds 1 GiB by default.
-#![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
-use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
-use bench::cluster::{Cluster, Links, Setup};
-use bench::writers::{Figures, Writers};
-use bytes::Bytes;
+use anyhow::ensure;
+use bench_kit::report::Report;
+use bench_kit::{Cluster, Figures, Location, Setup, Testbed, Traffic, put, repeat, row};
 use clap::Parser;
-use raft_server::kv::client::{Client, Retry};
-use raft_server::kv::state_machine::Put;
-use tokio::task::JoinSet;
-use tokio::time::Instant;
+use raft_server::kv::client::Retry;
+use raft_server::loopback_proxy::LoopbackProxies;
+use rustix::process::Signal;
+use tokio::time::sleep;
 
 /// The size of the values that fill the store.
 const FILL_VALUE_BYTES: usize = 16 << 10;
@@ -45,138 +42,91 @@ struct Args {
     /// Bytes of the snapshot that are sent in one second
     #[arg(long, default_value = "64MiB")]
     rate: String,
-    /// Directory for the nodes' data [default: a temporary directory]
-    #[arg(long)]
-    dir: Option<PathBuf>,
-}
-
-/// Prints the figures of a measurement.
-fn print(name: &str, figures: &Figures) {
-    let Figures { per_second, p50_ms, p99_ms } = figures;
-    println!("{name:<16} {per_second:>8.0} writes/s  p50 {p50_ms:>7.2} ms  p99 {p99_ms:>7.2} ms");
-}
-
-/// Measures after a warm-up.
-async fn measure(writers: &Writers, name: &str, time: Duration) -> Figures {
-    writers.measure(WARM_UP).await;
-    let figures = writers.measure(time).await;
-    print(name, &figures);
-    figures
+    #[command(flatten)]
+    location: Location,
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let temporary = tempfile::tempdir()?;
-    let dir = std::path::absolute(args.dir.as_deref().unwrap_or_else(|| temporary.path()))?;
-    let keys = format!(
+    let settings = format!(
         "compaction_kept_entries = 1000\ncompaction_kept_bytes = \"1MiB\"\n\
          compaction_follower_bytes = \"{FOLLOWER_BYTES}B\"\ncompaction_snapshot_bytes = \"4GiB\"\n\
          snapshot_bytes_per_second = \"{}\"\n",
         args.rate
     );
-    let mut cluster =
-        Cluster::start(&Setup { keys, links: Links::Proxied, ..Setup::of_this_build(dir)? })
-            .await?;
-    let client = cluster.client(Retry::WhenSafe)?;
-    fill(&client, args.mib << 20).await?;
+    let mut cluster = Cluster::new(Setup { settings, is_proxied: true, ..args.location.setup()? })?;
+    let proxies = LoopbackProxies::start(&cluster.routes()).await?;
+    cluster.ids().for_each(|node| cluster.start(node));
+    let mut testbed = Testbed::of(cluster).await?;
+    let clients = testbed.clients(1, Retry::WhenSafe);
+    // Not compressible.
+    let value = || std::iter::repeat_with(|| fastrand::u8(..)).take(FILL_VALUE_BYTES).collect();
+    let count = usize::try_from(args.mib << 20)? / FILL_VALUE_BYTES;
+    repeat(&clients, FILLERS, count, async |client, number| {
+        put(client, format!("fill-{number:08}"), value()).await
+    })
+    .await?;
 
-    let writers = Writers::start(std::slice::from_ref(&client), args.clients, args.clients)?;
-    let measured = Duration::from_secs(args.seconds);
-    let before = measure(&writers, "before", measured).await;
-    let follower = (cluster.leader(&client).await? + 1) % 3;
-    cluster.kill(follower).await?;
-    fall_behind(&client).await?;
-    let during = install(&mut cluster, &client, &writers, follower, args.mib << 20).await?;
-    let after = measure(&writers, "after", measured).await;
+    let writers = Traffic::writes(&clients, args.clients, args.clients as u64, 256)?;
+    let measure = async || {
+        sleep(WARM_UP).await;
+        writers.measure(Duration::from_secs(args.seconds)).await
+    };
+    let (before, follower) = (measure().await, testbed.follower().await?);
+    testbed.end(follower, Signal::KILL).await?;
+    // So much that the follower needs a snapshot.
+    repeat(&clients, 1, 3 * FOLLOWER_BYTES / FILL_VALUE_BYTES, async |client, number| {
+        put(client, format!("behind-{}", number % 16), vec![b'b'; FILL_VALUE_BYTES].into()).await
+    })
+    .await?;
+    let (mut report, begun) = (Report::default(), Instant::now());
+    writers.begin();
+    let forwarded = install(&mut testbed, &proxies, follower, args.mib << 20).await?;
+    let (seconds, during) = (begun.elapsed().as_secs_f64(), writers.figures());
+    let after = measure().await;
     writers.stop().await?;
 
-    let throughput = during.per_second / f64::midpoint(before.per_second, after.per_second);
-    let p99 = during.p99_ms / f64::midpoint(before.p99_ms, after.p99_ms);
-    println!("throughput during the installation: {:.0} % of that without", throughput * 100.0);
-    println!("p99 during the installation: {p99:.2} times that without");
-    Ok(())
-}
-
-/// Writes values until the store holds `bytes`.
-async fn fill(client: &Client, bytes: u64) -> anyhow::Result<()> {
-    let begun = Instant::now();
-    let count = bytes / FILL_VALUE_BYTES as u64;
-    let mut writers = JoinSet::new();
-    for writer in 0..FILLERS as u64 {
-        let client = client.clone();
-        writers.spawn(async move {
-            for number in (writer..count).step_by(FILLERS) {
-                // Not compressible.
-                let value: Vec<u8> =
-                    std::iter::repeat_with(|| fastrand::u8(..)).take(FILL_VALUE_BYTES).collect();
-                write(&client, format!("fill-{number:08}"), value.into()).await?;
-            }
-            anyhow::Ok(())
-        });
+    report.table("The installation");
+    let ratio = |of: fn(&Figures) -> f64| of(&during) / f64::midpoint(of(&before), of(&after));
+    report.row(row![
+        "store MiB" => args.mib,
+        "forwarded MiB" => forwarded >> 20,
+        "seconds" => seconds,
+        "writes/s, times the usual" => ratio(|it| it.per_second),
+        "p99, times the usual" => ratio(|it| it.p99_ms),
+    ]);
+    report.table("The load");
+    for (when, it) in [("before", &before), ("during", &during), ("after", &after)] {
+        report.row(row!["when" => when, "writes/s" => it.per_second, "p50 ms" => it.p50_ms, "p99 ms" => it.p99_ms]);
     }
-    while let Some(ended) = writers.join_next().await {
-        ended??;
-    }
-    println!("filled with {} MiB in {:.1} s", bytes >> 20, begun.elapsed().as_secs_f64());
-    Ok(())
-}
-
-/// Writes so much that the stopped follower needs a snapshot.
-async fn fall_behind(client: &Client) -> anyhow::Result<()> {
-    let value = Bytes::from(vec![b'b'; FILL_VALUE_BYTES]);
-    for number in 0..3 * FOLLOWER_BYTES / FILL_VALUE_BYTES {
-        write(client, format!("behind-{}", number % 16), value.clone()).await?;
-    }
-    Ok(())
+    report.write("install", None)
 }
 
 /// Starts the follower, cuts its traffic three times while it receives the snapshot, and waits until
-/// it has caught up. Returns the figures of the load meanwhile.
+/// it has caught up. Returns the bytes that its proxies have forwarded meanwhile.
 async fn install(
-    cluster: &mut Cluster,
-    client: &Client,
-    writers: &Writers,
-    follower: usize,
+    testbed: &mut Testbed,
+    proxies: &LoopbackProxies,
+    follower: u64,
     bytes: u64,
-) -> anyhow::Result<Figures> {
-    let leader = cluster.leader(client).await?;
-    let target = cluster.status(client, leader).await?.commit_index;
-    let forwarded_before = cluster.forwarded_bytes(follower);
-    cluster.start_again(follower)?;
-    writers.begin();
-    let begun = Instant::now();
-    let mut cuts = 0;
-    loop {
+) -> anyhow::Result<u64> {
+    let target = testbed.status(testbed.leader().await?).await?.commit_index;
+    let place = usize::try_from(follower - 1)?;
+    let before = proxies.forwarded_bytes(place);
+    let forwarded = || proxies.forwarded_bytes(place) - before;
+    testbed.cluster.start(follower);
+    let (begun, mut cuts) = (Instant::now(), 0);
+    while !testbed.status(follower).await.is_ok_and(|status| status.applied_index >= target) {
         ensure!(begun.elapsed() < INSTALL_TIME_MAX, "the follower does not catch up");
-        let forwarded = cluster.forwarded_bytes(follower) - forwarded_before;
-        if cuts < CUTS && forwarded > (cuts + 1) * bytes / (CUTS + 1) {
+        if cuts < CUTS && forwarded() > (cuts + 1) * bytes / (CUTS + 1) {
             cuts += 1;
-            println!("  cut {cuts} after {} MiB", forwarded >> 20);
-            cluster.cut(follower, true);
-            tokio::time::sleep(CUT).await;
-            cluster.cut(follower, false);
+            proxies.cut(place, true);
+            sleep(CUT).await;
+            proxies.cut(place, false);
         }
-        let status = cluster.status(client, follower).await;
-        if status.is_ok_and(|status| status.applied_index >= target) {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        sleep(Duration::from_millis(20)).await;
     }
-    let figures = writers.figures();
-    print("during", &figures);
     ensure!(cuts == CUTS, "the snapshot was installed after {cuts} cuts of {CUTS}");
-    let forwarded = cluster.forwarded_bytes(follower) - forwarded_before;
-    println!(
-        "  installed in {:.1} s; {} MiB were forwarded for a store of {} MiB",
-        begun.elapsed().as_secs_f64(),
-        forwarded >> 20,
-        bytes >> 20
-    );
-    Ok(figures)
-}
-
-async fn write(client: &Client, key: String, value: Bytes) -> anyhow::Result<()> {
-    client.put(Put { key: key.into(), value, prev_kv: false }).await.context("a write failed")?;
-    Ok(())
+    Ok(forwarded())
 }

@@ -1,7 +1,6 @@
 //! Shows how much of a request is what the machine needs at least: a sync of the disk and two exchanges of
 //! datagrams for the latency; syncs, datagrams and copies to the disk's cache for the CPU time. The rest is
 //! what the programs do: encryption, Raft, the store, and the load generator.
-#![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -12,15 +11,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
-use bench::cluster::{Cluster, Setup};
-use bench::usage::MachineTime;
-use bench::writers::Writers;
+use bench_kit::report::{Report, Row};
+use bench_kit::{Case, Figures, Location, MachineTime, Testbed, Work, row};
 use clap::Parser;
-use raft_server::kv::client::Retry;
 use serde_json::Value;
 
 const NODES: usize = 3;
-const KEYS: usize = 100_000;
 /// Up to so many clients share so many connections; more have one each.
 const SHARING_CLIENTS_MAX: usize = 256;
 const CONNECTIONS: usize = 16;
@@ -44,15 +40,8 @@ struct Args {
     /// The JSON of `make bench-peers`, whose rows of etcd's API are shown too
     #[arg(long)]
     peers: Option<PathBuf>,
-    /// The program of the nodes [default: that of this build]
-    #[arg(long)]
-    server: Option<PathBuf>,
-}
-
-#[derive(Clone, Copy, Debug)]
-enum Work {
-    Writes,
-    Reads,
+    #[command(flatten)]
+    location: Location,
 }
 
 /// What the machine needs for an operation.
@@ -83,111 +72,57 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
     let args = Args::parse();
-    let directory = tempfile::tempdir()?;
-    let costs = Costs::measure(directory.path())?;
-    let Costs { sync, exchange, copy, switch } = costs;
-    println!("| | us | CPU us |\n| --- | --- | --- |");
+    let (costs, mut report) = (Costs::measure(tempfile::tempdir()?.path())?, Report::default());
+    report.table("What this machine needs");
     for (name, Cost { elapsed, cpu }) in [
-        ("a sync, three at a time", sync),
-        ("two datagrams between two threads", exchange),
-        ("64 KiB written to a file", copy),
-        ("a switch between two threads", switch),
+        ("a sync, three at a time", costs.sync),
+        ("two datagrams between two threads", costs.exchange),
+        ("64 KiB written to a file", costs.copy),
+        ("a context switch between two threads", costs.switch),
     ] {
-        println!("| {name} | {:.1} | {:.1} |", us(elapsed), us(cpu));
+        report.row(row!["operation" => name, "us" => us(elapsed), "CPU us" => us(cpu)]);
     }
     match &args.peers {
         Some(file) if file.exists() => {
-            show_peers(file, costs).with_context(|| format!("cannot read {}", file.display()))?;
+            show_peers(file, costs, &mut report)
+                .with_context(|| format!("cannot read {}", file.display()))?;
         }
-        Some(_) => println!("\nThe rows of etcd's API need a run of `make bench-peers`."),
+        Some(_) => eprintln!("The rows of etcd's API need a run of `make bench-peers`."),
         None => {}
     }
 
-    let nodes = directory.path().join("nodes");
-    let setup = match args.server {
-        Some(server) => Setup::new(server, nodes),
-        None => Setup::of_this_build(nodes)?,
-    };
-    let cluster = Cluster::start(&setup).await?;
-    println!();
-    println!(
-        "| work | clients | a second | p50 us | limit | CPU us | syncs | datagrams | bytes | limit | programs | nodes | generator | switches |"
-    );
-    println!("|{}", " --- |".repeat(14));
-    for work in [Work::Writes, Work::Reads] {
+    let (testbed, time) =
+        (Testbed::start(args.location.setup()?).await?, Duration::try_from_secs_f64(args.seconds)?);
+    report.table("A request of the native protocol, in us");
+    for (work, sync) in [(Work::Writes, costs.sync.elapsed), (Work::Reads, Duration::ZERO)] {
         for &clients in &args.clients {
-            show_case(&cluster, costs, work, clients, args.seconds).await?;
+            let connections = if clients <= SHARING_CLIENTS_MAX { CONNECTIONS } else { clients };
+            let case = Case { work, connections, warm_up: time / 5, ..Case::writes(clients, time) };
+            let figures = testbed.measure(&case).await?;
+            let request = row![
+                "work" => work,
+                "clients" => clients,
+                "requests/s" => figures.per_second,
+                "p50" => figures.p50_ms * 1e3,
+                "least latency" => us(sync + 2 * costs.exchange.elapsed),
+                "CPU of the machine" => figures.machine_cpu_us,
+                "CPU of the generator" => figures.generator_cpu_us,
+            ];
+            report.row([request, costs.floor(&figures)].concat());
         }
     }
-    Ok(())
-}
-
-/// Measures a case, and prints its row. Amounts are those of one request.
-async fn show_case(
-    cluster: &Cluster,
-    costs: Costs,
-    work: Work,
-    clients: usize,
-    seconds: f64,
-) -> Result<()> {
-    let Costs { sync, exchange, .. } = costs;
-    let count = if clients <= SHARING_CLIENTS_MAX { CONNECTIONS.min(clients) } else { clients };
-    let connections = cluster.clients_of_leader(count, Retry::WhenSafe).await?;
-    let (name, running, waits_for_disk) = match work {
-        Work::Writes => ("writes", Writers::start(&connections, clients, KEYS)?, sync.elapsed),
-        Work::Reads => ("reads", Writers::reading(&connections, clients, KEYS)?, Duration::ZERO),
-    };
-    let time = Duration::from_secs_f64(seconds);
-    running.measure(time / 5).await;
-    let (meter, machine, generator) = (cluster.meter()?, MachineTime::now()?, bench::process_cpu());
-    let figures = running.measure(time).await;
-    let (busy, nodes) = (MachineTime::now()?.busy_since(machine), meter.used()?);
-    let generator = bench::process_cpu() - generator;
-    running.stop().await?;
-
-    let requests = figures.per_second * seconds;
-    let each = |count: u64| count as f64 / requests;
-    let (cpu, switches) = (us(busy) / requests, each(nodes.switches));
-    let amounts @ [syncs, datagrams, bytes] =
-        [nodes.syncs, nodes.packets, nodes.written_bytes].map(each);
-    let least: f64 = costs.floor_us(amounts).iter().sum();
-    println!(
-        "| {name} | {clients} | {:.0} | {:.0} | {:.0} | {cpu:.0} | {syncs:.2} | {datagrams:.2} | {bytes:.0} | {least:.0} | {:.0} | {:.0} | {:.0} | {switches:.2} |",
-        figures.per_second,
-        figures.p50_ms * 1e3,
-        us(waits_for_disk + 2 * exchange.elapsed),
-        cpu - least,
-        us(nodes.cpu) / requests,
-        us(generator) / requests,
-    );
-    Ok(())
+    report.write("limits", None)
 }
 
 /// Prints the floor of the rows that `make bench-peers` has measured with etcd's Go client.
-fn show_peers(file: &Path, costs: Costs) -> Result<()> {
-    let rows: Vec<Value> = serde_json::from_slice(&fs::read(file)?)?;
-    println!("\nThrough etcd's API, from {}. Times are us of CPU for a request:\n", file.display());
-    println!(
-        "| work | clients | nodes | syncs | us | packets | us | bytes | us | floor | times the floor | switches | us |"
-    );
-    println!("|{}", " --- |".repeat(13));
-    for row in rows.iter().filter(|row| row["client"] == "go" && row["is_baseline"] == false) {
-        let figure = |name| {
-            let found = row[format!("raft_server_{name}")].as_f64();
-            found.with_context(|| format!("a row has no {name}"))
-        };
-        let (cpu, switches) = (figure("cpu_us")?, figure("switches")?);
-        let amounts @ [syncs, packets, bytes] =
-            [figure("syncs")?, figure("packets")?, figure("written_bytes")?];
-        let parts @ [of_syncs, of_packets, of_bytes] = costs.floor_us(amounts);
-        let floor: f64 = parts.iter().sum();
-        println!(
-            "| {} | {} | {cpu:.0} | {syncs:.2} | {of_syncs:.1} | {packets:.2} | {of_packets:.1} | {bytes:.0} | {of_bytes:.1} | {floor:.1} | {:.1} | {switches:.2} | {:.1} |",
-            row["kind"].as_str().unwrap_or_default(),
-            row["clients"],
-            cpu / floor,
-            switches * us(costs.switch.cpu),
-        );
+fn show_peers(file: &Path, costs: Costs, report: &mut Report) -> Result<()> {
+    let peers: Value = serde_json::from_slice(&fs::read(file)?)?;
+    let cases = peers["details"].as_array().context("run `make bench-peers` again")?;
+    report.table(format!("A request of etcd's Go client, in us, from {}", file.display()));
+    for case in cases.iter().filter(|it| it["system"] == "Go" && it["program"] == "Current") {
+        let figures = serde_json::from_value(case["figures"].clone())?;
+        let request = row!["work" => case["work"], "clients" => case["clients"]];
+        report.row([request, costs.floor(&figures)].concat());
     }
     Ok(())
 }
@@ -204,12 +139,19 @@ impl Costs {
         })
     }
 
-    /// The CPU time of each of these amounts. A segment of TCP has the price of a datagram.
-    fn floor_us(self, [syncs, packets, bytes]: [f64; 3]) -> [f64; 3] {
-        [
-            syncs * us(self.sync.cpu),
-            packets / 2.0 * us(self.exchange.cpu),
-            bytes / COPY_BYTES as f64 * us(self.copy.cpu),
+    /// Compares the CPU time of a request with the price of its amounts. A segment of TCP has the price of a datagram.
+    fn floor(self, figures: &Figures) -> Row {
+        let syncs = figures.syncs * us(self.sync.cpu);
+        let packets = figures.packets / 2.0 * us(self.exchange.cpu);
+        let bytes = figures.written_bytes / COPY_BYTES as f64 * us(self.copy.cpu);
+        row![
+            "CPU of the nodes" => figures.cpu_us,
+            "syncs" => syncs,
+            "packets" => packets,
+            "disk writes" => bytes,
+            "minimum" => syncs + packets + bytes,
+            "nodes / minimum" => figures.cpu_us / (syncs + packets + bytes),
+            "context switches" => figures.switches * us(self.switch.cpu),
         ]
     }
 }
@@ -221,7 +163,7 @@ impl Cost {
         for _ in 0..count {
             operation()?;
         }
-        let cpu = MachineTime::now()?.busy_since(machine);
+        let cpu = MachineTime::now()?.busy.saturating_sub(machine.busy);
         Ok(Self { elapsed: begun.elapsed() / count, cpu: cpu / count })
     }
 }

@@ -1,12 +1,12 @@
 //! Measures the node of `raft-server` alone: three nodes in one process, without disks or sockets.
 //!
 //! `node-bench [CLIENTS]...`
-#![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bench::process_cpu;
+use bench_kit::report::Report;
+use bench_kit::{Traffic, Work, process_cpu, row};
 use bytes::Bytes;
 use raft_core::ports::{
     ApplyError, PeerAddress, QueryError, SnapshotSource, StateMachine, StorageFailure, Transport,
@@ -72,50 +72,38 @@ async fn start(hub: Hub, node: NodeId, members: [NodeId; 3]) -> Result<NodeHandl
     Ok(node.start().await?)
 }
 
-/// The request that each client repeats.
-#[derive(Clone, Copy, Debug)]
-enum Work {
-    Write,
-    Read,
-}
-
-async fn client(leader: NodeHandle, work: Work) -> Result<Vec<Duration>, BoxError> {
+async fn measure(
+    leader: &NodeHandle,
+    work: Work,
+    clients: usize,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let command = Bytes::from(vec![7; COMMAND_BYTES]);
-    let mut latencies = Vec::new();
-    let end = Instant::now() + MEASURED;
-    loop {
-        let started = Instant::now();
-        match work {
-            Work::Write => drop(leader.propose(command.clone()).await?),
-            Work::Read => drop(leader.read(Bytes::new(), Consistency::Linearizable).await?),
+    let (before, cpu) = (leader.status().await.counters, process_cpu());
+    let traffic = Traffic::start(std::slice::from_ref(leader), clients, move |leader, _| {
+        let command = command.clone();
+        async move {
+            match work {
+                Work::Writes => drop(leader.propose(command).await?),
+                Work::Reads => drop(leader.read(Bytes::new(), Consistency::Linearizable).await?),
+            }
+            Ok(())
         }
-        let now = Instant::now();
-        latencies.push(now - started);
-        if now >= end {
-            return Ok(latencies);
-        }
-    }
-}
-
-async fn measure(leader: &NodeHandle, work: Work, clients: usize) -> Result<(), BoxError> {
-    let (started, cpu) = (Instant::now(), process_cpu());
-    let clients_running: Vec<_> =
-        (0..clients).map(|_| tokio::spawn(client(leader.clone(), work))).collect();
-    let mut latencies = Vec::new();
-    for running in clients_running {
-        latencies.append(&mut running.await??);
-    }
-    let (elapsed, cpu) = (started.elapsed(), process_cpu().saturating_sub(cpu));
-    latencies.sort_unstable();
-    let at = |share: usize| latencies[(latencies.len() - 1) * share / 100];
-    let rate = latencies.len() as f64 / elapsed.as_secs_f64();
-    let cost = cpu.as_secs_f64() * 1e6 / latencies.len() as f64;
-    println!(
-        "{work:?} {clients:>5} clients {rate:>9.0}/s  p50 {:>8.1?}  p99 {:>8.1?}  {cost:>6.2} us CPU each, three nodes and clients",
-        at(50),
-        at(99)
-    );
-    Ok(())
+    })?;
+    let figures = traffic.measure(MEASURED).await;
+    let (cpu, after) = (process_cpu() - cpu, leader.status().await.counters);
+    report.row(row![
+        "work" => work,
+        "clients" => clients,
+        "requests/s" => figures.per_second,
+        "p50 us" => figures.p50_ms * 1e3,
+        "p99 us" => figures.p99_ms * 1e3,
+        "CPU us, with the clients" => cpu.as_secs_f64() * 1e6 / figures.requests,
+        "persist batches" => after.persist_batches - before.persist_batches,
+        "apply batches" => after.apply_batches - before.apply_batches,
+        "messages" => after.messages_sent - before.messages_sent,
+    ]);
+    traffic.stop().await
 }
 
 #[tokio::main(worker_threads = 2)]
@@ -132,18 +120,12 @@ async fn main() -> Result<(), BoxError> {
     leader.campaign().await;
     leader.subscribe().wait_for(|known| known.leader == Some(members[0])).await?;
     leader.propose(Bytes::new()).await?;
+    let mut report = Report::default();
+    report.table("Three nodes in one process; the counts are the leader's");
     for clients in clients {
-        measure(&leader, Work::Write, clients).await?;
-        measure(&leader, Work::Read, clients).await?;
-        let counters = leader.status().await.counters;
-        println!(
-            "   {} persists in {} batches, {} apply batches, {} messages sent",
-            counters.persists,
-            counters.persist_batches,
-            counters.apply_batches,
-            counters.messages_sent
-        );
+        measure(&leader, Work::Writes, clients, &mut report).await?;
+        measure(&leader, Work::Reads, clients, &mut report).await?;
     }
     drop(others);
-    Ok(())
+    Ok(report.write("node", None)?)
 }

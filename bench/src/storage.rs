@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bench::process_cpu;
-use bench::usage::Usage;
+use bench_kit::report::Report;
+use bench_kit::statistics::{alternate, median};
+use bench_kit::{Usage, process_cpu, row};
 use bytes::Bytes;
 use clap::Parser;
 use raft_core::ports::LogStore;
 use raft_core::{ClusterId, Entry, LogId, LogIndex, NodeId, Payload, Persist, PersistId, Term};
 use raft_storage::{FileLogOptions, FileLogStore, RocksLogStore, RocksOptions, new_identity};
 use rocksdb::{DB, Options, WriteBatch, WriteOptions};
-use serde_json::{Value, json};
 
 /// Entries that a log keeps at least.
 const KEPT_ENTRIES: u64 = 100_000;
@@ -42,7 +42,7 @@ struct Args {
     /// Directory for the data [default: a temporary directory beside this program]
     #[arg(long)]
     dir: Option<PathBuf>,
-    /// File for the figures, as JSON
+    /// File for the figures, as JSON [default: bench/storage.json in the target directory]
     #[arg(long)]
     json: Option<PathBuf>,
 }
@@ -54,64 +54,38 @@ fn main() -> anyhow::Result<()> {
     // The system's temporary directory is often in memory, where a sync costs nothing.
     let beside = own.parent().context("this program is in no directory")?;
     let directory = tempfile::tempdir_in(args.dir.as_deref().unwrap_or(beside))?;
-    let mut cases = Vec::new();
-    show(&format!(
-        "{:<26}{:>7}{:>12}{:>14}{:>14}",
-        "", "batch", "entries/s", "CPU us/entry", "batch p50 us"
-    ));
+    let mut report = Report::default();
+    report.table(format!("Medians of {} turns, with a sync for each batch", args.rounds));
     for (number, &batch) in args.batches.iter().enumerate() {
-        cases.extend(case(&args, batch, &directory.path().join(number.to_string()))?);
+        case(&args, batch, &directory.path().join(number.to_string()), &mut report)?;
     }
-    show(&format!(
-        "\nbytes written to disk for each of {} entries, in batches of {BYTES_BATCH}",
-        args.bytes_entries
-    ));
-    let mut bytes = Vec::new();
+    report.table(format!("Bytes written to disk for an entry, in batches of {BYTES_BATCH}"));
     for store in Store::ALL {
         let written = written_bytes(&args, store, &directory.path().join("bytes"))?;
-        show(&format!("{:<26}{written:>7.0}", store.name()));
-        bytes.push(json!({ "store": store.name(), "written_bytes_per_entry": written }));
+        report.row(row!["store" => store.name(), "bytes" => written]);
     }
-    let report = json!({
-        "entry_bytes": args.entry_bytes, "rounds": args.rounds, "cases": cases, "bytes": bytes,
-    });
-    let Some(path) = &args.json else { return Ok(()) };
-    fs::write(path, format!("{report:#}\n"))
-        .with_context(|| format!("cannot write {}", path.display()))
+    report.write("storage", args.json)
 }
 
 /// Measures all stores with one batch size, on new logs.
-fn case(args: &Args, batch: u64, directory: &Path) -> anyhow::Result<Vec<Value>> {
-    let open = |store: Store| {
-        let log = store.open(&directory.join(store.name()))?;
-        anyhow::Ok((store, Side::new(log, args, batch)))
-    };
+fn case(args: &Args, batch: u64, directory: &Path, report: &mut Report) -> anyhow::Result<()> {
+    let open =
+        |store: Store| Ok(Side::new(store.open(&directory.join(store.name()))?, args, batch));
     let mut sides = Store::ALL.into_iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
-    let turn = Duration::from_millis(args.turn_ms);
-    for (_, side) in &mut sides {
-        side.turn(turn)?;
-        side.turns.clear();
+    let time = Duration::from_millis(args.turn_ms);
+    let measured = alternate(1 + args.rounds, &mut sides, |side| side.turn(time))?;
+    for (store, turns) in Store::ALL.into_iter().zip(measured) {
+        // The first turn is the warm-up.
+        let middle = |figure: fn(&Turn) -> f64| median(turns[1..].iter().map(figure));
+        report.row(row![
+            "store" => store.name(),
+            "batch" => batch,
+            "entries/s" => middle(|turn| turn.rate),
+            "CPU us for an entry" => middle(|turn| turn.cpu_us),
+            "p50 us of a batch" => middle(|turn| turn.p50_us),
+        ]);
     }
-    for _ in 0..args.rounds {
-        for (_, side) in &mut sides {
-            side.turn(turn)?;
-        }
-        // A store leaves background work to the one after it, so the order changes.
-        sides.rotate_left(1);
-    }
-    sides.sort_by_key(|(store, _)| *store);
-    let figures = sides.iter().map(|(store, side)| {
-        let figures = Figures::of(&side.turns);
-        show(&format!(
-            "{:<26}{batch:>7}{:>12.0}{:>14.2}{:>14.0}",
-            store.name(),
-            figures.rate,
-            figures.cpu_us,
-            figures.p50_us
-        ));
-        json!({ "store": store.name(), "batch": batch, "figures": figures.json() })
-    });
-    Ok(figures.collect())
+    Ok(())
 }
 
 /// The bytes that a log writes for each entry, those of its background work included.
@@ -123,12 +97,12 @@ fn written_bytes(args: &Args, store: Store, directory: &Path) -> anyhow::Result<
         side.log.append(&change)?;
         side.compact()?;
     }
-    let written = Usage::of(std::process::id())?.since(before).written_bytes;
+    let written = Usage::of(std::process::id())?.written_bytes - before.written_bytes;
     Ok(written as f64 / side.last as f64)
 }
 
 /// The stores that are compared.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Store {
     /// The log store in files of its own.
     Files,
@@ -228,7 +202,7 @@ impl Log for Plain {
     }
 }
 
-/// One of the stores, with its measured turns.
+/// One of the stores, and how far its log is.
 struct Side {
     log: Box<dyn Log>,
     command: Bytes,
@@ -236,7 +210,6 @@ struct Side {
     /// The last removed entry.
     base: u64,
     last: u64,
-    turns: Vec<Turn>,
 }
 
 /// The figures of one turn.
@@ -252,10 +225,10 @@ struct Turn {
 impl Side {
     fn new(log: Box<dyn Log>, args: &Args, batch: u64) -> Self {
         let command = (0_u8..=u8::MAX).cycle().take(args.entry_bytes).collect();
-        Self { log, command, batch, base: 0, last: 0, turns: Vec::new() }
+        Self { log, command, batch, base: 0, last: 0 }
     }
 
-    fn turn(&mut self, least: Duration) -> anyhow::Result<()> {
+    fn turn(&mut self, least: Duration) -> anyhow::Result<Turn> {
         let mut spent = Vec::new();
         let (mut total, mut cpu) = (Duration::ZERO, Duration::ZERO);
         while total < least {
@@ -269,12 +242,11 @@ impl Side {
             self.compact()?;
         }
         let entries = f64::from(u32::try_from(self.batch * spent.len() as u64)?);
-        self.turns.push(Turn {
+        Ok(Turn {
             rate: entries / total.as_secs_f64(),
             cpu_us: micros(cpu) / entries,
-            p50_us: median(spent.into_iter()),
-        });
-        Ok(())
+            p50_us: median(spent),
+        })
     }
 
     /// Removes entries now and then, so that the log holds between one and two times what a node keeps.
@@ -303,43 +275,6 @@ impl Side {
     }
 }
 
-/// The medians of one store's turns.
-struct Figures {
-    rate: f64,
-    cpu_us: f64,
-    p50_us: f64,
-}
-
-impl Figures {
-    fn of(turns: &[Turn]) -> Self {
-        Self {
-            rate: median(turns.iter().map(|turn| turn.rate)),
-            cpu_us: median(turns.iter().map(|turn| turn.cpu_us)),
-            p50_us: median(turns.iter().map(|turn| turn.p50_us)),
-        }
-    }
-
-    fn json(&self) -> Value {
-        json!({
-            "entries_per_second": self.rate,
-            "cpu_us_per_entry": self.cpu_us,
-            "batch_p50_us": self.p50_us,
-        })
-    }
-}
-
-/// The median of at least one figure.
-fn median(figures: impl Iterator<Item = f64>) -> f64 {
-    let mut figures: Vec<f64> = figures.collect();
-    figures.sort_unstable_by(f64::total_cmp);
-    figures.get(figures.len() / 2).copied().unwrap_or(f64::NAN)
-}
-
 fn micros(duration: Duration) -> f64 {
     duration.as_secs_f64() * 1e6
-}
-
-#[allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
-fn show(line: &str) {
-    println!("{line}");
 }

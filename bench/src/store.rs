@@ -1,14 +1,15 @@
-//! Measures a large key-value store: the memory after its start, after reads and during a capture, and
-//! the time of the start.
+//! Measures a large key-value store: the time and the memory of its start, of reads, and of the capture and the
+//! restore of a snapshot.
 //!
 //! `store-bench [KEYS] [SESSIONS]`: 10,000,000 keys and 100,000 sessions if they are absent. Each session
 //! keeps an output of 4 KiB.
-#![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
 use std::path::Path;
 use std::process::Command as Process;
 use std::time::Instant;
 
+use bench_kit::report::Report;
+use bench_kit::{Footprint, row};
 use bytes::Bytes;
 use raft_core::ports::StateMachine;
 use raft_core::{ClusterId, GroupId, Identity, Incarnation, LogId, LogIndex, NodeId, Term};
@@ -60,9 +61,7 @@ fn fill(directory: &Path, keys: u64, sessions: u64) -> Result<(), BoxError> {
     for number in 0..keys {
         writer.apply(None, put(key(number), value.clone()))?;
     }
-    writer.flush()?;
-    println!("{keys} keys, {sessions} sessions");
-    Ok(())
+    writer.flush()
 }
 
 /// Each number has another key; they are in no order.
@@ -93,39 +92,41 @@ impl Writer {
 }
 
 fn measure(directory: &Path, keys: u64) -> Result<(), BoxError> {
-    let begin = Instant::now();
-    let mut machine = open(directory)?;
-    println!("start: {:.2?}, {} MiB of memory", begin.elapsed(), resident_mib()?);
-    let reader = machine.reader();
-    let begin = Instant::now();
+    let mut report = Report::default();
+    report.table(format!("A key-value store with {keys} keys"));
+    let mut show = |step: &str, begun: Instant, mib: u64| {
+        let ms = begun.elapsed().as_secs_f64() * 1e3;
+        report.row(row!["step" => step, "ms" => ms, "memory MiB" => mib]);
+        Instant::now()
+    };
+    let (begun, mut machine) = (Instant::now(), open(directory)?);
+    let (begun, reader) = (show("start", begun, resident_mib()?), machine.reader());
     for number in 0..READS {
         let number = number.wrapping_mul(7_919) % keys.max(1);
         reader.range(&RangeRequest::new(KeyRange::Key(key(number))))?;
     }
-    let micros = begin.elapsed().as_secs_f64() * 1e6 / READS as f64;
-    println!("{READS} reads: {micros:.1} us each, {} MiB of memory", resident_mib()?);
-    let begin = Instant::now();
+    let begun = show(&format!("{READS} reads"), begun, resident_mib()?);
     let mut captured = machine.capture()?;
+    let begun = show("capture, which holds up the state machine", begun, resident_mib()?);
     let (mut buffer, mut bytes, mut highest) = (vec![0; 1 << 20], 0, 0);
-    loop {
-        match captured.read(&mut buffer)? {
-            0 => break,
-            read => bytes += read as u64,
-        }
+    while let read @ 1.. = captured.read(&mut buffer)? {
+        bytes += read;
         highest = highest.max(resident_mib()?);
     }
-    println!("capture of {} MiB: {:.1?}, {highest} MiB of memory", bytes >> 20, begin.elapsed());
-    Ok(())
+    show(&format!("reading its {} MiB", bytes >> 20), begun, highest);
+    drop(captured);
+    let (other, last) = (tempfile::tempdir()?, LogId::new(Term(1), machine.applied()?));
+    let (mut captured, mut restored) = (machine.capture()?, open(other.path())?);
+    let begun = Instant::now();
+    restored.restore(last, &mut *captured)?;
+    show("reading and restoring them", begun, resident_mib()?);
+    Ok(report.write("store", None)?)
 }
 
 fn open(directory: &Path) -> Result<KvStateMachine, BoxError> {
     Ok(KvStateMachine::open(directory, IDENTITY, &KvOptions::default())?)
 }
 
-/// The resident memory of this process.
-fn resident_mib() -> Result<u64, BoxError> {
-    let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kib = line.and_then(|line| line.split_whitespace().next()).ok_or("no VmRSS")?;
-    Ok(kib.parse::<u64>()? >> 10)
+fn resident_mib() -> anyhow::Result<u64> {
+    Ok(Footprint::of(std::process::id())?.resident_bytes >> 20)
 }

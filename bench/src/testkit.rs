@@ -2,11 +2,11 @@
 //! faster than real time whole nodes run.
 //!
 //! `testkit-bench`
-#![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
 use std::time::Instant;
 
-use bench::usage::Usage;
+use bench_kit::report::Report;
+use bench_kit::{process_cpu, row};
 use raft_testkit::Cluster;
 use raft_testkit::node_swarm::NodeSwarm;
 
@@ -15,20 +15,18 @@ const COMMANDS: u64 = 100_000;
 const SEEDS: u64 = 500;
 
 fn main() -> anyhow::Result<()> {
-    measure_cluster();
-    let process = std::process::id();
-    let before = Usage::of(process)?;
+    let mut report = Report::default();
+    measure_cluster(&mut report);
+    let before = process_cpu();
     let simulated = NodeSwarm::of_seeds(0..SEEDS).run().seconds;
-    let cpu = Usage::of(process)?.since(before).cpu;
-    let times = simulated * 1000 / u64::try_from(cpu.as_millis())?.max(1);
-    println!(
-        "whole nodes: {simulated} s in {:.1} s of CPU time, {times} times as fast",
-        cpu.as_secs_f64()
-    );
-    Ok(())
+    let cpu = (process_cpu() - before).as_secs_f64();
+    report.table("Random runs of whole nodes");
+    report.row(row!["simulated s" => simulated, "CPU s" => cpu, "ratio" => simulated as f64 / cpu]);
+    report.write("testkit", None)
 }
 
-fn measure_cluster() {
+fn measure_cluster(report: &mut Report) {
+    report.table("Five cores with all rules checked");
     for (name, traced) in [("untraced", false), ("traced", true)] {
         let mut cluster = Cluster::new(5).scenario("throughput");
         if !traced {
@@ -46,9 +44,7 @@ fn measure_cluster() {
         }
         cluster.deliver_all();
         let seconds = begin.elapsed().as_secs_f64();
-        #[allow(clippy::cast_precision_loss, reason = "far below 2^52")]
-        let events = cluster.events() as f64;
-        println!("{name}: {events} events in {seconds:.2} s, {:.0} a second", events / seconds);
+        report.row(row!["run" => name, "events/s" => cluster.events() as f64 / seconds]);
         assert_eq!(cluster.machine(1).total().unsigned_abs(), commands);
     }
 }

@@ -2,7 +2,6 @@
 //! with their CPU time, and the time of a round trip.
 //!
 //! `transport-bench [--workers N]`
-#![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -11,7 +10,9 @@ use std::sync::{Arc, Condvar, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use bench::process_cpu;
+use bench_kit::report::{Report, Row};
+use bench_kit::statistics::percentile;
+use bench_kit::{process_cpu, row};
 use bytes::Bytes;
 use raft_core::ports::{Inbox, PeerAddress, Transport};
 use raft_core::{
@@ -75,7 +76,6 @@ fn main() -> Result<()> {
         Some(number) => number.parse().context("--workers takes a number")?,
         None => 1,
     };
-    println!("{workers} runtime threads a node, {COMMAND_BYTES}-byte commands, loopback");
     let (one, two) = (Node::start(ONE, workers)?, Node::start(TWO, workers)?);
     // Node 2 accepts connections from node 1 and dials an unused port. With two connections at once,
     // one would be closed during the measurement.
@@ -84,18 +84,21 @@ fn main() -> Result<()> {
     while !one.transport.status().iter().any(|peer| peer.connected) {
         std::thread::yield_now();
     }
+    let mut report = Report::default();
+    report.table(format!("Appends in one direction, with {workers} runtime threads a node"));
     for batch in [1, 16, 64] {
-        one_way(&one, &two, batch)?;
+        report.row(one_way(&one, &two, batch)?);
     }
     two.end.responder.get_or_init(|| Arc::downgrade(&two.transport));
+    report.table("Appends with responses");
     for window in [1, 8, 64] {
-        echo(&one, window)?;
+        report.row(echo(&one, window)?);
     }
-    Ok(())
+    report.write("transport", None)
 }
 
 /// Sends appends of `batch` entries as fast as the transport accepts them.
-fn one_way(one: &Node, two: &Node, batch: u64) -> Result<()> {
+fn one_way(one: &Node, two: &Node, batch: u64) -> Result<Row> {
     const ENTRIES: u64 = 2_000_000;
     // Messages in flight must fit into the queue; the transport drops further ones.
     let ahead_max = 8192 / batch;
@@ -111,18 +114,12 @@ fn one_way(one: &Node, two: &Node, batch: u64) -> Result<()> {
     }
     two.end.wait_for(before + messages)?;
     let (took, cpu) = (started.elapsed().as_secs_f64(), (process_cpu() - cpu).as_secs_f64());
-    #[allow(clippy::cast_precision_loss, reason = "shown with few digits")]
     let count = messages as f64;
-    println!(
-        "one way, {batch:3} entries an append: {:9.0} appends/s, {:6.2} us CPU an append (both)",
-        count / took,
-        cpu * 1e6 / count
-    );
-    Ok(())
+    Ok(row!["entries" => batch, "appends/s" => count / took, "CPU us of both" => cpu * 1e6 / count])
 }
 
 /// Sends appends and waits for their responses, `window` at a time.
-fn echo(one: &Node, window: u64) -> Result<()> {
+fn echo(one: &Node, window: u64) -> Result<Row> {
     let rounds = 20_000 * window.min(8);
     let message = append(1);
     let mut times = Vec::new();
@@ -136,21 +133,16 @@ fn echo(one: &Node, window: u64) -> Result<()> {
         }
         done += window;
         one.end.wait_for(before + done)?;
-        times.push(sent_at.elapsed());
+        times.push(sent_at.elapsed().as_secs_f64() * 1e6);
     }
     let (took, cpu) = (started.elapsed().as_secs_f64(), (process_cpu() - cpu).as_secs_f64());
-    times.sort_unstable();
-    let at = |part: usize| times[(times.len() * part / 100).min(times.len() - 1)].as_micros();
-    #[allow(clippy::cast_precision_loss, reason = "shown with few digits")]
-    let count = done as f64;
-    println!(
-        "echo, {window:2} at a time: {:8.0} round trips/s, p50 {} us, p99 {} us, {:.1} us CPU each",
-        count / took,
-        at(50),
-        at(99),
-        cpu * 1e6 / count
-    );
-    Ok(())
+    Ok(row![
+        "at a time" => window,
+        "round trips/s" => done as f64 / took,
+        "p50 us" => percentile(times.clone(), 50),
+        "p99 us" => percentile(times, 99),
+        "CPU us" => cpu * 1e6 / done as f64,
+    ])
 }
 
 struct Node {

@@ -1,21 +1,23 @@
 //! Three hosts and their directory.
 
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 use anyhow::{Context, bail, ensure};
+use bench_kit::{Footprint, Usage};
 use raft_core::{ClusterId, NodeId};
+use raft_server_client::loopback_ports::LoopbackPorts;
 use raft_server_protocol::certificates::write_cluster;
+use rustix::process::Signal;
 use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
 use crate::control::{Moment, Ready, Recovered, Request, Status};
 use crate::options::Options;
 use crate::process::HostProcess;
-use crate::usage::Usage;
 
 const NODES: [u64; 3] = [1, 2, 3];
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -41,7 +43,7 @@ pub(crate) struct Cluster<'a> {
     pub(crate) description: String,
     options: &'a Options,
     system: System,
-    addresses: String,
+    ports: LoopbackPorts,
     directory: TempDir,
 }
 
@@ -52,9 +54,9 @@ impl<'a> Cluster<'a> {
         let parent = options.dir.clone().map_or_else(program_directory, Ok)?;
         let directory = tempfile::Builder::new().prefix("bench-groups-").tempdir_in(parent)?;
         write_certificates(&directory.path().join("certificates"), system)?;
-        let (hosts, description, addresses) = (Vec::new(), String::new(), free_addresses()?);
-        let mut cluster =
-            Self { hosts, groups: 0, description, options, system, addresses, directory };
+        let (hosts, description) = (Vec::new(), String::new());
+        let ports = LoopbackPorts::reserve(NODES.len(), 0)?;
+        let mut cluster = Self { hosts, groups: 0, description, options, system, ports, directory };
         cluster.hosts = cluster.start_hosts()?;
         for host in &mut cluster.hosts {
             cluster.description = host.receive::<Ready>()?.description;
@@ -69,7 +71,7 @@ impl<'a> Cluster<'a> {
 
     /// Kills all hosts and starts them as `system`. Returns when that began, and how each has recovered.
     pub(crate) fn restart(&mut self, system: System) -> anyhow::Result<(Moment, Vec<Recovered>)> {
-        self.hosts.iter_mut().for_each(HostProcess::kill);
+        self.hosts.iter().for_each(|host| host.process.signal(Signal::KILL));
         self.hosts.clear();
         self.system = system;
         let began = Moment::now();
@@ -86,14 +88,24 @@ impl<'a> Cluster<'a> {
     }
 
     pub(crate) fn restart_first_host(&mut self) -> anyhow::Result<()> {
-        self.hosts[0].end();
+        self.hosts[0].process.kill();
         self.hosts[0] = self.start_host(NODES[0])?;
         self.hosts[0].receive::<Ready>()?;
         self.hosts[0].ask::<Recovered>(Request::Recover { groups: self.groups }).map(drop)
     }
 
-    pub(crate) fn usage(&self) -> anyhow::Result<Vec<Usage>> {
-        self.hosts.iter().map(|host| Usage::of(host.id())).collect()
+    pub(crate) fn footprints(&self) -> anyhow::Result<Vec<Footprint>> {
+        self.hosts.iter().map(|host| Footprint::of(host.process.id())).collect()
+    }
+
+    /// Waits for so many seconds. Returns the cores that each host has used meanwhile.
+    pub(crate) fn busy_cores(&self, seconds: u64) -> anyhow::Result<Vec<f64>> {
+        let usages = || self.hosts.iter().map(|host| Usage::of(host.process.id()));
+        let (began, before) = (Instant::now(), usages().collect::<anyhow::Result<Vec<_>>>()?);
+        thread::sleep(Duration::from_secs(seconds));
+        let both = usages().zip(before);
+        both.map(|(now, before)| Ok((now?.cpu - before.cpu).div_duration_f64(began.elapsed())))
+            .collect()
     }
 
     fn start_hosts(&self) -> anyhow::Result<Vec<HostProcess>> {
@@ -107,7 +119,8 @@ impl<'a> Cluster<'a> {
             System::SleepingWithoutSpreading => self.group_host(&["--sleep", "--keep-leaders"]),
             System::Dragonboat => self.dragonboat_host()?,
         };
-        command.args(["--node", &node.to_string(), "--addresses", &self.addresses]);
+        let addresses: Vec<_> = self.ports.udp().map(|address| address.to_string()).collect();
+        command.args(["--node", &node.to_string(), "--addresses", &addresses.join(",")]);
         command.arg("--data").arg(self.directory.path().join(format!("host-{node}")));
         command.arg("--certificates").arg(self.directory.path().join("certificates"));
         HostProcess::start(node, command)
@@ -214,19 +227,4 @@ fn write_certificates(directory: &Path, system: System) -> anyhow::Result<()> {
     fs::create_dir(directory)?;
     fs::write(directory.join("host.pem"), made.cert.pem())?;
     Ok(fs::write(directory.join("host.key"), made.signing_key.serialize_pem())?)
-}
-
-/// An address for each host, with commas between them, whose port is free for both TCP and UDP.
-fn free_addresses() -> anyhow::Result<String> {
-    // Each port stays bound until the end, so that the next one differs.
-    let (mut listeners, mut addresses) = (Vec::new(), Vec::new());
-    while addresses.len() < NODES.len() {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).context("no free port")?;
-        let address = listener.local_addr()?;
-        listeners.push(listener);
-        if UdpSocket::bind(address).is_ok() {
-            addresses.push(address.to_string());
-        }
-    }
-    Ok(addresses.join(","))
 }

@@ -9,9 +9,6 @@ mod host;
 mod options;
 mod process;
 mod rows;
-mod statistics;
-mod table;
-mod usage;
 
 use clap::Parser;
 

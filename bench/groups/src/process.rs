@@ -1,12 +1,13 @@
 //! The process of one host.
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{ChildStdin, Command, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use bench_kit::Process;
 use serde::de::DeserializeOwned;
 
 use crate::control::Request;
@@ -17,28 +18,21 @@ const RESPONSE_TIME_MAX: Duration = Duration::from_secs(90);
 /// A child process that speaks the lines of [`control`](crate::control). Dropping it kills it.
 pub(crate) struct HostProcess {
     node: u64,
-    child: Child,
+    pub(crate) process: Process,
     input: ChildStdin,
     lines: Receiver<String>,
 }
 
 impl HostProcess {
     pub(crate) fn start(node: u64, mut command: Command) -> anyhow::Result<Self> {
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut child =
-            child.with_context(|| format!("cannot run {}", command.get_program().display()))?;
-        let input = child.stdin.take().expect("its input is a pipe");
-        let output = BufReader::new(child.stdout.take().expect("its output is a pipe"));
+        let mut process = Process::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
+        let input = process.stdin.take().expect("its input is a pipe");
+        let output = BufReader::new(process.stdout.take().expect("its output is a pipe"));
         let (sender, lines) = mpsc::channel();
-        let process = Self { node, child, input, lines };
         thread::spawn(move || {
             output.lines().map_while(Result::ok).try_for_each(|it| sender.send(it))
         });
-        Ok(process)
-    }
-
-    pub(crate) fn id(&self) -> u32 {
-        self.child.id()
+        Ok(Self { node, process, input, lines })
     }
 
     pub(crate) fn send(&mut self, request: Request) -> anyhow::Result<()> {
@@ -62,23 +56,5 @@ impl HostProcess {
     pub(crate) fn ask<T: DeserializeOwned>(&mut self, request: Request) -> anyhow::Result<T> {
         self.send(request)?;
         self.receive().with_context(|| format!("{request:?}"))
-    }
-
-    /// Sends SIGKILL, and does not wait.
-    pub(crate) fn kill(&mut self) {
-        // It may have ended already.
-        let _ = self.child.kill();
-    }
-
-    /// Kills the process, and waits until its port and its files are free.
-    pub(crate) fn end(&mut self) {
-        self.kill();
-        let _ = self.child.wait();
-    }
-}
-
-impl Drop for HostProcess {
-    fn drop(&mut self) {
-        self.end();
     }
 }

@@ -6,10 +6,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use bench_kit::{Setup, repeat};
 use clap::Parser;
 use peers_bench::client::Connection;
 use peers_bench::cluster::Cluster;
@@ -47,16 +47,17 @@ async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
     fs::create_dir_all(&args.profiles)?;
     let profiles = std::path::absolute(&args.profiles)?;
-    let cluster = Cluster::of_raft_server(instrumented(&args.server, &profiles)).await?;
-    println!("training: etcd's API");
+    let setup = Setup::new(args.server.clone());
+    let mut cluster = Cluster::of_raft_server(setup, |node| instrument(node, &profiles)).await?;
+    eprintln!("training: etcd's API");
     let steps = timeout(ETCD_PORT_TIME_MAX, etcd_port(&cluster));
     LocalSet::new().run_until(steps).await.context("the requests take too long")??;
     for load in NATIVE_LOADS {
-        println!("training: the native protocol, {load}");
-        native(instrumented(&args.server, &profiles), &cluster, load)?;
+        eprintln!("training: the native protocol, {load}");
+        native(&cluster.processes, &profiles, load)?;
     }
-    let nodes: Vec<u32> = cluster.nodes().iter().map(|node| node.process_id()).collect();
-    drop(cluster);
+    let nodes: Vec<u32> = cluster.processes.ids().map(|node| cluster.processes.pid(node)).collect();
+    cluster.processes.stop();
     for node in nodes {
         let profile = fs::metadata(profiles.join(format!("{node}.profraw")));
         ensure!(
@@ -68,8 +69,7 @@ async fn main() -> anyhow::Result<()> {
 }
 
 /// Variables of the caller could change the settings, or direct the load to another cluster.
-fn instrumented(server: &Path, profiles: &Path) -> Command {
-    let mut command = Command::new(server);
+fn instrument(command: &mut Command, profiles: &Path) {
     for (name, _) in std::env::vars_os() {
         if name.as_encoded_bytes().starts_with(b"RAFT_") {
             command.env_remove(name);
@@ -78,12 +78,13 @@ fn instrumented(server: &Path, profiles: &Path) -> Command {
     command.env("LLVM_PROFILE_FILE", profiles.join("%p.profraw"));
     // Instrumented nodes are slow, and an election would fail a request.
     command.env("RAFT_SERVER_ELECTION_TIMEOUT", "2s");
-    command
 }
 
-fn native(mut program: Command, cluster: &Cluster, load: &str) -> anyhow::Result<()> {
+fn native(cluster: &bench_kit::Cluster, profiles: &Path, load: &str) -> anyhow::Result<()> {
+    let mut program = Command::new(&cluster.setup().server);
+    instrument(&mut program, profiles);
     program.args(["bench", "--rate", "unlimited", "--connections", "16", "--timeout", "60"]);
-    program.args(load.split(' ')).arg("--client").arg(cluster.client_file());
+    program.args(load.split(' ')).arg("--client").arg(cluster.path("client.toml"));
     let output = program.stdin(Stdio::null()).output()?;
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
     ensure!(output.status.success(), "bench {load}: {}\n{stdout}{stderr}", output.status);
@@ -94,8 +95,8 @@ fn native(mut program: Command, cluster: &Cluster, load: &str) -> anyhow::Result
 async fn etcd_port(cluster: &Cluster) -> anyhow::Result<()> {
     let mut connections = cluster.connect(CONNECTIONS).await?;
     // Clients of etcd need not know the leader.
-    for node in cluster.nodes() {
-        connections.push(node.connect().await?);
+    for node in cluster.processes.ids() {
+        connections.push(cluster.connect_to(node).await?);
     }
     let key = |number: usize| format!("key-{:08}", number % KEYS);
     for (clients, requests) in [(256, 40_000), (16, 10_000), (1, 3_000)] {
@@ -185,27 +186,4 @@ async fn drain(
         readers.spawn_local(async move { while stream.next().await.is_ok() {} });
     }
     Ok(readers)
-}
-
-/// Calls `request` once for each number below `requests`. Each client has one call at a time.
-async fn repeat(
-    connections: &[Connection],
-    clients: usize,
-    requests: usize,
-    request: impl AsyncFn(&Connection, usize) -> anyhow::Result<()> + 'static,
-) -> anyhow::Result<()> {
-    let (request, mut running) = (Rc::new(request), JoinSet::new());
-    for (first, connection) in (0..clients).zip(connections.iter().cycle()) {
-        let (request, connection) = (Rc::clone(&request), connection.clone());
-        running.spawn_local(async move {
-            for number in (first..requests).step_by(clients) {
-                request(&connection, number).await?;
-            }
-            anyhow::Ok(())
-        });
-    }
-    while let Some(ended) = running.join_next().await {
-        ended??;
-    }
-    Ok(())
 }

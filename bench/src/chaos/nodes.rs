@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::ExitStatus;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
-use bench::cluster::Cluster;
+use anyhow::ensure;
+use bench::machine_faults::MachineFaults;
+use bench_kit::{Cluster, Testbed};
 use fastrand::Rng;
 use raft_core::{Incarnation, NodeId};
 use raft_server::kv::client::{Client, Retry};
@@ -28,7 +28,8 @@ const EXIT_STORAGE: i32 = 74;
 /// The nodes of a cluster, by their places from zero.
 #[derive(Debug)]
 pub(crate) struct Nodes {
-    cluster: AsyncMutex<Cluster>,
+    testbed: AsyncMutex<Testbed>,
+    machines: Option<MachineFaults>,
     client: Client,
     nodes: Vec<NodeAddresses>,
     /// For each node, held by the fault that acts upon its process.
@@ -61,29 +62,31 @@ pub(crate) fn id_of(place: usize) -> NodeId {
 }
 
 impl Nodes {
-    /// Of a running cluster with so many members and nodes.
-    pub(crate) fn new(
-        cluster: Cluster,
-        members: usize,
-        nodes: usize,
+    /// Starts the first members of a cluster, and waits until a write succeeds.
+    pub(crate) async fn start_members(
+        mut cluster: Cluster,
+        machines: Option<MachineFaults>,
         recordings: Recordings,
     ) -> anyhow::Result<Self> {
-        let addresses = |place| {
-            Ok(NodeAddresses {
-                peer: cluster.peer_address(place).to_owned(),
-                client: cluster.client_address(place)?.to_string(),
-                etcd: cluster.etcd_address(place).context("the nodes have no etcd port")?,
-                data_directory: cluster.data_directory(place).to_owned(),
-            })
+        let members = 0..usize::try_from(cluster.setup().nodes)?;
+        for place in members.clone() {
+            spawn(&mut cluster, machines.as_ref(), place, &["--bootstrap"]);
+        }
+        let addresses = |node| NodeAddresses {
+            peer: cluster.ports(node).peer.to_string(),
+            client: cluster.ports(node).client.to_string(),
+            etcd: cluster.ports(node).etcd,
+            data_directory: cluster.data_dir(node),
         };
         Ok(Self {
-            client: cluster.client_with_timeout(Retry::WhenSafe, STATUS_TIME_MAX)?,
-            nodes: (0..nodes).map(addresses).collect::<anyhow::Result<_>>()?,
-            faults: (0..nodes).map(|_| Arc::default()).collect(),
-            members: Mutex::new((0..members).collect()),
+            client: cluster.client_with(cluster.endpoints(), Retry::WhenSafe, STATUS_TIME_MAX),
+            nodes: cluster.ids().map(addresses).collect(),
+            faults: cluster.ids().map(|_| Arc::default()).collect(),
+            members: Mutex::new(members.collect()),
             failed_disks: Mutex::default(),
             recordings,
-            cluster: AsyncMutex::new(cluster),
+            machines,
+            testbed: AsyncMutex::new(Testbed::of(cluster).await?),
         })
     }
 
@@ -155,36 +158,50 @@ impl Nodes {
     /// Kills a node if it runs.
     pub(crate) async fn kill(&self, place: usize) -> anyhow::Result<()> {
         self.recordings.fetch(&self.client, &self.nodes[place].client).await?;
-        let mut cluster = self.cluster.lock().await;
-        self.check_end(place, cluster.ended(place)?)?;
-        if cluster.is_running(place) { cluster.kill(place).await } else { Ok(()) }
+        let mut testbed = self.testbed.lock().await;
+        if self.is_running(&mut testbed.cluster, place)? {
+            testbed.end(id_of(place).get(), Signal::KILL).await?;
+        }
+        Ok(())
     }
 
     /// Starts a node unless it runs.
     pub(crate) async fn start(&self, place: usize) -> anyhow::Result<()> {
-        let mut cluster = self.cluster.lock().await;
-        self.check_end(place, cluster.ended(place)?)?;
-        if cluster.is_running(place) { Ok(()) } else { cluster.start_again(place) }
+        let cluster = &mut self.testbed.lock().await.cluster;
+        if !self.is_running(cluster, place)? {
+            spawn(cluster, self.machines.as_ref(), place, &[]);
+        }
+        Ok(())
     }
 
     /// Sends a signal to a node if it runs.
     pub(crate) async fn signal(&self, place: usize, signal: Signal) -> anyhow::Result<()> {
-        let mut cluster = self.cluster.lock().await;
-        self.check_end(place, cluster.ended(place)?)?;
-        if cluster.is_running(place) { cluster.signal(place, signal) } else { Ok(()) }
+        let cluster = &mut self.testbed.lock().await.cluster;
+        if self.is_running(cluster, place)? {
+            cluster.signal(id_of(place).get(), signal);
+        }
+        Ok(())
     }
 
     /// Stops a node in order. Returns its data directory.
     pub(crate) async fn stop(&self, place: usize) -> anyhow::Result<PathBuf> {
-        self.cluster.lock().await.stop(place).await?;
+        let mut testbed = self.testbed.lock().await;
+        ensure!(self.is_running(&mut testbed.cluster, place)?, "the node does not run");
+        testbed.end(id_of(place).get(), Signal::TERM).await?;
         Ok(self.nodes[place].data_directory.clone())
     }
 
     /// Removes the data of a node that does not run.
     pub(crate) async fn wipe(&self, place: usize) -> anyhow::Result<()> {
-        let cluster = self.cluster.lock().await;
-        ensure!(!cluster.is_running(place), "the node runs");
-        Ok(fs::remove_dir_all(cluster.data_directory(place))?)
+        let cluster = &mut self.testbed.lock().await.cluster;
+        ensure!(!self.is_running(cluster, place)?, "the node runs");
+        Ok(fs::remove_dir_all(&self.nodes[place].data_directory)?)
+    }
+
+    /// How often the logs of all nodes contain a text.
+    pub(crate) async fn count_in_logs(&self, text: &str) -> usize {
+        let cluster = &self.testbed.lock().await.cluster;
+        cluster.ids().map(|node| cluster.log(node).matches(text).count()).sum()
     }
 
     /// The incarnation of a node's data; `None` if there is no data yet.
@@ -203,14 +220,22 @@ impl Nodes {
         lock(&self.failed_disks).clear();
     }
 
-    /// A node ends by itself only if its disk has failed.
-    fn check_end(&self, place: usize, status: Option<ExitStatus>) -> anyhow::Result<()> {
-        let Some(status) = status else { return Ok(()) };
-        let is_expected =
-            status.code() == Some(EXIT_STORAGE) && lock(&self.failed_disks).contains(&place);
-        ensure!(is_expected, "node {} has ended by itself: {status}", id_of(place));
-        Ok(())
+    /// Fails if the node has ended by itself, unless its disk has failed.
+    fn is_running(&self, cluster: &mut Cluster, place: usize) -> anyhow::Result<bool> {
+        let node = id_of(place).get();
+        if let Some(status) = cluster.wait(node, Duration::ZERO) {
+            let is_expected =
+                status.code() == Some(EXIT_STORAGE) && lock(&self.failed_disks).contains(&place);
+            ensure!(is_expected, "node {node} has ended by itself: {status}");
+        }
+        Ok(cluster.running().any(|running| running == node))
     }
+}
+
+fn spawn(cluster: &mut Cluster, machines: Option<&MachineFaults>, place: usize, flags: &[&str]) {
+    let mut command = cluster.serve(id_of(place).get());
+    machines.inspect(|machines| machines.apply_to(&mut command, place));
+    cluster.spawn(id_of(place).get(), command.args(flags));
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -82,7 +82,7 @@ async fn difference(nodes: &Nodes) -> Option<String> {
     for place in nodes.members() {
         let id = id_of(place);
         let Some(status) = nodes.status(place).await else {
-            return Some(format!("node {id} does not respond, see node{id}.log"));
+            return Some(format!("node {id} does not respond, see node-{id}.log"));
         };
         if status.leader != Some(leader.node) {
             return Some(format!("node {id} follows {:?}, not {}", status.leader, leader.node));

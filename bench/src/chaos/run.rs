@@ -1,15 +1,15 @@
 //! One run: periods with faults, and a time without faults after each of them.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use bench::cluster::{Cluster, Links, Setup};
 use bench::machine_faults::MachineFaults;
+use bench_kit::{Cluster, Location, Setup};
 use fastrand::Rng;
 use raft_server::kv::client::Retry;
+use raft_server::loopback_proxy::LoopbackProxies;
 use tokio::task::JoinSet;
 
 use crate::clients::{RecordedClient, Workload};
@@ -32,6 +32,7 @@ const CALL_TIME_MAX: Duration = Duration::from_secs(3);
 /// The log keeps little, so that a node that was away for a second needs a snapshot.
 const SMALL_LOG: &str = "compaction_kept_entries = 100\ncompaction_kept_bytes = \"32KiB\"\n\
                          compaction_follower_bytes = \"32KiB\"\n";
+const JSON_LOGS: &str = "log_format = \"json\"\n";
 /// The recordings of a run of any length fit into one replay.
 const SMALL_RING: &str = "recording_bytes = \"4MiB\"\n";
 
@@ -72,33 +73,27 @@ pub(crate) async fn run(
     let machines = MachineFaults::compile(directory, MEMBERS + SPARES)
         .inspect_err(|error| print(&format!("without faults of machines: {error:#}")))
         .ok();
-    let setup = match server {
-        Some(server) => Setup::new(server, directory.to_owned()),
-        None => Setup::of_this_build(directory.to_owned())?,
-    };
-    let cluster = Cluster::start(&Setup {
-        keys: [SMALL_LOG, SMALL_RING, etcd::SETTINGS].concat(),
+    let cluster = Cluster::new(Setup {
+        settings: [SMALL_LOG, SMALL_RING, JSON_LOGS, etcd::SETTINGS].concat(),
         has_etcd_port: true,
-        nodes: MEMBERS,
-        spares: SPARES,
-        links: Links::Disturbed(Arc::clone(&links) as _),
-        machine_faults: machines.clone(),
-        ..setup
-    })
-    .await?;
+        nodes: MEMBERS as u64,
+        spares: SPARES as u64,
+        is_proxied: true,
+        ..Location { server, dir: Some(directory.to_owned()) }.setup()?
+    })?;
+    let _proxies = LoopbackProxies::start_with(&cluster.routes(), Arc::clone(&links) as _).await?;
 
     let recorder = Arc::new(Recorder::new(begun));
-    let recorded = |retry| -> anyhow::Result<RecordedClient> {
-        let client = cluster.client_with_timeout(retry, CALL_TIME_MAX)?;
-        Ok(RecordedClient { client, recorder: Arc::clone(&recorder) })
+    let recorded = |retry| {
+        let client = cluster.client_with(cluster.endpoints(), retry, CALL_TIME_MAX);
+        RecordedClient { client, recorder: Arc::clone(&recorder) }
     };
     let retries = [Retry::ExactlyOnce, Retry::WhenSafe].into_iter().cycle().take(clients);
-    let workload = retries.map(recorded).collect::<anyhow::Result<_>>()?;
-    let probe = recorded(Retry::ExactlyOnce)?;
-    let operator = cluster.client_with_timeout(Retry::WhenSafe, CALL_TIME_MAX)?;
-    let logs = cluster.logs_of_nodes();
+    let workload = retries.map(recorded).collect();
+    let probe = recorded(Retry::ExactlyOnce);
+    let operator = cluster.client_with(cluster.endpoints(), Retry::WhenSafe, CALL_TIME_MAX);
     let recordings = Recordings::new(directory.join("recordings"));
-    let nodes = Arc::new(Nodes::new(cluster, MEMBERS, MEMBERS + SPARES, recordings)?);
+    let nodes = Arc::new(Nodes::start_members(cluster, machines.clone(), recordings).await?);
     let operators = Arc::new(Operators::new(Arc::clone(&nodes), operator));
     let timeline = Arc::new(Timeline::new(begun, &directory.join("faults.log"))?);
     let faults = Faults { nodes, links, machines, operators, timeline };
@@ -119,9 +114,7 @@ pub(crate) async fn run(
         (Err(error), Ok(data)) => (data, Some(error)),
         (Err(error), Err(_)) | (Ok(()), Err(error)) => (Vec::new(), Some(error)),
     };
-    // A node that was never started has no log.
-    let log_of = |(_, log): &(String, PathBuf)| fs::read_to_string(log).unwrap_or_default();
-    let received = logs.iter().map(|log| log_of(log).matches("snapshot received").count()).sum();
+    let received = faults.nodes.count_in_logs("snapshot received").await;
     let recordings = faults.nodes.recordings();
     let (calls, faults) = (recorder.calls(), faults.timeline.past_faults());
     Ok(Finished {

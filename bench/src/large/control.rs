@@ -8,7 +8,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::anyhow;
-use hdrhistogram::Histogram;
+use bench_kit::Figures;
+use bench_kit::load::Latencies;
 
 /// As the writes beside a step.
 const INTERVAL: Duration = Duration::from_millis(5);
@@ -25,26 +26,19 @@ pub(crate) struct Load {
 
 impl Load {
     /// Writes as many bytes at the same rate into one file, beside 200 synced appends a second to another one.
-    /// Prints a row with the latencies of those, from the time at which each was due.
-    pub(crate) fn control(self, dir: &Path) -> anyhow::Result<()> {
+    /// Returns the time, and the figures of the appends, whose latencies count from when each was due.
+    pub(crate) fn control(self, dir: &Path) -> anyhow::Result<(Duration, Figures)> {
         let (mut large, mut log) = (tempfile::tempfile_in(dir)?, tempfile::tempfile_in(dir)?);
         let (begun, has_ended) = (Instant::now(), AtomicBool::new(false));
-        let (written, micros) = thread::scope(|scope| {
+        let (written, latencies) = thread::scope(|scope| {
             let appends = scope.spawn(|| append(&mut log, &has_ended));
-            let written = self.write(&mut large).map(|()| begun.elapsed().as_secs_f64());
+            let written = self.write(&mut large).map(|()| begun.elapsed());
             has_ended.store(true, Ordering::Relaxed);
             (written, appends.join())
         });
-        let (seconds, micros) = (written?, micros.map_err(|_| anyhow!("the appends panicked"))??);
-        let mib = self.bytes >> 20;
-        println!(
-            "| control | {seconds:.1} | | {:.0} | {:.1} | {:.0} | | no nodes: {mib} MiB at {:.0} MiB/s |",
-            micros.len() as f64 / seconds,
-            micros.value_at_quantile(0.99) as f64 / 1e3,
-            micros.max() as f64 / 1e3,
-            mib as f64 / seconds,
-        );
-        Ok(())
+        let (time, latencies) =
+            (written?, latencies.map_err(|_| anyhow!("the appends panicked"))??);
+        Ok((time, Figures::of(&latencies, time)))
     }
 
     fn write(self, file: &mut File) -> anyhow::Result<()> {
@@ -61,8 +55,8 @@ impl Load {
 }
 
 /// One sync serves all appends that are due, as in a log.
-fn append(log: &mut File, has_ended: &AtomicBool) -> anyhow::Result<Histogram<u64>> {
-    let mut micros = Histogram::new(3)?;
+fn append(log: &mut File, has_ended: &AtomicBool) -> anyhow::Result<Latencies> {
+    let mut latencies = Latencies::default();
     let mut next = Instant::now();
     loop {
         thread::sleep(next.saturating_duration_since(Instant::now()));
@@ -74,11 +68,9 @@ fn append(log: &mut File, has_ended: &AtomicBool) -> anyhow::Result<Histogram<u6
         }
         log.write_all(&vec![b'b'; due.len() * RECORD_BYTES])?;
         log.sync_data()?;
-        for begun in due {
-            micros.record(u64::try_from(begun.elapsed().as_micros())?)?;
-        }
+        due.iter().for_each(|begun| latencies.record(begun.elapsed(), 1));
         if is_last {
-            return Ok(micros);
+            return Ok(latencies);
         }
     }
 }

@@ -1,12 +1,10 @@
 //! The data of the store.
 
-use std::time::Instant;
-
 use anyhow::Context;
+use bench_kit::repeat;
 use bytes::Bytes;
 use raft_server::kv::client::Client;
 use raft_server::kv::state_machine::{Put, Txn, TxnOp};
-use tokio::task::JoinSet;
 
 /// The beginning of every key.
 pub(crate) const PREFIX: &str = "data/";
@@ -14,7 +12,7 @@ const VALUE_BYTES: usize = 4 << 10;
 /// The keys that one transaction writes.
 const BATCH: u64 = 32;
 /// Transactions in flight.
-const WRITERS: u64 = 16;
+const WRITERS: usize = 16;
 /// Values are parts of so many random bytes.
 const POOL_BYTES: usize = 16 << 20;
 
@@ -35,44 +33,18 @@ impl Data {
         self.keys * VALUE_BYTES as u64
     }
 
-    pub(crate) async fn fill(&self, client: &Client) -> anyhow::Result<()> {
-        let begun = Instant::now();
-        self.write(client, 0..self.keys, 1).await?;
-        let seconds = begun.elapsed().as_secs_f64();
-        println!("filled with {} keys, {} MiB, in {seconds:.0} s", self.keys, self.bytes() >> 20);
-        Ok(())
-    }
-
-    /// Writes new values of the keys with these numbers times `distance`.
-    pub(crate) async fn write(
-        &self,
-        client: &Client,
-        keys: std::ops::Range<u64>,
-        distance: u64,
-    ) -> anyhow::Result<()> {
+    /// Writes new values of so many keys, which are `distance` apart.
+    pub(crate) async fn write(client: &Client, keys: u64, distance: u64) -> anyhow::Result<()> {
         let pool = Bytes::from_iter(std::iter::repeat_with(|| fastrand::u8(..)).take(POOL_BYTES));
-        let mut writers = JoinSet::new();
-        for writer in 0..WRITERS {
-            let (client, pool, keys) = (client.clone(), pool.clone(), keys.clone());
-            writers.spawn(async move {
-                let end = keys.end;
-                let batches = keys.step_by(usize::try_from(BATCH)?);
-                for first in
-                    batches.skip(usize::try_from(writer)?).step_by(usize::try_from(WRITERS)?)
-                {
-                    let then = (first..end.min(first + BATCH))
-                        .map(|it| TxnOp::Put(put(it * distance, &pool)));
-                    let txn =
-                        Txn { compare: Vec::new(), then: then.collect(), otherwise: Vec::new() };
-                    client.txn(txn).await.context("the store cannot be filled")?;
-                }
-                anyhow::Ok(())
-            });
-        }
-        while let Some(ended) = writers.join_next().await {
-            ended??;
-        }
-        Ok(())
+        let batches = usize::try_from(keys.div_ceil(BATCH))?;
+        repeat(std::slice::from_ref(client), WRITERS, batches, async |client, batch| {
+            let first = batch as u64 * BATCH;
+            let then =
+                (first..keys.min(first + BATCH)).map(|it| TxnOp::Put(put(it * distance, &pool)));
+            let txn = Txn { compare: Vec::new(), then: then.collect(), otherwise: Vec::new() };
+            client.txn(txn).await.map(drop).context("the store cannot be filled")
+        })
+        .await
     }
 }
 

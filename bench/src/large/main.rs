@@ -4,7 +4,6 @@
 //! during the replacement.
 //!
 //! `large [--gib 8]`: three processes on this machine, with default settings.
-#![allow(clippy::print_stdout, reason = "a benchmark prints its figures")]
 
 mod control;
 mod data;
@@ -14,16 +13,11 @@ mod small_compaction;
 mod steps;
 mod table;
 
-use std::path::PathBuf;
-
 use anyhow::ensure;
-use bench::background::Background;
-use bench::cluster::{Cluster, Setup};
+use bench_kit::{Location, Setup, Testbed};
 use clap::Parser;
-use raft_server::kv::client::Retry;
 
 use self::data::Data;
-use self::program::Program;
 use self::steps::Steps;
 use self::table::Table;
 
@@ -37,12 +31,8 @@ struct Args {
     /// Size of the store of each node, in GiB
     #[arg(long, default_value_t = 8.0)]
     gib: f64,
-    /// Directory for the nodes' data [default: a temporary directory]
-    #[arg(long)]
-    dir: Option<PathBuf>,
-    /// The program of the nodes and the commands, such as that of another release [default: of this build]
-    #[arg(long, value_name = "PATH")]
-    server: Option<PathBuf>,
+    #[command(flatten)]
+    location: Location,
     /// Writers besides the 200 writes a second while a member is replaced
     #[arg(long, default_value_t = 64)]
     writers: usize,
@@ -65,10 +55,11 @@ async fn main() -> anyhow::Result<()> {
         !args.one_node || args.only == ["small-compaction"],
         "--one-node needs `--step small-compaction`, and no other step"
     );
-    let temporary = tempfile::tempdir()?;
-    let dir = std::path::absolute(args.dir.as_deref().unwrap_or_else(|| temporary.path()))?;
-    let data = Data::of_gib(args.gib);
-    std::fs::create_dir_all(&dir)?;
+    let (data, setup) = (Data::of_gib(args.gib), args.location.setup()?);
+    let nodes = if args.one_node { 1 } else { setup.nodes };
+    let settings = args.settings.join("\n") + "\n";
+    let testbed = Testbed::start(Setup { nodes, settings, ..setup }).await?;
+    let dir = testbed.cluster.path("");
     let factor = if args.one_node { SPACE_FACTOR_OF_ONE_NODE } else { SPACE_FACTOR };
     let (free, needed) = (raft_server::space::free_bytes(&dir)?, data.bytes() * factor);
     ensure!(
@@ -78,35 +69,20 @@ async fn main() -> anyhow::Result<()> {
         free >> 20,
         needed >> 20
     );
-    let setup = match &args.server {
-        Some(server) => {
-            ensure!(server.is_file(), "--server: {} is no file", server.display());
-            Setup::new(std::path::absolute(server)?, dir.clone())
-        }
-        None => Setup::of_this_build(dir.clone())?,
-    };
-    let nodes = if args.one_node { 1 } else { setup.nodes };
-    let setup = Setup { nodes, keys: args.settings.join("\n"), ..setup };
-    let mut cluster = Cluster::start(&setup).await?;
-    let client = cluster.client(Retry::ExactlyOnce)?;
-    data.fill(&client).await?;
+    Data::write(&testbed.client, data.keys, 1).await?;
 
-    let program = Program::new(&setup, &dir, &cluster)?;
-    let background = Background::start(&cluster)?;
+    let background = testbed.background()?;
     let mut table = Table::new(background, args.only);
-    let mut steps =
-        Steps { cluster: &mut cluster, client, program, data, dir: dir.clone(), replacement: None };
+    let mut steps = Steps { testbed, data, replacement: None };
     steps.run_all(&mut table, args.writers).await;
-    let (replacement, verdict) = (steps.replacement, table.finish());
-    if let Some(load) = replacement {
-        for place in 0..setup.nodes {
-            if cluster.is_running(place) {
-                cluster.kill(place).await?;
-            }
-        }
+    if let Some(load) = steps.replacement {
+        table.stop_writes();
+        let cluster = &mut steps.testbed.cluster;
+        cluster.running().collect::<Vec<_>>().into_iter().for_each(|node| cluster.kill(node));
         // What the nodes have left in memory is no part of the control.
         rustix::fs::syncfs(std::fs::File::open(&dir)?)?;
-        tokio::task::spawn_blocking(move || load.control(&dir)).await??;
+        let (time, appends) = load.control(&dir)?;
+        table.show("control", time, None, &appends, &format!("no nodes: {} MiB", load.bytes >> 20));
     }
-    verdict
+    table.finish()
 }

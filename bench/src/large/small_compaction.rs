@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use bench::usage::Usage;
 use tokio::time::sleep;
 
+use crate::data::Data;
 use crate::steps::Steps;
 
 /// One of so many keys is superseded.
@@ -15,13 +15,13 @@ const READ_PART: u64 = 10;
 /// Every node has a turn to free space within this time.
 const ROUND: Duration = Duration::from_secs(35);
 
-impl Steps<'_> {
+impl Steps {
     /// Supersedes keys that are spread evenly.
     pub(crate) async fn spread(&self) -> anyhow::Result<()> {
-        let before = self.client.get("data/".into()).await?.revision;
-        self.data.write(&self.client, 0..self.data.keys / DISTANCE, DISTANCE).await?;
+        let before = self.revision().await?;
+        Data::write(&self.testbed.client, self.data.keys / DISTANCE, DISTANCE).await?;
         // This releases none of them, and empties the write buffers. What RocksDB then merges is a cost of the writes.
-        self.client.compact(before).await?;
+        self.testbed.client.compact(before).await?;
         self.wait_for_compactions().await;
         Ok(())
     }
@@ -32,12 +32,13 @@ impl Steps<'_> {
         spread: anyhow::Result<()>,
     ) -> anyhow::Result<String> {
         spread?;
-        let before = self.usages()?;
-        self.client.compact(self.client.get("data/".into()).await?.revision).await?;
+        let before = self.testbed.usages()?;
+        self.testbed.client.compact(self.revision().await?).await?;
         sleep(ROUND).await;
         self.wait_for_compactions().await;
-        let usages = self.usages()?.into_iter().zip(before);
-        let read: Vec<u64> = usages.map(|(after, before)| after.since(before).read_bytes).collect();
+        let usages = self.testbed.usages()?.into_iter().zip(before);
+        let read: Vec<u64> =
+            usages.map(|(after, before)| after.read_bytes - before.read_bytes).collect();
         let bytes = self.data.bytes();
         let remark = format!(
             "{} of {} MiB superseded; MiB read by each node: {:?}",
@@ -50,9 +51,5 @@ impl Steps<'_> {
             "a node reads too much: {remark}"
         );
         Ok(remark)
-    }
-
-    fn usages(&self) -> anyhow::Result<Vec<Usage>> {
-        self.cluster.process_ids().map(Usage::of).collect()
     }
 }

@@ -1,133 +1,123 @@
-//! Measures failovers: the time from SIGKILL of the leader to the next acknowledged write, with the
-//! log lines of the other nodes and the client in that time.
+//! Measures how long writes pause when the leader is killed, or stopped in order.
 
-use std::fs::File;
-use std::path::{Path, PathBuf};
+use std::fs::{self, File};
 use std::sync::Mutex;
-use std::time::Duration;
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
-use bench::cluster::Cluster;
-use bytes::Bytes;
-use raft_server::kv::client::{Client, Retry};
-use raft_server::kv::state_machine::Put;
-use tokio::task::JoinSet;
-use tokio::time::Instant;
+use bench_kit::report::Report;
+use bench_kit::statistics::{maximum, median, percentile};
+use bench_kit::{Testbed, Traffic, put, row};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+use tokio::time::sleep;
 
-use crate::timeline::{self, Event};
-
-/// Clients that write during the failovers.
-const WRITERS: usize = 16;
+/// Clients that write meanwhile.
+const WRITERS: u16 = 16;
 /// The pause before each round.
 const PAUSE: Duration = Duration::from_millis(500);
-/// The message of the log line that marks a kill.
-const KILLED: &str = "leader killed";
+/// The log lines of a longer failover are printed.
+const LONG: Duration = Duration::from_millis(800);
 
-/// One failover.
-#[derive(Clone, Debug)]
-pub(crate) struct Failover {
-    /// From SIGKILL to the acknowledgement of a write that was begun after it.
-    pub(crate) elapsed: Duration,
-    /// The log lines of the nodes and the client in that time.
-    pub(crate) events: Vec<Event>,
-}
+/// A log line: its milliseconds after a kill, its log, and its fields.
+type Event = (f64, String, Value);
 
-impl Failover {
-    /// The time of the first campaign, in milliseconds after the kill.
-    pub(crate) fn noticed_ms(&self) -> Option<f64> {
-        self.roles().find(|(_, role)| *role != "Follower").map(|(at_ms, _)| at_ms)
-    }
-
-    /// The number of candidacies.
-    pub(crate) fn campaigns(&self) -> usize {
-        self.roles().filter(|(_, role)| *role == "Candidate").count()
-    }
-
-    /// The time of the last won election, in milliseconds after the kill.
-    pub(crate) fn elected_ms(&self) -> Option<f64> {
-        self.roles().filter(|(_, role)| *role == "Leader").last().map(|(at_ms, _)| at_ms)
-    }
-
-    /// The time at which the client lost the connection to the killed leader.
-    pub(crate) fn client_noticed_ms(&self) -> Option<f64> {
-        let lost = |event: &&Event| event.source == CLIENT && event.message == "connection lost";
-        self.events.iter().find(lost).map(|event| event.at_ms)
-    }
-
-    fn roles(&self) -> impl Iterator<Item = (f64, &str)> {
-        let changes = self.events.iter().filter(|event| event.message == "role changed");
-        changes.filter_map(|event| Some((event.at_ms, event.field("role")?)))
-    }
-}
-
-/// The name of the client's log in a timeline.
-const CLIENT: &str = "client";
-
-/// Writes the client's log to a file, in the format of the nodes' logs.
-pub(crate) fn log_client_to(path: &Path) -> anyhow::Result<()> {
-    let filter =
-        "load=info,raft_server::kv::client=debug".parse::<tracing_subscriber::EnvFilter>()?;
-    let log = Mutex::new(File::create(path)?);
-    let subscriber = tracing_subscriber::fmt().json().with_env_filter(filter).with_writer(log);
-    subscriber.try_init().map_err(|error| anyhow::anyhow!("{error}"))
-}
-
-/// Kills the leader `rounds` times.
-pub(crate) async fn run(
-    cluster: &mut Cluster,
+/// Kills the leader `rounds` times, and measures the time until a write that began afterwards is acknowledged.
+pub(crate) async fn kills(
+    testbed: &mut Testbed,
     rounds: usize,
-    client_log: &Path,
-) -> anyhow::Result<Vec<Failover>> {
-    let client = cluster.client(Retry::ExactlyOnce)?;
-    let mut writers = JoinSet::new();
-    for writer in 0..WRITERS {
-        let client = client.clone();
-        writers.spawn(async move {
-            loop {
-                if write(&client, format!("writer-{writer}")).await.is_err() {
-                    return;
-                }
-            }
-        });
-    }
-    let mut logs: Vec<(String, PathBuf)> = cluster.logs_of_nodes();
-    logs.push((CLIENT.to_owned(), client_log.to_owned()));
-    let logs: Vec<_> = logs.iter().map(|(name, path)| (name.clone(), path.as_path())).collect();
-    let mut found = Vec::new();
-    for round in 0..rounds {
-        write(&client, format!("pause-{round}")).await?;
-        tokio::time::sleep(PAUSE).await;
-        let leader = cluster.leader(&client).await?;
-        let killed = Instant::now();
-        tracing::info!(round, node = leader + 1, "{KILLED}");
-        cluster.kill(leader).await?;
-        tracing::info!("the process has ended");
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let log = Mutex::new(File::create(testbed.cluster.path("client.log"))?);
+    let filter = "raft_server::kv::client=debug";
+    tracing_subscriber::fmt().json().with_env_filter(filter).with_writer(log).init();
+    let (_writers, mut pauses) = (writers(testbed)?, Vec::new());
+    report.table("Failovers, in ms after SIGKILL of the leader");
+    for round in 1..=rounds {
+        sleep(PAUSE).await;
+        let leader = testbed.leader().await?;
+        let (killed, begun) = (SystemTime::now(), Instant::now());
+        testbed.end(leader, Signal::KILL).await?;
         // Requested after the process has ended: only a new leader can acknowledge it.
-        write(&client, format!("round-{round}")).await.context("no write after a failover")?;
-        let elapsed = killed.elapsed();
-        let from = time_of_kill(client_log, round)?;
-        let mut events = timeline::events_since(&from, &logs)?;
-        events.retain(|event| event.at_ms <= elapsed.as_secs_f64() * 1e3);
-        found.push(Failover { elapsed, events });
-        cluster.restart(leader, &client).await?;
+        let written = put(&testbed.client, format!("round-{round}"), vec![b'v'; 256].into());
+        written.await.context("no write after a failover")?;
+        let elapsed = begun.elapsed();
+        pauses.push(elapsed.as_secs_f64() * 1e3);
+        show(report, round, elapsed, &events(testbed, killed, elapsed)?);
+        testbed.restart(leader).await?;
     }
-    Ok(found)
-}
-
-/// The timestamp of the line that marks a kill.
-fn time_of_kill(client_log: &Path, round: usize) -> anyhow::Result<String> {
-    let text = std::fs::read_to_string(client_log)?;
-    let marked = text.lines().rev().find_map(|line| {
-        let line: serde_json::Value = serde_json::from_str(line).ok()?;
-        let fields = &line["fields"];
-        let marks = fields["message"] == KILLED && fields["round"] == round;
-        marks.then(|| line["timestamp"].as_str().map(str::to_owned))?
-    });
-    marked.context("the client's log does not show the kill")
-}
-
-async fn write(client: &Client, key: String) -> anyhow::Result<()> {
-    let put = Put { key: key.into(), value: Bytes::from_static(&[b'v'; 256]), prev_kv: false };
-    client.put(put).await?;
+    summarize(report, "From SIGKILL of the leader to the next acknowledged write", &pauses);
     Ok(())
+}
+
+/// Stops the leader with SIGTERM `rounds` times, and measures the longest write until its process has ended.
+pub(crate) async fn stops(
+    testbed: &mut Testbed,
+    rounds: usize,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let (writers, mut pauses) = (writers(testbed)?, Vec::new());
+    for _ in 0..rounds {
+        sleep(PAUSE).await;
+        let leader = testbed.leader().await?;
+        writers.begin();
+        testbed.end(leader, Signal::TERM).await?;
+        pauses.push(writers.figures().longest_ms);
+        testbed.restart(leader).await?;
+    }
+    summarize(report, "The longest write during an orderly stop of the leader", &pauses);
+    writers.stop().await
+}
+
+fn writers(testbed: &Testbed) -> anyhow::Result<Traffic> {
+    Traffic::writes(std::slice::from_ref(&testbed.client), WRITERS.into(), WRITERS.into(), 256)
+}
+
+/// The log lines of the nodes and the client during a failover, in chronological order.
+fn events(testbed: &Testbed, from: SystemTime, length: Duration) -> anyhow::Result<Vec<Event>> {
+    let cluster = &testbed.cluster;
+    let mut logs = vec![("client".to_owned(), fs::read_to_string(cluster.path("client.log"))?)];
+    logs.extend(cluster.ids().map(|node| (format!("node {node}"), cluster.log(node))));
+    let event = |source: &String, line| {
+        // The last line is incomplete if its process was killed or is writing it.
+        let mut line: Value = serde_json::from_str(line).ok()?;
+        let at = humantime::parse_rfc3339(line["timestamp"].as_str()?).ok()?;
+        let since = at.duration_since(from).ok().filter(|since| *since <= length)?;
+        Some((since.as_secs_f64() * 1e3, source.clone(), line["fields"].take()))
+    };
+    let mut events: Vec<Event> = Vec::new();
+    for (source, log) in &logs {
+        events.extend(log.lines().filter_map(|line| event(source, line)));
+    }
+    events.sort_by(|a, b| a.0.total_cmp(&b.0));
+    Ok(events)
+}
+
+fn show(report: &mut Report, round: usize, elapsed: Duration, events: &[Event]) {
+    let changes = events.iter().filter(|(.., fields)| fields["message"] == "role changed");
+    let roles = changes.map(|(at_ms, _, fields)| (at_ms, &fields["role"]));
+    let is_loss = |it: &&Event| it.1 == "client" && it.2["message"] == "connection lost";
+    report.row(row![
+        "kill" => round,
+        "first campaign" => roles.clone().find(|it| it.1 != "Follower").map(|it| it.0),
+        "candidacies" => roles.clone().filter(|it| it.1 == "Candidate").count(),
+        "elected" => roles.clone().rfind(|it| it.1 == "Leader").map(|it| it.0),
+        "client loses its connection" => events.iter().find(is_loss).map(|it| it.0),
+        "write acknowledged" => elapsed.as_secs_f64() * 1e3,
+    ]);
+    for (at_ms, source, fields) in events.iter().filter(|_| elapsed > LONG) {
+        eprintln!("{at_ms:>9.1} ms  {source:<8}{fields}");
+    }
+    report.detail(json!({ "kill": round, "events": events }));
+}
+
+fn summarize(report: &mut Report, title: &str, pauses_ms: &[f64]) {
+    let pauses = || pauses_ms.iter().copied();
+    report.table(title);
+    report.row(row![
+        "rounds" => pauses_ms.len(),
+        "median ms" => median(pauses()),
+        "p99 ms" => percentile(pauses(), 99),
+        "worst ms" => maximum(pauses()),
+    ]);
 }

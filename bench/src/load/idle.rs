@@ -1,37 +1,37 @@
 //! Open connections without requests.
 
+use std::cell::RefCell;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use bench_kit::{Cluster, repeat};
 use quinn::{Connection, Endpoint, RecvStream, SendStream, TransportConfig};
 use raft_server::kv::protocol::{
     ClientHello, FrameReader, SUPPORTED_VERSIONS, ServerHello, negotiate, read_extensible,
     write_frame,
 };
-use raft_transport_quic::tls::{self, Protocol, SERVER_NAME, TlsIdentity};
-use tokio::task::JoinSet;
+use raft_transport_quic::tls::{self, Protocol, SERVER_NAME};
 
 /// Concurrent handshakes.
 const HANDSHAKES: usize = 32;
 /// The interval of keep-alive packets, as in the client library.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(3);
 
+type Opened = (Connection, SendStream, RecvStream);
+
 /// Open connections; closed when dropped. All of them share one UDP socket.
 #[derive(Debug)]
 pub(crate) struct IdleConnections {
-    connections: Vec<(Connection, SendStream, RecvStream)>,
+    connections: Vec<Opened>,
     _endpoint: Endpoint,
 }
 
 impl IdleConnections {
     /// Opens `count` connections to a node.
-    pub(crate) async fn open(
-        count: usize,
-        address: SocketAddr,
-        tls: &TlsIdentity,
-    ) -> anyhow::Result<Self> {
+    pub(crate) async fn open(count: usize, cluster: &Cluster, node: u64) -> anyhow::Result<Self> {
+        let (address, tls) = (cluster.ports(node).client, &cluster.client_tls());
         let endpoint = Endpoint::client(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
         let mut config = tls::client_config(tls, Protocol::Client)?;
         let mut transport = TransportConfig::default();
@@ -39,38 +39,22 @@ impl IdleConnections {
         config.transport_config(Arc::new(transport));
         let hello =
             ClientHello { versions: SUPPORTED_VERSIONS, cluster: Some(tls.identity().cluster()) };
-        let mut opening = JoinSet::new();
-        let mut connections = Vec::with_capacity(count);
-        for opened in 0..count {
-            if opening.len() >= HANDSHAKES {
-                connections.push(next(&mut opening).await?);
-            }
-            let (endpoint, config) = (endpoint.clone(), config.clone());
-            opening.spawn(async move {
-                connect(&endpoint, config, address, hello)
-                    .await
-                    .with_context(|| format!("idle connection {opened}"))
-            });
-        }
-        while !opening.is_empty() {
-            connections.push(next(&mut opening).await?);
-        }
-        Ok(Self { connections, _endpoint: endpoint })
+        let connections = RefCell::new(Vec::with_capacity(count));
+        repeat(std::slice::from_ref(&endpoint), HANDSHAKES, count, async |endpoint, number| {
+            let opened = connect(endpoint, config.clone(), address, hello).await;
+            connections
+                .borrow_mut()
+                .push(opened.with_context(|| format!("idle connection {number}"))?);
+            Ok(())
+        })
+        .await?;
+        Ok(Self { connections: connections.into_inner(), _endpoint: endpoint })
     }
 
     /// The number of connections that are open.
     pub(crate) fn count(&self) -> usize {
-        let open = |(connection, ..): &&(Connection, SendStream, RecvStream)| {
-            connection.close_reason().is_none()
-        };
-        self.connections.iter().filter(open).count()
+        self.connections.iter().filter(|opened| opened.0.close_reason().is_none()).count()
     }
-}
-
-type Opened = (Connection, SendStream, RecvStream);
-
-async fn next(opening: &mut JoinSet<anyhow::Result<Opened>>) -> anyhow::Result<Opened> {
-    opening.join_next().await.context("no connection is being opened")??
 }
 
 async fn connect(

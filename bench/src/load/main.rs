@@ -4,22 +4,17 @@
 
 mod failover;
 mod idle;
-mod measure;
-mod planned;
-mod report;
-mod timeline;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
-use bench::cluster::{Cluster, Setup};
+use bench_kit::report::Report;
+use bench_kit::{Case, Footprint, Location, Setup, Testbed, Work, row};
 use clap::Parser;
 use raft_server::kv::client::Retry;
+use serde_json::json;
 
 use idle::IdleConnections;
-use measure::{Case, Kind};
-use report::Report;
 
 /// Measures a cluster of processes on this machine.
 #[derive(Parser, Debug)]
@@ -47,7 +42,7 @@ struct Args {
     keys: u64,
     /// Number of nodes
     #[arg(long, default_value_t = 3)]
-    nodes: usize,
+    nodes: u64,
     /// Write each key once before the first case
     #[arg(long)]
     fill: bool,
@@ -72,12 +67,8 @@ struct Args {
     /// Threads of the load generator
     #[arg(long, default_value_t = 1)]
     threads: usize,
-    /// Program of the nodes [default: raft-server beside this program]
-    #[arg(long)]
-    server: Option<PathBuf>,
-    /// Directory for the nodes' data [default: a temporary directory]
-    #[arg(long)]
-    dir: Option<PathBuf>,
+    #[command(flatten)]
+    location: Location,
     /// File for the figures, as JSON [default: bench/load.json in the target directory]
     #[arg(long)]
     json: Option<PathBuf>,
@@ -101,84 +92,76 @@ fn main() -> anyhow::Result<()> {
 }
 
 async fn run(args: Args) -> anyhow::Result<()> {
-    let own = std::env::current_exe().context("cannot find the path of this program")?;
-    let built = own.parent().context("this program is in no directory")?;
-    let server = args.server.clone().unwrap_or_else(|| built.join("raft-server"));
-    ensure!(
-        server.exists(),
-        "{} is missing: build it with `cargo build --release -p raft-server`, or name it with \
-         --server",
-        server.display()
-    );
-    let json = match (&args.json, built.parent()) {
-        (Some(json), _) => json.clone(),
-        (None, Some(target)) => target.join("bench/load.json"),
-        (None, None) => "load.json".into(),
+    let settings = "log_format = \"json\"\n".to_owned();
+    let setup = Setup { nodes: args.nodes, settings, ..args.location.setup()? };
+    let (mut testbed, mut report) = (Testbed::start(setup).await?, Report::default());
+    let case = Case {
+        connections: args.connections,
+        retry: if args.sessions { Retry::ExactlyOnce } else { Retry::WhenSafe },
+        keys: args.keys.max(1),
+        value_bytes: args.value_bytes,
+        warm_up: Duration::try_from_secs_f64(args.warm_up)?,
+        has_writes_beside: args.beside,
+        ..Case::writes(1, Duration::try_from_secs_f64(args.seconds)?)
     };
-    let temporary = tempfile::tempdir()?;
-    // Paths in a configuration are relative to the directory of its file.
-    let dir = std::path::absolute(args.dir.as_deref().unwrap_or_else(|| temporary.path()))?;
-    let setup = Setup { nodes: args.nodes, ..Setup::new(server, dir.clone()) };
-    let mut cluster = Cluster::start(&setup).await?;
-    let mut report = Report::default();
-    let idle = match args.idle {
-        0 => None,
-        count => Some(open_idle(count, &cluster, &mut report).await?),
-    };
+    let leader = testbed.leader().await?;
+    let memory = || anyhow::Ok(Footprint::of(testbed.cluster.pid(leader))?.resident_bytes);
+    let before = memory()?;
+    let idle = IdleConnections::open(args.idle, &testbed.cluster, leader).await?;
+    let after = memory()?;
     if args.fill {
-        let client = cluster.client(Retry::WhenSafe)?;
-        measure::fill(&client, args.keys, args.value_bytes).await?;
+        testbed.fill(&case).await?;
     }
     if !args.failovers_only {
-        measure_cases(&args, &cluster, &mut report).await?;
+        measure_cases(&args, case, &testbed, &mut report).await?;
     }
     if args.failovers > 0 {
-        let client_log = dir.join("client.log");
-        failover::log_client_to(&client_log)?;
-        report.failovers(failover::run(&mut cluster, args.failovers, &client_log).await?);
+        failover::kills(&mut testbed, args.failovers, &mut report).await?;
     }
     if args.stops > 0 {
-        report.stops(planned::run(&mut cluster, args.stops).await?);
+        failover::stops(&mut testbed, args.stops, &mut report).await?;
     }
-    if let Some(idle) = idle {
-        report.idle_left(idle.count());
+    if args.idle > 0 {
+        report.table("Idle connections, and the leader's resident memory");
+        report.row(row![
+            "opened" => args.idle,
+            "open at the end" => idle.count(),
+            "MiB before" => before >> 20,
+            "MiB with them" => after >> 20,
+            "bytes for each" => after.saturating_sub(before) / args.idle as u64,
+        ]);
     }
-    report.write(&json)?;
-    Ok(())
-}
-
-/// Opens idle connections to the leader and reports the leader's memory before and after.
-async fn open_idle(
-    count: usize,
-    cluster: &Cluster,
-    report: &mut Report,
-) -> anyhow::Result<IdleConnections> {
-    let leader = cluster.leader(&cluster.client(Retry::WhenSafe)?).await?;
-    let before = cluster.memory_bytes(leader)?;
-    let idle = IdleConnections::open(count, cluster.client_address(leader)?, cluster.tls()).await?;
-    report.idle(count, before, cluster.memory_bytes(leader)?);
-    Ok(idle)
+    report.write("load", args.json)
 }
 
 /// Measures writes, then reads, with each number of clients.
-async fn measure_cases(args: &Args, cluster: &Cluster, report: &mut Report) -> anyhow::Result<()> {
-    report.head();
-    let kinds = [Kind::Writes, Kind::Reads];
-    for kind in kinds.into_iter().take(if args.writes_only { 1 } else { kinds.len() }) {
-        for clients in &args.clients {
-            let case = Case {
-                kind,
-                clients: (*clients).max(1),
-                warm_up: Duration::from_secs_f64(args.warm_up),
-                measured: Duration::from_secs_f64(args.seconds),
-                value_bytes: args.value_bytes,
-                keys: args.keys.max(1),
-                has_writes_beside: args.beside,
-            };
-            let retry = if args.sessions { Retry::ExactlyOnce } else { Retry::WhenSafe };
-            let connections = args.connections.clamp(1, case.clients);
-            let shared = cluster.clients_of_leader(connections, retry).await?;
-            report.case(measure::run(&case, &shared, cluster).await?);
+async fn measure_cases(
+    args: &Args,
+    case: Case,
+    testbed: &Testbed,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    report.table("CPU time, context switches and written bytes are for one request, at all nodes");
+    for work in [Work::Writes, Work::Reads].into_iter().take(if args.writes_only { 1 } else { 2 }) {
+        for clients in args.clients.iter().map(|&clients| clients.max(1)) {
+            let figures = testbed.measure(&Case { work, clients, ..case }).await?;
+            let mut row = row![
+                "work" => work,
+                "clients" => clients,
+                "requests/s" => figures.per_second,
+                "p50 ms" => figures.p50_ms,
+                "p99 ms" => figures.p99_ms,
+                "CPU us" => figures.cpu_us,
+                "context switches" => figures.switches,
+                "written bytes" => figures.written_bytes,
+                "memory MiB" => figures.memory_mib,
+                "stolen %" => figures.stolen_percent,
+            ];
+            if args.beside {
+                row.extend(row!["p99 ms of small writes" => figures.beside_p99_ms]);
+            }
+            report.row(row);
+            report.detail(json!({ "work": work, "clients": clients, "figures": figures }));
         }
     }
     Ok(())

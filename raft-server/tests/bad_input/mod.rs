@@ -13,6 +13,8 @@ mod wire;
 use std::io::Write;
 use std::process::{Command, Stdio};
 
+use bench_kit::Process;
+
 use crate::process::cluster::{BINARY, Cluster, capture};
 use crate::process::poll::ended;
 
@@ -38,12 +40,8 @@ fn run(mut command: Command, stdin: &[u8]) -> Finished {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("output");
     let file = capture(&path);
-    let mut process = command
-        .stdin(Stdio::piped())
-        .stdout(file.try_clone().unwrap())
-        .stderr(file)
-        .spawn()
-        .unwrap();
+    command.stdin(Stdio::piped()).stdout(file.try_clone().unwrap()).stderr(file);
+    let mut process = Process::start(&mut command).unwrap();
     // A command that has refused its arguments does not read its input.
     let _ = process.stdin.take().unwrap().write_all(stdin);
     let status = ended(&mut process);

@@ -5,8 +5,9 @@ use std::fs;
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
+use bench_kit::Process;
 use raft_server::loopback_ports::LoopbackPorts;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -19,9 +20,10 @@ use crate::process::poll::{PATIENCE, ended, until_blocking};
 
 /// Members `m0`, `m1` and so on. Dropping this kills them.
 pub(crate) struct Members {
+    /// They are dropped before their directory.
+    running: BTreeMap<usize, Process>,
     directory: TempDir,
     ports: LoopbackPorts,
-    running: BTreeMap<usize, Child>,
 }
 
 impl Members {
@@ -74,7 +76,8 @@ impl Members {
 
     fn spawn(&mut self, member: usize, command: &mut Command) {
         self.kill(member);
-        let process = command.stderr(capture(&self.path(&format!("m{member}.log")))).spawn();
+        let process =
+            Process::start(command.stderr(capture(&self.path(&format!("m{member}.log")))));
         self.running.insert(member, process.unwrap());
     }
 
@@ -101,10 +104,7 @@ impl Members {
     }
 
     pub(crate) fn kill(&mut self, member: usize) {
-        if let Some(mut process) = self.running.remove(&member) {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        self.running.remove(&member);
     }
 
     /// The log of a member that refuses to start.
@@ -162,12 +162,6 @@ impl Members {
             || listed().as_array().cloned().filter(is_complete),
             || listed().to_string(),
         );
-    }
-}
-
-impl Drop for Members {
-    fn drop(&mut self) {
-        self.running.keys().copied().collect::<Vec<_>>().into_iter().for_each(|it| self.kill(it));
     }
 }
 

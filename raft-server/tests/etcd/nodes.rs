@@ -4,7 +4,6 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use raft_server::loopback_ports::LoopbackPorts;
 use serde_json::{Value, json};
 
 use crate::http_text::{json_call, request};
@@ -13,8 +12,6 @@ use crate::process::poll::{PATIENCE, until_blocking};
 
 pub(crate) struct Nodes {
     pub(crate) cluster: Cluster,
-    addresses: Vec<SocketAddr>,
-    _reserved: LoopbackPorts,
 }
 
 impl Nodes {
@@ -25,8 +22,7 @@ impl Nodes {
 
     /// The same for the nodes of a cluster that does not run yet.
     pub(crate) fn of(cluster: Cluster, settings: &str) -> Self {
-        let reserved = LoopbackPorts::reserve(0, cluster.ids().count()).unwrap();
-        let nodes = Self { cluster, addresses: reserved.tcp().collect(), _reserved: reserved };
+        let nodes = Self { cluster };
         for node in nodes.cluster.ids() {
             nodes.configure(node, settings);
         }
@@ -74,7 +70,7 @@ impl Nodes {
     }
 
     pub(crate) fn address(&self, node: u64) -> SocketAddr {
-        self.addresses[usize::try_from(node).unwrap() - 1]
+        self.cluster.ports(node).etcd
     }
 
     pub(crate) fn get(&self, node: u64, path: &str) -> Reply {

@@ -167,7 +167,7 @@ fn requests_of_the_client_port_are_traced_and_a_collector_that_fails_is_logged()
 fn a_slow_write_is_logged_with_the_stage_that_it_waited_in() {
     let settings = "log_format = \"json\"\nslow_request_time = \"20ms\"\ncheck_quorum = false\n";
     // A follower alone cannot elect another leader after its pause.
-    let (mut nodes, _) = started(2, settings);
+    let (nodes, _) = started(2, settings);
     // The nodes write their own records, which must not be taken for the put.
     let members = || nodes.ok(1, "cluster/member/list", &json!({ "linearizable": true }));
     let is_listed = |at: usize| members()["members"][at]["clientURLs"].is_array();

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
+use bench_kit::Process;
 use raft_server::kv::protocol::MembershipReport;
 
 use super::cluster::{Cluster, capture};
@@ -61,7 +62,7 @@ fn process_with_a_copy_of_the_data_of_a_member_is_refused() {
     }
     runtime.block_on(cluster.leader(&cluster.client()));
     let log = cluster.path("copy.log");
-    let mut second = start_copy(&cluster, &copy, &log);
+    let _second = start_copy(&cluster, &copy, &log);
     let refused = || {
         let is_reported =
             [1, 3].iter().any(|&node| cluster.log(node).contains("two processes run as node 2"));
@@ -72,13 +73,11 @@ fn process_with_a_copy_of_the_data_of_a_member_is_refused() {
     poll::until_blocking(refused, || {
         format!("{}\n{}", cluster.log(1), std::fs::read_to_string(&log).unwrap())
     });
-    second.kill().unwrap();
-    second.wait().unwrap();
 }
 
-fn start_copy(cluster: &Cluster, data_dir: &Path, log: &Path) -> std::process::Child {
+fn start_copy(cluster: &Cluster, data_dir: &Path, log: &Path) -> Process {
     let mut command = cluster.serve(2);
     command.arg("--data-dir").arg(data_dir).args(["--listen-http", "off"]);
     command.args(["--listen-peer", "127.0.0.1:0", "--listen-client", "127.0.0.1:0"]);
-    command.stderr(capture(log)).spawn().unwrap()
+    Process::start(command.stderr(capture(log))).unwrap()
 }

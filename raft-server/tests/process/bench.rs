@@ -83,7 +83,7 @@ fn load_outlasts_its_leader_and_is_deleted_after_a_signal() {
 /// The 50 clients send a ninth of the requests into the pause. The others wait for a client, which counts too.
 #[test]
 fn check_fails_if_the_cluster_pauses_and_counts_every_delayed_request() {
-    let mut cluster = led(1, "");
+    let cluster = led(1, "");
     let mut bench = Running::start(&cluster, "bench --duration 3s");
     bench.until_printed(BEGUN);
     cluster.signal(1, Signal::STOP);

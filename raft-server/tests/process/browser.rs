@@ -1,8 +1,9 @@
 //! Headless Chromium with one tab, controlled through a pipe.
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 
+use bench_kit::Process;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -10,7 +11,7 @@ use super::poll;
 
 /// A running browser. It ends when this is dropped.
 pub(super) struct Browser {
-    process: Child,
+    process: Process,
     responses: BufReader<ChildStdout>,
     last_id: u64,
     session: Option<Value>,
@@ -27,7 +28,8 @@ impl Browser {
         let program = known.into_iter().find_map(installed)?;
         let profile = tempfile::tempdir().unwrap();
         // It reads commands from descriptor 3 and responds on descriptor 4.
-        let mut process = Command::new("sh")
+        let mut shell = Command::new("sh");
+        shell
             .args(["-c", "exec \"$@\" 3<&0 4>&1 </dev/null >/dev/null 2>&1", "sh"])
             .arg(program)
             .args(["--headless", "--disable-gpu", "--disable-quic", "--no-first-run"])
@@ -36,9 +38,8 @@ impl Browser {
             .arg(format!("--user-data-dir={}", profile.path().display()))
             .args(rustix::process::geteuid().is_root().then_some("--no-sandbox"))
             .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+            .stdout(Stdio::piped());
+        let mut process = Process::start(&mut shell).unwrap();
         let responses = BufReader::new(process.stdout.take().unwrap());
         let mut browser = Self { process, responses, last_id: 0, session: None, _profile: profile };
         let mut target = browser.call("Target.createTarget", &json!({ "url": "about:blank" }));
@@ -96,7 +97,6 @@ impl Browser {
 impl Drop for Browser {
     fn drop(&mut self) {
         // The browser ends with the pipe, and ends its other processes.
-        drop(self.process.stdin.take());
         poll::ended(&mut self.process);
     }
 }

@@ -4,6 +4,7 @@
 
 use std::process::{Command, Stdio};
 
+use bench_kit::Process;
 use raft_testkit::preload::PreloadedLibrary;
 
 use super::cluster::{BINARY, Cluster};
@@ -32,7 +33,7 @@ fn succeed_with_slow_lookups(cluster: &Cluster, seconds: u32, arguments: &[&str]
     let mut command = Command::new(BINARY);
     command.args(arguments).env("RAFT_CLIENT", cluster.path("client.toml"));
     library.load_in(command.stdin(Stdio::null()).stdout(Stdio::null()));
-    assert!(ended(&mut command.spawn().unwrap()).success(), "{arguments:?}");
+    assert!(ended(&mut Process::start(&mut command).unwrap()).success(), "{arguments:?}");
 }
 
 /// A node with one place keeps that of a client that has vanished for 10 seconds.

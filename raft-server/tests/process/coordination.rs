@@ -1,54 +1,42 @@
 //! `watch`, `lease`, `lock` and `elect` as scripts use them.
 
-use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, ChildStdout, Command, Stdio};
-use std::sync::mpsc;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use bench_kit::Process;
+use rustix::process::Signal;
 
 use super::cluster::{BINARY, Cluster};
 use super::membership::succeed;
 use super::poll::ended;
 use crate::runtime::block_on;
 
-/// A command is killed after this time, so that a test does not wait for a line that never comes.
+/// The deadline of each line of output.
 const TIME_MAX: Duration = Duration::from_secs(60);
 
-/// A command that runs. It is killed when this is dropped.
-struct Running(Child, BufReader<ChildStdout>, mpsc::Sender<()>);
+/// A command that runs, and the lines of its output. It is killed when this is dropped.
+struct Running(Process, Receiver<String>);
 
 impl Running {
     fn start(cluster: &Cluster, arguments: &[&str]) -> Self {
         let mut command = Command::new(BINARY);
         command.args(arguments).env("RAFT_CLIENT", cluster.path("client.toml"));
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
-        let stdout = BufReader::new(child.stdout.take().unwrap());
-        let ((dropped, is_dropped), process) = (mpsc::channel(), Pid::from_child(&child));
-        std::thread::spawn(move || {
-            if is_dropped.recv_timeout(TIME_MAX).is_err() {
-                let _ = kill_process(process, Signal::KILL);
-            }
-        });
-        Self(child, stdout, dropped)
+        let mut child =
+            Process::start(command.stdin(Stdio::null()).stdout(Stdio::piped())).unwrap();
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map_while(Result::ok);
+        let (sender, receiver) = mpsc::channel();
+        std::thread::spawn(move || lines.try_for_each(|line| sender.send(line)));
+        Self(child, receiver)
     }
 
-    fn line(&mut self) -> String {
-        let mut line = String::new();
-        self.1.read_line(&mut line).unwrap();
-        line.trim_end().to_owned()
+    fn line(&self) -> String {
+        self.1.recv_timeout(TIME_MAX).expect("a further line").trim_end().to_owned()
     }
 
     fn code(mut self) -> Option<i32> {
         ended(&mut self.0).code()
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.2.send(());
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 
@@ -64,7 +52,7 @@ fn watch_shows_the_keys_of_a_lease_come_and_go() {
     assert_eq!(renewed.trim(), format!("lease {id} lasts 600 s"));
 
     let arguments = ["watch", "--prefix", "a/", "--revision", "1", "--prev", "--count", "2"];
-    let mut watch = Running::start(&cluster, &arguments);
+    let watch = Running::start(&cluster, &arguments);
     assert_eq!(watch.line(), "2  put  a/1  here");
     succeed(&cluster, &["lease", "revoke", id]);
     assert_eq!(watch.line(), "3  del  a/1  (before: here)");
@@ -78,7 +66,7 @@ fn command_runs_only_while_its_lock_is_held() {
     let mut cluster = Cluster::started(1);
     block_on(cluster.leader(&cluster.client()));
     let script = "echo $RAFT_LOCK_KEY; (sleep 20; echo late) & wait";
-    let mut holder =
+    let holder =
         Running::start(&cluster, &["lock", "job", "--ttl", "1m", "--", "sh", "-c", script]);
     let key = holder.line();
     assert_eq!(
@@ -90,19 +78,18 @@ fn command_runs_only_while_its_lock_is_held() {
 
     succeed(&cluster, &["del", &key]);
     // The pipe is closed once the shell and its child have ended.
-    let mut rest = String::new();
-    holder.1.read_to_string(&mut rest).unwrap();
-    assert_eq!((rest.as_str(), holder.code(), next.code()), ("", Some(6), Some(42)));
+    assert_eq!(holder.1.recv_timeout(TIME_MAX), Err(RecvTimeoutError::Disconnected));
+    assert_eq!((holder.code(), next.code()), (Some(6), Some(42)));
 
     assert_eq!(Running::start(&cluster, &["lock", "", "--", "true"]).code(), Some(4));
     assert_eq!(Running::start(&cluster, &["lock", "job", "--", "/absent"]).code(), Some(127));
 
-    let mut listener = Running::start(&cluster, &["elect", "--listen", "scheduler"]);
+    let listener = Running::start(&cluster, &["elect", "--listen", "scheduler"]);
     assert_eq!(listener.line(), "nobody leads");
-    let mut leader = Running::start(&cluster, &["elect", "scheduler", "here", "--ttl", "1m"]);
+    let leader = Running::start(&cluster, &["elect", "scheduler", "here", "--ttl", "1m"]);
     assert!(leader.line().starts_with("held as scheduler/"));
     assert!(listener.line().starts_with("here leads as scheduler/"));
-    kill_process(Pid::from_child(&leader.0), Signal::TERM).unwrap();
+    leader.0.signal(Signal::TERM);
     assert_eq!(leader.code(), Some(0));
     assert_eq!(succeed(&cluster, &["lease", "list"]), "");
     assert_eq!(listener.line(), "nobody leads");

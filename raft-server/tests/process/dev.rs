@@ -2,21 +2,22 @@
 
 use std::io::{BufRead, BufReader};
 use std::net::UdpSocket;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
+use bench_kit::Process;
+use rustix::process::Signal;
 
 use super::cluster::BINARY;
 use super::poll::ended;
 
 /// A development cluster. Dropping this kills it.
-struct Dev(Child);
+struct Dev(Process);
 
 impl Dev {
     fn start(directory: &std::path::Path) -> Self {
         let mut command = Command::new(BINARY);
         command.arg("dev").arg("--dir").arg(directory).stdin(Stdio::null()).stdout(Stdio::piped());
-        Self(command.spawn().unwrap())
+        Self(Process::start(&mut command).unwrap())
     }
 
     /// Reads until the commands have been printed, and returns them.
@@ -39,16 +40,8 @@ impl Dev {
     }
 
     fn interrupt(&mut self) {
-        let pid = Pid::from_raw(i32::try_from(self.0.id()).unwrap()).unwrap();
-        kill_process(pid, Signal::INT).unwrap();
+        self.0.signal(Signal::INT);
         assert_eq!(ended(&mut self.0).code(), Some(0));
-    }
-}
-
-impl Drop for Dev {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 
@@ -93,7 +86,7 @@ fn port_in_use_is_reported_before_the_nodes_start() {
     let mut command = Command::new(BINARY);
     command.args(["dev", "--nodes", "1", "--base-port", &port, "--dir"]).arg(directory.path());
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-    let mut dev = Dev(command.spawn().unwrap());
+    let mut dev = Dev(Process::start(&mut command).unwrap());
     let status = ended(&mut dev.0);
     let message = std::io::read_to_string(dev.0.stderr.take().unwrap()).unwrap();
     assert!(!status.success() && message.contains("another `raft-server dev`"), "{message}");

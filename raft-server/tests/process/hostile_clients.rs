@@ -1,5 +1,6 @@
 //! Clients that make a node keep as much memory as they can.
 
+use bench_kit::Footprint;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use raft_server::kv::protocol::{Consistency, Request, RequestBody};
@@ -17,13 +18,6 @@ const CONNECTIONS: u64 = 200;
 const COUNTED_MAX: u64 = 64 * 5 * MIB / 2 + (CONNECTIONS - 64) * MIB / 5 + 128 * MIB;
 /// What is not counted, such as the unused parts of the allocator's pages, is up to half as much.
 const MEMORY_MAX: u64 = COUNTED_MAX * 3 / 2;
-
-/// The greatest resident memory that a process has had, in bytes.
-fn peak_memory(pid: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
-    peak.trim().strip_suffix(" kB").unwrap().parse::<u64>().unwrap() << 10
-}
 
 fn put(key: &str, value_bytes: usize) -> Put {
     Put { key: key.to_owned().into(), value: vec![b'v'; value_bytes].into(), prev_kv: false }
@@ -49,7 +43,7 @@ async fn connections_without_a_reader_use_little_memory() {
     for key in 0..16 {
         client.put(put(&key.to_string(), 64 << 10)).await.unwrap();
     }
-    let before = peak_memory(cluster.pid(1));
+    let before = Footprint::of(cluster.pid(1)).unwrap().peak_bytes;
 
     let (address, identity) = (cluster.ports(1).client, cluster.client_tls());
     let connecting = (0..CONNECTIONS).map(|_| RawClient::open(address, &identity));
@@ -63,7 +57,7 @@ async fn connections_without_a_reader_use_little_memory() {
     let (mut peak, mut unchanged) = (0, 0);
     poll::until(
         async || {
-            let now = peak_memory(cluster.pid(1));
+            let now = Footprint::of(cluster.pid(1)).unwrap().peak_bytes;
             unchanged = if now == peak { unchanged + 1 } else { 0 };
             peak = now;
             (unchanged == 20).then_some(())

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use bench_kit::Process;
 use bytes::Bytes;
 use raft_core::NodeId;
 use raft_server::kv::client::{Client, Error};
@@ -41,7 +42,7 @@ pub(crate) fn succeed(cluster: &Cluster, arguments: &[&str]) -> String {
 fn refused(cluster: &Cluster, node: u64, flags: &[&str]) -> (Option<i32>, String) {
     let path = cluster.path("refused.log");
     let mut command = cluster.serve(node);
-    let mut process = command.args(flags).stderr(capture(&path)).spawn().unwrap();
+    let mut process = Process::start(command.args(flags).stderr(capture(&path))).unwrap();
     let status = ended(&mut process);
     (status.code(), std::fs::read_to_string(path).unwrap())
 }

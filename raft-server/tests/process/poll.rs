@@ -5,14 +5,12 @@
 //! never beyond a deadline, and before a fault at a random point. Everything else waits for an event: a response, the end of a
 //! process, a line of output.
 
-use std::process::{Child, ExitStatus};
-use std::sync::mpsc;
+use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
+pub(crate) use bench_kit::PATIENCE;
+use bench_kit::Process;
 
-/// The deadline of everything that a healthy cluster does at once.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 /// The pause between two requests.
 const INTERVAL: Duration = Duration::from_millis(10);
 
@@ -60,15 +58,7 @@ pub(crate) fn random_moment(rng: &mut fastrand::Rng, longest: Duration) {
     std::thread::sleep(longest.mul_f64(rng.f64()));
 }
 
-/// Waits until a process has ended by itself. Kills it at the deadline, and panics.
-pub(crate) fn ended(process: &mut Child) -> ExitStatus {
-    let pid = Pid::from_raw(i32::try_from(process.id()).unwrap()).unwrap();
-    let (sender, receiver) = mpsc::channel();
-    std::thread::scope(|scope| {
-        scope.spawn(move || sender.send(process.wait().unwrap()));
-        receiver.recv_timeout(PATIENCE).unwrap_or_else(|_| {
-            let _ = kill_process(pid, Signal::KILL);
-            panic!("process {pid:?} does not end");
-        })
-    })
+/// Waits until a process has ended by itself. Panics at the deadline.
+pub(crate) fn ended(process: &mut Process) -> ExitStatus {
+    process.wait(PATIENCE).unwrap_or_else(|| panic!("process {} does not end", process.id()))
 }

@@ -1,16 +1,17 @@
 //! A command of the client that runs beside a test.
 
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
+use bench_kit::Process;
+use rustix::process::Signal;
 
 use super::cluster::{BINARY, Cluster, capture};
 use super::poll::{ended, until_blocking};
 
 /// A process whose output goes to files. Dropping this kills it.
 pub(crate) struct Running {
-    process: Child,
+    process: Process,
     stdout: PathBuf,
     stderr: PathBuf,
 }
@@ -22,7 +23,7 @@ impl Running {
         let mut command = Command::new(BINARY);
         command.args(arguments.split(' ')).env("RAFT_CLIENT", cluster.path("client.toml"));
         command.stdin(Stdio::null()).stdout(capture(&stdout)).stderr(capture(&stderr));
-        Self { process: command.spawn().unwrap(), stdout, stderr }
+        Self { process: Process::start(&mut command).unwrap(), stdout, stderr }
     }
 
     pub(crate) fn stdout(&self) -> String {
@@ -46,19 +47,12 @@ impl Running {
     }
 
     pub(crate) fn interrupt(&self) {
-        kill_process(Pid::from_child(&self.process), Signal::INT).unwrap();
+        self.process.signal(Signal::INT);
     }
 
     /// Waits until it has ended, which must be with this code.
     #[track_caller]
     pub(crate) fn ends_with(&mut self, code: i32) {
         assert_eq!(ended(&mut self.process).code(), Some(code), "{}", self.printed());
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }

@@ -3,6 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
+use bench_kit::Process;
 use serde_json::Value;
 
 use super::cluster::{BINARY, Cluster};
@@ -56,7 +57,7 @@ fn watch_appends_plain_text_to_a_pipe_until_that_is_closed() {
     let cluster = Cluster::started(1);
     let mut command = Command::new(BINARY);
     command.args(["status", "--watch", "100ms"]).env("RAFT_CLIENT", cluster.path("client.toml"));
-    let mut process = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut process = Process::start(command.stdin(Stdio::null()).stdout(Stdio::piped())).unwrap();
     let lines = BufReader::new(process.stdout.take().unwrap()).lines().take(8);
     let text = lines.collect::<Result<Vec<_>, _>>().unwrap().join("\n");
     assert!(ended(&mut process).success());

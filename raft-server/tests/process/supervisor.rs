@@ -3,16 +3,17 @@
 use std::fs;
 use std::net::UdpSocket;
 use std::os::unix::net::UnixDatagram;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process};
+use bench_kit::Process;
+use rustix::process::Signal;
 
 use super::cluster::{BINARY, Cluster, capture};
 use super::poll::{self, PATIENCE};
 
 /// Node 1 of a cluster, and the socket in the place of systemd's. Dropping this kills the node.
 struct Service {
-    process: Child,
+    process: Process,
     socket: UnixDatagram,
 }
 
@@ -25,7 +26,7 @@ impl Service {
         let mut command = Command::new("sh");
         command.args(["-c", script, BINARY]).arg(cluster.config(1)).stdin(Stdio::null());
         command.env("NOTIFY_SOCKET", cluster.path("notify"));
-        let process = command.stderr(capture(&cluster.path("node-1.log"))).spawn().unwrap();
+        let process = Process::start(command.stderr(capture(&cluster.path("node-1.log")))).unwrap();
         Self { process, socket }
     }
 
@@ -42,13 +43,6 @@ impl Service {
     }
 }
 
-impl Drop for Service {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
 /// Otherwise `systemctl start` on the first machine would wait for the last one.
 #[test]
 fn node_is_ready_without_a_leader_and_reports_its_leader_and_its_shutdown() {
@@ -61,7 +55,7 @@ fn node_is_ready_without_a_leader_and_reports_its_leader_and_its_shutdown() {
     cluster.start(2);
     service.until(&["STATUS=node 1 leads in term", "STATUS=node 1 follows node 2 in term"]);
 
-    kill_process(Pid::from_child(&service.process), Signal::TERM).unwrap();
+    service.process.signal(Signal::TERM);
     assert!(service.until(&["STOPPING=1"]).contains("EXTEND_TIMEOUT_USEC=75000000\n"));
     assert!(poll::ended(&mut service.process).success(), "{}", cluster.log(1));
 }

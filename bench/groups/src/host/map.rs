@@ -20,11 +20,11 @@ type Value = [u8; VALUE_BYTES];
 pub(super) struct Map(HashMap<Key, Value>);
 
 /// A command for a random key.
-pub(super) fn random_command(rng: &mut fastrand::Rng) -> Bytes {
+pub(super) fn random_command() -> Bytes {
     let mut command = vec![0; COMMAND_BYTES];
     let (key, value) = command.split_at_mut(KEY_BYTES);
-    key.copy_from_slice(&rng.u64(..KEYS).to_be_bytes());
-    rng.fill(value);
+    key.copy_from_slice(&fastrand::u64(..KEYS).to_be_bytes());
+    fastrand::fill(value);
     command.into()
 }
 

@@ -91,7 +91,7 @@ impl Server {
                 running.as_mut().context("no clients")?.measure();
                 json(&())
             }
-            Request::StopClients => json(&running.take().context("no clients")?.stop().await?),
+            Request::StopClients => json(&running.take().context("no clients")?.stop()),
             Request::Recover { groups } => json(&own.recover(groups).await?),
             Request::Transfer { to } => {
                 own.transfer(NodeId(to)).await;
@@ -105,7 +105,7 @@ impl Server {
             Request::AwaitLeaders { groups, old_leader } => {
                 json(&own.wait_for_leaders(groups, Some(NodeId(old_leader))).await)
             }
-            Request::AwaitWriters => json(&writing.take().context("no writers")?.finish().await?),
+            Request::AwaitWriters => json(&writing.take().context("no writers")?.finish().await),
         };
         Ok(response?)
     }

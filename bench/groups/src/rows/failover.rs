@@ -4,12 +4,14 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::ensure;
+use bench_kit::report::Report;
+use bench_kit::row;
+use bench_kit::statistics::{maximum, median, percentile};
+use rustix::process::Signal;
 
 use crate::cluster::{Cluster, System};
 use crate::control::{Moment, Request};
 use crate::options::Options;
-use crate::statistics::{maximum, median, percentile};
-use crate::table::{Goal, Table};
 
 const WRITERS_MAX: u64 = 64;
 const OLD_LEADER: u64 = 1;
@@ -27,7 +29,7 @@ struct Failover {
 pub(super) fn measure(
     options: &Options,
     cluster: &mut Cluster<'_>,
-    table: &mut Table,
+    report: &mut Report,
 ) -> anyhow::Result<()> {
     let mut single = Cluster::start(options, System::SleepingWithoutSpreading)?;
     single.create(1)?;
@@ -51,22 +53,22 @@ pub(super) fn measure(
         let (p50, p99) = (writers(kills, 50), writers(kills, 99));
         format!("p50 {p50:.2} s, p99 {p99:.2} s in {} kills", kills.len())
     };
-    table.add(Goal {
-        name: format!("failover: {} of {groups} groups with writers", groups.min(WRITERS_MAX)),
-        measured: format!("{ratio:.2} times the p99 of one group"),
-        goal: "at most 2 times",
-        is_met: ratio <= 2.0,
-        details: format!("{}; one group: {}", describe(&of_many), describe(&of_one)),
-    });
+    report.row(row![
+        "what" => format!("failover: {} of {groups} groups with writers", groups.min(WRITERS_MAX)),
+        "measured" => format!("{ratio:.2} times the p99 of one group"),
+        "goal" => "at most 2 times",
+        "met" => ratio <= 2.0,
+        "details" => format!("{}; one group: {}", describe(&of_many), describe(&of_one)),
+    ]);
     let all = median(of_many.iter().map(|kill| kill.all));
     let slowest = maximum(of_many.iter().map(|kill| kill.all));
-    table.add(Goal {
-        name: format!("failover: all {groups} groups know a new leader"),
-        measured: format!("{all:.2} s"),
-        goal: "at most 5 s",
-        is_met: all <= 5.0,
-        details: format!("at both survivors; the slowest turn took {slowest:.2} s"),
-    });
+    report.row(row![
+        "what" => format!("failover: all {groups} groups know a new leader"),
+        "measured" => format!("{all:.2} s"),
+        "goal" => "at most 5 s",
+        "met" => all <= 5.0,
+        "details" => format!("at both survivors; the slowest turn took {slowest:.2} s"),
+    ]);
     Ok(())
 }
 
@@ -82,7 +84,7 @@ fn kill_leader(cluster: &mut Cluster<'_>) -> anyhow::Result<Failover> {
         survivor.send(Request::AwaitLeaders { groups, old_leader })?;
     }
     let killed = Moment::now();
-    leader.kill();
+    leader.process.signal(Signal::KILL);
     let led = survivors.iter_mut().map(|survivor| survivor.receive::<Moment>());
     let led = led.collect::<anyhow::Result<Vec<_>>>()?;
     let written: Vec<Moment> = survivors[0].ask(Request::AwaitWriters)?;

@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
+use bench_kit::report::Report;
+use bench_kit::row;
+use bench_kit::statistics::{maximum, median};
+
 use crate::cluster::{Cluster, System};
 use crate::control::{Moment, Recovered};
 use crate::options::Options;
-use crate::statistics::{maximum, median};
-use crate::table::{Goal, Table};
 
 pub(super) fn measure(
     options: &Options,
     cluster: &mut Cluster<'_>,
-    table: &mut Table,
+    report: &mut Report,
 ) -> anyhow::Result<()> {
     let mut turns = Vec::new();
     for _ in 0..options.turns {
@@ -24,17 +26,17 @@ pub(super) fn measure(
         })
     };
     let served = median(seconds(|host| host.served));
-    table.add(Goal {
-        name: format!("restart: each of {} groups has served a linearizable read", cluster.groups),
-        measured: format!("{served:.2} s"),
-        goal: "at most 10 s",
-        is_met: served <= 10.0,
-        details: format!(
+    report.row(row![
+        "what" => format!("restart: each of {} groups has served a linearizable read", cluster.groups),
+        "measured" => format!("{served:.2} s"),
+        "goal" => "at most 10 s",
+        "met" => served <= 10.0,
+        "details" => format!(
             "all run after {:.2} s, and know a leader after {:.2} s; the slowest turn took {:.2} s",
             median(seconds(|host| host.started)),
             median(seconds(|host| host.led)),
             maximum(seconds(|host| host.served)),
         ),
-    });
+    ]);
     Ok(())
 }

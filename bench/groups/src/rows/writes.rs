@@ -1,84 +1,89 @@
 //! The rows `active` and `dragonboat`: clients that write in a closed loop, on a new cluster in each turn.
 
-use std::time::{Duration, Instant};
-use std::{fmt, thread};
+use std::thread;
+use std::time::Duration;
 
 use anyhow::ensure;
+use bench_kit::load::Latencies;
+use bench_kit::report::Report;
+use bench_kit::statistics::alternate;
+use bench_kit::{Figures, row};
 
 use crate::cluster::{Cluster, System, elections_between};
 use crate::control::{Request, Status, Writes};
 use crate::options::Options;
-use crate::statistics::{median, percentile};
-use crate::table::{Goal, Table};
-use crate::usage::growth;
 
 const CLIENTS: u64 = 256;
 const QUIET_TIME: Duration = Duration::from_millis(300);
 const WARM_UP: Duration = Duration::from_secs(1);
 
-/// The figures of one turn, or those of several: medians, and the sums of errors and elections.
-struct Figures {
+struct Turn {
     system: String,
-    per_second: f64,
-    p50_millis: f64,
-    p99_millis: f64,
-    /// Of the three hosts together, with the clients.
-    cpu_micros_each: f64,
-    /// Of the three hosts together; NaN if the system does not count them.
-    syncs_each: f64,
+    /// The CPU time includes the clients. The syncs are those of the logs; NaN if the system does not count them.
+    figures: Figures,
     errors: u64,
     elections: u64,
 }
 
-pub(super) fn beside_one_group(options: &Options, table: &mut Table) -> anyhow::Result<()> {
+pub(super) fn beside_one_group(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     let groups = options.active_groups;
-    let [many, one] = alternate(options, [(System::Awake, groups), (System::Awake, 1)])?;
+    let [(many, of_many), (one, of_one)] =
+        compare(options, [(System::Awake, groups), (System::Awake, 1)])?;
     let percent = 100.0 * many.per_second / one.per_second;
-    table.add(Goal {
-        name: format!("active: writes of {CLIENTS} clients to {groups} groups"),
-        measured: format!("{percent:.0} % of one group"),
-        goal: "at least 70 %",
-        is_met: percent >= 70.0,
-        details: format!("{groups} groups: {many}. One group: {one}"),
-    });
-    table.add(Goal {
-        name: "active: syncs of the log, summed over the three hosts".into(),
-        measured: format!("{:.3} a write", many.syncs_each),
-        goal: "at most 0.2",
-        is_met: many.syncs_each <= 0.2,
-        details: format!("one group: {:.3}", one.syncs_each),
-    });
+    report.row(row![
+        "what" => format!("active: writes of {CLIENTS} clients to {groups} groups"),
+        "measured" => format!("{percent:.0} % of one group"),
+        "goal" => "at least 70 %",
+        "met" => percent >= 70.0,
+        "details" => format!("{groups} groups: {of_many}. One group: {of_one}"),
+    ]);
+    report.row(row![
+        "what" => "active: syncs of the log, summed over the three hosts",
+        "measured" => format!("{:.3} a write", many.syncs),
+        "goal" => "at most 0.2",
+        "met" => many.syncs <= 0.2,
+        "details" => format!("one group: {:.3}", one.syncs),
+    ]);
     Ok(())
 }
 
-pub(super) fn beside_dragonboat(options: &Options, table: &mut Table) -> anyhow::Result<()> {
+pub(super) fn beside_dragonboat(options: &Options, report: &mut Report) -> anyhow::Result<()> {
     let groups = options.dragonboat_groups;
-    let [ours, theirs] =
-        alternate(options, [(System::Awake, groups), (System::Dragonboat, groups)])?;
+    let [(ours, of_ours), (theirs, of_theirs)] =
+        compare(options, [(System::Awake, groups), (System::Dragonboat, groups)])?;
     let ratio = ours.per_second / theirs.per_second;
-    table.add(Goal {
-        name: format!("dragonboat: writes of {CLIENTS} clients to {groups} groups"),
-        measured: format!("{ratio:.2} times those of dragonboat"),
-        goal: "at least 1.5 times",
-        is_met: ratio >= 1.5,
-        details: format!("{}: {ours}. {}: {theirs}", ours.system, theirs.system),
-    });
+    report.row(row![
+        "what" => format!("dragonboat: writes of {CLIENTS} clients to {groups} groups"),
+        "measured" => format!("{ratio:.2} times those of dragonboat"),
+        "goal" => "at least 1.5 times",
+        "met" => ratio >= 1.5,
+        "details" => format!("{of_ours}. {of_theirs}"),
+    ]);
     Ok(())
 }
 
-fn alternate(options: &Options, cases: [(System, u64); 2]) -> anyhow::Result<[Figures; 2]> {
-    let mut turns = [Vec::new(), Vec::new()];
-    for _ in 0..options.turns {
-        for ((system, groups), turns) in cases.into_iter().zip(&mut turns) {
-            let figures = turn(options, system, groups)?;
-            eprintln!("{}, groups: {groups}: {figures}", figures.system);
-            turns.push(figures);
-        }
-    }
-    Ok(turns.map(|turns| Figures::of_turns(&turns)))
+/// Returns the medians of each case, and a text with them and the sums of its errors and elections.
+fn compare(
+    options: &Options,
+    mut cases: [(System, u64); 2],
+) -> anyhow::Result<[(Figures, String); 2]> {
+    let measured =
+        alternate(options.turns.try_into()?, &mut cases, |case| turn(options, case.0, case.1))?;
+    Ok([&measured[0], &measured[1]].map(|turns| {
+        let figures = Figures::medians(turns.iter().map(|turn| &turn.figures));
+        let Figures { per_second, p50_ms, p99_ms, cpu_us, .. } = figures;
+        let text = format!(
+            "{}: {per_second:.0} writes/s, p50 {p50_ms:.1} ms, p99 {p99_ms:.1} ms, \
+             {cpu_us:.1} µs of CPU a write, {} errors, {} elections",
+            turns[0].system,
+            turns.iter().map(|turn| turn.errors).sum::<u64>(),
+            turns.iter().map(|turn| turn.elections).sum::<u64>(),
+        );
+        (figures, text)
+    }))
 }
 
-fn turn(options: &Options, system: System, groups: u64) -> anyhow::Result<Figures> {
+fn turn(options: &Options, system: System, groups: u64) -> anyhow::Result<Turn> {
     let mut cluster = Cluster::start(options, system)?;
     cluster.create(groups)?;
     let before = cluster.settle(QUIET_TIME)?;
@@ -87,28 +92,24 @@ fn turn(options: &Options, system: System, groups: u64) -> anyhow::Result<Figure
     }
     thread::sleep(WARM_UP);
     cluster.ask_all::<()>(Request::Measure)?;
-    let (began, usage) = (Instant::now(), cluster.usage()?);
-    thread::sleep(Duration::from_secs(options.seconds));
-    let used = growth(&usage, &cluster.usage()?, |usage| usage.cpu_seconds);
-    let cores = used.iter().sum::<f64>() / began.elapsed().as_secs_f64();
+    let cores: f64 = cluster.busy_cores(options.seconds)?.iter().sum();
     let hosts: Vec<Writes> = cluster.ask_all(Request::StopClients)?;
 
     for error in hosts.iter().filter_map(|host| host.last_error.as_ref()) {
         eprintln!("a write has failed: {error}");
     }
-    let latencies = hosts.iter().flat_map(|host| &host.latencies_micros);
-    let millis = latencies.map(|&micros| micros as f64 / 1e3);
-    let writes = millis.clone().count();
-    ensure!(writes > 0, "no write was acknowledged by {}", cluster.description);
+    let mut latencies = Latencies::default();
+    for &micros in hosts.iter().flat_map(|host| &host.latencies_micros) {
+        latencies.record(Duration::from_micros(micros), 1);
+    }
+    ensure!(latencies.count() > 0, "no write was acknowledged by {}", cluster.description);
     let per_second = hosts.iter().map(|it| it.latencies_micros.len() as f64 / it.seconds).sum();
     let syncs: Option<u64> = hosts.iter().map(|host| host.syncs).sum();
-    Ok(Figures {
+    let syncs = syncs.map_or(f64::NAN, |syncs| syncs as f64 / latencies.count() as f64);
+    let figures = Figures::of(&latencies, Duration::from_secs(options.seconds));
+    Ok(Turn {
         system: cluster.description.clone(),
-        per_second,
-        p50_millis: percentile(millis.clone(), 50),
-        p99_millis: percentile(millis, 99),
-        cpu_micros_each: 1e6 * cores / per_second,
-        syncs_each: syncs.map_or(f64::NAN, |syncs| syncs as f64 / writes as f64),
+        figures: Figures { per_second, cpu_us: 1e6 * cores / per_second, syncs, ..figures },
         errors: hosts.iter().map(|host| host.errors).sum(),
         elections: elections_between(&before, &cluster.status()?),
     })
@@ -121,29 +122,4 @@ fn divide_clients(hosts: &[Status], groups: u64) -> impl Iterator<Item = u64> {
         *led += host.leading;
         Some(CLIENTS * *led / groups - assigned)
     })
-}
-
-impl Figures {
-    fn of_turns(turns: &[Self]) -> Self {
-        let middle = |figure: fn(&Self) -> f64| median(turns.iter().map(figure));
-        Self {
-            system: turns.first().map(|turn| turn.system.clone()).unwrap_or_default(),
-            per_second: middle(|turn| turn.per_second),
-            p50_millis: middle(|turn| turn.p50_millis),
-            p99_millis: middle(|turn| turn.p99_millis),
-            cpu_micros_each: middle(|turn| turn.cpu_micros_each),
-            syncs_each: middle(|turn| turn.syncs_each),
-            errors: turns.iter().map(|turn| turn.errors).sum(),
-            elections: turns.iter().map(|turn| turn.elections).sum(),
-        }
-    }
-}
-
-impl fmt::Display for Figures {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { per_second, p50_millis, p99_millis, cpu_micros_each, errors, elections, .. } =
-            self;
-        write!(f, "{per_second:.0} writes/s, p50 {p50_millis:.1} ms, p99 {p99_millis:.1} ms, ")?;
-        write!(f, "{cpu_micros_each:.1} µs of CPU a write, {errors} errors, {elections} elections")
-    }
 }

@@ -6,15 +6,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use bench_kit::load::Latencies;
+use bench_kit::{Figures, Meter};
 use peers_bench::client::Watches;
 use peers_bench::cluster::Cluster;
-use peers_bench::latencies::Latencies;
 use peers_bench::messages::{Put, Watch};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::figures::Figures;
 use crate::plan::{Case, Work};
 
 const EVENT_TIME_MAX: Duration = Duration::from_secs(30);
@@ -40,12 +40,12 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
         let watches = connection.watch((first..case.clients).step_by(streams).map(watch).collect());
         receivers.spawn_local(receive(watches.await?, Rc::clone(&round)));
     }
-    let (writer, mut latencies) = (cluster.leader().connect().await?, Latencies::default());
+    let (writer, mut latencies) = (cluster.connect_to(cluster.leader).await?, Latencies::default());
     let from = Instant::now() + case.work.warm_up();
     let (mut busy, mut meter) = (Duration::ZERO, None);
     while busy < case.measured {
         if meter.is_none() && Instant::now() >= from {
-            meter = Some(cluster.meter()?);
+            meter = Some(Meter::start(&cluster.processes)?);
         }
         round.number.set(round.number.get() + 1);
         round.missing.set(case.clients);
@@ -61,12 +61,12 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
             both = async { tokio::try_join!(received, put) } => both?,
         };
         if meter.is_some() {
-            latencies.record(time)?;
+            latencies.record(time, 1);
             busy += begun.elapsed();
         }
     }
     let used = meter.context("nothing was measured")?.used()?;
-    Ok(Figures::of(&latencies, busy)?.using(used, latencies.count() as f64))
+    Figures::of(&latencies, busy).using(used)
 }
 
 /// Counts the events of a stream, until one is wrong or the stream fails.

@@ -3,12 +3,11 @@
 //! both sync each batch.
 //!
 //! The etcd port of `raft-server` is measured with the same two clients as etcd, without TLS. The native
-//! protocol is measured with `load`, over QUIC with mutual TLS.
+//! protocol is measured as by `load`, over QUIC with mutual TLS.
 
 mod fan_out;
 mod figures;
 mod go;
-mod large_values;
 mod plan;
 mod plot;
 mod quic;
@@ -19,13 +18,16 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use anyhow::{Context, ensure};
+use bench_kit::report::Report;
+use bench_kit::statistics::order;
+use bench_kit::{Figures, Meter};
 use clap::Parser;
 use peers_bench::cluster::Cluster;
-use serde_json::Value;
+use serde_json::json;
 use tokio::task::LocalSet;
 use tokio::time::{Instant, sleep};
 
-use figures::{Figures, Measured, Rows};
+use figures::{Measured, Rows};
 use plan::{Args, Case, Program, Subject, System, Work};
 
 #[global_allocator]
@@ -35,14 +37,14 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 async fn main() -> anyhow::Result<()> {
     let (args, etcd) = (Args::parse(), etcd_version()?);
     if args.go_load.is_none() {
-        println!("without --go-load the system `go` is left out");
+        eprintln!("without --go-load the system `go` is left out");
     }
     let mut measured = BTreeMap::<Subject, Measured>::new();
-    let mut failures = Vec::new();
+    let (subjects, mut failures) = (args.subjects(), Vec::new());
     for turn in 0..args.turns.get() {
-        println!("turn {} of {}", turn + 1, args.turns);
+        eprintln!("turn {} of {}", turn + 1, args.turns);
         for group in args.groups() {
-            for subject in order(args.subjects(), turn) {
+            for subject in order(subjects.len(), turn).into_iter().map(|place| subjects[place]) {
                 let mut cases = group.clone();
                 cases.retain(|case| args.measures(subject, case.work));
                 let Some(first) = cases.first() else { continue };
@@ -56,7 +58,7 @@ async fn main() -> anyhow::Result<()> {
                     Err(error) => {
                         let (title, work) = (subject.title(), first.work.name());
                         failures.push(format!("turn {}, {title}, {work}: {error:#}", turn + 1));
-                        println!("{}", failures[failures.len() - 1]);
+                        eprintln!("{}", failures[failures.len() - 1]);
                     }
                 }
             }
@@ -68,21 +70,11 @@ async fn main() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// None always goes first or follows the same one, whose writes may still occupy the disk.
-fn order(mut subjects: Vec<Subject>, turn: usize) -> Vec<Subject> {
-    let first = turn / 2 % subjects.len().max(1);
-    subjects.rotate_left(first);
-    if turn % 2 == 1 {
-        subjects.reverse();
-    }
-    subjects
-}
-
 /// Returns the figures of each case. All run on one new cluster.
 async fn measure(args: &Args, subject: Subject, cases: &[Case]) -> anyhow::Result<Vec<Figures>> {
-    let cluster = match (args.server(subject.program), subject.system.log_store()) {
-        (Some(server), Some(store)) => return quic::measure(&args.load, &server, store, cases),
-        (Some(server), None) => Cluster::of_raft_server(Command::new(server)).await?,
+    let cluster = match (args.setup(subject.program)?, subject.system.log_store()) {
+        (Some(setup), Some(store)) => return quic::measure(setup, store, cases).await,
+        (Some(setup), None) => Cluster::of_raft_server(setup, |_| ()).await?,
         (None, _) => Cluster::of_etcd().await?,
     };
     let go_load = args.go_load.as_deref().filter(|_| subject.system == System::Go);
@@ -92,13 +84,11 @@ async fn measure(args: &Args, subject: Subject, cases: &[Case]) -> anyhow::Resul
             (Work::Idle, _) => idle(case, &cluster).await,
             (_, Some(program)) => go::run(program, case, &cluster),
             (Work::OwnStreams | Work::SharedStreams, None) => fan_out::run(case, &cluster).await,
-            (Work::LargeValues, None) => large_values::run(case, &cluster).await,
             (_, None) => requests::run(case, &cluster).await,
         };
-        let mut figures =
-            figures.with_context(|| format!("{}, {} clients", case.work.name(), case.clients))?;
-        figures.memory_mib = cluster.peak_memory_mib()? as f64;
-        all.push(figures);
+        all.push(
+            figures.with_context(|| format!("{}, {} clients", case.work.name(), case.clients))?,
+        );
     }
     Ok(all)
 }
@@ -106,41 +96,45 @@ async fn measure(args: &Args, subject: Subject, cases: &[Case]) -> anyhow::Resul
 /// A second counts as a request.
 async fn idle(case: Case, cluster: &Cluster) -> anyhow::Result<Figures> {
     sleep(case.work.warm_up()).await;
-    let (meter, begun) = (cluster.meter()?, Instant::now());
+    let (meter, begun) = (Meter::start(&cluster.processes)?, Instant::now());
     sleep(case.measured).await;
-    let figures = Figures { per_second: 1.0, ..Figures::default() };
-    Ok(figures.using(meter.used()?, begun.elapsed().as_secs_f64()))
+    let (used, requests) = (meter.used()?, begun.elapsed().as_secs_f64());
+    Figures { requests, per_second: 1.0, ..Figures::default() }.using(used)
 }
 
 /// Prints the tables, and writes the JSON and the plot.
 fn show(args: &Args, measured: &BTreeMap<Subject, Measured>, etcd: &str) -> anyhow::Result<()> {
-    if let Some(directory) = args.json.parent() {
-        std::fs::create_dir_all(directory)?;
-    }
-    let (mut json, mut plotted) = (Vec::new(), None);
+    let (mut report, mut plotted) = (Report::default(), None);
     for (&subject, ours) in measured.iter().filter(|(it, _)| it.program != Program::Etcd) {
         let Some(theirs) = measured.get(&subject.of_etcd()) else { continue };
-        let rows = Rows::of(ours, theirs);
-        json.extend(report::as_json(subject, &rows));
+        let (rows, title) = (Rows::of(ours, theirs), format!("{}, beside {etcd}", subject.title()));
+        for row in &rows.0 {
+            report.detail(json!({
+                "system": format!("{:?}", subject.system), "program": format!("{:?}", subject.program),
+                "work": row.case.work.name(), "clients": row.case.clients,
+                "figures": row.ours, "etcd": row.etcd,
+            }));
+        }
         if subject.program == Program::Current {
-            println!("\n{} beside {etcd}, medians of {} turns:", subject.title(), args.turns);
-            report::beside_etcd(&rows);
-            plotted.get_or_insert((subject, rows));
+            report::beside_etcd(
+                &mut report,
+                &format!("{title}, medians of {} turns", args.turns),
+                &rows,
+            );
+            plotted.get_or_insert((title, rows));
         } else if let Some(current) =
             measured.get(&Subject { program: Program::Current, ..subject })
         {
-            println!("\nRatios to {} in each turn: median (least to most)", subject.title());
-            report::beside_baseline(current, ours);
+            report.table(format!(
+                "Ratios to {} in each turn: median (least to most)",
+                subject.title()
+            ));
+            report::beside_baseline(&mut report, current, ours);
         }
     }
-    std::fs::write(&args.json, format!("{:#}\n", Value::Array(json)))?;
-    println!("\nwritten to {}", args.json.display());
-    if let Some((subject, rows)) = plotted {
-        let file = args.json.with_extension("svg");
-        plot::draw(&file, &format!("{}, beside {etcd}", subject.title()), &rows)?;
-        println!("drawn in {}", file.display());
-    }
-    Ok(())
+    report.write("peers", Some(args.json.clone()))?;
+    plotted
+        .map_or(Ok(()), |(title, rows)| plot::draw(&args.json.with_extension("svg"), &title, &rows))
 }
 
 fn etcd_version() -> anyhow::Result<String> {

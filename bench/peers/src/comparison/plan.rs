@@ -5,6 +5,7 @@ use std::num::NonZero;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bench_kit::{Location, Setup};
 use clap::{Parser, ValueEnum};
 use peers_bench::messages::VALUE_BYTES;
 
@@ -12,13 +13,13 @@ use peers_bench::messages::VALUE_BYTES;
 #[derive(Parser, Debug)]
 #[command(args_override_self = true)]
 pub(crate) struct Args {
-    /// The load generator of raft-server
-    #[arg(long)]
-    pub(crate) load: PathBuf,
+    /// A program beside which the default of --server is
+    #[arg(long, hide = true)]
+    load: Option<PathBuf>,
     /// The load generator on etcd's Go client; without it the system `go` is left out
     #[arg(long)]
     pub(crate) go_load: Option<PathBuf>,
-    /// Program of the nodes [default: raft-server beside the load generator]
+    /// Program of the nodes [default: raft-server beside this program]
     #[arg(long)]
     server: Option<PathBuf>,
     /// Another raft-server, such as that of a release, which is measured in the same ways and turns
@@ -164,14 +165,14 @@ impl Args {
     }
 
     /// `None` for etcd.
-    pub(crate) fn server(&self, program: Program) -> Option<PathBuf> {
-        match program {
-            Program::Current => {
-                Some(self.server.clone().unwrap_or_else(|| self.load.with_file_name("raft-server")))
-            }
+    pub(crate) fn setup(&self, program: Program) -> anyhow::Result<Option<Setup>> {
+        let beside_load = self.load.as_ref().map(|load| load.with_file_name("raft-server"));
+        let server = match program {
+            Program::Current => self.server.clone().or(beside_load),
             Program::Baseline => self.baseline.clone(),
-            Program::Etcd => None,
-        }
+            Program::Etcd => return Ok(None),
+        };
+        Location { server, dir: None }.setup().map(Some)
     }
 
     fn cases(&self, work: Work) -> impl Iterator<Item = Case> {
@@ -253,7 +254,13 @@ impl Work {
         match self {
             Self::MediumValues => 16 << 10,
             Self::LargeValues => 1 << 20,
-            _ => VALUE_BYTES,
+            Self::Idle
+            | Self::Writes
+            | Self::Reads
+            | Self::NewKeys
+            | Self::OwnStreams
+            | Self::SharedStreams
+            | Self::Kubernetes => VALUE_BYTES,
         }
     }
 
@@ -267,7 +274,9 @@ impl Work {
         match self {
             Self::MediumValues | Self::LargeValues => Duration::from_secs(2),
             Self::Idle | Self::Kubernetes => Duration::from_secs(1),
-            _ => Duration::from_millis(500),
+            Self::Writes | Self::Reads | Self::NewKeys | Self::OwnStreams | Self::SharedStreams => {
+                Duration::from_millis(500)
+            }
         }
     }
 }

@@ -1,14 +1,15 @@
 //! The ratios to etcd as bars: requests a second on the left, CPU time on the right.
+#![expect(clippy::cast_possible_truncation, reason = "pixels")]
 
 use std::path::Path;
 
+use bench_kit::report::grouped;
 use plotters::coord::Shift;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
 use crate::figures::{Row, Rows};
 use crate::plan::Work;
-use crate::report::grouped;
 
 type Picture<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 

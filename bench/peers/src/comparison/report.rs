@@ -1,122 +1,81 @@
-//! The tables, in Markdown, and the JSON.
+//! The tables.
 
-use serde_json::{Value, json};
+use bench_kit::report::Report;
+use bench_kit::statistics::spread;
+use bench_kit::{Figures, row};
 
-use crate::figures::{Figures, Measured, Row, Rows, median};
-use crate::plan::{Program, Subject, System, Work};
+use crate::figures::{Measured, Row, Rows};
+use crate::plan::Work;
+
+type Cells = bench_kit::report::Row;
 
 /// Prints the medians of both sides.
-pub(crate) fn beside_etcd(Rows(rows): &Rows) {
-    let busy = || rows.iter().filter(|row| row.case.work != Work::Idle);
-    table(
-        "work | clients | per second | etcd | times etcd | p50 ms | etcd | p99 ms | etcd | CPU us | etcd | times less",
-        busy().map(|row| {
-            let (rate, cpu) = (both(row, |it| it.per_second), both(row, |it| it.cpu_us));
-            let (p50, p99) = (both(row, |it| it.p50_ms), both(row, |it| it.p99_ms));
-            let (times, less) = (row.times_the_rate(), row.times_less_cpu());
-            format!("{} | {rate} | {times:.2} | {p50} | {p99} | {cpu} | {less:.2}", label(row))
-        }),
-    );
-    table(
-        "work | clients | switches | etcd | syncs | etcd | written bytes | etcd | memory MiB | etcd",
-        busy().map(|row| {
-            let (switches, syncs) = (both(row, |it| it.switches), both(row, |it| it.syncs));
-            let (bytes, memory) = (both(row, |it| it.written_bytes), both(row, |it| it.memory_mib));
-            format!("{} | {switches} | {syncs} | {bytes} | {memory}", label(row))
-        }),
-    );
-    let is_large = |row: &&Row| matches!(row.case.work, Work::MediumValues | Work::LargeValues);
-    table(
-        "work | clients | times that a value is written | etcd | p99 ms of small writes beside them | etcd",
-        rows.iter().filter(is_large).map(|row| {
-            let times = both(row, |it| it.written_bytes / row.case.work.value_bytes() as f64);
-            let beside = (row.ours.beside_p99_ms > 0.0).then(|| both(row, |it| it.beside_p99_ms));
-            format!("{} | {times} | {}", label(row), beside.as_deref().unwrap_or("|"))
-        }),
-    );
-    table(
-        "work | wake-ups a second | etcd | % of a core | etcd",
-        rows.iter().filter(|row| row.case.work == Work::Idle).map(|row| {
-            format!("idle | {} | {}", both(row, |it| it.switches), both(row, |it| it.cpu_us / 1e4))
-        }),
-    );
+pub(crate) fn beside_etcd(report: &mut Report, title: &str, Rows(rows): &Rows) {
+    let mut table = |name: &str, has: fn(Work) -> bool, cells: fn(&Row) -> Vec<Cells>| {
+        report.table(format!("{title}: {name}"));
+        for row in rows.iter().filter(|row| has(row.case.work)) {
+            let label = row!["work" => row.case.work.name(), "clients" => row.case.clients];
+            report.row([label, cells(row).concat()].concat());
+        }
+    };
+    let is_busy = |work| work != Work::Idle;
+    table("throughput and latency", is_busy, |row| {
+        vec![
+            both(row, "requests/s", |it| it.per_second),
+            row!["ratio" => row.times_the_rate()],
+            both(row, "p50 ms", |it| it.p50_ms),
+            both(row, "p99 ms", |it| it.p99_ms),
+        ]
+    });
+    table("cost of a request", is_busy, |row| {
+        vec![
+            both(row, "CPU us", |it| it.cpu_us),
+            both(row, "context switches", |it| it.switches),
+            both(row, "syncs", |it| it.syncs),
+            both(row, "written bytes", |it| it.written_bytes),
+            both(row, "memory MiB", |it| it.memory_mib),
+        ]
+    });
+    let is_large = |work| matches!(work, Work::MediumValues | Work::LargeValues);
+    table("large values", is_large, |row| {
+        vec![
+            both(row, "write amplification", |it| {
+                it.written_bytes / row.case.work.value_bytes() as f64
+            }),
+            both(row, "p99 ms of small writes", |it| it.beside_p99_ms.unwrap_or(f64::NAN)),
+        ]
+    });
+    let is_idle = |work| work == Work::Idle;
+    table("idle", is_idle, |row| {
+        vec![
+            both(row, "wake-ups/s", |it| it.switches),
+            both(row, "% of a core", |it| it.cpu_us / 1e4),
+        ]
+    });
 }
 
-/// Prints the ratios to the baseline within each turn. Their range shows how much of a difference is noise.
-pub(crate) fn beside_baseline(ours: &Measured, baseline: &Measured) {
-    let rows = ours.iter().filter_map(|(case, turns)| {
-        let others = baseline.get(case)?;
+/// Prints the ratios to the baseline within each turn.
+pub(crate) fn beside_baseline(report: &mut Report, ours: &Measured, baseline: &Measured) {
+    for (case, turns) in ours {
+        let Some(others) = baseline.get(case) else { continue };
         let ratios = |field: fn(&Figures) -> f64| {
             let ratio = |(turn, own)| Some(field(own) / field(others.get(turn)?));
-            let mut all: Vec<f64> = turns.iter().filter_map(ratio).collect();
-            all.retain(|ratio| ratio.is_finite());
-            if all.is_empty() {
-                return String::new();
-            }
-            let middle = median(&mut all);
-            format!("{middle:.2} ({:.2} to {:.2})", all[0], all[all.len() - 1])
+            let all: Vec<f64> =
+                turns.iter().filter_map(ratio).filter(|it| it.is_finite()).collect();
+            (!all.is_empty()).then(|| spread(&all))
         };
-        let (rate, cpu) = (ratios(|it| it.per_second), ratios(|it| it.cpu_us));
-        let (switches, bytes) = (ratios(|it| it.switches), ratios(|it| it.written_bytes));
-        let (work, clients) = (case.work.name(), grouped(case.clients as f64));
-        Some(format!("{work} | {clients} | {rate} | {cpu} | {switches} | {bytes}"))
-    });
-    table("work | clients | per second | CPU | switches | written bytes", rows);
-}
-
-pub(crate) fn as_json(subject: Subject, Rows(rows): &Rows) -> impl Iterator<Item = Value> {
-    let (protocol, client) = match subject.system {
-        System::Go => ("grpc", "go"),
-        System::Grpc => ("grpc", "h2"),
-        System::QuicRocksdb | System::QuicFiles => ("quic", "load"),
-    };
-    rows.iter().map(move |row @ Row { case, ours, etcd }| {
-        let mut object = json!({
-            "protocol": protocol, "client": client, "log_store": subject.system.log_store(),
-            "is_baseline": subject.program == Program::Baseline,
-            "kind": case.work.name(), "clients": case.clients, "connections": case.connections(),
-            "throughput_ratio": row.times_the_rate(),
-            "p50_ratio": ours.p50_ms / etcd.p50_ms, "p99_ratio": ours.p99_ms / etcd.p99_ms,
-        });
-        for (side, figures) in [("raft_server", ours), ("etcd", etcd)] {
-            for (name, figure) in figures.named() {
-                object[format!("{side}_{name}")] = figure.into();
-            }
-        }
-        object
-    })
-}
-
-/// Prints nothing if there is no row.
-fn table(head: &str, rows: impl Iterator<Item = String>) {
-    for (place, row) in rows.enumerate() {
-        if place == 0 {
-            println!("\n| {head} |\n|{}", " --- |".repeat(head.split('|').count()));
-        }
-        println!("| {row} |");
+        report.row(row![
+            "work" => case.work.name(),
+            "clients" => case.clients,
+            "requests/s" => ratios(|it| it.per_second),
+            "CPU time" => ratios(|it| it.cpu_us),
+            "context switches" => ratios(|it| it.switches),
+            "written bytes" => ratios(|it| it.written_bytes),
+        ]);
     }
-}
-
-fn label(row: &Row) -> String {
-    format!("{} | {}", row.case.work.name(), grouped(row.case.clients as f64))
 }
 
 /// The cells of a figure of both sides.
-fn both(row: &Row, field: impl Fn(&Figures) -> f64) -> String {
-    let cell = |figures| match field(figures) {
-        0.0 => "0".to_owned(),
-        figure @ ..1.0 => format!("{figure:.2}"),
-        figure @ ..100.0 => format!("{figure:.1}"),
-        figure => grouped(figure),
-    };
-    format!("{} | {}", cell(&row.ours), cell(&row.etcd))
-}
-
-/// Rounded, with commas between thousands.
-pub(crate) fn grouped(figure: f64) -> String {
-    let mut digits = format!("{figure:.0}");
-    for place in (1..digits.len().saturating_sub(2)).rev().step_by(3) {
-        digits.insert(place, ',');
-    }
-    digits
+fn both(row: &Row, name: &str, field: impl Fn(&Figures) -> f64) -> Cells {
+    row![name => field(&row.ours), format!("etcd {name}") => field(&row.etcd)]
 }

@@ -1,19 +1,18 @@
 //! A lease with many keys ends beside other writes.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::convert::Infallible;
 use std::num::NonZero;
-use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bench_kit::load::{Latencies, Load, Rate, Request, Schedule};
+use bench_kit::report::Report;
+use bench_kit::{Figures, repeat, row};
 use peers_bench::client::{Connection, OPERATIONS_MAX};
 use peers_bench::cluster::Cluster;
-use peers_bench::latencies::Latencies;
 use peers_bench::messages::{Put, Range};
-use peers_bench::pace::Pace;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{sleep, sleep_until, timeout};
 
 const LEASE: i64 = 1;
 const TTL: Duration = Duration::from_secs(10);
@@ -22,6 +21,8 @@ const LEASED: &str = "leased";
 const OTHER: &str = "other";
 /// Transactions at a time that attach the keys.
 const FILLERS: usize = 4;
+/// Other writes in flight at most. Further ones begin late.
+const WRITERS: usize = 512;
 const END_TIME_MAX: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -32,7 +33,7 @@ pub(crate) struct LeaseArgs {
     keys: NonZero<usize>,
     /// Other writes a second
     #[arg(long, default_value = "200")]
-    writes_per_second: NonZero<usize>,
+    writes_per_second: NonZero<u32>,
     /// Bound on the p99 of those writes while the lease ends
     #[arg(long, default_value_t = 100.0)]
     p99_ms_max: f64,
@@ -48,46 +49,58 @@ pub(crate) enum End {
     Revocation,
 }
 
-pub(crate) async fn run(args: LeaseArgs, end: End, cluster: &Cluster) -> anyhow::Result<()> {
+pub(crate) async fn run(
+    args: LeaseArgs,
+    end: End,
+    cluster: &Cluster,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let (keys, rate) = (args.keys.get(), args.writes_per_second);
-    println!("{end:?} of a lease with {keys} keys, beside {rate} writes a second");
-    let (holder, writer) = (cluster.leader().connect().await?, cluster.leader().connect().await?);
+    let (holder, writer) = (cluster.connect_to(cluster.leader).await?, cluster.connect(1).await?);
     holder.grant(LEASE, TTL.as_secs()).await?;
     tokio::select! {
         failed = keep_alive(&holder) => match failed? {},
         filled = fill(&writer, keys) => filled?,
     }
-    // The writes begin half of the time of the lease before it ends.
     let renewed = Instant::now();
     holder.keep_alive(LEASE).await?;
-    let pace = Pace { start: renewed + TTL / 2, per_second: rate.get() as f64 };
     let from = match end {
         End::Expiry => renewed + TTL,
         End::Revocation => renewed + TTL * 4 / 5,
     };
-    let until = Cell::new(None);
+    // The writes begin half of the time of the lease before it ends.
+    sleep_until((renewed + TTL / 2).into()).await;
+    let load = Load::start(Schedule::endless(WRITERS, Rate::PerSecond(rate)))?;
     let ending = async {
-        sleep_until(from).await;
+        sleep_until(from.into()).await;
         let ended = timeout(END_TIME_MAX, end_lease(&holder, end, keys)).await;
-        until.set(Some(Instant::now()));
-        ended.with_context(|| format!("the lease has keys after {END_TIME_MAX:?}"))?
+        load.stop();
+        ended.with_context(|| format!("the lease has keys after {END_TIME_MAX:?}"))??;
+        anyhow::Ok(from.elapsed())
     };
-    let ((), waits) = tokio::try_join!(ending, write(&writer, pace, &until))?;
-    let (mut before, mut during) = (Latencies::default(), Latencies::default());
-    for &(due, wait) in &waits {
-        if due + wait < from { before.record(wait)? } else { during.record(wait)? }
+    let [before, during] = <[RefCell<Latencies>; 2]>::default();
+    let write = async |connection: &Connection, Request { number, due }| {
+        let number = number.try_into()?;
+        connection.put(Put::numbered(key(OTHER, number), number)).await?;
+        if Instant::now() < from { &before } else { &during }.borrow_mut().record(due.elapsed(), 1);
+        Ok(())
+    };
+    let (time, ()) = tokio::try_join!(ending, load.run(&writer, write))?;
+    let (before, during) = (before.take(), during.take());
+    report.table(format!("{end:?} of a lease with {keys} keys, beside {rate} writes a second"));
+    report.row(row![
+        "seconds" => time.as_secs_f64(),
+        "writes before" => before.to_string(),
+        "writes meanwhile" => during.to_string(),
+        "peak MiB of the leader" => cluster.footprint(cluster.leader)?.peak_bytes >> 20,
+    ]);
+    for node in cluster.processes.ids() {
+        let written = usize::try_from(before.count() + during.count())?;
+        check_keys(&cluster.connect_to(node).await?, written).await?;
     }
-    println!("  ended in {:.1?}", until.get().unwrap_or(from) - from);
-    println!("  {} writes before: {before}", before.count());
-    println!("  {} writes meanwhile: {during}", during.count());
-    println!("  memory of the leader: at most {} MiB", cluster.leader().peak_memory_mib()?);
-    for node in cluster.nodes() {
-        check_keys(&node.connect().await?, waits.len()).await?;
-    }
-    println!("  no node has the lease or one of its keys, and each has all other keys");
-    let LeaseArgs { p99_ms_max, wait_ms_max, .. } = args;
-    ensure!(during.quantile_ms(0.99) < p99_ms_max, "the p99 of the writes reaches {p99_ms_max} ms");
-    ensure!(during.quantile_ms(1.0) < wait_ms_max, "a write waits for {wait_ms_max} ms or more");
+    let (LeaseArgs { p99_ms_max, wait_ms_max, .. }, writes) = (args, Figures::of(&during, time));
+    ensure!(writes.p99_ms < p99_ms_max, "the p99 of the writes reaches {p99_ms_max} ms");
+    ensure!(writes.longest_ms < wait_ms_max, "a write waits for {wait_ms_max} ms or more");
     Ok(())
 }
 
@@ -99,24 +112,14 @@ async fn keep_alive(connection: &Connection) -> anyhow::Result<Infallible> {
 }
 
 /// Attaches the keys to the lease.
-async fn fill(connection: &Connection, keys: usize) -> anyhow::Result<()> {
-    let (mut fillers, begun) = (JoinSet::new(), Instant::now());
-    for filler in 0..FILLERS {
-        let connection = connection.clone();
-        fillers.spawn_local(async move {
-            let put = |number| Put { lease: LEASE, ..Put::numbered(key(LEASED, number), number) };
-            for first in (filler * OPERATIONS_MAX..keys).step_by(FILLERS * OPERATIONS_MAX) {
-                let numbers = first..keys.min(first + OPERATIONS_MAX);
-                connection.put_all(numbers.map(put).collect()).await?;
-            }
-            anyhow::Ok(())
-        });
-    }
-    while let Some(ended) = fillers.join_next().await {
-        ended??;
-    }
-    println!("  filled in {:.1?}", begun.elapsed());
-    let count = count(connection, LEASED).await?;
+async fn fill(connections: &[Connection], keys: usize) -> anyhow::Result<()> {
+    let put = |number| Put { lease: LEASE, ..Put::numbered(key(LEASED, number), number) };
+    repeat(connections, FILLERS, keys.div_ceil(OPERATIONS_MAX), async |connection, batch| {
+        let numbers = (batch * OPERATIONS_MAX..keys).take(OPERATIONS_MAX);
+        connection.put_all(numbers.map(put).collect()).await.map(drop)
+    })
+    .await?;
+    let count = count(&connections[0], LEASED).await?;
     ensure!(count == keys, "the store has {count} of the {keys} keys before the lease ends");
     Ok(())
 }
@@ -134,25 +137,6 @@ async fn end_lease(connection: &Connection, end: End, keys: usize) -> anyhow::Re
         }
     }
     Ok(())
-}
-
-/// Writes new keys until a time that is set meanwhile. Returns when each write was due, and how long it took.
-async fn write(
-    connection: &Connection,
-    pace: Pace,
-    until: &Cell<Option<Instant>>,
-) -> anyhow::Result<Vec<(Instant, Duration)>> {
-    let waits = Rc::new(RefCell::new(Vec::new()));
-    let request = |number| {
-        let (connection, waits, due) = (connection.clone(), Rc::clone(&waits), pace.due(number));
-        until.get().is_none_or(|until| due <= until).then_some(async move {
-            connection.put(Put::numbered(key(OTHER, number), number)).await?;
-            waits.borrow_mut().push((due, due.elapsed()));
-            Ok(())
-        })
-    };
-    pace.run(request).await?;
-    Ok(waits.take())
 }
 
 async fn check_keys(connection: &Connection, written: usize) -> anyhow::Result<()> {

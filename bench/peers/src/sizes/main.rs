@@ -5,10 +5,9 @@ mod lease;
 mod ledger;
 mod watchers;
 
-use std::path::PathBuf;
-use std::process::Command;
-
 use anyhow::ensure;
+use bench_kit::Location;
+use bench_kit::report::Report;
 use clap::{Parser, ValueEnum};
 use peers_bench::cluster::Cluster;
 use tokio::task::LocalSet;
@@ -16,9 +15,8 @@ use tokio::task::LocalSet;
 /// Runs the etcd port of raft-server with many watchers, and with a lease of many keys.
 #[derive(Parser, Debug)]
 struct Args {
-    /// Program of the nodes
-    #[arg(long)]
-    server: PathBuf,
+    #[command(flatten)]
+    location: Location,
     /// Steps to run
     #[arg(long, value_delimiter = ',', default_value = "watchers,expiry")]
     steps: Vec<Step>,
@@ -41,25 +39,26 @@ enum Step {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let mut failed = Vec::new();
+    let (mut report, mut failed) = (Report::default(), Vec::new());
     for step in &args.steps {
-        let cluster = Cluster::of_raft_server(Command::new(&args.server)).await?;
-        match LocalSet::new().run_until(run(*step, &args, &cluster)).await {
-            Ok(()) => println!("  passed"),
-            Err(error) => {
-                println!("  FAILED: {error:#}");
-                failed.push(step);
+        let mut setup = args.location.setup()?;
+        setup.directory = setup.directory.map(|directory| directory.join(format!("{step:?}")));
+        let cluster = Cluster::of_raft_server(setup, |_| ()).await?;
+        let run = async {
+            match step {
+                Step::Watchers => watchers::run(args.watchers, &cluster, &mut report).await,
+                Step::Expiry => {
+                    lease::run(args.lease, lease::End::Expiry, &cluster, &mut report).await
+                }
+                Step::Revocation => {
+                    lease::run(args.lease, lease::End::Revocation, &cluster, &mut report).await
+                }
             }
-        }
+        };
+        let ended = LocalSet::new().run_until(run).await;
+        failed.extend(ended.err().map(|error| format!("{step:?}: {error:#}")));
     }
-    ensure!(failed.is_empty(), "these steps have failed: {failed:?}");
+    report.write("etcd-sizes", None)?;
+    ensure!(failed.is_empty(), "these steps have failed:\n{}", failed.join("\n"));
     Ok(())
-}
-
-async fn run(step: Step, args: &Args, cluster: &Cluster) -> anyhow::Result<()> {
-    match step {
-        Step::Watchers => watchers::run(args.watchers, cluster).await,
-        Step::Expiry => lease::run(args.lease, lease::End::Expiry, cluster).await,
-        Step::Revocation => lease::run(args.lease, lease::End::Revocation, cluster).await,
-    }
 }

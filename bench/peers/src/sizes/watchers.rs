@@ -4,22 +4,25 @@ use std::cell::RefCell;
 use std::convert::Infallible;
 use std::num::NonZero;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bench_kit::load::{Latencies, Load, Rate, Request, Schedule};
+use bench_kit::report::Report;
+use bench_kit::row;
 use peers_bench::client::{Connection, OPERATIONS_MAX, Watches};
-use peers_bench::cluster::{Cluster, Node};
-use peers_bench::latencies::Latencies;
+use peers_bench::cluster::Cluster;
 use peers_bench::messages::{Put, Watch};
-use peers_bench::pace::Pace;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use crate::ledger::{KEYS, Ledger, Plan, key};
 
 /// The connections of the watchers, and those of the writers.
 const CONNECTIONS: usize = 16;
 const WRITER_CONNECTIONS: usize = 4;
+/// Writes in flight at most. Further ones begin late.
+const WRITERS: usize = 512;
 /// Events that are missing after so long without any event count as lost.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The rate counts as reached if the last event is at most so late.
@@ -48,7 +51,8 @@ pub(crate) struct WatcherArgs {
 /// What the writers and the watchers share.
 struct Run {
     plan: Plan,
-    pace: Pace,
+    start: Instant,
+    rate: Rate,
     ledger: Ledger,
     revisions_of_writes: Vec<i64>,
     writes: Latencies,
@@ -56,22 +60,22 @@ struct Run {
     last_event: Instant,
 }
 
-pub(crate) async fn run(args: WatcherArgs, cluster: &Cluster) -> anyhow::Result<()> {
-    let WatcherArgs { watchers, streams, events_per_second, seconds, .. } = args;
-    println!(
-        "{watchers} watchers in {} streams and a stalled one; {events_per_second} events a second for \
-         {seconds} s, {} in each write",
-        streams.min(watchers),
-        args.events_per_write,
-    );
-    let (plan, memory_before) = (args.plan()?, cluster.leader().memory_mib()?);
-    let streams = create(plan.keys, streams.get(), cluster).await?;
-    let all = Watch { key: KEYS.0.to_owned(), range_end: KEYS.1.to_owned(), ..Watch::default() };
-    let stalled = cluster.leader().connect().await?.watch(vec![all]).await?;
-    let memory_idle = cluster.leader().memory_mib()?;
+pub(crate) async fn run(
+    args: WatcherArgs,
+    cluster: &Cluster,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let (plan, leader) = (args.plan()?, cluster.leader);
+    let memory_before = cluster.footprint(leader)?.resident_bytes;
+    let streams = create(plan.keys, args.streams.get(), cluster).await?;
+    let all = Watch { key: KEYS.0.into(), range_end: KEYS.1.into(), ..Watch::default() };
+    let stalled = cluster.connect_to(leader).await?.watch(vec![all]).await?;
+    let memory_idle = cluster.footprint(leader)?.resident_bytes;
     let writers = cluster.connect(WRITER_CONNECTIONS).await?;
-    let per_second = events_per_second.get() as f64 / plan.events_per_write as f64;
-    let run = Rc::new(RefCell::new(Run::new(plan, Pace { start: Instant::now(), per_second })));
+    let per_second = u32::try_from(args.events_per_second.get().div_ceil(plan.events_per_write))?;
+    let rate = Rate::PerSecond(per_second.try_into()?);
+    let load = Load::start(Schedule { rate, ..Schedule::counted(WRITERS, plan.writes as u64) })?;
+    let run = Rc::new(RefCell::new(Run::new(plan, load.started(), rate)));
     let mut receivers = JoinSet::new();
     for stream in streams {
         let run = Rc::clone(&run);
@@ -79,25 +83,27 @@ pub(crate) async fn run(args: WatcherArgs, cluster: &Cluster) -> anyhow::Result<
     }
     // The receivers continue to the end, so that they notice an event that is repeated late.
     let steps = async {
-        write(&run, &writers).await?;
+        load.run(&writers, async |connection, request| write(&run, connection, request).await)
+            .await?;
         await_events(&run).await;
-        run.borrow().report()?;
+        run.borrow().ledger.check_complete(&run.borrow().revisions_of_writes)?;
         catch_up(stalled, &run).await
     };
     tokio::select! {
         Some(ended) = receivers.join_next() => match ended?? {},
         ended = steps => ended?,
     }
-    let peaks = cluster.nodes().iter().map(Node::peak_memory_mib);
-    let peaks: Vec<u64> = peaks.collect::<Result<_, _>>()?;
-    println!(
-        "  memory of their node: {memory_before} MiB before, {memory_idle} MiB with the watchers, at most {} MiB; \
-         of the other nodes at most {} MiB",
-        peaks[0],
-        peaks[1..].iter().max().unwrap_or(&0),
-    );
     let run = run.borrow();
-    let lag = run.last_event.saturating_duration_since(run.pace.due(plan.writes));
+    report.table(format!("{} watchers and a stalled one, on the leader", args.watchers));
+    report.row(row![
+        "events/s" => run.events.count() as f64 / (run.last_event - run.start).as_secs_f64(),
+        "writes" => run.writes.to_string(),
+        "events" => run.events.to_string(),
+        "MiB before" => memory_before >> 20,
+        "MiB with the watchers" => memory_idle >> 20,
+        "peak MiB" => cluster.footprint(leader)?.peak_bytes >> 20,
+    ]);
+    let lag = run.last_event.saturating_duration_since(run.due(plan.writes));
     ensure!(lag <= LAG_MAX, "the rate is not reached: the last event is {lag:.1?} late");
     Ok(())
 }
@@ -113,28 +119,21 @@ impl WatcherArgs {
 }
 
 impl Run {
-    fn new(plan: Plan, pace: Pace) -> Self {
+    fn new(plan: Plan, start: Instant, rate: Rate) -> Self {
         Self {
             plan,
-            pace,
+            start,
+            rate,
             ledger: Ledger::new(plan),
             revisions_of_writes: vec![0; plan.writes],
             writes: Latencies::default(),
             events: Latencies::default(),
-            last_event: pace.start,
+            last_event: start,
         }
     }
 
-    /// Prints the figures of the current watchers, and checks that they have all events.
-    fn report(&self) -> anyhow::Result<()> {
-        let (count, time) = (self.events.count(), self.last_event - self.pace.start);
-        println!("  writes: {}", self.writes);
-        println!("  events: {}", self.events);
-        println!(
-            "  {count} events in {time:.1?}: {:.0} a second",
-            count as f64 / time.as_secs_f64()
-        );
-        self.ledger.check_complete(&self.revisions_of_writes)
+    fn due(&self, write: usize) -> Instant {
+        self.start + self.rate.due_at(write as u64).unwrap_or_default()
     }
 }
 
@@ -144,31 +143,29 @@ async fn create(
     streams: usize,
     cluster: &Cluster,
 ) -> anyhow::Result<Vec<Watches>> {
-    let (connections, begun) = (cluster.connect(CONNECTIONS).await?, Instant::now());
+    let connections = cluster.connect(CONNECTIONS).await?;
     let mut created = Vec::new();
     for (first, connection) in (0..streams.min(watchers)).zip(connections.iter().cycle()) {
         let watch = |it| Watch { key: key(it), watch_id: it as u64 + 1, ..Watch::default() };
         created
             .push(connection.watch((first..watchers).step_by(streams).map(watch).collect()).await?);
     }
-    println!("  created in {:.1?}", begun.elapsed());
     Ok(created)
 }
 
-async fn write(run: &Rc<RefCell<Run>>, connections: &[Connection]) -> anyhow::Result<()> {
-    let Run { plan, pace, .. } = *run.borrow();
-    let request = |write: usize| {
-        let (run, connection) = (Rc::clone(run), connections[write % connections.len()].clone());
-        (write < plan.writes).then_some(async move {
-            let events = write * plan.events_per_write..(write + 1) * plan.events_per_write;
-            let puts = events.map(|event| Put::numbered(key(plan.key_of(event)), event));
-            let revision = connection.put_all(puts.collect()).await?;
-            let mut run = run.borrow_mut();
-            run.revisions_of_writes[write] = revision;
-            run.writes.record(pace.due(write).elapsed())
-        })
-    };
-    pace.run(request).await
+async fn write(
+    run: &RefCell<Run>,
+    connection: &Connection,
+    request: Request,
+) -> anyhow::Result<()> {
+    let (plan, write) = (run.borrow().plan, usize::try_from(request.number)?);
+    let events = write * plan.events_per_write..(write + 1) * plan.events_per_write;
+    let puts = events.map(|event| Put::numbered(key(plan.key_of(event)), event));
+    let revision = connection.put_all(puts.collect()).await?;
+    let mut run = run.borrow_mut();
+    run.revisions_of_writes[write] = revision;
+    run.writes.record(request.due.elapsed(), 1);
+    Ok(())
 }
 
 /// Checks the events of a stream, until one is wrong or the stream fails.
@@ -183,7 +180,7 @@ async fn receive(mut stream: Watches, run: &RefCell<Run>) -> anyhow::Result<Infa
                 "watch {id} has event {event} of another"
             );
             run.last_event = Instant::now();
-            run.events.record(run.last_event - run.pace.due(run.plan.write_of(event)))?;
+            run.events.record(run.last_event - run.due(run.plan.write_of(event)), 1);
         }
     }
 }
@@ -200,7 +197,7 @@ async fn await_events(run: &RefCell<Run>) {
 
 /// Reads and checks all events of the stalled watcher.
 async fn catch_up(mut stalled: Watches, run: &RefCell<Run>) -> anyhow::Result<()> {
-    let (mut ledger, mut revision, begun) = (Ledger::new(run.borrow().plan), 0, Instant::now());
+    let (mut ledger, mut revision) = (Ledger::new(run.borrow().plan), 0);
     while ledger.missing() > 0 {
         let Ok(response) = timeout(SILENCE_MAX, stalled.next()).await else { break };
         for kv in response?.events.into_iter().map(|event| event.kv.unwrap_or_default()) {
@@ -212,7 +209,5 @@ async fn catch_up(mut stalled: Watches, run: &RefCell<Run>) -> anyhow::Result<()
             );
         }
     }
-    ledger.check_complete(&run.borrow().revisions_of_writes).context("the stalled watcher")?;
-    println!("  the stalled watcher has read all events in {:.1?}", begun.elapsed());
-    Ok(())
+    ledger.check_complete(&run.borrow().revisions_of_writes).context("the stalled watcher")
 }

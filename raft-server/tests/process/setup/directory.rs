@@ -2,9 +2,10 @@
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 
+use bench_kit::Process;
 use raft_server::loopback_ports::LoopbackPorts;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use rustls_pki_types::pem::PemObject;
@@ -18,9 +19,10 @@ use crate::process::poll::{PATIENCE, until_blocking};
 
 /// Commands run in it. Dropping it kills the nodes.
 pub(super) struct Directory {
+    /// They are dropped before their directory.
+    nodes: Vec<Process>,
     root: TempDir,
     ports: LoopbackPorts,
-    nodes: Vec<Child>,
 }
 
 impl Directory {
@@ -93,7 +95,7 @@ impl Directory {
     pub(super) fn serve(&mut self, node: u64, flags: &str) {
         let mut serve = self.command(&format!("serve {flags} --config node-{node}/node.toml"));
         let log = capture(&self.path(&format!("node-{node}.log")));
-        self.nodes.push(serve.stderr(log).spawn().unwrap());
+        self.nodes.push(Process::start(serve.stderr(log)).unwrap());
     }
 
     pub(super) fn until_logged(&self, node: u64, text: &str) {
@@ -122,14 +124,5 @@ impl Directory {
         let socket = TcpStream::connect(self.etcd()).unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
         exchange(StreamOwned::new(tls, socket), &request_to("127.0.0.1", "GET /metrics", &[], ""))
-    }
-}
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        for node in &mut self.nodes {
-            let _ = node.kill();
-            let _ = node.wait();
-        }
     }
 }

@@ -10,12 +10,15 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bench_kit::report::Report;
+use bench_kit::row;
+use bench_kit::statistics::{alternate, median};
 use bytes::Bytes;
 use clap::Parser;
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::storage::MemStorage;
 use raft::{Config, RawNode, StateRole};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 const NODES: u64 = 3;
 const COMMAND_BYTES: usize = 256;
@@ -147,7 +150,7 @@ fn measure_ours(program: &Path) -> anyhow::Result<Vec<f64>> {
         .with_context(|| format!("cannot run {}", program.display()))?;
     ensure!(status.success(), "the benchmark of raft-core failed: {status}");
     let figures: Value = serde_json::from_slice(&std::fs::read(&json)?)?;
-    let rows = figures["rows"].as_array().context("no rows")?;
+    let rows = figures["tables"][0]["rows"].as_array().context("no rows")?;
     let of_batch = |batch: &usize| {
         let row = rows.iter().find(|row| row["batch"] == *batch).context("no such batch")?;
         row["median"].as_f64().context("no median")
@@ -155,33 +158,17 @@ fn measure_ours(program: &Path) -> anyhow::Result<Vec<f64>> {
     BATCHES.iter().map(of_batch).collect()
 }
 
-fn median(mut values: Vec<f64>) -> f64 {
-    values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or_default()
-}
-
 fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-    for turn in 0..args.turns {
-        println!("turn {} of {}", turn + 1, args.turns);
-        ours.push(measure_ours(&args.core_bench)?);
-        let measured = BATCHES.iter().map(|&batch| Cluster::new()?.run(batch));
-        theirs.push(measured.collect::<anyhow::Result<Vec<f64>>>()?);
-    }
-    println!("committed entries a second, medians");
-    println!("batch   raft-core     raft-rs  times");
-    let mut rows = Vec::new();
+    let turns = alternate(args.turns, &mut [Some(&args.core_bench), None], |ours| match ours {
+        Some(program) => measure_ours(program),
+        None => BATCHES.iter().map(|&batch| Cluster::new()?.run(batch)).collect(),
+    })?;
+    let mut report = Report::default();
+    report.table(format!("Committed entries a second, medians of {} turns", args.turns));
     for (at, batch) in BATCHES.into_iter().enumerate() {
-        let own = median(ours.iter().map(|turn| turn[at]).collect());
-        let other = median(theirs.iter().map(|turn| turn[at]).collect());
-        println!("{batch:5}  {own:10.0}  {other:10.0}  {:5.2}", own / other);
-        rows.push(json!({ "batch": batch, "raft_core": own, "raft_rs": other }));
+        let [ours, theirs] = [0, 1].map(|side| median(turns[side].iter().map(|turn| turn[at])));
+        report.row(row!["batch" => batch, "raft-core" => ours, "raft-rs" => theirs, "ratio" => ours / theirs]);
     }
-    if let Some(directory) = args.json.parent() {
-        std::fs::create_dir_all(directory)?;
-    }
-    std::fs::write(&args.json, format!("{:#}\n", Value::Array(rows)))?;
-    println!("written to {}", args.json.display());
-    Ok(())
+    report.write("core-peers", Some(args.json))
 }
