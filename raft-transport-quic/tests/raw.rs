@@ -99,11 +99,11 @@ pub(crate) async fn raw_dial_from(
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(ca.pem().as_bytes()).unwrap()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder = rustls::ClientConfig::builder_with_provider(provider.clone())
+    let builder = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AcceptsAnyCertificate(provider)));
+        .with_custom_certificate_verifier(Arc::new(AcceptsAnyCertificate));
     let mut config = match issued {
         Some(issued) => {
             let chain = CertificateDer::from_pem_slice(issued.certificate.as_bytes()).unwrap();
@@ -130,7 +130,7 @@ pub(crate) async fn close_reason(connection: Result<Connection, quinn::Connectio
 }
 
 #[derive(Debug)]
-pub(crate) struct AcceptsAnyCertificate(Arc<rustls::crypto::CryptoProvider>);
+struct AcceptsAnyCertificate;
 
 impl rustls::client::danger::ServerCertVerifier for AcceptsAnyCertificate {
     fn verify_server_cert(
@@ -144,27 +144,7 @@ impl rustls::client::danger::ServerCertVerifier for AcceptsAnyCertificate {
         Ok(rustls::client::danger::ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &rustls::DigitallySignedStruct,
-    ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
-        Err(rustls::Error::General("TLS 1.3 only".to_owned()))
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &rustls::DigitallySignedStruct,
-    ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
-        Ok(rustls::client::danger::HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
-        self.0.signature_verification_algorithms.supported_schemes()
-    }
+    raft_transport_quic::signature_methods!();
 }
 
 pub(crate) fn vote(from: NodeId, to: NodeId) -> Message {

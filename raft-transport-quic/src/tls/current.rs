@@ -4,19 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::Side;
+use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::crypto::provider;
 use super::loaded::Loaded;
 
 /// The longest time between two checks of a connection: the clock of the machine may be corrected.
@@ -26,7 +22,6 @@ const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(3600);
 #[derive(Debug)]
 pub(super) struct Current<L = Loaded> {
     loaded: Arc<watch::Sender<Arc<L>>>,
-    algorithms: WebPkiSupportedAlgorithms,
     /// After a renewal every connection is checked, one after the other: a check takes about a tenth of a
     /// millisecond, and a node may have thousands.
     checks: Arc<Semaphore>,
@@ -56,8 +51,7 @@ impl Verifies for Loaded {
 
 impl<L> Clone for Current<L> {
     fn clone(&self) -> Self {
-        let (loaded, checks) = (Arc::clone(&self.loaded), Arc::clone(&self.checks));
-        Self { loaded, algorithms: self.algorithms, checks }
+        Self { loaded: Arc::clone(&self.loaded), checks: Arc::clone(&self.checks) }
     }
 }
 
@@ -65,7 +59,6 @@ impl<L: Verifies> Current<L> {
     pub(super) fn new(loaded: L) -> Self {
         Self {
             loaded: Arc::new(watch::Sender::new(Arc::new(loaded))),
-            algorithms: provider().signature_verification_algorithms,
             checks: Arc::new(Semaphore::new(1)),
         }
     }
@@ -135,81 +128,6 @@ impl ResolvesClientCert for Current {
 
     fn has_certs(&self) -> bool {
         true
-    }
-}
-
-impl ServerCertVerifier for Current {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        _server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        self.loaded().verify_dialled(end_entity, intermediates, now)?;
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
-}
-
-impl ClientCertVerifier for Current {
-    /// None: nodes and clients have one certificate each, and present it to every node.
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &[]
-    }
-
-    fn verify_client_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
-        self.loaded().verify_dialling(end_entity, intermediates, now)?;
-        Ok(ClientCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
     }
 }
 

@@ -16,6 +16,7 @@ mod check;
 mod ciphers;
 mod client_authorities;
 mod config;
+#[macro_use]
 mod crypto;
 mod current;
 mod error;

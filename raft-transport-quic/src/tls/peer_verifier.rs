@@ -1,9 +1,9 @@
 //! Verifies the certificate of the other side of a QUIC connection under the rules for peers.
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls::{DistinguishedName, Error};
 
 use super::current::Current;
 use super::peer_rules::PeerRules;
@@ -17,14 +17,14 @@ pub(super) struct PeerVerifier {
 }
 
 impl PeerVerifier {
-    fn verify<T>(
+    fn verify(
         &self,
         certificate: &CertificateDer<'_>,
         dialled: Option<&str>,
-        verify_chain: impl FnOnce() -> Result<T, Error>,
+        verify_chain: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
         match &self.rules {
-            PeerRules::Uri => verify_chain().map(drop),
+            PeerRules::Uri => verify_chain(),
             PeerRules::Address(rules) => {
                 verify_chain()?;
                 rules.check(certificate, dialled).map_err(refused)
@@ -40,42 +40,15 @@ impl ServerCertVerifier for PeerVerifier {
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.verify(end_entity, Some(&server_name.to_str()), || {
-            self.current.verify_server_cert(
-                end_entity,
-                intermediates,
-                server_name,
-                ocsp_response,
-                now,
-            )
-        })?;
+        let verify_chain = || self.current.loaded().verify_dialled(end_entity, intermediates, now);
+        self.verify(end_entity, Some(&server_name.to_str()), verify_chain)?;
         Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        ServerCertVerifier::verify_tls12_signature(&self.current, message, cert, dss)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        ServerCertVerifier::verify_tls13_signature(&self.current, message, cert, dss)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ServerCertVerifier::supported_verify_schemes(&self.current)
-    }
+    signature_methods!();
 }
 
 impl ClientCertVerifier for PeerVerifier {
@@ -89,30 +62,10 @@ impl ClientCertVerifier for PeerVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let verify_chain = || self.current.verify_client_cert(end_entity, intermediates, now);
+        let verify_chain = || self.current.loaded().verify_dialling(end_entity, intermediates, now);
         self.verify(end_entity, None, verify_chain)?;
         Ok(ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        ClientCertVerifier::verify_tls12_signature(&self.current, message, cert, dss)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        ClientCertVerifier::verify_tls13_signature(&self.current, message, cert, dss)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ClientCertVerifier::supported_verify_schemes(&self.current)
-    }
+    signature_methods!();
 }

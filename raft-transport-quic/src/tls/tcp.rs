@@ -4,15 +4,12 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use quinn::Side;
-use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
-};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, ServerConfig, SignatureScheme};
+use rustls::{DistinguishedName, Error, ServerConfig};
 
 use super::ciphers::Ciphers;
 use super::crypto::provider;
@@ -73,8 +70,7 @@ impl TcpCertificate {
     ) -> Result<ServerConfig, TlsError> {
         let provider =
             CryptoProvider { cipher_suites: ciphers.suites.clone(), ..(*provider()).clone() };
-        let algorithms = provider.signature_verification_algorithms;
-        let server = Arc::new(Server { source: self.0.clone(), clients, algorithms });
+        let server = Arc::new(Server { source: self.0.clone(), clients });
         let versions: Vec<_> = ciphers.suites.iter().map(|suite| suite.version()).collect();
         let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
             .with_protocol_versions(&versions)
@@ -160,7 +156,6 @@ impl From<TlsIdentity> for TcpCertificate {
 struct Server {
     source: Source,
     clients: ClientCertificates,
-    algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl ResolvesServerCert for Server {
@@ -194,34 +189,12 @@ impl ClientCertVerifier for Server {
     ) -> Result<ClientCertVerified, Error> {
         match &self.source {
             Source::Node(identity) => {
-                identity.current().verify_client_cert(end_entity, intermediates, now)
+                identity.current().loaded().verify_dialling(end_entity, intermediates, now)?;
             }
-            Source::Own(own) => {
-                own.loaded().verify_client(end_entity, intermediates, now)?;
-                Ok(ClientCertVerified::assertion())
-            }
+            Source::Own(own) => own.loaded().verify_client(end_entity, intermediates, now)?,
         }
+        Ok(ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, dss, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
+    signature_methods!();
 }
