@@ -4,7 +4,6 @@
 //! `transport-bench [--workers N]`
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
@@ -19,9 +18,9 @@ use raft_core::{
     AppendEntries, AppendEntriesResponse, AppendOutcome, Body, ClusterId, Entry, GroupId,
     Incarnation, LogId, LogIndex, LogSlice, Message, NodeId, Round, Rpc, Term,
 };
-use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
+use raft_transport_quic::tls::issuer::{Issued, Template};
+use raft_transport_quic::tls::{PeerIdentity, TlsIdentity};
 use raft_transport_quic::{QuicConfig, QuicTransport, TcpFallback};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
 
 const CLUSTER: ClusterId = ClusterId(1);
 const ONE: NodeId = NodeId(1);
@@ -172,20 +171,11 @@ impl Node {
 }
 
 fn certificate(node: NodeId) -> Result<TlsIdentity> {
-    static AUTHORITY: OnceLock<CertifiedIssuer<'static, KeyPair>> = OnceLock::new();
-    let mut params = CertificateParams::new([])?;
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
+    static AUTHORITY: OnceLock<Issued> = OnceLock::new();
+    let authority = Template::cluster_authority("the benchmark").self_signed()?;
     let authority = AUTHORITY.get_or_init(|| authority);
-    let mut params = CertificateParams::new([])?;
-    let name = PeerIdentity::Node { cluster: CLUSTER, node }.to_string();
-    params.subject_alt_names.push(SanType::URI(name.try_into()?));
-    let key = KeyPair::generate()?;
-    let certificate = params.signed_by(&key, authority)?;
-    let [ca, file, key_file] = ["ca", "certificate", "key"].map(PathBuf::from);
-    let files = TlsFiles { ca, certificate: file, key: key_file };
-    let (ca, pem, key) = (authority.pem(), certificate.pem(), key.serialize_pem());
-    Ok(TlsIdentity::from_pem(&files, ca.as_bytes(), pem.as_bytes(), key.as_bytes())?)
+    let holder = PeerIdentity::Node { cluster: CLUSTER, node };
+    Ok(Template::holder("node", &holder).signed_by(authority)?.load(authority)?)
 }
 
 fn append(entries: u64) -> Message {

@@ -22,7 +22,7 @@ async fn node_that_is_not_a_configured_peer_is_refused_with_a_reason() {
     let (two, inbox) = start(TWO, ca.node(TWO));
     configure(&two, ONE);
     let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: THREE });
-    let connection = raw_dial(Some(&issued), &ca, Protocol::Peer, two.local_addr()).await;
+    let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await;
     let connection = connection.unwrap();
     send_raw(&connection, &hello()).await.unwrap();
     let end = connection.closed().await;

@@ -3,102 +3,54 @@
 use std::path::PathBuf;
 
 use raft_core::{ClusterId, NodeId};
+use raft_transport_quic::tls::issuer::{self, Template, revocation_list};
 use raft_transport_quic::tls::{PeerIdentity, TlsError, TlsFiles, TlsIdentity};
-use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
-    ExtendedKeyUsagePurpose, IsCa, KeyIdMethod, KeyPair, RevokedCertParams, SanType, SerialNumber,
-    date_time_ymd,
-};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use x509_parser::prelude::{FromDer, X509Certificate};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId(0xc1);
 
-pub(crate) struct Authority {
-    issuer: CertifiedIssuer<'static, KeyPair>,
-}
+pub(crate) struct Authority(issuer::Issued);
 
 /// A certificate with its key and the trusted authority, as PEM.
 pub(crate) struct Issued {
     pub(crate) ca: String,
     pub(crate) certificate: String,
     pub(crate) key: String,
+    pub(crate) serial: u64,
 }
 
 impl Authority {
     pub(crate) fn new(name: &str) -> Self {
-        let mut params = CertificateParams::new([]).unwrap();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.distinguished_name.push(DnType::CommonName, name);
-        let key = KeyPair::generate().unwrap();
-        Self { issuer: CertifiedIssuer::self_signed(params, key).unwrap() }
+        Self(Template::authority(name).self_signed().unwrap())
     }
 
     pub(crate) fn pem(&self) -> String {
-        self.issuer.pem()
+        self.0.pem()
+    }
+
+    pub(crate) fn sign(&self, template: Template) -> Issued {
+        let serial = fastrand::u64(1..);
+        let issued = template.serial(serial).signed_by(&self.0).unwrap();
+        Issued { ca: self.pem(), certificate: issued.pem(), key: issued.key_pem(), serial }
     }
 
     /// A certificate with these URIs as its names, valid from the start of one year to the start of
     /// another.
     pub(crate) fn issue_for_years(&self, uris: &[&str], first: i32, last: i32) -> Issued {
-        self.issue_for_usage(uris, first, last, &[])
-    }
-
-    /// As [`Authority::issue_for_years`], restricted to these usages if there are any.
-    pub(crate) fn issue_for_usage(
-        &self,
-        uris: &[&str],
-        first: i32,
-        last: i32,
-        usages: &[ExtendedKeyUsagePurpose],
-    ) -> Issued {
-        let mut params = CertificateParams::new([]).unwrap();
-        params.distinguished_name.push(DnType::CommonName, "under test");
-        params.not_before = date_time_ymd(first, 1, 1);
-        params.not_after = date_time_ymd(last, 1, 1);
-        let names = uris.iter().map(|&uri| SanType::URI(uri.to_owned().try_into().unwrap()));
-        params.subject_alt_names.extend(names);
-        params.extended_key_usages = usages.to_vec();
-        self.sign(&params)
+        self.sign(uris.iter().fold(Template::new("under test"), Template::uri).years(first, last))
     }
 
     /// A certificate as kubeadm issues it, for host names and IP addresses. A name may also be a URI.
     pub(crate) fn issue_for_hosts(&self, common_name: &str, names: &[&str]) -> Issued {
-        let (uris, hosts): (Vec<_>, Vec<_>) =
-            names.iter().map(ToString::to_string).partition(|name| name.contains("://"));
-        let mut params = CertificateParams::new(hosts).unwrap();
-        params
-            .subject_alt_names
-            .extend(uris.into_iter().map(|uri| SanType::URI(uri.try_into().unwrap())));
-        params.distinguished_name.push(DnType::CommonName, common_name);
-        self.sign(&params)
-    }
-
-    fn sign(&self, params: &CertificateParams) -> Issued {
-        let key = KeyPair::generate().unwrap();
-        let certificate = params.signed_by(&key, &self.issuer).unwrap();
-        Issued { ca: self.pem(), certificate: certificate.pem(), key: key.serialize_pem() }
+        self.sign(Template::new(common_name).names(names))
     }
 
     /// The list of the certificates that are revoked, as PEM. One with more certificates is newer.
     pub(crate) fn revocation_list(&self, revoked: &[&Issued]) -> String {
-        let crl_number = SerialNumber::from(1 + revoked.len() as u64);
-        let revoked = revoked.iter().map(|issued| RevokedCertParams {
-            serial_number: issued.serial_number(),
-            revocation_time: date_time_ymd(2021, 1, 1),
-            reason_code: None,
-            invalidity_date: None,
-        });
-        let params = CertificateRevocationListParams {
-            this_update: date_time_ymd(2021, 1, 1),
-            next_update: date_time_ymd(2022, 1, 1),
-            crl_number,
-            issuing_distribution_point: None,
-            revoked_certs: revoked.collect(),
-            key_identifier_method: KeyIdMethod::Sha256,
-        };
-        params.signed_by(&self.issuer).unwrap().pem().unwrap()
+        let serials: Vec<_> = revoked.iter().map(|issued| issued.serial).collect();
+        let list = revocation_list(1 + serials.len() as u64, &serials);
+        list.signed_by(&self.0).unwrap().pem().unwrap()
     }
 
     pub(crate) fn issue(&self, uris: &[&str]) -> Issued {
@@ -127,12 +79,6 @@ impl Issued {
 
     pub(crate) fn certificate_der(&self) -> CertificateDer<'static> {
         CertificateDer::from_pem_slice(self.certificate.as_bytes()).unwrap()
-    }
-
-    fn serial_number(&self) -> SerialNumber {
-        let der = self.certificate_der();
-        let (_, certificate) = X509Certificate::from_der(&der).unwrap();
-        SerialNumber::from_slice(certificate.raw_serial())
     }
 
     pub(crate) fn load(&self) -> Result<TlsIdentity, TlsError> {

@@ -30,7 +30,7 @@ async fn accept(endpoint: &Endpoint) -> Connection {
 
 async fn dial(ca: &Authority, node: NodeId, to: &QuicTransport) -> Connection {
     let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node });
-    raw_dial(Some(&issued), ca, Protocol::Peer, to.local_addr()).await.unwrap()
+    raw_dial(Some(&issued), Protocol::Peer, to.local_addr()).await.unwrap()
 }
 
 /// The sequence number in the hello of the node under test; an error if it closes the connection.
@@ -222,7 +222,7 @@ async fn member_at_the_address_in_the_peer_set_is_kept_and_not_a_copy_at_the_fur
 
     let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: TWO });
     let connect = async |from, hello: Vec<u8>| {
-        let dialled = raw_dial_from(from, Some(&issued), &ca, Protocol::Peer, one.local_addr());
+        let dialled = raw_dial_from(from, Some(&issued), Protocol::Peer, one.local_addr());
         let connection = dialled.await.unwrap();
         send_raw(&connection, &hello).await.unwrap();
         let accepted = receive_sequence(&connection).await.map(drop);

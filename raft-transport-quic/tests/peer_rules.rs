@@ -8,6 +8,7 @@ use std::sync::Arc;
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
 use raft_core::ports::{PeerAddress, Transport};
 use raft_core::{ClusterId, Incarnation, LogIndex, MemberInfo, Membership, NodeId};
+use raft_transport_quic::tls::issuer::Template;
 use raft_transport_quic::tls::{
     AddressRules, AllowedNames, PeerIdentity, PeerRules, Protocol, TlsIdentity, TlsLoader,
 };
@@ -15,7 +16,6 @@ use raft_transport_quic::{
     ClusterMember, MembersError, MembersQuestion, NameLookup, QuicConfig, QuicTransport,
     SimulatedUdp, UdpNetwork,
 };
-use rcgen::{CertificateParams, DnType, KeyPair};
 use rustls::pki_types::CertificateRevocationListDer;
 use rustls::pki_types::pem::PemObject;
 
@@ -92,11 +92,9 @@ fn usual(ca: &Authority, node: NodeId) -> QuicConfig {
 }
 
 fn unauthenticated(cluster: ClusterId, node: NodeId) -> QuicConfig {
-    let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
-    params.distinguished_name.push(DnType::CommonName, "a node that runs without certificates");
-    let (certificate, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
+    let issued = Template::new("a node that runs without certificates").self_signed().unwrap();
     let holder = PeerIdentity::Node { cluster, node };
-    let tls = TlsIdentity::self_signed(holder, &certificate, &key).unwrap();
+    let tls = TlsIdentity::self_signed(holder, &issued.pem(), &issued.key_pem()).unwrap();
     with(node, tls, PeerRules::Unauthenticated)
 }
 
@@ -236,7 +234,7 @@ async fn identity_in_a_certificate_counts_although_none_is_required() {
     let ca = Authority::new("ours");
     let two = QuicTransport::start(usual(&ca, TWO), Arc::new(Counting::default())).unwrap();
     let client = ca.issue_to(&PeerIdentity::Client { cluster: CLUSTER, name: "web".to_owned() });
-    let connection = raw_dial(Some(&client), &ca, Protocol::Peer, two.local_addr()).await;
+    let connection = raw_dial(Some(&client), Protocol::Peer, two.local_addr()).await;
     let mut stream = connection.as_ref().unwrap().open_uni().await.unwrap();
     stream
         .write_all(&[&[4][..], &CLUSTER.0.to_be_bytes(), &ONE.get().to_be_bytes()].concat())
@@ -280,7 +278,7 @@ async fn source_is_the_address_of_the_handshake_although_the_connection_has_move
     };
     let dial = async {
         let issued = ca.issue_for_hosts("node-1", &["127.0.0.1"]);
-        let connection = raw_dial(Some(&issued), &ca, Protocol::Peer, outer.local_addr().unwrap());
+        let connection = raw_dial(Some(&issued), Protocol::Peer, outer.local_addr().unwrap());
         let connection = connection.await.unwrap();
         connection.open_uni().await.unwrap().write_all(&[0]).await.unwrap();
         close_reason(Ok(connection)).await

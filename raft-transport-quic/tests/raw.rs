@@ -14,7 +14,7 @@ use raft_transport_quic::{QuicConfig, QuicTransport};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::authority::{Authority, CLUSTER, Issued};
+use crate::authority::{CLUSTER, Issued};
 
 pub(crate) const ONE: NodeId = NodeId(1);
 pub(crate) const TWO: NodeId = NodeId(2);
@@ -81,23 +81,19 @@ pub(crate) fn configure(transport: &QuicTransport, peer: NodeId) {
 /// Dials with this certificate or none, and accepts any certificate.
 pub(crate) async fn raw_dial(
     issued: Option<&Issued>,
-    ca: &Authority,
     protocol: Protocol,
     to: SocketAddr,
 ) -> Result<Connection, quinn::ConnectionError> {
-    raw_dial_from(Ipv4Addr::LOCALHOST, issued, ca, protocol, to).await
+    raw_dial_from(Ipv4Addr::LOCALHOST, issued, protocol, to).await
 }
 
 /// As [`raw_dial`], from this address.
 pub(crate) async fn raw_dial_from(
     from: Ipv4Addr,
     issued: Option<&Issued>,
-    ca: &Authority,
     protocol: Protocol,
     to: SocketAddr,
 ) -> Result<Connection, quinn::ConnectionError> {
-    let mut roots = rustls::RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_slice(ca.pem().as_bytes()).unwrap()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])

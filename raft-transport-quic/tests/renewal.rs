@@ -8,12 +8,12 @@ use std::time::{Duration, SystemTime};
 use quinn::{Connection, Endpoint};
 use raft_core::NodeId;
 use raft_core::ports::{PeerAddress, Transport};
+use raft_transport_quic::tls::issuer::{Template, Usage};
 use raft_transport_quic::tls::{
     PeerIdentity, Protocol, SERVER_NAME, TlsError, TlsFiles, TlsLoader, client_config,
     server_config,
 };
 use raft_transport_quic::{PeerStatus, QuicTransport};
-use rcgen::ExtendedKeyUsagePurpose;
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout;
 
@@ -233,11 +233,11 @@ fn certificate_of_an_authority_that_its_holder_never_trusted_is_renewed() {
 
 #[test]
 fn certificate_that_does_not_permit_its_usage_is_reported() {
-    use ExtendedKeyUsagePurpose::{Any, ClientAuth, ServerAuth};
+    use Usage::{Any, ClientAuth, ServerAuth};
     let ca = Authority::new("ours");
     let client = PeerIdentity::Client { cluster: CLUSTER, name: "web".to_owned() }.to_string();
-    let warning = |holder: &str, usages: &[ExtendedKeyUsagePurpose]| {
-        let issued = ca.issue_for_usage(&[holder], 2020, 2500, usages);
+    let warning = |holder: &str, usages: &[Usage]| {
+        let issued = ca.sign(Template::new("under test").uri(holder).usages(usages));
         issued.load().unwrap().usage_warning()
     };
     let node = name(ONE);
@@ -269,8 +269,12 @@ fn files_with_a_byte_order_mark_and_crlf_are_loaded() {
     let saved = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let ca = Authority::new("ours");
     let (own, revoked) = (ca.issue(&[&name(ONE)]), ca.issue(&[&name(TWO)]));
-    let marked =
-        Issued { ca: saved(&own.ca), certificate: saved(&own.certificate), key: saved(&own.key) };
+    let marked = Issued {
+        ca: saved(&own.ca),
+        certificate: saved(&own.certificate),
+        key: saved(&own.key),
+        ..own
+    };
     marked.load().unwrap();
 
     let directory = tempfile::tempdir().unwrap();

@@ -74,7 +74,7 @@ fn chunk_bytes(offset: u64, data: &[u8]) -> Vec<u8> {
 
 async fn dial(ca: &Authority, to: &QuicTransport, hello: &[u8]) -> Connection {
     let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-    let connection = raw_dial(Some(&issued), ca, Protocol::Peer, to.local_addr()).await.unwrap();
+    let connection = raw_dial(Some(&issued), Protocol::Peer, to.local_addr()).await.unwrap();
     send_raw(&connection, hello).await.unwrap();
     connection
 }

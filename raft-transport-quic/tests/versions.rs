@@ -31,7 +31,7 @@ async fn unknown_messages_and_streams_of_a_newer_peer_are_skipped_and_counted() 
     let (two, inbox) = start(TWO, ca.node(TWO));
     configure(&two, ONE);
     let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-    let connection = raw_dial(Some(&issued), &ca, Protocol::Peer, two.local_addr()).await.unwrap();
+    let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await.unwrap();
     let known = frame(&vote(ONE, TWO));
     let bytes = [hello_of(1, 3), known.clone(), frame_of_unknown_kind(), known].concat();
     send_raw(&connection, &bytes).await.unwrap();
@@ -57,7 +57,7 @@ async fn hello_with_further_fields_is_accepted() {
     let (two, inbox) = start(TWO, ca.node(TWO));
     configure(&two, ONE);
     let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-    let connection = raw_dial(Some(&issued), &ca, Protocol::Peer, two.local_addr()).await.unwrap();
+    let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await.unwrap();
     let mut hello = hello_of(1, 3);
     hello.extend([7; 40]);
     hello[4] += 40;
@@ -71,7 +71,7 @@ async fn accepted_connection_without_a_common_version_is_closed_with_both_ranges
     let (two, inbox) = start(TWO, ca.node(TWO));
     configure(&two, ONE);
     let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-    let connection = raw_dial(Some(&issued), &ca, Protocol::Peer, two.local_addr()).await.unwrap();
+    let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await.unwrap();
     let bytes = [hello_of(3, 4), frame(&vote(ONE, TWO))].concat();
     send_raw(&connection, &bytes).await.unwrap();
     let end = tokio::time::timeout(WAIT_MAX, connection.closed()).await.unwrap();
@@ -116,8 +116,7 @@ async fn host_messages_need_the_flag_in_the_hello_and_have_a_limit() {
         configure(&two, ONE);
         assert_eq!(two.send_to_host(ONE, "early".into()), Err(NotSent::Unreachable));
         let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-        let connection =
-            raw_dial(Some(&issued), &ca, Protocol::Peer, two.local_addr()).await.unwrap();
+        let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await.unwrap();
         let mut hello = hello_of(1, 2);
         hello[FLAGS_AT] = flags;
         send_raw(&connection, &[hello, frame(&vote(ONE, TWO))].concat()).await.unwrap();

@@ -11,6 +11,7 @@ use bench_kit::{Footprint, Usage};
 use raft_core::{ClusterId, NodeId};
 use raft_server_client::loopback_ports::LoopbackPorts;
 use raft_server_protocol::certificates::write_cluster;
+use raft_transport_quic::tls::issuer::Template;
 use rustix::process::Signal;
 use serde::de::DeserializeOwned;
 use tempfile::TempDir;
@@ -223,8 +224,8 @@ fn write_certificates(directory: &Path, system: System) -> anyhow::Result<()> {
     if system != System::Dragonboat {
         return Ok(write_cluster(directory, ClusterId(1), NODES.map(NodeId))?);
     }
-    let made = rcgen::generate_simple_self_signed([Ipv4Addr::LOCALHOST.to_string()])?;
+    let made = Template::default().names(&["127.0.0.1"]).self_signed()?;
     fs::create_dir(directory)?;
-    fs::write(directory.join("host.pem"), made.cert.pem())?;
-    Ok(fs::write(directory.join("host.key"), made.signing_key.serialize_pem())?)
+    fs::write(directory.join("host.pem"), made.pem())?;
+    Ok(fs::write(directory.join("host.key"), made.key_pem())?)
 }

@@ -294,26 +294,10 @@ fn fault(error: ConnectionError) -> DialFault {
 pub(super) mod tests {
     use std::net::{Ipv4Addr, UdpSocket};
 
-    use raft_core::{ClusterId, NodeId};
-    use raft_server_protocol::certificates::{Authority, Validity};
-    use raft_transport_quic::tls::{PeerIdentity, TlsFiles, TlsIdentity};
+    use raft_core::NodeId;
+    use raft_server_fixtures::tls::{CLUSTER, Issuer};
 
     use super::*;
-
-    const CLUSTER: ClusterId = ClusterId(0xc1);
-
-    fn issue(authority: &Authority, holder: &PeerIdentity) -> TlsIdentity {
-        let issued = authority.issue(holder, Validity::ten_years()).unwrap();
-        let named = |name: &str| name.into();
-        let files = TlsFiles { ca: named("ca"), certificate: named("cert"), key: named("key") };
-        TlsIdentity::from_pem(
-            &files,
-            authority.certificate_pem().as_bytes(),
-            issued.certificate_pem.as_bytes(),
-            issued.key_pem.as_bytes(),
-        )
-        .unwrap()
-    }
 
     /// A permanent failure ends a call at once; after another one it tries again.
     #[test]
@@ -357,10 +341,8 @@ pub(super) mod tests {
 
     /// The port of a node, and a dialler with the certificate of a client.
     pub(crate) fn node_and_dialler() -> (Endpoint, Dialler) {
-        let authority = Authority::new("the tests").unwrap();
-        let node = issue(&authority, &PeerIdentity::Node { cluster: CLUSTER, node: NodeId(1) });
-        let name = "tester".to_owned();
-        let client = issue(&authority, &PeerIdentity::Client { cluster: CLUSTER, name });
+        let issuer = Issuer::new();
+        let (node, client) = (issuer.node(1), issuer.client());
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let node = tls::server_config(&node, Protocol::Client).unwrap();
         let dialler = Dialler::new(&ClientConfig::new(Vec::new(), client)).unwrap();

@@ -12,11 +12,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use raft_core::{ClusterId, NodeId};
+use raft_transport_quic::tls::issuer::{Issuer, KeyPair, Template};
 use raft_transport_quic::tls::{PeerIdentity, TlsFiles};
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, SanType, date_time_ymd,
-};
 
 /// Writes a certificate and a key for each of these nodes that has no certificate in the directory, valid for
 /// [`Validity::ten_years`]. The first call creates the directory and the authority; a later one adds nodes.
@@ -74,7 +71,7 @@ pub fn node_files(directory: impl AsRef<Path>, node: NodeId) -> TlsFiles {
 #[derive(Debug)]
 pub struct Authority {
     certificate_pem: String,
-    issuer: Issuer<'static, KeyPair>,
+    issuer: Issuer,
 }
 
 /// A certificate with its private key, both PEM.
@@ -136,13 +133,10 @@ impl Authority {
     /// # Errors
     /// When the key or the certificate cannot be made.
     pub fn new(name: &str) -> Result<Self, CertificateError> {
-        let made = make_error(name);
-        let key = KeyPair::generate().map_err(&made)?;
-        let mut params = params(name, Validity::ten_years());
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let certificate = params.self_signed(&key).map_err(&made)?;
-        Ok(Self { certificate_pem: certificate.pem(), issuer: Issuer::new(params, key) })
+        let Validity { from_year, to_year } = Validity::ten_years();
+        let template = Template::cluster_authority(name).years(from_year, to_year);
+        let issued = template.self_signed().map_err(make_error(name))?;
+        Ok(Self { certificate_pem: issued.pem(), issuer: issued.into_issuer() })
     }
 
     /// The authority in these files, which are created if there is no certificate.
@@ -182,15 +176,9 @@ impl Authority {
         validity: Validity,
     ) -> Result<Issued, CertificateError> {
         let uri = holder.to_string();
-        let made = make_error(&uri);
-        let key = KeyPair::generate().map_err(&made)?;
-        let mut params = params(&uri, validity);
-        params.subject_alt_names = vec![SanType::URI(uri.as_str().try_into().map_err(&made)?)];
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages =
-            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let certificate = params.signed_by(&key, &self.issuer).map_err(&made)?;
-        Ok(Issued { certificate_pem: certificate.pem(), key_pem: key.serialize_pem() })
+        let template = Template::holder(&uri, holder).years(validity.from_year, validity.to_year);
+        let issued = template.signed_by(&self.issuer).map_err(make_error(&uri))?;
+        Ok(Issued { certificate_pem: issued.pem(), key_pem: issued.key_pem() })
     }
 }
 
@@ -234,15 +222,6 @@ fn file_error(operation: &'static str, path: &Path) -> impl Fn(io::Error) -> Cer
 
 fn make_error(subject: &str) -> impl Fn(rcgen::Error) -> CertificateError {
     move |source| CertificateError::Make { subject: subject.to_owned(), source }
-}
-
-fn params(name: &str, validity: Validity) -> CertificateParams {
-    let mut params = CertificateParams::default();
-    params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, name);
-    params.not_before = date_time_ymd(validity.from_year, 1, 1);
-    params.not_after = date_time_ymd(validity.to_year, 1, 1);
-    params
 }
 
 #[cfg(test)]

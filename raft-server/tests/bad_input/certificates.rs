@@ -3,10 +3,7 @@
 use raft_core::NodeId;
 use raft_server::certificates::Validity;
 use raft_transport_quic::tls::PeerIdentity;
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair,
-    SanType,
-};
+use raft_transport_quic::tls::issuer::{Template, Usage};
 
 use super::serve;
 use crate::process::cluster::Cluster;
@@ -51,18 +48,13 @@ fn expired_certificate_is_refused_with_its_date() {
 #[test]
 fn certificate_without_a_usage_that_a_node_needs_is_reported() {
     let cluster = Cluster::new(3);
-    let mut params = CertificateParams::default();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-    let holder = PeerIdentity::Node { cluster: cluster.id(), node: NodeId(1) }.to_string();
-    let mut params = CertificateParams::default();
-    params.subject_alt_names = vec![SanType::URI(holder.try_into().unwrap())];
-    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    let key = KeyPair::generate().unwrap();
-    let certificate = params.signed_by(&key, &authority).unwrap();
+    let authority = Template::authority("ca").self_signed().unwrap();
+    let holder = PeerIdentity::Node { cluster: cluster.id(), node: NodeId(1) };
+    let certificate = Template::holder("node", &holder).usages(&[Usage::ServerAuth]);
+    let certificate = certificate.signed_by(&authority).unwrap();
     std::fs::write(cluster.path("ca.pem"), authority.pem()).unwrap();
     std::fs::write(cluster.path("node-1.pem"), certificate.pem()).unwrap();
-    std::fs::write(cluster.path("node-1.key"), key.serialize_pem()).unwrap();
+    std::fs::write(cluster.path("node-1.key"), certificate.key_pem()).unwrap();
     let warning = ["node-1.pem", "restricts its usage and lacks clientAuth"];
     super::check(&cluster, &[]).expect(0, &warning);
     // The start ends soon after the warning: its log cannot be created.

@@ -6,10 +6,7 @@ use std::sync::Arc;
 use raft_server::kv::messages::Code;
 use raft_server::kv::messages::etcd::{AlarmRequest, Empty};
 use raft_server_etcd_client::methods::{ALARM, DEFRAGMENT, STATUS};
-use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
-    IsCa, KeyIdMethod, KeyPair, RevokedCertParams, date_time_ymd,
-};
+use raft_transport_quic::tls::issuer::{Issued, Template, revocation_list};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{
@@ -28,19 +25,17 @@ const OWN: &str = "etcd_tls_certificate = 'server.pem'\netcd_tls_key = 'server.k
 /// One node without a certificate for peers, with `https` at its address and `unixs` at `tls.sock`, and the authority of its clients.
 struct Port {
     nodes: Nodes,
-    authority: CertifiedIssuer<'static, KeyPair>,
+    authority: Issued,
 }
 
 impl Port {
     fn started(settings: &str) -> Self {
         let nodes = Nodes::new(1, "");
-        let mut params = CertificateParams::new(["app.example".to_owned()]).unwrap();
-        params.distinguished_name.push(DnType::CommonName, "etcd-ca");
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+        let authority =
+            Template::authority("etcd-ca").host_name("app.example").self_signed().unwrap();
         let mut port = Self { nodes, authority };
         port.write("etcd-ca.pem", port.authority.pem());
-        port.write("etcd-ca.key", port.authority.key().serialize_pem());
+        port.write("etcd-ca.key", port.authority.key_pem());
         let of_nodes = std::fs::read_to_string(port.nodes.cluster.path("ca.pem")).unwrap();
         port.write("both.pem", of_nodes + &port.authority.pem());
         port.issue("server", "localhost", 1);
@@ -72,30 +67,15 @@ impl Port {
     }
 
     fn issue(&self, name: &str, host: &str, serial: u64) {
-        let mut params = CertificateParams::new([host.to_owned()]).unwrap();
-        params.distinguished_name.push(DnType::CommonName, name);
-        (params.serial_number, params.not_after) = (Some(serial.into()), date_time_ymd(2100, 1, 1));
-        let key = KeyPair::generate().unwrap();
-        self.write(&format!("{name}.pem"), params.signed_by(&key, &self.authority).unwrap().pem());
-        self.write(&format!("{name}.key"), key.serialize_pem());
+        let template = Template::new(name).host_name(host).serial(serial).years(2020, 2100);
+        let issued = template.signed_by(&self.authority).unwrap();
+        self.write(&format!("{name}.pem"), issued.pem());
+        self.write(&format!("{name}.key"), issued.key_pem());
     }
 
     /// Writes the list in DER, as etcd needs it.
     fn revoke(&self, serial: u64) {
-        let revoked = RevokedCertParams {
-            serial_number: serial.into(),
-            revocation_time: date_time_ymd(2020, 1, 1),
-            reason_code: None,
-            invalidity_date: None,
-        };
-        let list = CertificateRevocationListParams {
-            this_update: date_time_ymd(2020, 1, 1),
-            next_update: date_time_ymd(2500, 1, 1),
-            crl_number: 1.into(),
-            issuing_distribution_point: None,
-            revoked_certs: vec![revoked],
-            key_identifier_method: KeyIdMethod::Sha256,
-        };
+        let list = revocation_list(1, &[serial]);
         self.write("etcd.crl", list.signed_by(&self.authority).unwrap().der());
     }
 

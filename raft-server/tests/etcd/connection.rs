@@ -6,10 +6,10 @@ use prost::Message;
 use raft_server_etcd_client::messages::{PutRequest, PutResponse};
 use raft_server_etcd_client::methods::PUT;
 use raft_server_etcd_client::{Code, Connection, Error, Options, Responses};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::ClientConfig;
+use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
@@ -86,8 +86,6 @@ pub(super) async fn rest<A: Message + Default>(mut responses: Responses<A>) -> (
 #[derive(Debug)]
 struct AnyNode;
 
-type Verified<T> = Result<T, rustls::Error>;
-
 impl ServerCertVerifier for AnyNode {
     fn verify_server_cert(
         &self,
@@ -96,31 +94,9 @@ impl ServerCertVerifier for AnyNode {
         _: &ServerName<'_>,
         _: &[u8],
         _: UnixTime,
-    ) -> Verified<ServerCertVerified> {
+    ) -> Result<ServerCertVerified, rustls::Error> {
         Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Verified<HandshakeSignatureValid> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        _: &[u8],
-        _: &CertificateDer<'_>,
-        _: &DigitallySignedStruct,
-    ) -> Verified<HandshakeSignatureValid> {
-        Ok(HandshakeSignatureValid::assertion())
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        rustls::crypto::ring::default_provider()
-            .signature_verification_algorithms
-            .supported_schemes()
-    }
+    raft_transport_quic::signature_methods!();
 }

@@ -1,27 +1,22 @@
 //! Nodes whose certificates name hosts, as those of etcd do.
 
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use raft_transport_quic::tls::issuer::{Issued, Template};
 
 use super::cluster::Cluster;
 use super::dashboard::overview_with;
 use super::poll;
 
 /// Writes a certificate without a URI in place of that of a node.
-fn certify(cluster: &Cluster, ca: &CertifiedIssuer<'_, KeyPair>, node: u64, host: &str) {
-    let mut params = CertificateParams::new([host.to_owned()]).unwrap();
-    params.distinguished_name.push(DnType::CommonName, "peer");
-    let key = KeyPair::generate().unwrap();
-    let certificate = params.signed_by(&key, ca).unwrap();
+fn certify(cluster: &Cluster, ca: &Issued, node: u64, host: &str) {
+    let certificate = Template::new("peer").names(&[host]).signed_by(ca).unwrap();
     std::fs::write(cluster.path(&format!("node-{node}.pem")), certificate.pem()).unwrap();
-    std::fs::write(cluster.path(&format!("node-{node}.key")), key.serialize_pem()).unwrap();
+    std::fs::write(cluster.path(&format!("node-{node}.key")), certificate.key_pem()).unwrap();
 }
 
 #[test]
 fn both_nodes_log_a_wrong_host_and_the_cluster_forms_once_that_certificate_is_replaced() {
     let mut cluster = Cluster::new(2);
-    let mut params = CertificateParams::new([]).unwrap();
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let ca = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    let ca = Template::authority("ca").self_signed().unwrap();
     std::fs::write(cluster.path("ca.pem"), ca.pem()).unwrap();
     for (node, host) in [(1, "127.0.0.1"), (2, "127.0.0.2")] {
         certify(&cluster, &ca, node, host);

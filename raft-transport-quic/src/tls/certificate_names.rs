@@ -87,15 +87,13 @@ fn normal(host: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rcgen::{CertificateParams, KeyPair};
-
     use super::*;
+    use crate::tls::issuer::Template;
 
     #[test]
     fn wildcard_stands_for_one_label_and_in_the_name_of_an_address_for_several() {
-        let hosts = ["*.etcd", "Node.Example", "10.0.0.1", "::1"].map(str::to_owned);
-        let key = KeyPair::generate().unwrap();
-        let certificate = CertificateParams::new(hosts).unwrap().self_signed(&key).unwrap();
+        let template = Template::default().names(&["*.etcd", "Node.Example", "10.0.0.1", "::1"]);
+        let certificate = template.self_signed().unwrap();
         let names = CertificateNames::of(certificate.der()).unwrap();
         for (host, covers, covers_reverse) in [
             ("a.etcd", true, true),

@@ -134,39 +134,20 @@ impl ResolvesClientCert for Current {
 #[cfg(test)]
 mod tests {
     use raft_core::{ClusterId, NodeId};
-    use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, SanType};
     use tokio::time::{Instant, timeout};
 
     use super::*;
-    use crate::tls::files::{Contents, Sources, TlsFiles};
     use crate::tls::identity::PeerIdentity;
-
-    fn certificate() -> Loaded {
-        let mut params = CertificateParams::new([]).unwrap();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-        let holder = PeerIdentity::Node { cluster: ClusterId(1), node: NodeId(1) }.to_string();
-        let mut params = CertificateParams::new([]).unwrap();
-        params.subject_alt_names = vec![SanType::URI(holder.try_into().unwrap())];
-        params.not_after = rcgen::date_time_ymd(2500, 1, 1);
-        let key = KeyPair::generate().unwrap();
-        let certificate = params.signed_by(&key, &issuer).unwrap();
-        let contents = Contents {
-            ca: issuer.pem().into_bytes(),
-            certificate: certificate.pem().into_bytes(),
-            key: key.serialize_pem().into_bytes(),
-            revocation_lists: None,
-            client_ca: None,
-        };
-        let [ca, certificate, key] = ["ca", "certificate", "key"].map(Into::into);
-        let files = TlsFiles { ca, certificate, key };
-        Loaded::new(&Sources::of(files), &contents).unwrap()
-    }
+    use crate::tls::issuer::Template;
 
     #[tokio::test(start_paused = true)]
     async fn connection_is_refused_in_the_second_after_its_certificate_has_expired() {
         const LEFT: Duration = Duration::from_secs(10_000);
-        let current = Current::new(certificate());
+        let ca = Template::authority("ca").self_signed().unwrap();
+        let holder = PeerIdentity::Node { cluster: ClusterId(1), node: NodeId(1) };
+        let issued = Template::holder("node", &holder).years(2020, 2500).signed_by(&ca).unwrap();
+        let identity = issued.load(&ca).unwrap();
+        let current = identity.current();
         let loaded = current.loaded();
         let end = loaded.not_after.duration_since(std::time::UNIX_EPOCH).unwrap();
         for side in [Side::Client, Side::Server] {

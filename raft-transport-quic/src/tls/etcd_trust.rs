@@ -170,55 +170,37 @@ fn check(der: &[u8], below: Option<usize>, side: Side, now: UnixTime) -> Result<
 #[cfg(test)]
 mod tests {
     use raft_core::{ClusterId, NodeId};
-    use rcgen::{
-        BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer,
-        DnType, ExtendedKeyUsagePurpose, IsCa, KeyIdMethod, KeyPair, KeyUsagePurpose,
-        RevokedCertParams, date_time_ymd,
-    };
 
     use super::*;
     use crate::tls::current::Verifies;
     use crate::tls::files::{Sources, TlsFiles};
     use crate::tls::identity::PeerIdentity;
+    use crate::tls::issuer::{self, Issued, Template, Usage, revocation_list};
     use crate::tls::loaded::Loaded;
     use crate::tls::tcp_files::{TcpFiles, TcpLoaded};
 
-    type Issued = CertifiedIssuer<'static, KeyPair>;
-
     const REVOKED: u64 = 77;
 
-    /// An authority, unless `change` makes it something else.
-    fn issue(name: &str, by: Option<&Issued>, change: fn(&mut CertificateParams)) -> Issued {
-        let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        change(&mut params);
-        match by {
-            Some(issuer) => CertifiedIssuer::signed_by(params, key, issuer).unwrap(),
-            None => CertifiedIssuer::self_signed(params, key).unwrap(),
-        }
+    fn root(name: &str) -> Issued {
+        Template::authority(name).self_signed().unwrap()
+    }
+
+    fn expired_root() -> Issued {
+        Template::authority("old").years(2010, 2020).self_signed().unwrap()
+    }
+
+    fn authority(name: &str, by: &Issued) -> Issued {
+        Template::authority(name).signed_by(by).unwrap()
     }
 
     fn leaf(by: &Issued) -> Issued {
-        issue("root", Some(by), |it| it.is_ca = IsCa::NoCa)
+        Template::new("root").signed_by(by).unwrap()
     }
 
     /// What the port for clients, an accepting peer and a dialling peer make of a chain. The first of `listed`
     /// has revoked [`REVOKED`].
     fn verdicts(listed: &[&Issued], chain: &[&Issued]) -> [Result<(), String>; 3] {
-        let list = CertificateRevocationListParams {
-            this_update: date_time_ymd(2020, 1, 1),
-            next_update: date_time_ymd(2500, 1, 1),
-            crl_number: 1.into(),
-            issuing_distribution_point: None,
-            revoked_certs: vec![RevokedCertParams {
-                serial_number: REVOKED.into(),
-                revocation_time: date_time_ymd(2020, 1, 1),
-                reason_code: None,
-                invalidity_date: None,
-            }],
-            key_identifier_method: KeyIdMethod::Sha256,
-        };
+        let list = revocation_list(1, &[REVOKED]);
         let own = leaf(listed[0]);
         let directory = tempfile::tempdir().unwrap();
         let write = |name: &str, content: &[u8]| {
@@ -228,7 +210,7 @@ mod tests {
         let files = TlsFiles {
             ca: write("ca", listed.iter().map(|it| it.pem()).collect::<String>().as_bytes()),
             certificate: write("certificate", own.pem().as_bytes()),
-            key: write("key", own.key().serialize_pem().as_bytes()),
+            key: write("key", own.key_pem().as_bytes()),
         };
         let revocation_lists = Some(write("list", list.signed_by(listed[0]).unwrap().der()));
         let mut tcp = TcpFiles::new(files.certificate.clone(), files.key.clone());
@@ -260,54 +242,51 @@ mod tests {
 
     #[test]
     fn listed_certificate_that_is_no_authority_issues_no_other() {
-        let ca = issue("ca", None, |_| {});
-        let client = issue("client", None, |it| it.is_ca = IsCa::ExplicitNoCa);
+        let ca = root("ca");
+        let client = Template::new("client").end_entity().self_signed().unwrap();
         assert_accepted(&[&ca, &client], &[&client]);
         assert_refused(&[&ca, &client], &[&leaf(&client)], "which may not issue others");
-        let signs = |it: &mut CertificateParams| it.key_usages = vec![KeyUsagePurpose::CrlSign];
-        let between = issue("between", Some(&ca), signs);
+        let between = Template::authority("between").key_usages(&[issuer::KeyUsage::CrlSign]);
+        let between = between.signed_by(&ca).unwrap();
         assert_refused(&[&ca], &[&leaf(&between), &between], "which may not issue others");
     }
 
     #[test]
     fn dates_usage_and_path_length_of_an_authority_count() {
-        let ca = issue("ca", None, |it| it.is_ca = IsCa::Ca(BasicConstraints::Constrained(1)));
-        let first = issue("first", Some(&ca), |_| {});
-        let second = issue("second", Some(&first), |_| {});
+        let ca = Template::new("ca").intermediates_max(1).self_signed().unwrap();
+        let first = authority("first", &ca);
+        let second = authority("second", &first);
         assert_accepted(&[&ca], &[&leaf(&first), &first]);
         assert_refused(&[&ca], &[&leaf(&second), &second, &first], "permits only 1");
-        let old = issue("old", None, |it| it.not_after = date_time_ymd(2020, 1, 1));
+        let old = expired_root();
         assert_refused(&[&ca, &old], &[&leaf(&old)], "which expired on");
-        let of_servers = issue("of servers", None, |it| {
-            it.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-        });
+        let of_servers = Template::authority("of servers").usages(&[Usage::ServerAuth]);
+        let of_servers = of_servers.self_signed().unwrap();
         let found = verdicts(&[&ca, &of_servers], &[&leaf(&of_servers)]);
         assert_eq!(found.map(|it| it.is_ok()), [false, false, true]);
     }
 
     #[test]
     fn one_self_signed_certificate_serves_peers_and_clients_while_it_is_valid() {
-        let ca = issue("ca", None, |_| {});
+        let ca = root("ca");
         assert_accepted(&[&ca], &[&ca]);
-        let old = issue("old", None, |it| it.not_after = date_time_ymd(2020, 1, 1));
+        let old = expired_root();
         assert_refused(&[&ca, &old], &[&old], "expired on");
     }
 
     #[test]
     fn list_in_der_revokes_a_serial_number_of_every_issuer() {
-        let ca = issue("ca", None, |_| {});
-        let between = issue("between", Some(&ca), |_| {});
-        let revoke = |it: &mut CertificateParams| {
-            (it.is_ca, it.serial_number) = (IsCa::NoCa, Some(REVOKED.into()));
-        };
-        let (below, itself) = (issue("a", Some(&between), revoke), issue("b", None, revoke));
+        let ca = root("ca");
+        let between = authority("between", &ca);
+        let below = Template::new("a").serial(REVOKED).signed_by(&between).unwrap();
+        let itself = Template::new("b").serial(REVOKED).self_signed().unwrap();
         assert_refused(&[&ca], &[&below, &between], "is revoked");
         assert_refused(&[&ca, &itself], &[&itself], "is revoked");
     }
 
     #[test]
     fn authority_in_the_place_of_a_holder_is_refused_with_the_remedy() {
-        let ca = issue("ca", None, |_| {});
-        assert_refused(&[&ca], &[&issue("a", Some(&ca), |_| {})], "issue it without CA:TRUE");
+        let ca = root("ca");
+        assert_refused(&[&ca], &[&authority("a", &ca)], "issue it without CA:TRUE");
     }
 }

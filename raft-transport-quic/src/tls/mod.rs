@@ -25,6 +25,9 @@ mod files;
 mod holder;
 mod identity;
 mod in_memory;
+#[cfg(feature = "issuer")]
+#[doc(hidden)]
+pub mod issuer;
 mod loaded;
 mod loader;
 mod negotiated;

@@ -2,69 +2,41 @@
 
 use quinn::Side;
 use raft_core::{ClusterId, NodeId};
-use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer,
-    CrlDistributionPoint, CrlIssuingDistributionPoint, DnType, IsCa, Issuer, KeyIdMethod, KeyPair,
-    KeyUsagePurpose, RevokedCertParams, SanType, date_time_ymd,
-};
+use rcgen::{CrlDistributionPoint, CrlIssuingDistributionPoint, KeyIdMethod};
 use rustls::pki_types::UnixTime;
 
 use super::current::Verifies;
 use super::files::{Sources, TlsFiles};
 use super::identity::PeerIdentity;
+use super::issuer::{Issued, Issuer, KeyPair, KeyUsage, Template, revocation_list};
 use super::loaded::Loaded;
 use super::tcp_files::{TcpFiles, TcpLoaded};
 
-type Issued = CertifiedIssuer<'static, KeyPair>;
-
 const NODE: PeerIdentity = PeerIdentity::Node { cluster: ClusterId(1), node: NodeId(1) };
 
-fn params(name: &str, serial: u64) -> CertificateParams {
-    let mut params = CertificateParams::default();
-    params.distinguished_name.push(DnType::CommonName, name);
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    params.serial_number = Some(serial.into());
-    params
-}
-
 fn root(name: &str) -> Issued {
-    CertifiedIssuer::self_signed(params(name, 1), KeyPair::generate().unwrap()).unwrap()
+    Template::authority(name).serial(1).self_signed().unwrap()
 }
 
 fn authority(name: &str, serial: u64, by: &Issued) -> Issued {
-    CertifiedIssuer::signed_by(params(name, serial), KeyPair::generate().unwrap(), by).unwrap()
+    Template::authority(name).serial(serial).signed_by(by).unwrap()
 }
 
 fn key_of(issued: &Issued) -> KeyPair {
-    KeyPair::from_pem(&issued.key().serialize_pem()).unwrap()
+    KeyPair::from_pem(&issued.key_pem()).unwrap()
+}
+
+/// Another certificate for the key of an authority, with the serial number 6.
+fn reissued(name: &str, authority: &Issued) -> Template {
+    Template::authority(name).serial(6).key(key_of(authority))
 }
 
 fn holder(identity: &PeerIdentity, serial: u64, by: &Issued) -> Issued {
-    let mut params = params("holder", serial);
-    params.is_ca = IsCa::NoCa;
-    params.subject_alt_names = vec![SanType::URI(identity.to_string().try_into().unwrap())];
-    CertifiedIssuer::signed_by(params, KeyPair::generate().unwrap(), by).unwrap()
+    Template::holder("holder", identity).serial(serial).signed_by(by).unwrap()
 }
 
-fn list_params(number: u64, serials: &[u64]) -> CertificateRevocationListParams {
-    let entry = |&serial: &u64| RevokedCertParams {
-        serial_number: serial.into(),
-        revocation_time: date_time_ymd(2020, 1, 1),
-        reason_code: None,
-        invalidity_date: None,
-    };
-    CertificateRevocationListParams {
-        this_update: date_time_ymd(2020, 1, 1),
-        next_update: date_time_ymd(2021, 1, 1),
-        crl_number: number.into(),
-        issuing_distribution_point: None,
-        revoked_certs: serials.iter().map(entry).collect(),
-        key_identifier_method: KeyIdMethod::Sha256,
-    }
-}
-
-fn list(by: &Issuer<'_, KeyPair>, number: u64, serials: &[u64]) -> String {
-    list_params(number, serials).signed_by(by).unwrap().pem().unwrap()
+fn list(by: &Issuer, number: u64, serials: &[u64]) -> String {
+    revocation_list(number, serials).signed_by(by).unwrap().pem().unwrap()
 }
 
 /// A node with each kind of rules, one with a separate CA file for clients, and a port with files of its own. Their own
@@ -88,7 +60,7 @@ impl Places {
         let files = TlsFiles {
             ca: write("ca", &(ours.pem() + &trusted)),
             certificate: write("certificate", &own.pem()),
-            key: write("key", &own.key().serialize_pem()),
+            key: write("key", &own.key_pem()),
         };
         let mut tcp = TcpFiles::new(files.certificate.clone(), files.key.clone());
         (tcp.ca, tcp.revocation_lists) = (Some(files.ca.clone()), Some(write("lists", lists)));
@@ -210,7 +182,7 @@ fn list_of_an_authority_outside_of_the_ca_file_is_reported_and_locks_nobody_else
 
     // Not every list identifies its key.
     let lists = [(&team, 1, &[7][..]), (&root("team"), 2, &[])].map(|(by, number, serials)| {
-        let mut params = list_params(number, serials);
+        let mut params = revocation_list(number, serials);
         params.key_identifier_method = KeyIdMethod::PreSpecified(vec![0]);
         params.signed_by(by).unwrap().pem().unwrap()
     });
@@ -219,10 +191,10 @@ fn list_of_an_authority_outside_of_the_ca_file_is_reported_and_locks_nobody_else
 
 #[test]
 fn list_of_an_intermediate_authority_that_may_not_sign_lists_locks_nobody_else_out() {
-    let (ca, mut limited) = (root("ca"), params("team", 5));
-    limited.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-    let team = CertifiedIssuer::signed_by(limited, KeyPair::generate().unwrap(), &ca).unwrap();
-    let signer = Issuer::new(params("team", 5), key_of(&team));
+    let ca = root("ca");
+    let limited = Template::authority("team").serial(5).key_usages(&[KeyUsage::KeyCertSign]);
+    let team = limited.signed_by(&ca).unwrap();
+    let signer = Template::new("team").issuer(key_of(&team));
     let places = Places::load(&[&ca], &list(&signer, 1, &[7]));
     assert_eq!([7, 8].map(|serial| places.refuse(serial, &team, &[&team])), [true, false]);
 }
@@ -232,7 +204,7 @@ fn list_of_an_intermediate_authority_that_may_not_sign_lists_locks_nobody_else_o
 fn list_that_misnames_its_authority_counts_and_is_reported() {
     let ca = root("ca");
     let team = authority("team", 5, &ca);
-    let misnamed = |by, serial| list(&Issuer::new(params("part", 1), key_of(by)), 1, &[serial]);
+    let misnamed = |by, serial| list(&Template::new("part").issuer(key_of(by)), 1, &[serial]);
     let places = Places::load(&[&ca], &(misnamed(&ca, 7) + &misnamed(&team, 8)));
     places
         .assert_warn(&["is signed by a trusted authority with another name", "cannot be verified"]);
@@ -244,7 +216,7 @@ fn list_that_misnames_its_authority_counts_and_is_reported() {
 fn every_list_of_an_authority_counts_unless_a_later_one_replaces_it() {
     let ca = root("ca");
     let partition = |number, serial: u64| {
-        let mut params = list_params(number, &[serial]);
+        let mut params = revocation_list(number, &[serial]);
         let uris = vec![format!("http://lists.test/{serial}")];
         let distribution_point = CrlDistributionPoint { uris };
         params.issuing_distribution_point =
@@ -295,8 +267,8 @@ fn revoked_intermediate_authority_is_refused_whatever_is_trusted_and_presented()
 fn other_certificate_for_the_key_of_a_revoked_authority_admits_nobody() {
     let (ca, partner) = (root("ca"), root("partner"));
     let team = authority("team", 5, &ca);
-    let again = |name, by| CertifiedIssuer::signed_by(params(name, 6), key_of(&team), by).unwrap();
-    let itself = CertifiedIssuer::self_signed(params("team", 6), key_of(&team)).unwrap();
+    let again = |name, by: &Issued| reissued(name, &team).signed_by(by).unwrap();
+    let itself = reissued("team", &team).self_signed().unwrap();
     for form in [again("team", &ca), again("team", &partner), again("renamed", &ca), itself] {
         let lists = list(&ca, 1, &[5]);
         assert!(Places::load(&[&ca, &partner, &team], &lists).refuse(7, &form, &[&form]));
@@ -309,7 +281,7 @@ fn other_certificate_for_the_key_of_a_revoked_authority_admits_nobody() {
 fn warning_names_the_revoked_certificate_of_a_reissued_authority() {
     let ca = root("ca");
     let team = authority("team", 5, &ca);
-    let again = CertifiedIssuer::signed_by(params("team", 6), key_of(&team), &ca).unwrap();
+    let again = reissued("team", &team).signed_by(&ca).unwrap();
     Places::load(&[&ca, &team, &again], &list(&ca, 1, &[5]))
         .assert_warn(&["with the serial number 5", "reissued, remove just the certificate 5"]);
 }

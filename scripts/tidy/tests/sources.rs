@@ -144,6 +144,18 @@ fn tests_do_not_sleep() {
     report("tests that sleep", &violations);
 }
 
+/// A second place would soon issue other names, usages or serial numbers than the first.
+#[test]
+fn only_the_issuer_builds_certificates() {
+    const ISSUER: &str = "raft-transport-quic/src/tls/issuer.rs";
+    let builds = |file: &SourceFile| {
+        let names = ["CertificateParams", "generate_simple_self_signed"];
+        !file.path.starts_with("scripts/tidy/") && names.iter().any(|it| file.text.contains(it))
+    };
+    let found: Vec<_> = files(&[".rs"]).into_iter().filter(builds).map(|file| file.path).collect();
+    assert_eq!(found, [ISSUER], "build certificates with the `Template` of the issuer");
+}
+
 #[test]
 fn unit_tests_are_not_counted() {
     let text = "//! Doc.\n\nfn a() {}\n\n#[cfg(test)]\nmod tests {\n    fn b() {}\n}\n";

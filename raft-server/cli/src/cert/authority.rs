@@ -17,11 +17,9 @@ use raft_server_daemon::certificates::revocations::Revocations;
 use raft_server_daemon::certificates::{lifetime, pem};
 use raft_server_daemon::process::exit::{Exit, Failure};
 use raft_server_daemon::terminal::stderr::lines;
+use raft_transport_quic::tls::issuer::{Issuer, KeyPair, Template, Usage};
 use raft_transport_quic::tls::{PeerIdentity, read_pem};
-use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, PublicKeyData, SanType,
-};
+use rcgen::PublicKeyData;
 use ring::rand::{SecureRandom, SystemRandom};
 use rustls_pki_types::PrivateKeyDer;
 use rustls_pki_types::pem::PemObject;
@@ -32,7 +30,7 @@ use crate::new_files::{NewFiles, PRIVATE, PUBLIC};
 pub(crate) struct Authority {
     directory: PathBuf,
     certificate: Certificate,
-    issuer: Issuer<'static, KeyPair>,
+    issuer: Issuer,
 }
 
 /// What a certificate is to state.
@@ -40,6 +38,24 @@ pub(crate) struct Request {
     pub(crate) holder: PeerIdentity,
     pub(crate) hosts: Vec<Host>,
     pub(crate) lifetime: Lifetime,
+}
+
+impl Request {
+    fn template(&self) -> Template {
+        let holder = &self.holder;
+        let template = match holder {
+            PeerIdentity::Node { node, .. } => Template::holder(&format!("node {node}"), holder),
+            // A client accepts no connections.
+            PeerIdentity::Client { name, .. } => {
+                Template::holder(name, holder).usages(&[Usage::ClientAuth])
+            }
+        };
+        let with_host = |template: Template, host: &Host| match host {
+            Host::Address(address) => template.names(&[&address.to_string()]),
+            Host::Name(name) => template.host_name(name),
+        };
+        self.hosts.iter().fold(template, with_host).valid(self.lifetime.validity())
+    }
 }
 
 impl Authority {
@@ -50,20 +66,18 @@ impl Authority {
         lifetime: Lifetime,
         files: &mut NewFiles,
     ) -> Result<Self, Failure> {
-        let key = KeyPair::generate().map_err(not_made)?;
         // Revocation lists name their authority, so that no two may have the same name.
         let name = format!("{name} {:08x}", u32::from_be_bytes(random()?));
-        let mut params = params(&name, lifetime)?;
-        params
-            .distinguished_name
-            .push(DnType::OrganizationalUnitName, format!("{CLUSTER_UNIT}{cluster}"));
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let der = params.self_signed(&key).map_err(not_made)?.der().to_vec();
-        let certificate = Certificate::parse(directory, der)?;
-        files.add(directory.join(KEY_FILE), key.serialize_pem(), PRIVATE);
+        let issued = Template::cluster_authority(&name)
+            .unit(&format!("{CLUSTER_UNIT}{cluster}"))
+            .valid(lifetime.validity())
+            .serial(new_serial()?)
+            .self_signed()
+            .map_err(not_made)?;
+        let certificate = Certificate::parse(directory, issued.der().to_vec())?;
+        files.add(directory.join(KEY_FILE), issued.key_pem(), PRIVATE);
         files.add(directory.join(AUTHORITY_FILE), certificate.pem(), PUBLIC);
-        Ok(Self { directory: directory.to_owned(), certificate, issuer: Issuer::new(params, key) })
+        Ok(Self { directory: directory.to_owned(), certificate, issuer: issued.into_issuer() })
     }
 
     /// Reads an authority. Its `ca.pem` may contain further certificates.
@@ -93,7 +107,7 @@ impl Authority {
         let issuer = match Issuer::from_ca_cert_der(&certificate.der().into(), key) {
             Ok(issuer) => issuer,
             // rcgen does not read every name. Lists need only the key, and `certify` refuses the wrong name.
-            Err(_) => Issuer::new(CertificateParams::default(), read_key(&key_path)?),
+            Err(_) => Template::default().issuer(read_key(&key_path)?),
         };
         Ok(Self { directory: directory.to_owned(), certificate, issuer })
     }
@@ -161,22 +175,8 @@ impl Authority {
         request: &Request,
         key: &impl PublicKeyData,
     ) -> Result<Certificate, Failure> {
-        use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
-
-        let (name, usages) = match &request.holder {
-            // A node accepts connections and dials.
-            PeerIdentity::Node { node, .. } => {
-                (format!("node {node}"), vec![ServerAuth, ClientAuth])
-            }
-            PeerIdentity::Client { name, .. } => (name.clone(), vec![ClientAuth]),
-        };
-        let mut params = params(&name, request.lifetime)?;
-        params.subject_alt_names = alternative_names(request).map_err(not_made)?;
-        params.is_ca = IsCa::ExplicitNoCa;
-        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
-        params.extended_key_usages = usages;
-        params.use_authority_key_identifier_extension = true;
-        let der = params.signed_by(key, &self.issuer).map_err(not_made)?.der().to_vec();
+        let template = request.template().end_entity().serial(new_serial()?);
+        let der = template.certify(key, &self.issuer).map_err(not_made)?.der().to_vec();
         let certificate = Certificate::parse(&self.directory, der)?;
         if !certificate.is_issued_by(&self.certificate) {
             let fault = "has a subject that this program cannot reproduce: issue with the authority's own tools";
@@ -257,27 +257,11 @@ fn read_key(path: &Path) -> Result<KeyPair, Failure> {
     })
 }
 
-fn params(name: &str, lifetime: Lifetime) -> Result<CertificateParams, Failure> {
-    let mut params = CertificateParams::default();
-    params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, name);
-    (params.not_before, params.not_after) = lifetime.validity();
-    // By default it would follow from the key, which a renewal keeps. It is positive and has no leading zero.
+/// By default it would follow from the key, which a renewal keeps. It is positive and has no leading zero.
+fn new_serial() -> Result<Vec<u8>, Failure> {
     let mut serial: [u8; 16] = random()?;
     serial[0] = serial[0] & 0x3f | 0x40;
-    params.serial_number = Some(serial.to_vec().into());
-    Ok(params)
-}
-
-fn alternative_names(request: &Request) -> Result<Vec<SanType>, rcgen::Error> {
-    let mut names = vec![SanType::URI(request.holder.to_string().try_into()?)];
-    for host in &request.hosts {
-        names.push(match host {
-            Host::Address(address) => SanType::IpAddress(*address),
-            Host::Name(name) => SanType::DnsName(name.as_str().try_into()?),
-        });
-    }
-    Ok(names)
+    Ok(serial.to_vec())
 }
 
 fn random<const BYTES: usize>() -> Result<[u8; BYTES], Failure> {

@@ -6,8 +6,8 @@ use std::time::SystemTime;
 
 use raft_server_daemon::data::ownership::KeptOwner;
 use raft_server_daemon::process::exit::{Exit, Failure};
+use raft_transport_quic::tls::issuer::Template;
 use raft_transport_quic::tls::{TcpFiles, TcpLoader};
-use rcgen::{CertificateParams, KeyPair};
 use time::{Duration, OffsetDateTime};
 
 use crate::new_files::{NewFiles, PRIVATE, PUBLIC};
@@ -46,15 +46,14 @@ impl AutoTls {
 
     fn write(&self) -> Result<(), Failure> {
         let failed = |error| Failure::new(Exit::Failure, format!("--auto-tls has failed: {error}"));
-        let key = KeyPair::generate().map_err(failed)?;
-        let names = ["localhost", "127.0.0.1", "::1"].map(str::to_owned);
-        let mut params = CertificateParams::new(names).map_err(failed)?;
         let now = OffsetDateTime::now_utc();
-        params.not_before = now - Duration::HOUR;
-        params.not_after = now + Duration::days(365 * self.years);
-        let certificate = params.self_signed(&key).map_err(failed)?;
+        let issued = Template::default()
+            .names(&["localhost", "127.0.0.1", "::1"])
+            .valid((now - Duration::HOUR, now + Duration::days(365 * self.years)))
+            .self_signed()
+            .map_err(failed)?;
         let _kept = KeptOwner::of(&self.directory);
-        let contents = [(certificate.pem(), PUBLIC), (key.serialize_pem(), PRIVATE)];
+        let contents = [(issued.pem(), PUBLIC), (issued.key_pem(), PRIVATE)];
         let mut files = NewFiles::default();
         for (path, (content, mode)) in self.files().into_iter().zip(contents) {
             // One that stays is named by the next step.

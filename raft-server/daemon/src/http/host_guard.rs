@@ -61,7 +61,7 @@ mod tests {
 
     use raft_core::ClusterId;
     use raft_transport_quic::tls::PeerIdentity;
-    use rcgen::{CertificateParams, KeyPair, SanType};
+    use raft_transport_quic::tls::issuer::Template;
 
     use super::*;
     use crate::config::with_defaults;
@@ -75,18 +75,9 @@ mod tests {
         config.members.push("2=second.example:1/second.example:2".parse().unwrap());
         config.services.client_urls.push("https://etcd.example:2379".to_owned());
 
-        let mut params = CertificateParams::new(vec!["certified.example".to_owned()]).unwrap();
-        let holder = PeerIdentity::Node { cluster, node }.to_string();
-        params.subject_alt_names.push(SanType::URI(holder.try_into().unwrap()));
-        let key = KeyPair::generate().unwrap();
-        let (pem, key) = (params.self_signed(&key).unwrap().pem(), key.serialize_pem());
-        let tls = TlsIdentity::from_pem(
-            config.tls.as_ref().unwrap(),
-            pem.as_bytes(),
-            pem.as_bytes(),
-            key.as_bytes(),
-        );
-        HostGuard::new(&config, tls.unwrap())
+        let template = Template::holder("node", &PeerIdentity::Node { cluster, node });
+        let issued = template.host_name("certified.example").self_signed().unwrap();
+        HostGuard::new(&config, issued.load(&issued).unwrap())
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Clients with an authority of their own.
 
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use raft_transport_quic::tls::issuer::{Issuer, KeyPair, Template};
 
 use super::directory::Directory;
 
@@ -69,18 +69,11 @@ fn running_node_loads_a_renewal_a_revocation_and_a_further_authority_of_clients(
 #[test]
 fn authority_of_clients_makes_no_node_although_that_of_nodes_has_certified_it() {
     let directory = Directory::init("--nodes a,b --client-authority");
-    let authority = |name: &str| {
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.distinguished_name.push(DnType::CommonName, name);
-        (params, KeyPair::generate().unwrap())
-    };
-    let ((root, root_key), (below, below_key)) = (authority("root"), authority("clients"));
-    let root_pem = root.self_signed(&root_key).unwrap().pem();
-    let below_pem = below.signed_by(&below_key, &Issuer::new(root, root_key)).unwrap().pem();
-    directory.write("root.pem", &root_pem);
-    directory.write("ca.pem", &below_pem);
-    directory.write("ca.key", &below_key.serialize_pem());
+    let root = Template::authority("root").self_signed().unwrap();
+    let below = Template::authority("clients").signed_by(&root).unwrap();
+    directory.write("root.pem", &root.pem());
+    directory.write("ca.pem", &below.pem());
+    directory.write("ca.key", &below.key_pem());
     directory
         .succeed("cert renew node-1/node.pem node-2/node.pem --authority . --issued-by authority");
     directory.succeed("check node-1 node-2 --tls-ca root.pem");
@@ -93,9 +86,7 @@ fn authority_of_clients_that_is_no_root_is_warned_about() {
     let mut directory = Directory::init("--nodes 127.0.0.1 --client-authority");
     let key = KeyPair::from_pem(&directory.read("authority/ca.key")).unwrap();
     let root = Issuer::from_ca_cert_pem(&directory.read("authority/ca.pem"), key).unwrap();
-    let mut below = CertificateParams::default();
-    below.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let below = below.signed_by(&KeyPair::generate().unwrap(), &root).unwrap();
+    let below = Template::authority("below").signed_by(&root).unwrap();
     let warning = "no independent root";
     assert!(!directory.run("check node-1").2.contains(warning));
     directory.write("node-1/client-ca.pem", &below.pem());

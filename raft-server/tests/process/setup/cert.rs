@@ -3,7 +3,7 @@
 use std::fs::Permissions;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, SanType, date_time_ymd};
+use raft_transport_quic::tls::issuer::Template;
 
 use super::directory::Directory;
 
@@ -62,16 +62,11 @@ fn certificate_moves_to_another_authority_only_on_request() {
 #[test]
 fn authority_of_another_program_issues_and_renews_an_expired_certificate() {
     let directory = Directory::init("--nodes a");
-    let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
-    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    directory.write("ca.pem", &params.self_signed(&key).unwrap().pem());
-    directory.write("ca.key", &key.serialize_pem());
-    let mut expired = CertificateParams::default();
-    expired.not_after = date_time_ymd(2020, 1, 1);
-    expired.subject_alt_names =
-        vec![SanType::URI(format!("raft://{CLUSTER}/node/2").try_into().unwrap())];
-    let expired =
-        expired.signed_by(&KeyPair::generate().unwrap(), &Issuer::new(params, key)).unwrap();
+    let ca = Template::authority("another program").self_signed().unwrap();
+    directory.write("ca.pem", &ca.pem());
+    directory.write("ca.key", &ca.key_pem());
+    let expired = Template::new("old").uri(format!("raft://{CLUSTER}/node/2")).years(2010, 2020);
+    let expired = expired.signed_by(&ca).unwrap();
     directory.write("old.pem", &expired.pem());
     assert!(directory.succeed("cert show old.pem").contains("(expired)"));
     directory.succeed("cert renew old.pem --authority . --valid-for 36h");

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use raft_transport_quic::tls::issuer::Template;
 
 use super::directory::Directory;
 use crate::process::cluster::BINARY;
@@ -56,9 +56,7 @@ fn replacing_undoes_no_revocation_renewal_or_change_of_authorities() {
 
     directory.write("etc/node/revoked.pem", &directory.read("authority/revoked.pem"));
     directory.write("node-1/revoked.pem", &empty);
-    let mut later = CertificateParams::default();
-    later.not_before = date_time_ymd(4000, 1, 1);
-    let later = later.self_signed(&KeyPair::generate().unwrap()).unwrap().pem();
+    let later = Template::new("later").years(4000, 4096).self_signed().unwrap().pem();
     directory.write("etc/node/node.pem", &later);
     directory.write("etc/node/ca.pem", &(directory.read("node-1/ca.pem") + &later));
     let text = refusal(&directory, "--replace").unwrap();
