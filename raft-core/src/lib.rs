@@ -245,6 +245,8 @@ extern crate alloc;
 
 mod config;
 mod contradiction;
+#[doc(hidden)]
+pub mod durations;
 mod effect;
 mod entries;
 mod entry;

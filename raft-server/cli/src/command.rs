@@ -18,7 +18,7 @@ use crate::{
 /// A replicated key-value store on Raft.
 #[derive(Parser, Debug)]
 #[command(name = "raft-server", version, after_help = exit::HELP)]
-struct Cli {
+pub(crate) struct Cli {
     #[command(subcommand)]
     command: Command,
 }

@@ -19,6 +19,7 @@ mod config;
 mod config_args;
 mod data_dir_args;
 mod dev;
+mod duration_args;
 mod etcd;
 mod follow;
 mod import;

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
 use clap::Args;
+use raft_core::durations::{self, FORMS};
 use raft_testkit::replay::{Incident, Replay, ReplayError, Window};
 use raft_testkit::trace::describe::in_lines;
 use raft_testkit::trace::format::Format;
@@ -136,14 +137,28 @@ fn report(replay: &Replay, incident: &Incident) -> String {
 }
 
 fn seconds(text: &str) -> Result<Duration, String> {
-    let number = text.trim_end_matches('s').trim_end().parse().ok();
-    let seconds = number.and_then(|number| Duration::try_from_secs_f64(number).ok());
-    seconds.ok_or_else(|| "write a number of seconds, such as 2.5".to_owned())
+    // Before `s` a number may have every form of a float, such as 1e3.
+    let number = text.trim_end_matches('s');
+    let text = if number.trim().parse::<f64>().is_ok() { number } else { text };
+    durations::parse_or_seconds(text).ok_or_else(|| format!("write seconds, or {FORMS}"))
 }
 
 fn time(text: &str) -> Result<Time, String> {
     let utc = |_| humantime::parse_rfc3339_weak(text).map(Time::Utc);
-    let expected =
-        |_| "write seconds such as 12.5, or a time in UTC such as 2026-03-01T03:12:00Z".to_owned();
+    let expected = |_| {
+        "write seconds such as 12.5, a duration such as 1m30s, or a time in UTC such as 2026-03-01T03:12:00Z".to_owned()
+    };
     seconds(text).map(Time::SinceStart).or_else(utc).map_err(expected)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_is_in_seconds_or_has_units() {
+        for text in ["90", "90 s", "9e1s", "1m30s", "90000ms"] {
+            assert_eq!(seconds(text), Ok(Duration::from_secs(90)), "{text}");
+        }
+    }
 }

@@ -1,5 +1,9 @@
 //! A statement as tokens, each with its place in the line, so that an error points at one.
 
+use std::time::Duration;
+
+use raft_core::durations::{self, FORMS};
+
 use super::error::ParseError;
 
 /// Reads a statement token by token.
@@ -91,6 +95,16 @@ impl<'a> Tokens<'a> {
         })
     }
 
+    /// Takes a duration: a number of milliseconds, or one word with units.
+    pub(super) fn duration(&mut self) -> Result<Duration, ParseError> {
+        let token = self.take("a number of milliseconds")?;
+        let time =
+            token.parse().ok().map(Duration::from_millis).or_else(|| durations::parse(token));
+        time.filter(|time| *time <= Duration::from_millis(u64::MAX)).ok_or_else(|| {
+            self.error_at_last("this is not a duration", &format!("milliseconds, or {FORMS}"))
+        })
+    }
+
     /// Takes a number of things.
     pub(super) fn count(&mut self, what: &str) -> Result<usize, ParseError> {
         let number = self.number(what)?;
@@ -175,4 +189,16 @@ fn distance(a: &str, b: &str) -> usize {
         }
     }
     row.last().copied().unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn duration_is_in_milliseconds_or_has_units() {
+        let read = |text: &str| Tokens::split(1, text, 0, text.len()).duration().ok();
+        assert_eq!(["1500", "1.5s"].map(read), [Some(Duration::from_millis(1500)); 2]);
+        assert_eq!(["1.5", "soon", "99999999999999999s"].map(read), [None; 3]);
+    }
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use raft_core::durations;
+
 /// A flag or feature gate of etcd, and what becomes of it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Flag {
@@ -74,9 +76,9 @@ impl Kind {
         match self {
             Self::Text | Self::Obsolete => Ok(Value::Text(text.to_owned())),
             Self::Number => number(text).map(Value::Number).ok_or("a whole number"),
-            Self::Time => {
-                time(text).map(Value::Time).ok_or("a duration such as 500ms, 5s or 1h30m")
-            }
+            Self::Time => durations::parse(text)
+                .map(Value::Time)
+                .ok_or("a duration such as 500ms, 5s or 1h30m"),
             Self::Switch | Self::Gate => match text {
                 "1" | "t" | "T" | "true" | "True" | "TRUE" => Ok(Value::Switch(true)),
                 "0" | "f" | "F" | "false" | "False" | "FALSE" => Ok(Value::Switch(false)),
@@ -98,50 +100,23 @@ fn number(text: &str) -> Option<i64> {
     i64::from_str_radix(&format!("{sign}{digits}"), radix).ok().filter(|_| is_unsigned)
 }
 
-/// Numbers with units, one behind the other.
-fn time(text: &str) -> Option<Duration> {
-    let is_digit = |char: char| char.is_ascii_digit() || char == '.';
-    let (mut rest, mut sum) = (text.strip_prefix('+').unwrap_or(text), Duration::ZERO);
-    if rest == "0" {
-        return Some(sum);
-    }
-    loop {
-        let (number, behind) = rest.split_at(rest.find(|char| !is_digit(char))?);
-        let (unit, behind) = behind.split_at(behind.find(is_digit).unwrap_or(behind.len()));
-        let seconds = match unit {
-            "ns" => 1e-9,
-            "us" | "\u{b5}s" | "\u{3bc}s" => 1e-6,
-            "ms" => 1e-3,
-            "s" => 1.0,
-            "m" => 60.0,
-            "h" => 3600.0,
-            _ => return None,
-        };
-        let part = Duration::try_from_secs_f64(number.parse::<f64>().ok()? * seconds).ok()?;
-        (rest, sum) = (behind, sum.checked_add(part)?);
-        if rest.is_empty() {
-            return Some(sum);
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_durations_are_read_as_go_reads_them() {
+    fn numbers_are_read_as_go_reads_them() {
         for (text, value) in [("0", 0), ("-1", -1), ("0x1F", 31), ("010", 8), ("10_000", 10_000)] {
             assert_eq!(number(text), Some(value), "{text}");
         }
         for wrong in ["", "-", "1s", "0x", "0x-1", "--1", "99999999999999999999"] {
             assert_eq!(number(wrong), None, "{wrong}");
         }
-        for (text, millis) in [("0", 0), ("1h30m", 5_400_000), ("1.5s", 1500), ("2000\u{b5}s", 2)] {
-            assert_eq!(time(text), Some(Duration::from_millis(millis)), "{text}");
-        }
-        for wrong in ["", "5", "s", "-1s", "1d", "1s5", "1..s", "99999999999999999999999h"] {
-            assert_eq!(time(wrong), None, "{wrong}");
-        }
+    }
+
+    #[test]
+    fn duration_needs_a_unit_as_in_go() {
+        assert_eq!(Kind::Time.parse("1d 30min"), Ok(Value::Time(Duration::from_secs(88_200))));
+        assert!(Kind::Time.parse("5").is_err());
     }
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use clap::Args;
 use raft_server_client::ClientConfig;
-use raft_server_daemon::config::Span;
 use raft_server_daemon::terminal::printable::one_line;
 use raft_transport_quic::tls::{TlsError, TlsLoader};
 
 use crate::client_file::{ClientFile, ClientFileError};
+use crate::duration_args::seconds_or_time;
 use crate::sourced::Sourced;
 
 /// The client file that `raft-server dev` writes by default.
@@ -70,12 +70,9 @@ pub(crate) enum ConnectionError {
     Tls(#[from] TlsError),
 }
 
-/// A number of seconds, or a duration with a unit.
+/// Takes any number: [`ConnectionError::Timeout`] states the bounds.
 fn seconds(text: &str) -> Result<f64, String> {
-    let of_span = |_| text.parse().map(|Span(time)| time.as_secs_f64());
-    text.parse()
-        .or_else(of_span)
-        .map_err(|_| "write seconds, or a duration such as 500ms".to_owned())
+    text.parse().or_else(|_| seconds_or_time(text).map(|time| time.as_secs_f64()))
 }
 
 impl ConnectionArgs {

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use raft_server_daemon::config::Span;
 use raft_server_daemon::terminal::stderr::note;
 use raft_server_protocol::wire::LeaseId;
 
 use super::cluster_args::ClusterArgs;
 use super::outcome::{Ended, VerbError};
+use crate::duration_args::seconds_or_time;
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum LeaseCommand {
@@ -85,13 +85,8 @@ pub(super) fn lease_id(text: &str) -> Result<LeaseId, &'static str> {
         .map_err(|_| "an id has up to 16 hexadecimal digits; `raft-server lease list` shows all")
 }
 
-pub(super) fn time_to_live(text: &str) -> Result<Duration, &'static str> {
+pub(super) fn time_to_live(text: &str) -> Result<Duration, String> {
     let time = Some(seconds_or_time(text)?).filter(|time| !time.is_zero());
-    time.ok_or("a lease always expires, after 2 seconds at the earliest: write a time above 0")
-}
-
-pub(super) fn seconds_or_time(text: &str) -> Result<Duration, &'static str> {
-    let seconds = text.parse().map(Duration::from_secs);
-    let time = seconds.or_else(|_| text.parse().map(|Span(time)| time));
-    time.map_err(|_| "write a number of seconds, or a time with a unit, such as 30s or 5m")
+    let refusal = "a lease always expires, after 2 seconds at the earliest: write a time above 0";
+    time.ok_or_else(|| refusal.to_owned())
 }

@@ -15,9 +15,10 @@ use tokio::time::timeout;
 
 use super::cluster_args::ClusterArgs;
 use super::keys::bytes;
-use super::leases::{seconds_or_time, time_to_live};
+use super::leases::time_to_live;
 use super::locked_child::run_while_held;
 use super::outcome::{Ended, VerbError};
+use crate::duration_args::seconds_or_time;
 use crate::output::Printer;
 
 /// The part of `--help` that documents the exit codes of these commands.

@@ -16,11 +16,14 @@ use tokio::time::Instant;
 use super::cluster_args::ClusterArgs;
 use super::member_checks::objection;
 use super::outcome::{Ended, VerbError};
+use crate::duration_args::seconds_or_time;
 
 /// The pause between two attempts to promote a learner that lags.
 const PROMOTION_PAUSE: Duration = Duration::from_millis(100);
 /// After this time a promotion says what it waits for.
 const UNEXPLAINED_WAIT_MAX: Duration = Duration::from_secs(5);
+/// More than a century. A clock cannot add every time that `--wait` accepts.
+const WAIT_SECONDS_MAX: u64 = 1 << 32;
 
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -73,8 +76,8 @@ struct CheckedArgs {
 #[derive(Args, Debug)]
 struct WaitArgs {
     /// How long to wait until the learner has caught up, in seconds or with a unit
-    #[arg(long, value_name = "TIME", default_value = "600", value_parser = |text: &str| super::leases::seconds_or_time(text).map(|time| time.as_secs()))]
-    wait: u64,
+    #[arg(long, value_name = "TIME", default_value = "600", value_parser = seconds_or_time)]
+    wait: Duration,
 }
 
 #[derive(Args, Debug)]
@@ -267,7 +270,7 @@ async fn promoted(
     if_version: Option<LogIndex>,
     args: &WaitArgs,
 ) -> Result<LogIndex, VerbError> {
-    let deadline = Instant::now() + Duration::from_secs(args.wait);
+    let deadline = Instant::now() + Duration::from_secs(args.wait.as_secs().min(WAIT_SECONDS_MAX));
     let mut progress = Progress::new(format!("node {node} catches up"));
     let (mut shown, mut waits) = (None, false);
     let mut explain_at = Some(Instant::now() + UNEXPLAINED_WAIT_MAX);
@@ -299,8 +302,8 @@ async fn promoted(
             }
             Err(Error::Lagging { reason, match_index, last_index }) => {
                 let reason = obstacle(node, match_index, last_index).unwrap_or(reason);
-                let reason =
-                    format!("{reason}; --wait {} is over, and it stays a learner", args.wait);
+                let wait = args.wait.as_secs();
+                let reason = format!("{reason}; --wait {wait} is over, and it stays a learner");
                 return Err(Error::Lagging { reason, match_index, last_index }.into());
             }
             outcome => return Ok(outcome?),

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::Args;
-use raft_server_daemon::config::Span;
 use raft_server_daemon::process::signals::Signals;
 use tokio::time::MissedTickBehavior;
 
@@ -11,6 +10,7 @@ use super::clients;
 use super::cluster_args::ClusterArgs;
 use super::outcome::{Ended, VerbError};
 use super::statuses::{Scope, Statuses};
+use crate::duration_args::seconds_or_time;
 use crate::output::{Format, Printer, Screen};
 
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -60,12 +60,9 @@ pub(super) async fn run(args: ClusterArgs, interval: Duration) -> Result<Ended, 
 
 /// A duration with a unit, or a number of seconds as for `--timeout`.
 pub(super) fn interval(text: &str) -> Result<Duration, String> {
-    let span = text.parse().or_else(|error| format!("{text}s").parse().map_err(|_| error));
-    match span {
-        Ok(Span(interval)) if (INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) => Ok(interval),
-        Ok(_) => Err("the interval must be 100ms to 60m".to_owned()),
-        Err(error) => Err(error.to_string()),
-    }
+    let interval = Some(seconds_or_time(text)?);
+    let interval = interval.filter(|interval| (INTERVAL_MIN..=INTERVAL_MAX).contains(interval));
+    interval.ok_or_else(|| "the interval must be 100ms to 60m".to_owned())
 }
 
 #[cfg(test)]

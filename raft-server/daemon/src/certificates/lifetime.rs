@@ -3,6 +3,7 @@
 use std::str::FromStr;
 use std::time::{Duration, SystemTime};
 
+use raft_core::durations::{self, FORMS};
 use time::OffsetDateTime;
 
 const DAY_SECONDS: u64 = 24 * 3600;
@@ -26,16 +27,11 @@ impl Lifetime {
 }
 
 impl FromStr for Lifetime {
-    type Err = &'static str;
+    type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let units = [('d', DAY_SECONDS), ('h', 3600), ('m', 60), ('s', 1)];
-        let seconds = units.into_iter().find_map(|(unit, seconds)| {
-            text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(seconds)
-        });
-        let time =
-            seconds.map(Duration::from_secs).filter(|it| !it.is_zero() && *it <= LIFETIME_MAX);
-        time.map(Self).ok_or("write a time from 1s to 36500d, such as 90d, 12h or 30m")
+        let time = durations::parse(text).filter(|it| it.as_secs() > 0 && *it <= LIFETIME_MAX);
+        time.map(Self).ok_or_else(|| format!("write a time from 1s to 36500d, as {FORMS}"))
     }
 }
 
@@ -74,7 +70,7 @@ mod tests {
     fn lifetime_has_a_unit_and_bounds() {
         assert_eq!("2d".parse(), Ok(Lifetime(Duration::from_secs(172_800))));
         assert_eq!("90m".parse(), Ok(Lifetime(Duration::from_secs(5400))));
-        for wrong in ["", "90", "0d", "-1d", "36501d", "1y", "999999999999999999d"] {
+        for wrong in ["", "90", "0d", "999ms", "-1d", "36501d", "1y", "999999999999999999d"] {
             assert!(wrong.parse::<Lifetime>().is_err(), "{wrong}");
         }
     }

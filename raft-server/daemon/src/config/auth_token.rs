@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use raft_core::durations::{self, FORMS};
 use raft_server_service::service::TokenKeys;
-
-use super::quantity::Span;
 
 /// The lifetime of a signed token without the option `ttl`.
 const LIFETIME: Duration = Duration::from_secs(300);
@@ -61,15 +60,7 @@ pub(super) fn rebase_keys(text: &str, directory: &Path) -> String {
     text.split(',').map(rebased).collect::<Vec<_>>().join(",")
 }
 
-/// A sum of times, such as `1h30m`.
 fn time_of(text: &str) -> Result<Duration, String> {
-    let (mut rest, mut sum) = (text, Some(Duration::ZERO));
-    while !rest.is_empty() {
-        let after_number = rest.trim_start_matches(|it: char| !it.is_alphabetic());
-        let next = after_number.trim_start_matches(char::is_alphabetic);
-        let part = rest[..rest.len() - next.len()].parse::<Span>().ok();
-        (rest, sum) = (next, sum.zip(part).and_then(|(sum, part)| sum.checked_add(part.0)));
-    }
-    sum.filter(|sum| sum.as_secs() > 0)
-        .ok_or_else(|| format!("ttl `{text}` is no time of a second or more, such as 10m or 1h30m"))
+    let time = durations::parse(text).filter(|time| time.as_secs() > 0);
+    time.ok_or_else(|| format!("ttl `{text}` is no time of a second or more, written as {FORMS}"))
 }

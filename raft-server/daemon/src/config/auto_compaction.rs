@@ -4,6 +4,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use raft_core::durations::{self, FORMS};
 use serde::Deserialize;
 
 use super::quantity::QuantityText;
@@ -35,9 +36,7 @@ pub enum CompactionRetention {
 
 /// A text that is no retention.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "`{0}` is not a retention: write a time such as 30m or 1h30m, or a whole number of hours or revisions"
-)]
+#[error("`{0}` is not a retention: write a whole number of hours or revisions, or {forms}", forms = FORMS)]
 pub struct RetentionError(String);
 
 impl FromStr for CompactionRetention {
@@ -45,7 +44,8 @@ impl FromStr for CompactionRetention {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let number = text.parse().ok().map(Self::Number);
-        number.or_else(|| time(text).map(Self::Time)).ok_or_else(|| RetentionError(text.to_owned()))
+        let time = || durations::parse(text).map(Self::Time);
+        number.or_else(time).ok_or_else(|| RetentionError(text.to_owned()))
     }
 }
 
@@ -56,30 +56,6 @@ impl TryFrom<QuantityText> for CompactionRetention {
         match text {
             QuantityText::Number(number) => Ok(Self::Number(number)),
             QuantityText::Text(text) => text.parse(),
-        }
-    }
-}
-
-/// The sum of one or more numbers with units.
-fn time(text: &str) -> Option<Duration> {
-    let is_of_number = |c: char| c.is_ascii_digit() || c == '.';
-    let (mut rest, mut sum) = (text, Duration::ZERO);
-    loop {
-        let (number, after) = rest.split_at(rest.find(|c| !is_of_number(c))?);
-        let (unit, after) = after.split_at(after.find(is_of_number).unwrap_or(after.len()));
-        let seconds = match unit {
-            "h" => 3600.0,
-            "m" => 60.0,
-            "s" => 1.0,
-            "ms" => 1e-3,
-            "us" | "µs" => 1e-6,
-            "ns" => 1e-9,
-            _ => return None,
-        };
-        let part = Duration::try_from_secs_f64(number.parse::<f64>().ok()? * seconds).ok()?;
-        (rest, sum) = (after, sum.checked_add(part)?);
-        if rest.is_empty() {
-            return Some(sum);
         }
     }
 }

@@ -1,7 +1,5 @@
 //! The `cluster` line.
 
-use std::time::Duration;
-
 use raft_core::{ApplyFailurePolicy, FollowerProposals, FollowerReads};
 
 use super::keywords::OPTIONS;
@@ -41,10 +39,7 @@ pub(in crate::script) fn cluster_options(
                     FollowerProposals::Redirect
                 };
             }
-            "lease" => {
-                let drift = tokens.number("a clock drift in milliseconds")?;
-                options.lease = Some(Duration::from_millis(drift));
-            }
+            "lease" => options.lease = Some(tokens.duration()?),
             "window" => {
                 let entries = tokens.count("a number of entries")?;
                 options.window = Some((entries, tokens.count("a number of appends")?));

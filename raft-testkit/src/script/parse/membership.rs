@@ -1,7 +1,5 @@
 //! Changes of the membership, and expectations about it.
 
-use std::time::Duration;
-
 use raft_core::{ClusterSettings, LeasePolicy, LeaseSettings, PromoteWhen};
 
 use super::keywords::{CHANGES, SETTINGS};
@@ -54,11 +52,11 @@ fn settings(tokens: &mut Tokens<'_>) -> Result<ClusterSettings, ParseError> {
     let mut settings = ClusterSettings::NONE;
     while let Some(&name) = SETTINGS.iter().find(|&&name| tokens.take_if(name)) {
         match name {
-            "election_timeout" => settings.election_timeout_min = Some(milliseconds(tokens)?),
-            "heartbeat_interval" => settings.heartbeat_interval = Some(milliseconds(tokens)?),
+            "election_timeout" => settings.election_timeout_min = Some(tokens.duration()?),
+            "heartbeat_interval" => settings.heartbeat_interval = Some(tokens.duration()?),
             "lease_off" => settings.lease = Some(LeasePolicy::Off),
             "lease_drift" => {
-                let clock_drift_max = milliseconds(tokens)?;
+                let clock_drift_max = tokens.duration()?;
                 settings.lease = Some(LeasePolicy::On(LeaseSettings { clock_drift_max }));
             }
             "kept_entries" => settings.kept_entries_max = Some(tokens.number("a number")?),
@@ -66,10 +64,6 @@ fn settings(tokens: &mut Tokens<'_>) -> Result<ClusterSettings, ParseError> {
         }
     }
     Ok(settings)
-}
-
-fn milliseconds(tokens: &mut Tokens<'_>) -> Result<Duration, ParseError> {
-    tokens.number("a number of milliseconds").map(Duration::from_millis)
 }
 
 /// `NODE {NODE}`

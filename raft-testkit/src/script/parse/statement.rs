@@ -1,7 +1,5 @@
 //! Statements, each by its first word.
 
-use std::time::Duration;
-
 use raft_core::ReadConsistency;
 
 use super::condition::condition;
@@ -31,7 +29,7 @@ pub(in crate::script) fn statement(tokens: &mut Tokens<'_>) -> Result<Statement,
         "take_snapshot" => Statement::TakeSnapshot(node(tokens)?),
         "compact" => Statement::Compact(node(tokens)?),
         "flush" => Statement::Flush(node(tokens)?),
-        "run" => Statement::Run(milliseconds(tokens)?),
+        "run" => Statement::Run(tokens.duration()?),
         "propose" => propose(tokens)?,
         "read" => read(tokens)?,
         "clock" => Statement::Clock { node: node(tokens)?, rate: tokens.number("a rate")? },
@@ -73,7 +71,7 @@ fn fault(tokens: &mut Tokens<'_>, keyword: &str) -> Result<Fault, ParseError> {
             let (from, to) = link(tokens)?;
             Fault::Bandwidth { from, to, bytes_per_second: bytes(tokens)? }
         }
-        "clock_jump" => Fault::ClockJump(node(tokens)?, milliseconds(tokens)?),
+        "clock_jump" => Fault::ClockJump(node(tokens)?, tokens.duration()?),
         "disk_free" => Fault::OfWholeNode(node(tokens)?, WholeNodeFault::FreeBytes(bytes(tokens)?)),
         "cut_off" => Fault::CutOff(node(tokens)?),
         "crash" => crash(tokens)?,
@@ -184,15 +182,11 @@ fn read(tokens: &mut Tokens<'_>) -> Result<Statement, ParseError> {
     let consistency = if tokens.take_if("leased") {
         ReadConsistency::Leased
     } else if tokens.take_if("local") {
-        ReadConsistency::Local { staleness_max: milliseconds(tokens)? }
+        ReadConsistency::Local { staleness_max: tokens.duration()? }
     } else {
         ReadConsistency::Linearizable
     };
     Ok(Statement::Read { node, consistency, name: tokens.name()? })
-}
-
-fn milliseconds(tokens: &mut Tokens<'_>) -> Result<Duration, ParseError> {
-    tokens.number("a number of milliseconds").map(Duration::from_millis)
 }
 
 /// `FROM [-> TO] [as NAME]`
@@ -219,7 +213,7 @@ fn crash(tokens: &mut Tokens<'_>) -> Result<Fault, ParseError> {
 fn pace(tokens: &mut Tokens<'_>, port: &str) -> Result<Fault, ParseError> {
     let node = node(tokens)?;
     if tokens.take_if("takes") {
-        let time = milliseconds(tokens)?;
+        let time = tokens.duration()?;
         return Ok(match port {
             "disk" => Fault::SlowDisk(node, time),
             "machine" => Fault::OfWholeNode(node, WholeNodeFault::SlowMachine(time)),

@@ -55,6 +55,7 @@ mod tests {
             ("periodic", "8", minutes(480), 0),
             ("periodic", "'8'", minutes(480), 0),
             ("periodic", "'1h30m'", minutes(90), 0),
+            ("periodic", "'1d 90min'", minutes(1530), 0),
             ("periodic", "'.5h'", minutes(30), 0),
             ("revision", "'1000'", Retention::Revisions(1_000), 0),
             ("revision", "'1s'", Retention::Revisions(1_000_000_000), 1),
@@ -68,7 +69,7 @@ mod tests {
                 "{text}"
             );
         }
-        for wrong in ["", "-1", "1.5", "h", "1d", "1h30", "1e99h", "1ö", "99999999999999999999h"] {
+        for wrong in ["", "-1", "1.5", "h", "1y", "1h30", "1e99h", "1ö", "99999999999999999999h"] {
             assert!(wrong.parse::<CompactionRetention>().is_err(), "{wrong}");
         }
     }

@@ -44,7 +44,10 @@ mod tests {
         let keys = keys.unwrap();
         assert_eq!((keys.private_key, keys.lifetime.as_secs()), (Some("/etc/a.pem".into()), 5400));
         assert_eq!(findings.warnings, [Warning::TokenOption("x".to_owned())]);
-        assert_eq!(["simple", "simple,ttl=7s"].map(|text| checked(text).1), [300, 7]);
+        assert_eq!(
+            ["simple", "simple,ttl=7s", "simple,ttl=1d"].map(|text| checked(text).1),
+            [300, 7, 86_400]
+        );
         for text in
             ["", "jwt", "jwt,sign-method=none", "simple,ttl", "simple,ttl=5", "simple,a=1,a=2"]
         {
