@@ -109,7 +109,7 @@ pub enum Event {
     FollowerSilent {
         /// The follower.
         follower: NodeId,
-        /// The last entry that it has acknowledged.
+        /// The last entry that it has acknowledged to this leader; zero if none, as after an election.
         match_index: LogIndex,
     },
     /// A follower that was silent responds again.

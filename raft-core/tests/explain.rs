@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use raft_core::{ApplyFailurePolicy, Entry, FollowerProposals, FollowerReads, Settings};
+use raft_core::{
+    ApplyFailurePolicy, Entry, Event, FollowerProposals, FollowerReads, LogIndex, NodeId, Settings,
+};
 use raft_testkit::{
     Cluster, Crash, MemLogStore, append, append_response, handled, heartbeat, install_snapshot,
     leader_is, pre_vote, pre_vote_response, sent, vote,
@@ -205,6 +207,21 @@ fn a_new_leader_explains_that_its_term_has_no_committed_entry() {
     c.lose(append());
     c.deliver_until(leader_is(1));
     c.expect_explained(1, "entry 0 is committed, and none of this term");
+}
+
+/// The former leader has every entry but the last. Entry 0 would suggest that it has lost its log.
+#[test]
+fn a_new_leader_does_not_state_the_last_entry_of_a_follower_that_has_not_responded() {
+    let mut c = led(Cluster::new(3));
+    c.cut_off(1);
+    c.advance(millis(1000));
+    c.elect(2);
+    c.advance(millis(400));
+    c.expect_explained(2, "the last entry of node 1 is unknown: it has not responded for at least");
+    let silent =
+        |index| Event::FollowerSilent { follower: NodeId(1), match_index: LogIndex(index) };
+    assert_eq!(silent(0).to_string(), "node 1 does not respond; its last entry is unknown");
+    assert_eq!(silent(7).to_string(), "node 1 does not respond; it has entry 7");
 }
 
 #[test]

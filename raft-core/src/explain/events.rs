@@ -7,6 +7,7 @@ use super::words::Nodes;
 use crate::event::{Event, RoleCause, RoleKind};
 use crate::input::SendOutcome;
 use crate::membership::Membership;
+use crate::types::LogIndex;
 
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -35,6 +36,10 @@ impl fmt::Display for Event {
             }
             Self::AcknowledgementFell { follower, from, to } => {
                 write!(f, "node {follower} has lost entries: it had {from}, and has {to}")
+            }
+            // A new leader knows nothing of a follower's log until the follower acknowledges an entry.
+            Self::FollowerSilent { follower, match_index: LogIndex::ZERO } => {
+                write!(f, "node {follower} does not respond; its last entry is unknown")
             }
             Self::FollowerSilent { follower, match_index } => {
                 write!(f, "node {follower} does not respond; it has entry {match_index}")

@@ -134,6 +134,14 @@ pub enum MembershipFinding {
 impl fmt::Display for FollowerFinding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            // The follower may hold the whole log. Its silence counts from the election.
+            Self::Behind { node, match_index: LogIndex::ZERO, need, .. } => {
+                write!(f, "the last entry of node {node} is unknown: ")?;
+                if let FollowerNeed::Unreachable { since_contact } = need {
+                    return write!(f, "it has not responded for at least {}", Span(*since_contact));
+                }
+                write!(f, "{need}")
+            }
             Self::Behind { node, match_index, last_index, need } => {
                 write!(
                     f,

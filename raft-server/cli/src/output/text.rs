@@ -185,11 +185,13 @@ pub(super) fn membership(report: &MembershipReport) -> String {
     ];
     let row = |member: &MembershipMember| {
         let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+        // A new leader reports zero for a member until that member acknowledges an entry.
+        let known = member.match_index.filter(|index| index.get() > 0);
         vec![
             member.node.to_string(),
             member.role.name().to_owned(),
             if member.leader { "yes" } else { "" }.to_owned(),
-            or_dash(member.match_index.map(|index| index.to_string())),
+            or_dash(known.map(|index| index.to_string())),
             or_dash(member.incarnation.map(|incarnation| incarnation.to_string())),
             member.priority.to_string(),
             or_dash(member.client_address.clone()),
@@ -404,6 +406,8 @@ NODE  ROLE     LEADER  ENTRY  INCARNATION  PRIORITY  CLIENT ADDRESS  PEER ADDRES
 3     learner          -      -            100       -               h3:1
 ";
         assert_eq!(membership(&report), expected);
+        report.members[1].match_index = Some(LogIndex::ZERO);
+        assert_eq!(membership(&report), expected, "the leader does not know its last entry");
         report.is_final = false;
         assert!(membership(&report).starts_with("version 7, which is being changed\n"));
     }
