@@ -96,14 +96,13 @@ async fn lower_node_gives_up_its_offer_when_the_hello_of_the_peer_is_overdue() {
     let ca = Authority::new("ours");
     let two = listen(&ca, TWO);
     let mut patient = config(ONE, ca.node(ONE));
-    patient.handshake_timeout = WAIT_MAX / 10;
+    patient.handshake_timeout = WAIT_MAX / 3;
     let inbox = Arc::new(Counting::default());
     let one = QuicTransport::start(patient, inbox.clone()).unwrap();
     set_peer(&one, TWO, two.local_addr().unwrap());
     let offered = accept(&two).await;
     receive_sequence(&offered).await.unwrap();
     // Node 2 sends no hello on it, and its next process dials until it is accepted.
-    let began = std::time::Instant::now();
     let accepted = loop {
         let dialled = dial(&ca, TWO, &one).await;
         let bytes = [hello_after_restart(), frame(&vote(TWO, ONE))].concat();
@@ -113,7 +112,7 @@ async fn lower_node_gives_up_its_offer_when_the_hello_of_the_peer_is_overdue() {
             break dialled;
         }
     };
-    assert!(began.elapsed() < WAIT_MAX / 20, "accepted after {:?}", began.elapsed());
+    assert_eq!(only_counts(&one).failed_dials, 0, "the offer lasted until the handshake timeout");
     inbox.wait("a message of the later process", |seen| seen.messages == 1);
     assert_replaced(&offered).await;
     assert_eq!(accepted.close_reason(), None);

@@ -7,7 +7,8 @@ use std::time::Duration;
 use quinn::{Connection, Endpoint};
 use raft_core::ports::{Inbox, PeerAddress, Transport};
 use raft_core::{
-    Body, GroupId, Incarnation, Message, NodeId, RequestVoteResponse, Rpc, Term, wire,
+    AppendEntries, Body, Entry, GroupId, Incarnation, LogId, LogIndex, LogSlice, Message, NodeId,
+    RequestVoteResponse, Round, Rpc, Term, wire,
 };
 use raft_transport_quic::tls::{Protocol, TlsIdentity};
 use raft_transport_quic::{QuicConfig, QuicTransport};
@@ -141,6 +142,15 @@ impl rustls::client::danger::ServerCertVerifier for AcceptsAnyCertificate {
     }
 
     raft_transport_quic::signature_methods!();
+}
+
+/// An append from node 1 to node 2 with about so many bytes of entries.
+pub(crate) fn append(bytes: u64) -> Message {
+    let entry = |index| Entry::command(LogId::new(Term(1), LogIndex(index)), vec![0; 256].into());
+    let slice = LogSlice::new(LogId::ORIGIN, (1..=bytes / 256).map(entry).collect()).unwrap();
+    let body =
+        Body::AppendEntries(AppendEntries { slice, commit: LogIndex::ZERO, round: Round(1) });
+    Message { rpc: Rpc::new(Term(1), body).unwrap(), ..vote(ONE, TWO) }
 }
 
 pub(crate) fn vote(from: NodeId, to: NodeId) -> Message {

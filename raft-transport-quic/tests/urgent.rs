@@ -1,18 +1,15 @@
 //! Urgent messages do not wait behind entries.
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft_core::Message;
 use raft_core::ports::{Inbox, PeerAddress, Transport};
-use raft_transport_quic::{QuicConfig, QuicTransport};
+use raft_core::{Body, Message};
+use raft_transport_quic::QuicTransport;
 
-use crate::authority::{Authority, CLUSTER};
-use crate::large_append::{ONE, TWO, append, entries_of};
-
-const WAIT_MAX: Duration = Duration::from_secs(10);
+use crate::authority::Authority;
+use crate::raw::{ONE, TWO, WAIT_MAX, append, config};
 
 /// An inbox that takes no entries until the test permits it: as if they were on a slow connection.
 struct SlowForEntries {
@@ -32,17 +29,19 @@ impl Inbox for SlowForEntries {
     fn peer_unreachable(&self, _peer: raft_core::NodeId) {}
 }
 
+/// The number of entries of a message.
+fn entries_of(message: &Message) -> usize {
+    if let Body::AppendEntries(append) = message.body() { append.entries().len() } else { 0 }
+}
+
 #[test]
 fn urgent_heartbeat_arrives_before_the_entries_that_were_sent_first() {
     let runtime = tokio::runtime::Builder::new_multi_thread();
     // The inbox blocks one of them.
     let runtime = { runtime }.worker_threads(4).enable_all().build().unwrap();
     let authority = Authority::new("test authority");
-    let start = |node, inbox| {
-        let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let config = QuicConfig::new(CLUSTER, node, listen, authority.node(node));
-        QuicTransport::start(config, inbox).unwrap()
-    };
+    let start =
+        |node, inbox| QuicTransport::start(config(node, authority.node(node)), inbox).unwrap();
     let inbox = || {
         let ((arrivals, received), (permit, permitted)) = (channel(), channel());
         let (arrivals, permitted) = (Mutex::new(arrivals), Mutex::new(permitted));

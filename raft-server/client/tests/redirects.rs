@@ -1,6 +1,6 @@
 //! How the client finds the leader, and how it replaces a node that does not respond.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use raft_core::NodeId;
 use raft_server_client::Retry;
@@ -60,18 +60,13 @@ async fn node_that_stops_responding_is_replaced_by_another() {
 #[tokio::test]
 async fn hint_at_a_node_that_is_down_does_not_delay_requests() {
     const HINTS: u32 = 12;
-    /// An attempt to connect to a node that does not respond ends with the idle timeout of QUIC,
-    /// after 10 s; without one the call takes less than a second.
-    const DELAYED_MIN: Duration = Duration::from_secs(8);
-    let began = Instant::now();
     let issuer = Issuer::new();
     let (down, up) = (FakeNode::new(&issuer, 1), FakeNode::new(&issuer, 2));
+    // A request that waits for a dial waits for longer than the test.
     let client = client(&issuer, &[&down, &up], Retry::WhenSafe, |config| {
         (config.silence_timeout, config.dial_timeout) = (2 * WAIT_MAX, 2 * WAIT_MAX);
     });
-    let responses = async {
-        // After this the node does not respond at all.
-        down.lose_request().await;
+    let serving = async {
         let mut at_up = up.accept().await;
         for _ in 0..HINTS {
             let leader = LeaderHint { node: NodeId(1), address: Some(down.address()) };
@@ -81,10 +76,15 @@ async fn hint_at_a_node_that_is_down_does_not_delay_requests() {
         at_up.respond(request.id, range_result(3)).await;
         at_up
     };
+    let responses = async {
+        down.lose_request().await;
+        tokio::select! {
+            () = down.withhold_hellos() => unreachable!("the port stays open"),
+            connection = serving => connection,
+        }
+    };
     let (result, _connection) = with_node(range(&client), responses).await;
     assert_eq!(result.unwrap(), Revision(3));
-    let took = began.elapsed();
-    assert!(took < DELAYED_MIN, "the requests were delayed: {took:?}");
 }
 
 /// Such as one whose state machine is restored to a snapshot, for minutes: it refuses at once.

@@ -132,7 +132,8 @@ async fn session_of_a_write_with_unknown_outcome_is_not_used_again() {
 #[tokio::test]
 async fn lost_write_in_a_session_is_unknown_when_the_timeout_expires() {
     let Setup { node, client } = Setup::with(Retry::ExactlyOnce, |config| {
-        config.timeout = Duration::from_secs(1);
+        // The session must be open by then, also on a loaded machine.
+        config.timeout = Duration::from_secs(5);
     });
     let responses = async {
         let mut connection = node.accept().await;

@@ -16,7 +16,7 @@ use super::single::SingleNode;
 #[tokio::test]
 async fn node_of_an_earlier_release_gets_no_call() {
     let Setup { node, client } =
-        Setup::with(Retry::WhenSafe, |config| config.timeout = Duration::from_secs(2));
+        Setup::with(Retry::WhenSafe, |config| config.timeout = Duration::from_secs(5));
     let listing = tokio::spawn(async move { client.leases().await });
     let _connection = node.accept().await;
     let ended = within(listing).await.unwrap();

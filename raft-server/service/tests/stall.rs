@@ -158,7 +158,8 @@ async fn closing_port_waits_for_requests_in_flight() {
 /// A write that waits for the disk is not lost, and its outcome does not become unknown.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_waits_for_a_disk_that_stalls_for_longer_than_the_silence_timeout() {
-    const SILENCE_TIMEOUT: Duration = Duration::from_millis(100);
+    /// A client closes the connection after at most four times this.
+    const SILENCE_TIMEOUT: Duration = Duration::from_millis(600);
     let (node, disk) = node_on_stalling_disk().await;
     let client = node.client_with(|config| {
         config.silence_timeout = SILENCE_TIMEOUT;
@@ -171,7 +172,7 @@ async fn client_waits_for_a_disk_that_stalls_for_longer_than_the_silence_timeout
         let client = client.clone();
         puts.spawn(async move { client.put(put(key)).await });
     }
-    let stalled = tokio::time::timeout(10 * SILENCE_TIMEOUT, puts.join_next()).await;
+    let stalled = tokio::time::timeout(6 * SILENCE_TIMEOUT, puts.join_next()).await;
     assert!(stalled.is_err(), "a write ended while the disk stalled: {stalled:?}");
     disk.0.resume();
     for written in within(puts.join_all()).await {

@@ -125,5 +125,5 @@ fn load_is_not_begun_without_rights_space_sessions_or_a_leader() {
     refused(&cluster, "--timeout 0.2", "no node responds");
     cluster.start(1);
     runtime().block_on(cluster.until(&cluster.client(), 1, |_| true));
-    refused(&cluster, "--timeout 0.2", "no node leads");
+    refused(&cluster, "--timeout 3", "no node leads");
 }

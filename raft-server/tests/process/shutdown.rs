@@ -1,7 +1,5 @@
 //! The shutdown of a node, and its next start.
 
-use std::time::{Duration, Instant};
-
 use bytes::Bytes;
 use raft_server::kv::state_machine::Put;
 use rustix::process::Signal;
@@ -35,12 +33,10 @@ fn sigterm_shuts_a_leader_down_in_order_and_the_others_continue() {
     });
 }
 
-/// One of them would wait for the idle timeout of a connection, and could exceed `shutdown_grace`.
+/// The steps of a shutdown wait for at most a part of `shutdown_grace`. Here that is longer than the test waits.
 #[test]
 fn nodes_that_are_stopped_together_do_not_wait_for_each_other() {
-    let mut cluster = Cluster::started(3);
+    let mut cluster = Cluster::started_with(3, "shutdown_grace = \"1h\"\n");
     block_on(async { cluster.leader(&cluster.client()).await });
-    let stopped = Instant::now();
     cluster.stop();
-    assert!(stopped.elapsed() < Duration::from_millis(2800), "it took {:?}", stopped.elapsed());
 }
