@@ -7,6 +7,9 @@ use std::time::Duration;
 use raft_core::durations::{self, FORMS};
 use serde::Deserialize;
 
+/// About 136 years. Longer times are read as this one: a node multiplies them, and adds them to its clock.
+const SPAN_MAX: Duration = Duration::from_secs(1 << 32);
+
 /// A duration with units, such as `300ms` or `1h30m`: `ns`, `us`, `ms`, `s`, `m`, `h` or `d`. Zero needs none.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(try_from = "QuantityText")]
@@ -32,7 +35,8 @@ impl FromStr for Span {
     type Err = QuantityError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        durations::parse(text).map(Self).ok_or_else(|| QuantityError::Span(text.to_owned()))
+        let time = durations::parse(text).ok_or_else(|| QuantityError::Span(text.to_owned()))?;
+        Ok(Self(time.min(SPAN_MAX)))
     }
 }
 
@@ -120,6 +124,12 @@ fn split(text: &str) -> (&str, &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn longest_duration_can_be_multiplied_and_added_to_the_clock() {
+        let Span(time) = "18000000000000000000s".parse().unwrap();
+        assert!(std::time::Instant::now().checked_add(1000 * time).is_some());
+    }
 
     #[test]
     fn zero_is_a_duration_without_a_unit_also_in_a_file() {
