@@ -74,7 +74,8 @@ class Browser:
 
     def picture(self, path, width=WIDE, theme="light"):
         self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": theme}])
-        height = 800
+        # Some panels grow with the window, up to a limit: begin above it.
+        height = 1100
         for _ in range(2):
             self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1,
                       mobile=False)
