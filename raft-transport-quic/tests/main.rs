@@ -5,6 +5,7 @@ mod admission;
 mod authority;
 mod conformance;
 mod firewall;
+mod large_append;
 mod pairs;
 mod peer_rules;
 mod raw;

@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, interval, timeout};
 
 use crate::authority::Authority;
-use crate::raw::{ONE, TWO, append, config, vote};
+use crate::raw::{ONE, TWO, config, vote};
 
 /// What an inbox was notified of.
 #[derive(PartialEq, Eq, Debug)]
@@ -195,33 +195,15 @@ async fn last_known_address_of_a_peer_is_dialled_while_its_name_is_not_resolved(
     connect(&one, &mut events_of_two).await;
 }
 
-/// Two connected nodes, and what each of them receives. A packet takes up to `delay_millis`.
-async fn pair(delay_millis: u64) -> ([Arc<QuicTransport>; 2], [Received; 2]) {
-    let ca = Authority::new("ours");
-    let conditions = Conditions { delay_millis, ..Conditions::GOOD };
-    let network = LossyUdp::new(Arc::new(Shared::new(1)), conditions);
-    let (one, events_of_one) = join(&network, &ca, ONE, TWO);
-    let (two, mut events_of_two) = join(&network, &ca, TWO, ONE);
-    connect(&one, &mut events_of_two).await;
-    ([one, two], [events_of_one, events_of_two])
-}
-
-/// After the loss of a leader the new one may have to send a megabyte to the other follower, on a connection that has
-/// been idle. With a small congestion window and late acknowledgements that takes longer than an election timeout.
-#[tokio::test(start_paused = true)]
-async fn large_append_on_a_new_connection_takes_a_fraction_of_an_election_timeout() {
-    let ([one, _two], [_events_of_one, mut events]) = pair(2).await;
-    let (large, sent) = (append(1 << 20), Instant::now());
-    one.send(large.clone());
-    let expected = Event::Message(Box::new(large));
-    while timeout(Duration::from_secs(60), events.recv()).await.unwrap().unwrap() != expected {}
-    assert!(sent.elapsed() < Duration::from_millis(100), "{:?}", sent.elapsed());
-}
-
 /// QUIC keeps a closed connection for several round trips, which could exceed the time that a node has to shut down.
 #[tokio::test(start_paused = true)]
 async fn nodes_that_shut_down_together_do_not_wait_for_the_end_of_their_connection() {
-    let ([one, two], _events) = pair(500).await;
+    let ca = Authority::new("ours");
+    let conditions = Conditions { delay_millis: 500, ..Conditions::GOOD };
+    let network = LossyUdp::new(Arc::new(Shared::new(1)), conditions);
+    let (one, _events_of_one) = join(&network, &ca, ONE, TWO);
+    let (two, mut events_of_two) = join(&network, &ca, TWO, ONE);
+    connect(&one, &mut events_of_two).await;
     let began = Instant::now();
     tokio::join!(one.shutdown(), two.shutdown());
     assert!(began.elapsed() < Duration::from_millis(1100), "{:?}", began.elapsed());
