@@ -125,7 +125,7 @@ impl Issuers {
             return Err(pem::unusable(path, fault));
         }
         if !is_node && issuer.1 != signer.1 && self.around.is_of_nodes(&signer.1) {
-            let fault = format_args!(
+            let fault = format!(
                 "names a client, and the nodes refuse clients of {}: leave out --issued-by, or name an \
                  authority of clients with --authority",
                 signer.0.display()
@@ -153,7 +153,7 @@ impl Issuers {
             }
             let revocations = Revocations::read(&directory.join(REVOKED_FILE), authority)?;
             if of_key.iter().any(|it| revocations.contains(it)) {
-                let fault = format_args!(
+                let fault = format!(
                     "has a key that is revoked in {}, and a renewal would keep it: issue a new one with \
                      `cert node` or `cert client`",
                     directory.display()

@@ -102,7 +102,7 @@ fn read_trusted(path: &Path) -> Result<Vec<Certificate>, Failure> {
         all.iter().any(|other| name(other) == name(one) && !other.has_key_of(one))
     };
     let Some(twin) = all.iter().find(has_twin) else { return Ok(all) };
-    let fault = format_args!(
+    let fault = format!(
         "has two authorities with the name {}, with which nodes load no list: remove one here and from their CA files",
         twin.name()
     );
@@ -195,7 +195,7 @@ fn selected(args: &RevokeArgs, authority: &Authority) -> Result<Vec<Certificate>
         };
         let found: Vec<_> = issued.iter().filter(is_wanted).cloned().collect();
         if found.is_empty() {
-            let fault = format_args!(
+            let fault = format!(
                 "has no copy of a certificate of {wanted}: name its authority with --authority, or its file"
             );
             return Err(pem::unusable(&args.authority.path, fault));
