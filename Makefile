@@ -133,7 +133,13 @@ compatibility: prerequisites ## Compile the programs of each release with the cr
 
 release-checks: minimum-rust macos semver ## Check the minimum Rust version, macOS, and the API against the last release
 
-minimum-rust macos semver: prerequisites
+minimum-rust: prerequisites
+	@scripts/release_checks.sh "$(TARGET_DIR)" $@
+
+macos: prerequisites
+	@scripts/release_checks.sh "$(TARGET_DIR)" $@
+
+semver: prerequisites
 	@scripts/release_checks.sh "$(TARGET_DIR)" $@
 
 deny:

@@ -65,7 +65,7 @@ done
 # Warnings do not break a program. Cargo would warn of the profiles of packages that have other names here.
 sed -e "/^members = /,/^]/c members = [$(printf '"%s", ' "${members[@]}")]" -e "s|path = \"|&$PWD/|" \
     -e '/^\[workspace.lints.rust\]/a warnings = "allow"' \
-    -e '/^\(bench-groups\|sharded-example\)\.opt-level/d' Cargo.toml >"$workspace/Cargo.toml"
+    -e '/^\(bench-groups\|tutorials\|sharded-example\)\.opt-level/d' Cargo.toml >"$workspace/Cargo.toml"
 
 "${CARGO:-cargo}" check --target-dir "$target_dir" --manifest-path "$workspace/Cargo.toml" \
     --workspace --all-features --bins --examples --test '*'

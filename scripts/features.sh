@@ -27,7 +27,7 @@ forbid 'test-util' -p bench
 features_of() {
     "$cargo" tree "$@" --prefix none --format '{p} {f}' | sed -e 's/ (\*)$//' -e '/^$/d' -e '/^bench-groups /d' -e '/^sharded-example /d' | sort -u
 }
-if ! diff <(features_of -p same-features -e normal,build) <(features_of --workspace --exclude downstream-example --exclude tcp-example -e normal,build,dev); then
+if ! diff <(features_of -p same-features -e normal,build) <(features_of --workspace --exclude downstream-example --exclude tcp-example --exclude tutorials -e normal,build,dev); then
     echo "scripts/same-features/Cargo.toml lacks crates or features of the workspace (above)" >&2
     exit 1
 fi
