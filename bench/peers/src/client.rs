@@ -1,76 +1,70 @@
-//! The calls of etcd's API over gRPC, in plain text.
+//! The requests of the benchmarks, and the checks of their responses.
 
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use prost::Message;
-use tokio::time::timeout;
-
-use crate::grpc::{Channel, Responses};
-use crate::messages::{
-    Compaction, Empty, Lease, LeaseGrant, LeaseTime, Operation, Put, Range, RangeResponse,
-    Response, Status, Txn, Watch, WatchRequest, WatchResponse,
+use raft_server_etcd_client::messages::request_op::Request;
+use raft_server_etcd_client::messages::watch_request::Request::CreateRequest;
+use raft_server_etcd_client::messages::{
+    Empty, KeyValue, LeaseGrantRequest, LeaseRequest, PutRequest, RangeRequest, RangeResponse,
+    RequestOp, TxnRequest, WatchCreateRequest, WatchRequest, WatchResponse,
 };
+use raft_server_etcd_client::methods::{
+    LEASE_GRANT, LEASE_KEEP_ALIVE, PUT, RANGE, STATUS, TXN, WATCH,
+};
+use raft_server_etcd_client::{Options, Responses, encode};
+use tokio::time::timeout;
 
 /// The most operations that a transaction may have.
 pub const OPERATIONS_MAX: usize = 128;
+/// The length of a [`numbered`] value.
+pub const VALUE_BYTES: usize = 256;
 const CREATION_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// A connection that several clients can share.
+/// A connection without TLS that several clients can share.
 #[derive(Clone, Debug)]
-pub struct Connection(Channel);
+pub struct Connection(pub raft_server_etcd_client::Connection);
 
 impl Connection {
     /// Connects to a node.
     pub async fn open(url: &str) -> anyhow::Result<Self> {
-        Ok(Self(Channel::open(url).await.with_context(|| format!("cannot connect to {url}"))?))
+        let connection = raft_server_etcd_client::Connection::open(url, Options::DEFAULT).await;
+        Ok(Self(connection.with_context(|| format!("cannot connect to {url}"))?))
     }
 
     /// Whether the node is the leader.
     pub async fn leads(&self) -> anyhow::Result<bool> {
-        let status: Status = self.call("/etcdserverpb.Maintenance/Status", Empty {}).await?;
+        let status = self.0.call(STATUS, &Empty {}).await?;
         Ok(status.header.is_some_and(|header| header.member_id == status.leader))
     }
 
     /// Sets a key. Returns the revision.
-    pub async fn put(&self, put: Put) -> anyhow::Result<i64> {
-        let response: Response = self.call("/etcdserverpb.KV/Put", put).await?;
-        Ok(response.header.unwrap_or_default().revision)
+    pub async fn put(&self, put: PutRequest) -> anyhow::Result<i64> {
+        Ok(self.0.call(PUT, &put).await?.header.unwrap_or_default().revision)
     }
 
     /// Sets keys at one revision, and returns that. Several keys take a transaction.
-    pub async fn put_all(&self, puts: Vec<Put>) -> anyhow::Result<i64> {
-        let puts = match <[Put; 1]>::try_from(puts) {
+    pub async fn put_all(&self, puts: Vec<PutRequest>) -> anyhow::Result<i64> {
+        let puts = match <[PutRequest; 1]>::try_from(puts) {
             Ok([only]) => return self.put(only).await,
-            Err(puts) => puts,
+            Err(puts) => puts.into_iter().map(Request::RequestPut),
         };
-        let operation = |put| Operation { request_put: Some(put), ..Operation::default() };
-        self.txn(Txn { success: puts.into_iter().map(operation).collect(), ..Txn::default() }).await
-    }
-
-    /// Runs a transaction. Returns the revision.
-    pub async fn txn(&self, txn: Txn) -> anyhow::Result<i64> {
-        let response: Response = self.call("/etcdserverpb.KV/Txn", txn).await?;
-        Ok(response.header.unwrap_or_default().revision)
-    }
-
-    /// Discards the history before a revision, and waits until it is removed.
-    pub async fn compact(&self, revision: i64) -> anyhow::Result<()> {
-        let compaction = Compaction { revision, physical: true };
-        self.call::<_, Empty>("/etcdserverpb.KV/Compact", compaction).await.map(drop)
+        let success = puts.map(|put| RequestOp { request: Some(put) }).collect();
+        let txn = TxnRequest { success, ..TxnRequest::default() };
+        Ok(self.0.call(TXN, &txn).await?.header.unwrap_or_default().revision)
     }
 
     /// Reads keys.
-    pub async fn range(&self, range: Range) -> anyhow::Result<RangeResponse> {
-        self.call("/etcdserverpb.KV/Range", range).await
+    pub async fn range(&self, range: RangeRequest) -> anyhow::Result<RangeResponse> {
+        Ok(self.0.call(RANGE, &range).await?)
     }
 
     /// Opens a stream with at least one watch, and waits until all are created. No watched key may change meanwhile.
-    pub async fn watch(&self, watches: Vec<Watch>) -> anyhow::Result<Watches> {
-        let count = watches.len();
-        let requests = watches.into_iter().map(|it| WatchRequest { create_request: Some(it) });
-        let mut stream = Watches(self.0.stream("/etcdserverpb.Watch/Watch", requests).await?);
-        for _ in 0..count {
+    pub async fn watch(&self, watches: Vec<WatchCreateRequest>) -> anyhow::Result<Watches> {
+        let request = |watch| WatchRequest { request: Some(CreateRequest(watch)) };
+        let requests: Vec<_> = watches.into_iter().map(request).collect();
+        let mut stream = Watches(self.0.open_stream(WATCH, [encode(&requests)]).await?);
+        for _ in requests {
             let response = timeout(CREATION_TIME_MAX, stream.next()).await;
             let response = response.context("the server does not create a watch")??;
             ensure!(response.created, "a response before all watches are created: {response:?}");
@@ -80,52 +74,51 @@ impl Connection {
 
     /// Grants a lease.
     pub async fn grant(&self, id: i64, seconds: u64) -> anyhow::Result<()> {
-        let grant = LeaseGrant { ttl: seconds, id };
-        self.call::<_, Empty>("/etcdserverpb.Lease/LeaseGrant", grant).await.map(drop)
+        self.0.call(LEASE_GRANT, &LeaseGrantRequest { ttl: seconds.try_into()?, id }).await?;
+        Ok(())
     }
 
     /// Renews a lease once.
     pub async fn keep_alive(&self, id: i64) -> anyhow::Result<()> {
-        let time: LeaseTime = self.call("/etcdserverpb.Lease/LeaseKeepAlive", Lease { id }).await?;
-        ensure!(time.ttl > 0, "lease {id} has ended although it was kept alive");
+        let renewed = self.0.call(LEASE_KEEP_ALIVE, &LeaseRequest { id }).await?;
+        ensure!(renewed.ttl > 0, "lease {id} has ended although it was kept alive");
         Ok(())
-    }
-
-    /// Whether a lease exists.
-    pub async fn has_lease(&self, id: i64) -> anyhow::Result<bool> {
-        let time: LeaseTime =
-            self.call("/etcdserverpb.Lease/LeaseTimeToLive", Lease { id }).await?;
-        Ok(time.ttl >= 0)
-    }
-
-    /// Ends a lease.
-    pub async fn revoke(&self, id: i64) -> anyhow::Result<()> {
-        self.call::<_, Empty>("/etcdserverpb.Lease/LeaseRevoke", Lease { id }).await.map(drop)
-    }
-
-    async fn call<Q, A>(&self, path: &'static str, request: Q) -> anyhow::Result<A>
-    where
-        Q: Message + 'static,
-        A: Message + Default + 'static,
-    {
-        self.0.unary(path, &request).await.context(path)
     }
 }
 
 /// The responses of a stream of watches. Dropping this ends the watches.
 #[derive(Debug)]
-pub struct Watches(Responses);
+pub struct Watches(Responses<WatchResponse>);
 
 impl Watches {
     /// The next response. Fails if the server ends the stream or a watch.
     pub async fn next(&mut self) -> anyhow::Result<WatchResponse> {
-        let response = self
-            .0
-            .next::<WatchResponse>()
-            .await?
-            .context("the server has ended a stream of watches")?;
+        let response = self.0.expect().await?;
         let WatchResponse { watch_id, canceled, cancel_reason, .. } = &response;
         ensure!(!canceled, "the server has cancelled watch {watch_id}: {cancel_reason}");
         Ok(response)
     }
+}
+
+/// A linearizable read of one key.
+pub fn get(key: String) -> RangeRequest {
+    RangeRequest { key: key.into(), ..RangeRequest::default() }
+}
+
+/// Sets a key.
+pub fn put(key: String, value: Vec<u8>) -> PutRequest {
+    PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() }
+}
+
+/// Sets a key to a value that begins with a number.
+pub fn numbered(key: String, number: usize) -> PutRequest {
+    let mut value = vec![b'v'; VALUE_BYTES];
+    value[..size_of::<usize>()].copy_from_slice(&number.to_be_bytes());
+    put(key, value)
+}
+
+/// The number that [`numbered`] has put into the value.
+pub fn number_of(kv: &KeyValue) -> Option<usize> {
+    let number = kv.value.first_chunk().filter(|_| kv.value.len() == VALUE_BYTES)?;
+    Some(usize::from_be_bytes(*number))
 }

@@ -7,8 +7,7 @@ use anyhow::bail;
 use bench_kit::{Footprint, Setup};
 use tokio::time::{sleep, timeout};
 
-use crate::client::Connection;
-use crate::messages::Put;
+use crate::client::{Connection, numbered};
 
 /// Large values exceed the default of etcd within a turn.
 const QUOTA_BYTES: u64 = 8 << 30;
@@ -103,7 +102,7 @@ impl Cluster {
 
     async fn leads_and_writes(&self) -> anyhow::Result<bool> {
         let connection = self.connect_to(self.leader).await?;
-        let put = Put::numbered("ready".to_owned(), 0);
+        let put = numbered("ready".to_owned(), 0);
         Ok(connection.leads().await? && connection.put(put).await.is_ok())
     }
 }

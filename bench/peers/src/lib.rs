@@ -1,6 +1,4 @@
-//! One gRPC client for etcd and for the etcd port of `raft-server`, and clusters of both.
+//! Clusters of etcd and of `raft-server`, and the calls that the benchmarks make at both.
 
 pub mod client;
 pub mod cluster;
-mod grpc;
-pub mod messages;

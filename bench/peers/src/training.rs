@@ -11,9 +11,15 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use bench_kit::{Setup, repeat};
 use clap::Parser;
-use peers_bench::client::Connection;
+use peers_bench::client::{Connection, get, numbered, put};
 use peers_bench::cluster::Cluster;
-use peers_bench::messages::{Compare, Delete, Operation, Put, Range, Txn, Watch};
+use raft_server_etcd_client::messages::compare::{CompareTarget, Operand};
+use raft_server_etcd_client::messages::request_op::Request;
+use raft_server_etcd_client::messages::{
+    CompactionRequest, Compare, DeleteRangeRequest, LeaseRequest, PutRequest, RangeRequest,
+    RequestOp, TxnRequest, WatchCreateRequest as Watch,
+};
+use raft_server_etcd_client::methods::{COMPACT, LEASE_REVOKE, TXN};
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::timeout;
 
@@ -101,11 +107,11 @@ async fn etcd_port(cluster: &Cluster) -> anyhow::Result<()> {
     let key = |number: usize| format!("key-{:08}", number % KEYS);
     for (clients, requests) in [(256, 40_000), (16, 10_000), (1, 3_000)] {
         repeat(&connections, clients, requests, async move |connection, number| {
-            connection.put(Put::numbered(key(number), number)).await.map(drop)
+            connection.put(numbered(key(number), number)).await.map(drop)
         })
         .await?;
         repeat(&connections, clients, 2 * requests, async move |connection, number| {
-            connection.range(Range { key: key(number), ..Range::default() }).await.map(drop)
+            connection.range(get(key(number))).await.map(drop)
         })
         .await?;
     }
@@ -114,63 +120,72 @@ async fn etcd_port(cluster: &Cluster) -> anyhow::Result<()> {
     for (clients, requests, bytes) in [(64, 2_000, 16 << 10), (4, 60, 1 << 20)] {
         repeat(&connections, clients, requests, async move |connection, number| {
             let key = format!("large/{bytes}/{number}");
-            connection.put(Put { key: key.clone(), value: vec![b'v'; bytes], lease: 0 }).await?;
-            connection.range(Range { key, ..Range::default() }).await.map(drop)
+            connection.put(put(key.clone(), vec![b'v'; bytes])).await?;
+            connection.range(get(key)).await.map(drop)
         })
         .await?;
     }
-    let revision = connections[0].put(Put::numbered(key(0), 0)).await?;
-    connections[0].compact(revision).await
+    let revision = connections[0].put(numbered(key(0), 0)).await?;
+    connections[0].0.call(COMPACT, &CompactionRequest { revision, physical: true }).await?;
+    Ok(())
 }
 
 /// Many watchers of one key, on streams of their own and on shared ones.
 async fn fan_out(connections: &[Connection]) -> anyhow::Result<()> {
-    let watch = Watch { key: "watched".to_owned(), ..Watch::default() };
+    let watch = Watch { key: "watched".into(), ..Watch::default() };
     let streams = (0..200).map(|stream| vec![watch.clone(); if stream < 8 { 25 } else { 1 }]);
     let _watchers = drain(connections, streams).await?;
     repeat(connections, 1, 300, async |connection, number| {
-        connection.put(Put::numbered("watched".to_owned(), number)).await.map(drop)
+        connection.put(numbered("watched".to_owned(), number)).await.map(drop)
     })
     .await
 }
 
 /// As Kubernetes: comparisons of revisions, leases, lists, and watches of prefixes.
 async fn objects(connections: &[Connection]) -> anyhow::Result<()> {
-    let range = |kind: usize| (format!("/registry/{kind:02}/"), format!("/registry/{kind:02}0"));
-    let watch = |(key, range_end)| Watch { key, range_end, prev_kv: true, ..Watch::default() };
+    let range = |kind: usize| ["/", "0"].map(|end| format!("/registry/{kind:02}{end}").into());
+    let watch =
+        |[key, range_end]: [_; 2]| Watch { key, range_end, prev_kv: true, ..Watch::default() };
     let streams = (0..3).map(|_| (0..20).map(range).map(watch).collect());
     let _watchers = drain(connections, streams).await?;
     for lease in 1..=LEASES {
         connections[0].grant(lease.try_into()?, 3600).await?;
     }
     repeat(connections, 64, 3 * OBJECTS, async move |connection, number| {
-        let (prefix, range_end) = range(number % 20);
-        let key = format!("{prefix}object-{:04}", number % OBJECTS);
-        let get = Range { key: key.clone(), ..Range::default() };
-        let revision = connection.range(get.clone()).await?.kvs.first().map(|kv| kv.mod_revision);
+        let key = format!("/registry/{:02}/object-{:04}", number % 20, number % OBJECTS);
+        let revision =
+            connection.range(get(key.clone())).await?.kvs.first().map(|kv| kv.mod_revision);
         let lease = if number % 7 == 0 { (1 + number % LEASES).try_into()? } else { 0 };
-        let mut change = Operation::default();
-        if number % 13 == 0 {
-            change.request_delete_range = Some(Delete { key: key.clone() });
+        let change = if number % 13 == 0 {
+            let key = key.clone().into();
+            Request::RequestDeleteRange(DeleteRangeRequest { key, ..Default::default() })
         } else {
             let value = vec![b'v'; (2 + number % 9) << 10];
-            change.request_put = Some(Put { key: key.clone(), value, lease });
-        }
-        let compare = vec![Compare::changed_at(key, revision.unwrap_or(0))];
-        let failure = vec![Operation { request_range: Some(get), ..Operation::default() }];
-        connection.txn(Txn { compare, success: vec![change], failure }).await?;
+            Request::RequestPut(PutRequest { lease, ..put(key.clone(), value) })
+        };
+        let compare = vec![Compare {
+            target: CompareTarget::Mod.into(),
+            key: key.clone().into(),
+            operand: Some(Operand::ModRevision(revision.unwrap_or(0))),
+            ..Compare::default()
+        }];
+        let [success, failure] = [change, Request::RequestRange(get(key))]
+            .map(|it| vec![RequestOp { request: Some(it) }]);
+        connection.0.call(TXN, &TxnRequest { compare, success, failure }).await?;
         if lease != 0 {
             connection.keep_alive(lease).await?;
         }
         if number % 11 == 0 {
             let (limit, count_only) = (40, number % 3 == 0);
-            connection.range(Range { key: prefix, range_end, limit, count_only }).await?;
+            let [key, range_end] = range(number % 20);
+            let list = RangeRequest { key, range_end, limit, count_only, ..Default::default() };
+            connection.range(list).await?;
         }
         Ok(())
     })
     .await?;
     for lease in 1..=LEASES {
-        connections[0].revoke(lease.try_into()?).await?;
+        connections[0].0.call(LEASE_REVOKE, &LeaseRequest { id: lease.try_into()? }).await?;
     }
     Ok(())
 }

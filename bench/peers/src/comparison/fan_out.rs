@@ -8,9 +8,9 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use bench_kit::load::Latencies;
 use bench_kit::{Figures, Meter};
-use peers_bench::client::Watches;
+use peers_bench::client::{Watches, number_of, numbered};
 use peers_bench::cluster::Cluster;
-use peers_bench::messages::{Put, Watch};
+use raft_server_etcd_client::messages::WatchCreateRequest;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -36,7 +36,7 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
         (cluster.connect(case.connections()).await?, Rc::new(Round::default()));
     let mut receivers = JoinSet::new();
     for (first, connection) in (0..streams.min(case.clients)).zip(connections.iter().cycle()) {
-        let watch = |_| Watch { key: key.clone(), ..Watch::default() };
+        let watch = |_| WatchCreateRequest { key: key.clone().into(), ..Default::default() };
         let watches = connection.watch((first..case.clients).step_by(streams).map(watch).collect());
         receivers.spawn_local(receive(watches.await?, Rc::clone(&round)));
     }
@@ -55,7 +55,7 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
             completed.with_context(|| format!("{} watchers lack an event", round.missing.get()))?;
             anyhow::Ok(begun.elapsed())
         };
-        let put = writer.put(Put::numbered(key.clone(), round.number.get()));
+        let put = writer.put(numbered(key.clone(), round.number.get()));
         let (time, _) = tokio::select! {
             Some(ended) = receivers.join_next() => match ended?? {},
             both = async { tokio::try_join!(received, put) } => both?,
@@ -73,7 +73,7 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
 async fn receive(mut watches: Watches, round: Rc<Round>) -> anyhow::Result<Infallible> {
     loop {
         for event in watches.next().await?.events {
-            let (number, expected) = (event.kv.and_then(|kv| kv.number()), round.number.get());
+            let (number, expected) = (event.kv.as_ref().and_then(number_of), round.number.get());
             ensure!(number == Some(expected), "a watcher has event {number:?}, not {expected}");
             round.missing.set(round.missing.get().checked_sub(1).context("an event is repeated")?);
             if round.missing.get() == 0 {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bench_kit::{Location, Setup};
 use clap::{Parser, ValueEnum};
-use peers_bench::messages::VALUE_BYTES;
+use peers_bench::client::VALUE_BYTES;
 
 /// Measures raft-server and etcd side by side.
 #[derive(Parser, Debug)]

@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use anyhow::ensure;
 use bench_kit::{Figures, Traffic};
-use peers_bench::client::{Connection, OPERATIONS_MAX};
+use peers_bench::client::{Connection, OPERATIONS_MAX, get, number_of, numbered, put};
 use peers_bench::cluster::Cluster;
-use peers_bench::messages::{Put, Range};
 
 use crate::plan::{Case, KEYS, Work};
 
@@ -16,14 +15,14 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
         let connection = cluster.connect_to(cluster.leader).await?;
         for first in (0..KEYS).step_by(OPERATIONS_MAX) {
             let numbers = (first..KEYS).take(OPERATIONS_MAX);
-            connection.put_all(numbers.map(|it| Put::numbered(key(it), it)).collect()).await?;
+            connection.put_all(numbers.map(|it| numbered(key(it), it)).collect()).await?;
         }
     }
     let connections = cluster.connect(case.connections()).await?;
     let beside = cluster.connect((case.work == Work::LargeValues).into()).await?.pop();
     let small = |connection| {
         Traffic::background(connection, |connection: Arc<Connection>, key| async move {
-            connection.put(Put::numbered(key, 0)).await.map(drop)
+            connection.put(numbered(key, 0)).await.map(drop)
         })
     };
     let beside = beside.map(small).transpose()?;
@@ -36,15 +35,15 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
 
 async fn request(connection: &Connection, work: Work, number: usize) -> anyhow::Result<()> {
     if work.creates_keys() {
-        let put = Put { key: key(number), value: vec![b'v'; work.value_bytes()], lease: 0 };
+        let put = put(key(number), vec![b'v'; work.value_bytes()]);
         return connection.put(put).await.map(drop);
     }
     let (key, number) = (key(number % KEYS), number % KEYS);
     if work == Work::Writes {
-        return connection.put(Put::numbered(key, number)).await.map(drop);
+        return connection.put(numbered(key, number)).await.map(drop);
     }
-    let response = connection.range(Range { key, ..Range::default() }).await?;
-    let read = response.kvs.first().and_then(|kv| kv.number());
+    let response = connection.range(get(key)).await?;
+    let read = response.kvs.first().and_then(number_of);
     ensure!(read == Some(number), "key {number} has the value {read:?}");
     Ok(())
 }

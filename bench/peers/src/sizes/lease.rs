@@ -9,9 +9,12 @@ use anyhow::{Context, ensure};
 use bench_kit::load::{Latencies, Load, Rate, Request, Schedule};
 use bench_kit::report::Report;
 use bench_kit::{Figures, repeat, row};
-use peers_bench::client::{Connection, OPERATIONS_MAX};
+use peers_bench::client::{Connection, OPERATIONS_MAX, get, numbered};
 use peers_bench::cluster::Cluster;
-use peers_bench::messages::{Put, Range};
+use raft_server_etcd_client::messages::{
+    LeaseRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest,
+};
+use raft_server_etcd_client::methods::{LEASE_REVOKE, LEASE_TIME_TO_LIVE};
 use tokio::time::{sleep, sleep_until, timeout};
 
 const LEASE: i64 = 1;
@@ -81,7 +84,7 @@ pub(crate) async fn run(
     let [before, during] = <[RefCell<Latencies>; 2]>::default();
     let write = async |connection: &Connection, Request { number, due }| {
         let number = number.try_into()?;
-        connection.put(Put::numbered(key(OTHER, number), number)).await?;
+        connection.put(numbered(key(OTHER, number), number)).await?;
         if Instant::now() < from { &before } else { &during }.borrow_mut().record(due.elapsed(), 1);
         Ok(())
     };
@@ -113,7 +116,7 @@ async fn keep_alive(connection: &Connection) -> anyhow::Result<Infallible> {
 
 /// Attaches the keys to the lease.
 async fn fill(connections: &[Connection], keys: usize) -> anyhow::Result<()> {
-    let put = |number| Put { lease: LEASE, ..Put::numbered(key(LEASED, number), number) };
+    let put = |number| PutRequest { lease: LEASE, ..numbered(key(LEASED, number), number) };
     repeat(connections, FILLERS, keys.div_ceil(OPERATIONS_MAX), async |connection, batch| {
         let numbers = (batch * OPERATIONS_MAX..keys).take(OPERATIONS_MAX);
         connection.put_all(numbers.map(put).collect()).await.map(drop)
@@ -127,10 +130,10 @@ async fn fill(connections: &[Connection], keys: usize) -> anyhow::Result<()> {
 /// Revokes the lease, or waits until its last key has expired.
 async fn end_lease(connection: &Connection, end: End, keys: usize) -> anyhow::Result<()> {
     match end {
-        End::Revocation => connection.revoke(LEASE).await?,
+        End::Revocation => _ = connection.0.call(LEASE_REVOKE, &LeaseRequest { id: LEASE }).await?,
         // Keys are deleted in ascending order. Counting them again and again would be a load of its own.
         End::Expiry => {
-            let last = Range { key: key(LEASED, keys - 1), ..Range::default() };
+            let last = get(key(LEASED, keys - 1));
             while connection.range(last.clone()).await?.count > 0 {
                 sleep(POLL_INTERVAL).await;
             }
@@ -142,21 +145,23 @@ async fn end_lease(connection: &Connection, end: End, keys: usize) -> anyhow::Re
 async fn check_keys(connection: &Connection, written: usize) -> anyhow::Result<()> {
     let left = count(connection, LEASED).await?;
     ensure!(left == 0, "a node counts {left} keys of the lease after its end");
-    let first = connection.range(Range { limit: 1, ..all(LEASED) }).await?.kvs;
+    let first = connection.range(RangeRequest { limit: 1, ..all(LEASED) }).await?.kvs;
     ensure!(first.is_empty(), "a node returns a key of the lease after its end: {first:?}");
-    ensure!(!connection.has_lease(LEASE).await?, "a node has the lease after its end");
+    let lease = LeaseTimeToLiveRequest { id: LEASE, keys: false };
+    let ttl = connection.0.call(LEASE_TIME_TO_LIVE, &lease).await?.ttl;
+    ensure!(ttl < 0, "a node has the lease after its end");
     let others = count(connection, OTHER).await?;
     ensure!(others == written, "a node has {others} of the {written} other keys");
     Ok(())
 }
 
 async fn count(connection: &Connection, prefix: &str) -> anyhow::Result<usize> {
-    let response = connection.range(Range { count_only: true, ..all(prefix) }).await?;
+    let response = connection.range(RangeRequest { count_only: true, ..all(prefix) }).await?;
     Ok(usize::try_from(response.count)?)
 }
 
-fn all(prefix: &str) -> Range {
-    Range { key: format!("{prefix}/"), range_end: format!("{prefix}0"), ..Range::default() }
+fn all(prefix: &str) -> RangeRequest {
+    RangeRequest { range_end: format!("{prefix}0").into(), ..get(format!("{prefix}/")) }
 }
 
 fn key(prefix: &str, number: usize) -> String {

@@ -1,8 +1,8 @@
 //! Which key each event has, and the check that watchers receive every event once and in order.
 
 use anyhow::{Context, ensure};
-use peers_bench::client::OPERATIONS_MAX;
-use peers_bench::messages::KeyValue;
+use peers_bench::client::{OPERATIONS_MAX, number_of};
+use raft_server_etcd_client::messages::KeyValue;
 
 /// All keys are between these.
 pub(crate) const KEYS: (&str, &str) = ("watched/", "watched0");
@@ -61,7 +61,7 @@ impl Ledger {
 
     /// Checks and records an event. Returns its number.
     pub(crate) fn record(&mut self, kv: &KeyValue) -> anyhow::Result<usize> {
-        let event = kv.number().filter(|event| *event < self.plan.events());
+        let event = number_of(kv).filter(|event| *event < self.plan.events());
         let event = event.with_context(|| format!("an event that was not written: {kv:?}"))?;
         let number = self.plan.key_of(event);
         ensure!(kv.key == key(number), "event {event} has the key {:?}", kv.key);
@@ -97,7 +97,7 @@ impl Ledger {
 
 #[cfg(test)]
 mod tests {
-    use peers_bench::messages::Put;
+    use peers_bench::client::numbered;
 
     use super::*;
 
@@ -107,10 +107,9 @@ mod tests {
         let verdict = |events: &[usize], revisions: &[i64]| {
             let mut ledger = Ledger::new(Plan { keys: 1, writes: 3, events_per_write: 1 });
             for &event in events {
-                let (value, version) =
-                    (Put::numbered(key(0), event).value.into(), event as i64 + 1);
-                let key = key(0).into();
-                ledger.record(&KeyValue { key, value, version, mod_revision: version + 1 })?;
+                let (put, version) = (numbered(key(0), event), event as i64 + 1);
+                let kv = KeyValue { key: put.key, value: put.value, ..KeyValue::default() };
+                ledger.record(&KeyValue { version, mod_revision: version + 1, ..kv })?;
             }
             ledger.check_complete(revisions)
         };

@@ -10,9 +10,9 @@ use anyhow::{Context, ensure};
 use bench_kit::load::{Latencies, Load, Rate, Request, Schedule};
 use bench_kit::report::Report;
 use bench_kit::row;
-use peers_bench::client::{Connection, OPERATIONS_MAX, Watches};
+use peers_bench::client::{Connection, OPERATIONS_MAX, Watches, numbered};
 use peers_bench::cluster::Cluster;
-use peers_bench::messages::{Put, Watch};
+use raft_server_etcd_client::messages::WatchCreateRequest as Watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -146,7 +146,7 @@ async fn create(
     let connections = cluster.connect(CONNECTIONS).await?;
     let mut created = Vec::new();
     for (first, connection) in (0..streams.min(watchers)).zip(connections.iter().cycle()) {
-        let watch = |it| Watch { key: key(it), watch_id: it as u64 + 1, ..Watch::default() };
+        let watch = |it| Watch { key: key(it).into(), watch_id: it as i64 + 1, ..Watch::default() };
         created
             .push(connection.watch((first..watchers).step_by(streams).map(watch).collect()).await?);
     }
@@ -160,7 +160,7 @@ async fn write(
 ) -> anyhow::Result<()> {
     let (plan, write) = (run.borrow().plan, usize::try_from(request.number)?);
     let events = write * plan.events_per_write..(write + 1) * plan.events_per_write;
-    let puts = events.map(|event| Put::numbered(key(plan.key_of(event)), event));
+    let puts = events.map(|event| numbered(key(plan.key_of(event)), event));
     let revision = connection.put_all(puts.collect()).await?;
     let mut run = run.borrow_mut();
     run.revisions_of_writes[write] = revision;
@@ -176,7 +176,7 @@ async fn receive(mut stream: Watches, run: &RefCell<Run>) -> anyhow::Result<Infa
         for event in response.events {
             let event = run.ledger.record(&event.kv.unwrap_or_default())?;
             ensure!(
-                id == run.plan.key_of(event) as u64 + 1,
+                id == run.plan.key_of(event) as i64 + 1,
                 "watch {id} has event {event} of another"
             );
             run.last_event = Instant::now();
