@@ -1,6 +1,5 @@
 //! Three hosts and their directory.
 
-use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
