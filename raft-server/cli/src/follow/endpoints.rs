@@ -95,15 +95,17 @@ impl Endpoints {
     }
 
     pub(super) async fn connect(&self, url: &Url) -> Result<Connection, Error> {
-        let Some(tls) = &self.tls else { return Connection::open(&url.to_string(), OPTIONS).await };
-        let stream = async {
-            let host = url.host.trim_matches(['[', ']']);
-            let stream = TcpStream::connect((host, url.port)).await?;
-            stream.set_nodelay(true)?;
-            let name = ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?;
-            tls.connect(name, stream).await
+        let broken = |error: std::io::Error| Error::Broken(error.into());
+        // Without the brackets, an IPv6 address may name its zone.
+        let host = url.host.trim_matches(['[', ']']);
+        let stream = TcpStream::connect((host, url.port)).await.map_err(broken)?;
+        stream.set_nodelay(true).map_err(broken)?;
+        let Some(tls) = &self.tls else {
+            return Connection::over(stream, &url.to_string(), OPTIONS).await;
         };
-        let stream = stream.await.map_err(|error| Error::Broken(error.into()))?;
+        let name = ServerName::try_from(host.to_owned());
+        let name = name.map_err(|error| Error::Broken(error.into()))?;
+        let stream = tls.connect(name, stream).await.map_err(broken)?;
         Connection::over(stream, &url.to_string(), OPTIONS).await
     }
 }
