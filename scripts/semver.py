@@ -144,6 +144,10 @@ def main() -> None:
         sys.exit(f"release {version} (commit {commit}) is not in this clone: git fetch --unshallow")
     (work / commit).mkdir(parents=True, exist_ok=True)
     subprocess.run(["tar", "--extract", "--directory", work / commit], input=archive.stdout, check=True)
+    if version == "0.1.2":
+        # Two statements of this release need a later Rust than the minimum that it states.
+        file = work / commit / "raft-server/cli/src/cert/renew.rs"
+        file.write_text(file.read_text().replace("= format_args!(", "= format!("))
     # In one target directory, cargo would confuse two crates with the same name and version.
     old = Api(work / commit, work / commit / "target")
     new = Api(ROOT, Path(os.environ["CARGO_TARGET_DIR"]))
