@@ -22,7 +22,9 @@ Json = dict[str, Any]
 ROOT = Path(__file__).resolve().parent.parent
 RUSTDOC_FLAGS = "-Zunstable-options --output-format=json --document-private-items --document-hidden-items -Awarnings"
 # The old paths are checked in place of these lints.
-PATH_LINTS = re.compile(r"(declarative_macro|enum|function|module|pub_module_level_const|pub_static|struct|trait)_missing")
+PATH_LINTS = re.compile(
+    r"(declarative_macro|enum|function|module|pub_module_level_const|pub_static|struct|trait)_missing"
+)
 
 
 class Api:
@@ -30,7 +32,9 @@ class Api:
 
     def __init__(self, workspace: Path, target: Path) -> None:
         manifest = f"--manifest-path={workspace / 'Cargo.toml'}"
-        metadata = json.loads(subprocess.check_output(["cargo", "metadata", "--no-deps", "--format-version=1", manifest]))
+        metadata = json.loads(
+            subprocess.check_output(["cargo", "metadata", "--no-deps", "--format-version=1", manifest])
+        )
         self.packages: dict[str, Json] = {it["name"]: it for it in metadata["packages"] if it["publish"] is None}
         subprocess.run(
             ["cargo", "doc", "--locked", "--no-deps", "--lib", "--all-features", manifest, f"--target-dir={target}"]
@@ -48,7 +52,9 @@ class Api:
         }
 
     def features(self) -> set[str]:
-        return {f"feature {name}/{feature}" for name, package in self.packages.items() for feature in package["features"]}
+        return {
+            f"feature {name}/{feature}" for name, package in self.packages.items() for feature in package["features"]
+        }
 
     def paths(self) -> dict[str, set[str]]:
         """Each public path, with the members of its item."""
@@ -113,6 +119,7 @@ def failed_lints(name: str, old: Api, new: Api) -> list[str]:
         + [f"--baseline-rustdoc={old.files[name]}", f"--current-rustdoc={new.files[name]}"],
         capture_output=True,
         text=True,
+        check=False,
     )
     failures = re.findall(r"^--- failure (\w+):(.*?)(?=^--- |\Z)", run.stdout, re.MULTILINE | re.DOTALL)
     checks = re.search(r"(\d+) checks:", run.stderr)
@@ -131,7 +138,7 @@ def compile_paths(paths: list[str], new: Api, project: Path) -> bool:
     (project / "Cargo.toml").write_text("\n".join(lines) + "\n")
     (project / "src/lib.rs").write_text("#![allow(warnings)]\n" + "".join(f"use {path} as _;\n" for path in paths))
     shutil.copy(ROOT / "Cargo.lock", project)
-    return subprocess.run(["cargo", "check", "--quiet", f"--manifest-path={project / 'Cargo.toml'}"]).returncode == 0
+    return subprocess.call(["cargo", "check", "--quiet", f"--manifest-path={project / 'Cargo.toml'}"]) == 0
 
 
 def main() -> None:
@@ -139,7 +146,7 @@ def main() -> None:
         sys.exit(__doc__)
     work = Path(sys.argv[1])
     version, commit, _ = (ROOT / "scripts/releases.txt").read_text().splitlines()[-1].split()
-    archive = subprocess.run(["git", "-C", ROOT, "archive", commit], stdout=subprocess.PIPE)
+    archive = subprocess.run(["git", "-C", ROOT, "archive", commit], stdout=subprocess.PIPE, check=False)
     if archive.returncode != 0:
         sys.exit(f"release {version} (commit {commit}) is not in this clone: git fetch --unshallow")
     (work / commit).mkdir(parents=True, exist_ok=True)
@@ -163,7 +170,8 @@ def main() -> None:
         problems.append("the paths of the release do not compile (above)")
     if problems:
         sys.exit("\n".join(problems) + f"\nprograms that were written for release {version} would break")
-    print(f"the {len(old_paths)} public paths of release {version} compile, with {sum(map(len, old_paths.values()))} members")
+    count = sum(map(len, old_paths.values()))
+    print(f"the {len(old_paths)} public paths of release {version} compile, and have their {count} members")
 
 
 if __name__ == "__main__":

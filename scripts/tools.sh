@@ -43,14 +43,14 @@ install_from_conda_forge() {
 }
 
 # Without optimisation: it would take several times as long, and these programs mostly wait for others.
-compile_tool() (
+compile_tool() {
     local features=()
     # The later one needs a newer Rust than this repository does.
     [ "$2" != cargo-nextest ] || { set -- "$1" "$2" 0.9.114 && features=(--no-default-features --features default-no-update); }
-    export CARGO_TARGET_DIR="$1.build" CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0
-    "${CARGO:-cargo}" install --locked --debug --config 'profile.dev.package."*".opt-level=0' --root "$1" \
-        "${features[@]}" "$2@$3" >&2 && rm -rf "$1.build"
-)
+    CARGO_PROFILE_DEV_DEBUG=false CARGO_INCREMENTAL=0 "${CARGO:-cargo}" install --locked --debug --root "$1" \
+        --target-dir "$1.build" --config 'profile.dev.package."*".opt-level=0' "${features[@]}" "$2@$3" >&2 &&
+        rm -rf "$1.build"
+}
 
 # Takes the target directory, and a further target to compile for. Makes `cargo` and `rustc` those of the minimum Rust
 # version, from conda-forge or by rustup.
