@@ -9,7 +9,7 @@ use raft_server_daemon::process::supervisor::{self, Readiness};
 use raft_server_daemon::server::start_conditions;
 use raft_server_daemon::{Environment, server, telemetry};
 use raft_server_node::{NodeHandle, allow_inline_polls};
-use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
+use rustix::process::{Pid, getppid};
 #[cfg(target_os = "linux")]
 use rustix::thread::disable_transparent_huge_pages;
 
@@ -90,10 +90,12 @@ pub(crate) fn run_node<End: Future<Output = ()>>(
     outcome
 }
 
-/// Requests SIGTERM for this process when its parent exits. The parent may have exited already.
+/// Requests SIGTERM for this process when its parent exits, which only Linux can do. The parent may have exited already.
 fn exit_with(parent: i32) -> Result<(), Failure> {
-    let failed = |error| Failure::new(Exit::Failure, format!("cannot watch the parent: {error}"));
-    set_parent_process_death_signal(Some(Signal::TERM)).map_err(failed)?;
+    #[cfg(target_os = "linux")]
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM)).map_err(
+        |error| Failure::new(Exit::Failure, format!("cannot watch the parent: {error}")),
+    )?;
     if getppid() == Pid::from_raw(parent) {
         Ok(())
     } else {
