@@ -23,6 +23,7 @@ const MOUNTS: &str = "RAFT_TEST_SMALL_FILE_SYSTEMS";
 /// The size of the small disks. They hold the write-ahead log that RocksDB allocates in advance, about
 /// 140 MiB: an allocation that fails takes all free space for a moment, which a node could sample.
 const DISK_BYTES: u64 = 512 << 20;
+const LARGE_BYTES: usize = 512 << 10;
 /// Exit codes of `raft-server`.
 const EXIT_STORAGE: i32 = 74;
 
@@ -121,7 +122,9 @@ async fn write(client: &Client, number: u64, bytes: usize, history: &mut History
     value[..8].copy_from_slice(&number.to_be_bytes());
     let (key, value) = (Bytes::from(format!("key {}", number % 8)), Bytes::from(value));
     let put = Put { key: key.clone(), value: value.clone(), prev_kv: false };
-    match tokio::time::timeout(Duration::from_secs(2), client.put(put)).await {
+    // The large values fill the disks, and find no quorum in the end. The others must succeed on a busy machine too.
+    let patience = if bytes >= LARGE_BYTES { Duration::from_secs(2) } else { poll::PATIENCE };
+    match tokio::time::timeout(patience, client.put(put)).await {
         Ok(Ok(done)) => {
             history.acknowledged.push(Acknowledged { key, value, revision: done.revision });
         }
@@ -163,7 +166,7 @@ async fn fill_up(mounts: &Path) {
     while [1, 2].iter().any(|node| cluster.is_running(*node)) {
         assert!(number < 200, "the small disks do not become full");
         // The key-value store writes to its disk after 56 MiB.
-        write(&client, number, 512 << 10, &mut history).await;
+        write(&client, number, LARGE_BYTES, &mut history).await;
         number += 1;
     }
     let codes = [1, 2].map(|node| cluster.ended(node).code());

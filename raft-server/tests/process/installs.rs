@@ -57,8 +57,11 @@ fn cut_transfer_continues_at_its_offset_and_no_part_is_installed() {
     let proxies = runtime.block_on(LoopbackProxies::start(&routes)).unwrap();
     let client = cluster.client();
     let away = runtime.block_on(follower(&cluster, &client));
-    let before = runtime.block_on(cluster.until(&client, away, |report| report.leader.is_some()));
+    runtime.block_on(cluster.until(&client, away, |report| report.leader.is_some()));
     cluster.kill(away);
+    // The follower may have received entries after its last status, but none that the leader lacks.
+    let leader = runtime.block_on(cluster.leader(&client));
+    let before = runtime.block_on(cluster.until(&client, leader, |_| true));
     runtime.block_on(compact_past(&cluster, &client, before.last_log.index));
     let leader = runtime.block_on(cluster.leader(&client));
 
