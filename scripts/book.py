@@ -108,7 +108,9 @@ def add_scenarios(source: Path, to: Path) -> list[str]:
         # The chapter gets the name of the interactive page.
         shutil.copy(source / f"{name}.html", to / f"{name}.page.html")
         index = index.replace(f"]({name}.html)", f"]({name}.page.html)")
-        lines.append(f"  - [{title}](scenarios/{name}.md)")
+        # A scenario file runs twice, under one title.
+        kind = " (whole nodes)" if "whole" in name and any(f"[{title}]" in line for line in lines) else ""
+        lines.append(f"  - [{title}{kind}](scenarios/{name}.md)")
     (to / "index.md").write_text(index)
     return lines
 
