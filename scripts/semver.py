@@ -25,6 +25,8 @@ RUSTDOC_FLAGS = "-Zunstable-options --output-format=json --document-private-item
 PATH_LINTS = re.compile(
     r"(declarative_macro|enum|function|module|pub_module_level_const|pub_static|struct|trait)_missing"
 )
+# Each new setting of the server is a field of this struct; docs/reference/versioning.md states that.
+PERMITTED = re.compile(r"^  field Settings\.\w+ in raft-server/daemon/src/config/settings\.rs.*$", re.MULTILINE)
 
 
 class Api:
@@ -126,7 +128,13 @@ def failed_lints(name: str, old: Api, new: Api) -> list[str]:
     if not checks or (run.returncode != 0 and not failures):
         return [f"{name}: cargo-semver-checks has failed:\n{run.stderr}"]
     print(f"{name}: {checks[1]} checks of cargo-semver-checks", flush=True)
-    return [f"{name}: {lint}:{text}" for lint, text in failures if not PATH_LINTS.fullmatch(lint)]
+    return [f"{name}: {lint}:{text}" for lint, text in failures if not is_permitted(lint, text)]
+
+
+def is_permitted(lint: str, text: str) -> bool:
+    if lint == "constructible_struct_adds_field":
+        return PERMITTED.sub("", text).rstrip().endswith("Failed in:")
+    return PATH_LINTS.fullmatch(lint) is not None
 
 
 def compile_paths(paths: list[str], new: Api, project: Path) -> bool:

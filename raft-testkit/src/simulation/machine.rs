@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::future::poll_fn;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -24,6 +25,10 @@ pub struct Machine {
     state: Mutex<State>,
     faults: Mutex<PortFaults>,
 }
+
+// The type was released with these traits. The scheduler is shared with the run, and keeps its state behind locks.
+impl UnwindSafe for Machine {}
+impl RefUnwindSafe for Machine {}
 
 /// Runs the tasks of one machine, in the time of its run.
 pub(crate) trait Scheduler: Debug + Send + Sync {
