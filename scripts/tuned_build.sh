@@ -78,7 +78,10 @@ hide_paths() {
 
 refuse_paths() {
     local found
-    found="$(strings -a "$@" | grep -F -e "$PWD/raft-" -e "$tuned/" -e "$cargo_home/registry/" -e "$standard_library")" || return 0
+    # On its own, so that the build fails if the programs cannot be read.
+    strings -a "$@" >"$scratch/strings"
+    found="$(grep -F -e "$PWD/raft-" -e "$tuned/" -e "$cargo_home/registry/" -e "$standard_library" "$scratch/strings")" ||
+        return 0
     head -n 10 <<<"$found" >&2
     echo "the program contains paths of this machine (above). If it was built before, remove $tuned and build again" >&2
     exit 1
