@@ -13,8 +13,8 @@ version_of_tool() {
     esac
 }
 
-# Takes the target directory and a program. Puts it on PATH: from conda-forge if micromamba is installed, which takes
-# seconds, or else compiled by cargo. A program on PATH is used as it is, unless it is older.
+# Takes the target directory and a program. Puts it on PATH: downloaded, which takes seconds, or else compiled by cargo.
+# A program on PATH is used as it is, unless it is older.
 find_tool() {
     local name="$2" version prefix
     version="$(version_of_tool "$name")"
@@ -22,7 +22,8 @@ find_tool() {
     if [ ! -x "$prefix/bin/$name" ]; then
         ! has_tool "$name" "$version" || return 0
         echo "Installing $name $version in $prefix." >&2
-        install_from_conda_forge "$prefix" "$name=$version" 2>/dev/null || compile_tool "$prefix" "$name" "$version" || {
+        install_from_conda_forge "$prefix" "$name=$version" 2>/dev/null ||
+            download_tool "$prefix" "$name" "$version" || compile_tool "$prefix" "$name" "$version" || {
             echo "$name $version cannot be installed (above). Put it on PATH, and run the same command again" >&2
             return 1
         }
@@ -40,6 +41,16 @@ has_tool() {
 install_from_conda_forge() {
     command -v micromamba >/dev/null && rm -rf "$1" &&
         timeout 600 micromamba create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "${@:2}" >&2
+}
+
+# The build that the makers of cargo-nextest publish. It is moved into place only once it has run.
+download_tool() {
+    local url part="$1.part"
+    url="https://get.nexte.st/$3/$(uname -m)-unknown-linux-gnu.tar.gz"
+    [ "$2" = cargo-nextest ] && rm -rf "$1" "$part" && mkdir -p "$part/bin" &&
+        curl --proto '=https' -fsL --connect-timeout 10 --max-time 300 -o "$part/archive" "$url" &&
+        tar -xzf "$part/archive" --no-same-owner -C "$part/bin" "$2" && rm "$part/archive" &&
+        has_tool "$part/bin/$2" "$3" && mv "$part" "$1"
 }
 
 # Without optimisation: it would take several times as long, and these programs mostly wait for others.

@@ -35,6 +35,26 @@ fn test_runner_fails_unless_tests_have_run_and_passed() {
     }
 }
 
+/// Compiling cargo-nextest takes minutes.
+#[test]
+fn test_runner_is_compiled_only_if_no_download_runs() {
+    let serving = |program| {
+        format!(
+            r#"until [ "$1" = -o ]; do shift; done; mkdir "$MACHINE/served"; cd "$MACHINE/served"
+            printf '#!/bin/sh\n{program}\n' >cargo-nextest; chmod +x cargo-nextest; tar -czf "$2" cargo-nextest"#
+        )
+    };
+    let downloads = [(serving("echo 1.0.0"), ""), (serving("false"), "1"), ("false".into(), "1")];
+    for (curl, compiled) in downloads {
+        let cargo = r#"printf 1 >>"$MACHINE/compiled""#;
+        let programs = [("curl", &*curl), ("cargo", cargo), ("micromamba", "false")];
+        let output = Machine::with(&programs).run(
+            r#"source scripts/tools.sh; find_tool "$MACHINE" cargo-nextest; cat "$MACHINE/compiled""#,
+        );
+        assert_eq!(output.stdout, compiled.as_bytes(), "{curl}: {output:?}");
+    }
+}
+
 #[test]
 fn on_a_terminal_packages_are_installed_only_with_permission() {
     // `script` runs a command on a terminal, and types its own input.
