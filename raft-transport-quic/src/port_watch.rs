@@ -203,7 +203,7 @@ mod tests {
     }
 
     /// A connection with traffic costs no packets.
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn port_is_not_probed_while_packets_arrive() {
         let open = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
         let mut watch = PortWatch::new(&UdpNetwork::MACHINE, open.local_addr().unwrap());

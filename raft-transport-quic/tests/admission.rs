@@ -7,7 +7,7 @@ use quinn::{Connection, ConnectionError, Endpoint};
 use raft_core::NodeId;
 use raft_core::ports::{PeerAddress, Transport};
 use raft_transport_quic::tls::{PeerIdentity, Protocol, SERVER_NAME, TlsIdentity, client_config};
-use raft_transport_quic::{CloseCode, QuicTransport};
+use raft_transport_quic::{AcceptCounts, CloseCode, QuicTransport};
 
 use crate::authority::{Authority, CLUSTER};
 use crate::raw::{
@@ -30,6 +30,8 @@ async fn node_that_is_not_a_configured_peer_is_refused_with_a_reason() {
     assert_eq!(close.error_code, CloseCode::NotAPeer.into(), "{end}");
     let reason = "node 3 is not among the peers of node 2";
     assert!(end.to_string().contains(reason), "{end}");
+    // The node counts the refusal after it has closed the connection.
+    until_counted(&two, |counts| counts.refused_not_a_peer > 0).await;
     assert_eq!(two.accept_counts().refused_not_a_peer, 1);
     assert_eq!((inbox.messages(), two.status().len()), (0, 1));
 }
@@ -104,10 +106,10 @@ fn node_with_limits(total: usize, per_source: usize, tls: TlsIdentity) -> Arc<Qu
     QuicTransport::start(config, Arc::new(Counting::default())).unwrap()
 }
 
-/// Waits until this many handshakes were started.
-async fn until_in_progress(node: &QuicTransport, handshakes: u64) {
+/// Waits until the counters of accepted connections meet a condition.
+async fn until_counted(node: &QuicTransport, wanted: impl Fn(AcceptCounts) -> bool) {
     let reached = async {
-        while node.accept_counts().handshakes < handshakes {
+        while !wanted(node.accept_counts()) {
             tokio::task::yield_now().await;
         }
     };
@@ -123,7 +125,7 @@ async fn handshakes_from_other_addresses_do_not_use_up_the_reserve_of_a_peer() {
     two.set_peers(&[PeerAddress::new(ONE, "127.0.0.1:1")], None);
     let mut stalled = StalledDials::from([127, 0, 0, 3], two.local_addr(), ca.node(THREE));
     stalled.connect(4);
-    until_in_progress(&two, 4).await;
+    until_counted(&two, |counts| counts.handshakes >= 4).await;
     assert!(two.accept_counts().address_checks >= 2, "{:?}", two.accept_counts());
     let refused = dial_from([127, 0, 0, 4], &ca.node(THREE), two.local_addr()).await;
     assert!(matches!(refused, Err(ConnectionError::ConnectionClosed(_))), "{refused:?}");
@@ -138,7 +140,7 @@ async fn one_source_address_does_not_use_up_all_handshakes() {
     two.set_peers(&[PeerAddress::new(ONE, "127.0.0.1:1")], None);
     let mut stalled = StalledDials::from([127, 0, 0, 3], two.local_addr(), ca.node(THREE));
     stalled.connect(20);
-    until_in_progress(&two, 4).await;
+    until_counted(&two, |counts| counts.handshakes >= 4).await;
     // The peer dials from another address than the configured one.
     dial_from([127, 0, 0, 4], &ca.node(ONE), two.local_addr()).await.unwrap();
     let refused = dial_from([127, 0, 0, 3], &ca.node(ONE), two.local_addr()).await;

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use raft_core::ports::{Inbox, PeerAddress};
@@ -31,8 +30,8 @@ struct Loopback {
 
 impl Loopback {
     fn new() -> Self {
-        static HOST: AtomicU8 = AtomicU8::new(1);
-        let ip = Ipv4Addr::new(127, 0, 2, HOST.fetch_add(1, Ordering::Relaxed));
+        // Tests run in processes of their own, which share no counter.
+        let ip = Ipv4Addr::new(127, fastrand::u8(1..), fastrand::u8(..), fastrand::u8(1..255));
         let runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = { runtime }.worker_threads(2).enable_all().build().unwrap();
         let authority = Authority::new("test authority");

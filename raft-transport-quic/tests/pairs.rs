@@ -266,9 +266,14 @@ fn send_burst(from: &QuicTransport, message: &Message, to: &Counting) {
 async fn nodes_that_dial_each_other_at_once_use_one_connection() {
     const PAIRS: usize = 50;
     let ca = Authority::new("ours");
+    // With the default timeout a hello is overdue after half a second, and its connection is replaced.
+    let start_patient = |node| {
+        let (mut config, inbox) = (config(node, ca.node(node)), Arc::new(Counting::default()));
+        config.handshake_timeout = WAIT_MAX;
+        (QuicTransport::start(config, inbox.clone()).unwrap(), inbox)
+    };
     for pair in 0..PAIRS {
-        let ((one, inbox_one), (two, inbox_two)) =
-            (start(ONE, ca.node(ONE)), start(TWO, ca.node(TWO)));
+        let ((one, inbox_one), (two, inbox_two)) = (start_patient(ONE), start_patient(TWO));
         set_peer(&two, ONE, one.local_addr());
         set_peer(&one, TWO, two.local_addr());
         let nodes = [Arc::clone(&one), Arc::clone(&two)];

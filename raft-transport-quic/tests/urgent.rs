@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use raft_core::ports::{Inbox, PeerAddress, Transport};
-use raft_core::{Body, Message};
+use raft_core::{Body, Message, Rpc, Term};
 use raft_transport_quic::QuicTransport;
 
 use crate::authority::Authority;
@@ -55,20 +55,25 @@ fn urgent_heartbeat_arrives_before_the_entries_that_were_sent_first() {
     drop(inside);
     two.set_peers(&[PeerAddress::new(ONE, one.local_addr().to_string())], None);
     one.set_peers(&[PeerAddress::new(TWO, two.local_addr().to_string())], None);
-    let heartbeat = append(0);
+    let greeting = append(0);
+    let heartbeat =
+        Message { rpc: Rpc::new(Term(2), greeting.body().clone()).unwrap(), ..append(0) };
     // Messages are dropped until the nodes are connected.
     while received.recv_timeout(Duration::from_millis(1)).is_err() {
-        one.send(heartbeat.clone());
+        one.send(greeting.clone());
     }
     one.send(append(256));
     for _ in 0..20 {
         one.send(append(1 << 20));
     }
     while received.recv_timeout(Duration::from_millis(50)).is_ok() {}
+    // On a busy machine, further greetings may still be on their way.
+    let mut arrivals =
+        std::iter::from_fn(|| received.recv_timeout(WAIT_MAX).ok()).filter(|it| *it != greeting);
     one.send_urgent(heartbeat.clone());
-    assert_eq!(received.recv_timeout(WAIT_MAX).as_ref(), Ok(&heartbeat));
+    assert_eq!(arrivals.next(), Some(heartbeat));
     drop(permit);
-    let first = received.recv_timeout(WAIT_MAX).expect("the entries arrive");
+    let first = arrivals.next().expect("the entries arrive");
     assert_eq!(entries_of(&first), 1);
     runtime.block_on(async { tokio::join!(one.shutdown(), two.shutdown()) });
 }
