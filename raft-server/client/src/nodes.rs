@@ -433,7 +433,7 @@ mod tests {
         nodes.state().entries[index].dialled_at.is_some()
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn nodes_are_tried_in_turn_when_all_have_failed() {
         let nodes = nodes();
         let picked = |target| nodes.pick(target).0;
@@ -457,7 +457,7 @@ mod tests {
         assert_eq!(nodes.address(NodeIndex(1)), "127.0.0.1:2");
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn leader_is_the_node_that_served_a_request_until_it_fails() {
         let nodes = nodes();
         nodes.completed(NodeIndex(2), None);
@@ -469,7 +469,7 @@ mod tests {
     }
 
     /// A request that another node has passed on: no request waits for a connection to the leader.
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn leader_behind_another_node_is_connected_in_the_background() {
         let nodes = nodes();
         nodes.completed(NodeIndex(0), Some(&hint(2)));
@@ -576,7 +576,7 @@ mod tests {
         assert_eq!((found, nodes.state().entries.len()), (NODES_MAX, NODES_MAX));
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn hint_is_followed_unless_that_node_has_failed() {
         let nodes = nodes();
         assert!(nodes.redirected(NodeIndex(0), Some(&hint(2))));

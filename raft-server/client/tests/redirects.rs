@@ -3,19 +3,24 @@
 use std::time::Duration;
 
 use raft_core::NodeId;
-use raft_server_client::Retry;
+use raft_server_client::{ClientConfig, Retry};
 use raft_server_fixtures::fake_node::FakeNode;
 use raft_server_fixtures::setup::{WAIT_MAX, client, put, range, range_result, with_node};
 use raft_server_fixtures::tls::Issuer;
 use raft_server_protocol::commands::Revision;
 use raft_server_protocol::wire::{LeaderHint, Refusal};
 
+/// The client waits for a dial or a silent node for longer than a test, and so never turns to another node for that.
+fn patient(config: &mut ClientConfig) {
+    (config.silence_timeout, config.dial_timeout) = (2 * WAIT_MAX, 2 * WAIT_MAX);
+}
+
 /// The leader need not be among the endpoints: the hint contains its address.
 #[tokio::test]
 async fn redirect_is_followed_and_remembered() {
     let issuer = Issuer::new();
     let (follower, leader) = (FakeNode::new(&issuer, 1), FakeNode::new(&issuer, 2));
-    let client = client(&issuer, &[&follower], Retry::WhenSafe, |_| {});
+    let client = client(&issuer, &[&follower], Retry::WhenSafe, patient);
     let responses = async {
         let mut at_follower = follower.accept().await;
         let hint = LeaderHint { node: NodeId(2), address: Some(leader.address()) };
@@ -63,9 +68,7 @@ async fn hint_at_a_node_that_is_down_does_not_delay_requests() {
     let issuer = Issuer::new();
     let (down, up) = (FakeNode::new(&issuer, 1), FakeNode::new(&issuer, 2));
     // A request that waits for a dial waits for longer than the test.
-    let client = client(&issuer, &[&down, &up], Retry::WhenSafe, |config| {
-        (config.silence_timeout, config.dial_timeout) = (2 * WAIT_MAX, 2 * WAIT_MAX);
-    });
+    let client = client(&issuer, &[&down, &up], Retry::WhenSafe, patient);
     let serving = async {
         let mut at_up = up.accept().await;
         for _ in 0..HINTS {
@@ -92,7 +95,7 @@ async fn hint_at_a_node_that_is_down_does_not_delay_requests() {
 async fn node_that_cannot_serve_is_replaced_by_another() {
     let issuer = Issuer::new();
     let (restoring, other) = (FakeNode::new(&issuer, 1), FakeNode::new(&issuer, 2));
-    let client = client(&issuer, &[&restoring, &other], Retry::WhenSafe, |_| {});
+    let client = client(&issuer, &[&restoring, &other], Retry::WhenSafe, patient);
     let responses = async {
         let mut at_restoring = restoring.accept().await;
         at_restoring.refuse_next(Refusal::Unreadable { reason: "restoring".to_owned() }).await;
