@@ -26,7 +26,10 @@ async fn on_disk(directory: &Path) -> GroupHost {
     let (store, identity) =
         FileLogStore::open_host(directory.join("log"), CLUSTER, NodeId(1), options).unwrap();
     let snapshots = FileSnapshotStores::open(directory.join("snapshots"), identity).unwrap();
-    let builder = GroupHost::builder(identity).store(store).snapshots(snapshots);
+    // A shutdown must outlast the syncs of a slow disk.
+    let mut limits = HostLimits::default();
+    limits.shutdown_time_max = PATIENCE;
+    let builder = GroupHost::builder(identity).limits(limits).store(store).snapshots(snapshots);
     builder.connect(move |inbox| Ok(Hub::new().join(identity, inbox))).start().await.unwrap()
 }
 

@@ -15,7 +15,7 @@ use raft_server_node::recovery::{
     Force, Part, RecoveryMark, RecoveryRequest, StoppedLog, TERM_FLOOR_MAX, first_change,
 };
 use raft_server_node::{
-    BackupError, CapturedState, Moment, NewCluster, Node, NodeBuilder, NodeHandle, Origin,
+    BackupError, CapturedState, Moment, NewCluster, NodeBuilder, NodeHandle, Origin,
     RecordingOptions, SnapshotOptions, SnapshotRequestError, StartError, Survivor,
 };
 use raft_storage::{
@@ -26,7 +26,7 @@ use tempfile::tempdir;
 
 use super::cluster::{A_WHILE, WAIT_MAX, bytes, led, nodes, with_queues, write_all};
 use super::machine::Machine;
-use super::threaded::within;
+use super::threaded::{patient, within};
 
 fn voters(count: u64) -> Membership {
     Membership::of_voters((1..=count).map(NodeId))
@@ -39,8 +39,7 @@ fn member(hub: &Hub, directory: &Path, node: u64, machine: &Machine) -> NodeBuil
         FileLogStore::open_node(log, ClusterId(1), NodeId(node), options).unwrap();
     let snapshots = FileSnapshotStore::open(directory.join("snapshots"), identity).unwrap();
     let hub = hub.clone();
-    Node::builder()
-        .identity(identity, Node::settings())
+    patient(identity)
         .peers((1..=3).map(|peer| PeerAddress::new(NodeId(peer), "")).collect())
         .state_machine(machine.clone())
         .store(store)

@@ -5,13 +5,13 @@ use std::sync::mpsc;
 
 use raft_core::ports::{BootstrapFingerprint, PeerRefusal};
 use raft_core::{ClusterId, Membership, NodeId};
-use raft_server_node::{Node, NodeHandle};
+use raft_server_node::NodeHandle;
 use raft_storage::{FileLogOptions, FileLogStore};
 use raft_transport_mem::Hub;
 
 use super::cluster::{WAIT_MAX, bytes};
 use super::machine::Machine;
-use super::threaded::within;
+use super::threaded::{patient, within};
 
 fn voters(count: u64) -> Membership {
     Membership::of_voters((1..=count).map(NodeId))
@@ -28,8 +28,7 @@ async fn start(
         FileLogStore::open_node(log, ClusterId(1), NodeId(node), FileLogOptions::default())
             .expect("the log opens");
     let (stated, fingerprint) = mpsc::channel();
-    let builder = Node::builder()
-        .identity(identity, Node::settings())
+    let builder = patient(identity)
         .bootstrap(founders)
         .state_machine(Machine::default())
         .store(store)

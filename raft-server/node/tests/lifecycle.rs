@@ -188,7 +188,8 @@ fn dropping_the_runtime_ends_the_threads_and_closes_the_store() {
 async fn shutdown_gives_up_on_a_state_machine_that_never_returns() {
     let ports = Ports::default();
     let builder = ports.single().config(config(1, |it| it.election_timeout_min = SHORT_TIMEOUT));
-    let node = leader(builder.shutdown_time_max(Duration::from_millis(50))).await;
+    // The other threads must end in this time, also on a busy machine.
+    let node = leader(builder.shutdown_time_max(Duration::from_secs(2))).await;
     let _hang = ports.machine.hang.lock().await;
     let (outcome, ()) = tokio::join!(propose(&node, "waits"), async {
         within(ports.machine.waits.notified()).await;

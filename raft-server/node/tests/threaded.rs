@@ -38,6 +38,16 @@ pub(crate) fn membership(size: u64) -> Membership {
     membership
 }
 
+/// The builder of a node with the settings of embedders, which waits for a slow disk.
+pub(crate) fn patient(identity: Identity) -> NodeBuilder {
+    let mut settings = Node::settings();
+    settings.storage_stall_timeout = Some(WAIT_MAX);
+    Node::builder()
+        .identity(identity, settings)
+        .response_time_max(WAIT_MAX)
+        .shutdown_time_max(WAIT_MAX)
+}
+
 /// The state machine and the disk of a node. They outlive it.
 #[derive(Default)]
 pub(crate) struct Ports {

@@ -1,12 +1,13 @@
 //! Which thread does the work, and what the others do while it does not end.
 
 use std::thread;
+use std::time::Duration;
 
 use raft_core::RoleKind;
 use raft_server_node::{Leadership, ProposeError};
 use raft_transport_mem::Hub;
 
-use super::cluster::{SHORT_TIMEOUT, WAIT_MAX};
+use super::cluster::WAIT_MAX;
 use super::threaded::{Ports, leader, propose, three, within};
 
 /// A call that was quick a thousand times may still never return. The test, its runtime and the driver share
@@ -27,7 +28,12 @@ async fn driver_never_calls_a_port_however_quick_that_is() {
 /// another one leads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leader_whose_disk_hangs_steps_down() {
-    let nodes = three(&Hub::new(), |settings| settings.election_timeout_min = SHORT_TIMEOUT).await;
+    let nodes = three(&Hub::new(), |settings| {
+        // A busy machine must cause no election before the disk hangs.
+        settings.election_timeout_min = Duration::from_millis(1200);
+        settings.storage_stall_timeout = Some(2 * settings.election_timeout_min);
+    })
+    .await;
     let id = nodes[0].0.wait_for_leader(WAIT_MAX).await.expect("a node is elected");
     let position = usize::try_from(id.get() - 1).expect("a small number");
     let ((leader, ports), (other, _)) = (&nodes[position], &nodes[(position + 1) % 3]);

@@ -5,12 +5,13 @@ use std::path::Path;
 use raft_core::ports::{ApplyError, StateMachine};
 use raft_core::{ClusterId, LogId, LogIndex, Membership, NodeId};
 use raft_server_node::typed::{InMemory, TypedError, TypedHandle, TypedMachine, decode};
-use raft_server_node::{BoxError, Node, SnapshotOptions};
+use raft_server_node::{BoxError, SnapshotOptions};
 use raft_storage::{FileLogOptions, FileLogStore, FileSnapshotStore};
 use raft_transport_mem::Hub;
 use serde::{Deserialize, Serialize};
 
 use super::cluster::{WAIT_MAX, led, nodes_with};
+use super::threaded::patient;
 
 /// Without a number it is encoded, and cannot be decoded.
 #[derive(Clone, Copy, PartialEq, Debug, Serialize, Deserialize)]
@@ -61,8 +62,7 @@ async fn start<const VERSION: u32>(
         FileLogOptions::default(),
     )?;
     let snapshots = FileSnapshotStore::open(directory.join("snapshots"), identity)?;
-    let node = Node::builder()
-        .identity(identity, Node::settings())
+    let node = patient(identity)
         .bootstrap(Membership::of_voters([identity.node]))
         .state_machine(InMemory(List::<VERSION>::default()))
         .store(store)

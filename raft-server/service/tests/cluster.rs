@@ -10,7 +10,7 @@ use raft_core::{MemberInfo, Membership, NodeId, RoleKind};
 use raft_server_client::{Client, ClientConfig, Error, Retry};
 use raft_server_daemon::{Data, Server, start};
 use raft_server_fixtures::raw_client::RawClient;
-use raft_server_fixtures::setup::{StoppedOnDrop, within};
+use raft_server_fixtures::setup::{StoppedOnDrop, WAIT_MAX, within};
 use raft_server_fixtures::tls::Issuer;
 use raft_server_node::Node;
 use raft_server_protocol::commands::{
@@ -87,7 +87,7 @@ impl Cluster {
         Self::led_with_timeout(Duration::from_millis(500), |_| {}).await
     }
 
-    async fn led_with_timeout(
+    pub(crate) async fn led_with_timeout(
         election_timeout_min: Duration,
         configure: impl Fn(&mut ClientApiConfig) + Clone + Send + 'static,
     ) -> Self {
@@ -108,6 +108,9 @@ impl Cluster {
         }
         let cluster = Self { issuer, hub, members };
         cluster.elect(1).await;
+        // The leader appends the identity of the history by itself, which must precede the steps of a test.
+        let mut history = cluster.members[0].node.history();
+        within(history.wait_for(|it| it.id.is_some())).await.unwrap();
         cluster
     }
 
@@ -131,6 +134,10 @@ impl Cluster {
         let handle = &self.members[node - 1].node;
         let mut leadership = handle.subscribe();
         handle.campaign().await;
+        // With a short election timeout, another node may have won.
+        let to = Some(handle.identity().node);
+        within(async { while handle.transfer_leadership_within(to, WAIT_MAX).await.is_err() {} })
+            .await;
         let led = leadership.wait_for(|now| now.role == RoleKind::Leader);
         within(led).await.unwrap();
     }

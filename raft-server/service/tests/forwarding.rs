@@ -1,5 +1,7 @@
 //! Every node serves every client: followers forward writes to the leader.
 
+use std::time::Duration;
+
 use raft_core::NodeId;
 use raft_server_client::{Client, Retry};
 use raft_server_fixtures::raw_client::RawClient;
@@ -42,7 +44,8 @@ async fn writes_without_a_session_are_applied_once_when_leaders_change() {
 /// The leader has the write and cannot replicate it: the next leader gets it from the follower.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_repeats_a_write_whose_leader_is_lost() {
-    let cluster = Cluster::led_with_elections().await;
+    // Node 1 must still lead when it is cut off, also on a busy machine.
+    let cluster = Cluster::led_with_timeout(Duration::from_millis(1200), |_| {}).await;
     cluster.is_reachable_at(3);
     let client = cluster.client_with(3, Retry::WhenSafe);
     within(client.put(put("a", "1"))).await.unwrap();
