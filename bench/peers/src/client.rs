@@ -1,5 +1,7 @@
 //! The requests of the benchmarks, and the checks of their responses.
 
+use std::fmt::Display;
+use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -19,6 +21,8 @@ use tokio::time::timeout;
 pub const OPERATIONS_MAX: usize = 128;
 /// The length of a [`numbered`] value.
 pub const VALUE_BYTES: usize = 256;
+/// A longer key makes the buffer of its request grow.
+const KEY_CAPACITY: usize = 32;
 const CREATION_TIME_MAX: Duration = Duration::from_secs(30);
 
 /// A connection without TLS that several clients can share.
@@ -101,24 +105,41 @@ impl Watches {
 }
 
 /// A linearizable read of one key.
-pub fn get(key: String) -> RangeRequest {
-    RangeRequest { key: key.into(), ..RangeRequest::default() }
+pub fn get(key: impl Display) -> RangeRequest {
+    RangeRequest { key: buffer_with(key, 0).into(), ..RangeRequest::default() }
 }
 
-/// Sets a key.
-pub fn put(key: String, value: Vec<u8>) -> PutRequest {
-    PutRequest { key: key.into(), value: value.into(), ..PutRequest::default() }
+/// Sets a key to a value of this length.
+pub fn put(key: impl Display, value_bytes: usize) -> PutRequest {
+    put_beginning_with(key, &[], value_bytes)
 }
 
 /// Sets a key to a value that begins with a number.
-pub fn numbered(key: String, number: usize) -> PutRequest {
-    let mut value = vec![b'v'; VALUE_BYTES];
-    value[..size_of::<usize>()].copy_from_slice(&number.to_be_bytes());
-    put(key, value)
+pub fn numbered(key: impl Display, number: usize) -> PutRequest {
+    put_beginning_with(key, &number.to_be_bytes(), VALUE_BYTES)
 }
 
 /// The number that [`numbered`] has put into the value.
 pub fn number_of(kv: &KeyValue) -> Option<usize> {
     let number = kv.value.first_chunk().filter(|_| kv.value.len() == VALUE_BYTES)?;
     Some(usize::from_be_bytes(*number))
+}
+
+/// The key and the value share a buffer. Each buffer costs a second allocation, for its reference count, because prost
+/// clones a field to encode it.
+fn put_beginning_with(key: impl Display, beginning: &[u8], value_bytes: usize) -> PutRequest {
+    let mut buffer = buffer_with(key, value_bytes);
+    let key_bytes = buffer.len();
+    buffer.extend_from_slice(beginning);
+    buffer.resize(key_bytes + value_bytes, b'v');
+    let mut put = PutRequest { value: buffer.into(), ..PutRequest::default() };
+    put.key = put.value.split_to(key_bytes);
+    put
+}
+
+/// A buffer that holds a key, and has room for a value.
+fn buffer_with(key: impl Display, value_bytes: usize) -> Vec<u8> {
+    let mut buffer = Vec::with_capacity(KEY_CAPACITY + value_bytes);
+    write!(buffer, "{key}").expect("a vector grows as needed");
+    buffer
 }

@@ -102,7 +102,7 @@ impl Cluster {
 
     async fn leads_and_writes(&self) -> anyhow::Result<bool> {
         let connection = self.connect_to(self.leader).await?;
-        let put = numbered("ready".to_owned(), 0);
+        let put = numbered("ready", 0);
         Ok(connection.leads().await? && connection.put(put).await.is_ok())
     }
 }

@@ -120,7 +120,7 @@ async fn etcd_port(cluster: &Cluster) -> anyhow::Result<()> {
     for (clients, requests, bytes) in [(64, 2_000, 16 << 10), (4, 60, 1 << 20)] {
         repeat(&connections, clients, requests, async move |connection, number| {
             let key = format!("large/{bytes}/{number}");
-            connection.put(put(key.clone(), vec![b'v'; bytes])).await?;
+            connection.put(put(&key, bytes)).await?;
             connection.range(get(key)).await.map(drop)
         })
         .await?;
@@ -136,7 +136,7 @@ async fn fan_out(connections: &[Connection]) -> anyhow::Result<()> {
     let streams = (0..200).map(|stream| vec![watch.clone(); if stream < 8 { 25 } else { 1 }]);
     let _watchers = drain(connections, streams).await?;
     repeat(connections, 1, 300, async |connection, number| {
-        connection.put(numbered("watched".to_owned(), number)).await.map(drop)
+        connection.put(numbered("watched", number)).await.map(drop)
     })
     .await
 }
@@ -153,15 +153,13 @@ async fn objects(connections: &[Connection]) -> anyhow::Result<()> {
     }
     repeat(connections, 64, 3 * OBJECTS, async move |connection, number| {
         let key = format!("/registry/{:02}/object-{:04}", number % 20, number % OBJECTS);
-        let revision =
-            connection.range(get(key.clone())).await?.kvs.first().map(|kv| kv.mod_revision);
+        let revision = connection.range(get(&key)).await?.kvs.first().map(|kv| kv.mod_revision);
         let lease = if number % 7 == 0 { (1 + number % LEASES).try_into()? } else { 0 };
         let change = if number % 13 == 0 {
             let key = key.clone().into();
             Request::RequestDeleteRange(DeleteRangeRequest { key, ..Default::default() })
         } else {
-            let value = vec![b'v'; (2 + number % 9) << 10];
-            Request::RequestPut(PutRequest { lease, ..put(key.clone(), value) })
+            Request::RequestPut(PutRequest { lease, ..put(&key, (2 + number % 9) << 10) })
         };
         let compare = vec![Compare {
             target: CompareTarget::Mod.into(),

@@ -55,7 +55,7 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
             completed.with_context(|| format!("{} watchers lack an event", round.missing.get()))?;
             anyhow::Ok(begun.elapsed())
         };
-        let put = writer.put(numbered(key.clone(), round.number.get()));
+        let put = writer.put(numbered(&key, round.number.get()));
         let (time, _) = tokio::select! {
             Some(ended) = receivers.join_next() => match ended?? {},
             both = async { tokio::try_join!(received, put) } => both?,

@@ -1,5 +1,6 @@
 //! Writes and reads over gRPC, in a closed loop.
 
+use std::fmt;
 use std::sync::Arc;
 
 use anyhow::ensure;
@@ -9,13 +10,16 @@ use peers_bench::cluster::Cluster;
 
 use crate::plan::{Case, KEYS, Work};
 
+/// The key with a number. It is formatted directly into a request, without a string.
+struct Key(usize);
+
 /// Runs a case of writes or reads.
 pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures> {
     if !case.work.creates_keys() {
         let connection = cluster.connect_to(cluster.leader).await?;
         for first in (0..KEYS).step_by(OPERATIONS_MAX) {
             let numbers = (first..KEYS).take(OPERATIONS_MAX);
-            connection.put_all(numbers.map(|it| numbered(key(it), it)).collect()).await?;
+            connection.put_all(numbers.map(|it| numbered(Key(it), it)).collect()).await?;
         }
     }
     let connections = cluster.connect(case.connections()).await?;
@@ -35,10 +39,10 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
 
 async fn request(connection: &Connection, work: Work, number: usize) -> anyhow::Result<()> {
     if work.creates_keys() {
-        let put = put(key(number), vec![b'v'; work.value_bytes()]);
+        let put = put(Key(number), work.value_bytes());
         return connection.put(put).await.map(drop);
     }
-    let (key, number) = (key(number % KEYS), number % KEYS);
+    let (key, number) = (Key(number % KEYS), number % KEYS);
     if work == Work::Writes {
         return connection.put(numbered(key, number)).await.map(drop);
     }
@@ -48,6 +52,8 @@ async fn request(connection: &Connection, work: Work, number: usize) -> anyhow::
     Ok(())
 }
 
-fn key(number: usize) -> String {
-    format!("key-{number:08}")
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "key-{:08}", self.0)
+    }
 }
