@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use bench_kit::repeat;
 use raft_server_etcd_client::messages::request_op::Request;
 use raft_server_etcd_client::messages::watch_request::Request::CreateRequest;
 use raft_server_etcd_client::messages::{
@@ -102,6 +103,32 @@ impl Watches {
         ensure!(!canceled, "the server has cancelled watch {watch_id}: {cancel_reason}");
         Ok(response)
     }
+}
+
+/// Sets so many keys in transactions, of which `clients` are in flight. `put` receives the number of a key.
+pub async fn fill(
+    connections: &[Connection],
+    clients: usize,
+    keys: usize,
+    put: impl Fn(usize) -> PutRequest,
+) -> anyhow::Result<()> {
+    repeat(connections, clients, keys.div_ceil(OPERATIONS_MAX), async |connection, batch| {
+        let numbers = (batch * OPERATIONS_MAX..keys).take(OPERATIONS_MAX);
+        connection.put_all(numbers.map(&put).collect()).await.map(drop)
+    })
+    .await
+}
+
+/// Opens a stream for each list of watches, on the connections in turn.
+pub async fn watch_all(
+    connections: &[Connection],
+    streams: impl Iterator<Item = Vec<WatchCreateRequest>>,
+) -> anyhow::Result<Vec<Watches>> {
+    let mut opened = Vec::new();
+    for (watches, connection) in streams.zip(connections.iter().cycle()) {
+        opened.push(connection.watch(watches).await?);
+    }
+    Ok(opened)
 }
 
 /// A linearizable read of one key.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use bench_kit::{Setup, repeat};
 use clap::Parser;
-use peers_bench::client::{Connection, get, numbered, put};
+use peers_bench::client::{Connection, get, numbered, put, watch_all};
 use peers_bench::cluster::Cluster;
 use raft_server_etcd_client::messages::compare::{CompareTarget, Operand};
 use raft_server_etcd_client::messages::request_op::Request;
@@ -194,8 +194,7 @@ async fn drain(
     streams: impl Iterator<Item = Vec<Watch>>,
 ) -> anyhow::Result<JoinSet<()>> {
     let mut readers = JoinSet::new();
-    for (watches, connection) in streams.zip(connections.iter().cycle()) {
-        let mut stream = connection.watch(watches).await?;
+    for mut stream in watch_all(connections, streams).await? {
         readers.spawn_local(async move { while stream.next().await.is_ok() {} });
     }
     Ok(readers)

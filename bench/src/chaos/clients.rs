@@ -1,10 +1,10 @@
 //! Clients that write and read a few keys, each with one request at a time.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::bail;
+use bench_kit::Traffic;
 use bytes::Bytes;
 use fastrand::Rng;
 use raft_server::kv::client::{Client, Error, Revisioned};
@@ -12,7 +12,7 @@ use raft_server::kv::state_machine::{
     Compare, Expected, KeyRange, KeyValue, Put, RangeRequest, Relation, Revision, Txn, TxnOp,
     TxnOpResult, TxnResult,
 };
-use tokio::task::JoinSet;
+use tokio::sync::Mutex;
 
 use crate::record::{Outcome, Recorder, Request};
 
@@ -28,54 +28,48 @@ pub(crate) struct RecordedClient {
     pub(crate) recorder: Arc<Recorder>,
 }
 
-/// Clients that send requests until they are stopped.
-#[derive(Debug)]
-pub(crate) struct Workload {
-    is_stopped: Arc<AtomicBool>,
-    tasks: JoinSet<anyhow::Result<()>>,
+/// A client that chooses its requests at random.
+struct RandomClient {
+    client: RecordedClient,
+    rng: Rng,
+    /// The revision that changed each key last, as far as this client knows.
+    known: [Revision; KEYS],
 }
 
-impl Workload {
-    pub(crate) fn start(clients: Vec<RecordedClient>, rng: &mut Rng) -> Self {
-        let is_stopped = Arc::new(AtomicBool::new(false));
-        let run = |client: RecordedClient| client.run(rng.fork(), Arc::clone(&is_stopped));
-        let tasks = clients.into_iter().map(run).collect();
-        Self { is_stopped, tasks }
-    }
+/// Lets the clients send random requests until they are stopped.
+pub(crate) fn workload(clients: Vec<RecordedClient>, rng: &mut Rng) -> anyhow::Result<Traffic> {
+    let random = |client| RandomClient { client, rng: rng.fork(), known: [Revision::ZERO; KEYS] };
+    let clients: Vec<Arc<Mutex<RandomClient>>> =
+        clients.into_iter().map(random).map(Mutex::new).map(Arc::new).collect();
+    Traffic::start(
+        &clients,
+        clients.len(),
+        |client, _| async move { client.lock().await.send().await },
+    )
+}
 
-    /// Stops the clients after their present requests.
-    pub(crate) async fn stop(mut self) -> anyhow::Result<()> {
-        self.is_stopped.store(true, Ordering::Relaxed);
-        while let Some(ended) = self.tasks.join_next().await {
-            ended??;
+impl RandomClient {
+    async fn send(&mut self) -> anyhow::Result<()> {
+        let Self { client, rng, known } = self;
+        tokio::time::sleep(Duration::from_micros(rng.u64(0..PAUSE_MICROS_MAX))).await;
+        let place = rng.usize(0..KEYS);
+        let request = match rng.u8(0..10) {
+            0..4 => Request::Put,
+            4..7 => Request::PutIf(known[place]),
+            _ => Request::Get,
+        };
+        match client.call(format!("key-{place}").into(), request).await? {
+            Outcome::Written { at, .. } => known[place] = at,
+            Outcome::Read { version, .. } => {
+                known[place] = version.map_or(Revision::ZERO, |version| version.revision);
+            }
+            Outcome::Refused | Outcome::Unknown => {}
         }
         Ok(())
     }
 }
 
 impl RecordedClient {
-    async fn run(self, mut rng: Rng, is_stopped: Arc<AtomicBool>) -> anyhow::Result<()> {
-        // The revision that changed each key last, as far as this client knows.
-        let mut known = [Revision::ZERO; KEYS];
-        while !is_stopped.load(Ordering::Relaxed) {
-            tokio::time::sleep(Duration::from_micros(rng.u64(0..PAUSE_MICROS_MAX))).await;
-            let place = rng.usize(0..KEYS);
-            let request = match rng.u8(0..10) {
-                0..4 => Request::Put,
-                4..7 => Request::PutIf(known[place]),
-                _ => Request::Get,
-            };
-            match self.call(format!("key-{place}").into(), request).await? {
-                Outcome::Written { at, .. } => known[place] = at,
-                Outcome::Read { version, .. } => {
-                    known[place] = version.map_or(Revision::ZERO, |version| version.revision);
-                }
-                Outcome::Refused | Outcome::Unknown => {}
-            }
-        }
-        Ok(())
-    }
-
     /// Sends a request and records what becomes of it. A response that no request of this kind has is an
     /// error.
     pub(crate) async fn call(&self, key: Bytes, request: Request) -> anyhow::Result<Outcome> {

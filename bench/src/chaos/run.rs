@@ -12,7 +12,7 @@ use raft_server::kv::client::Retry;
 use raft_server::loopback_proxy::LoopbackProxies;
 use tokio::task::JoinSet;
 
-use crate::clients::{RecordedClient, Workload};
+use crate::clients::{self, RecordedClient};
 use crate::etcd::{self, EtcdClients, Observations};
 use crate::faults::Faults;
 use crate::links::DisturbedLinks;
@@ -99,7 +99,7 @@ pub(crate) async fn run(
     let faults = Faults { nodes, links, machines, operators, timeline };
 
     let etcd = EtcdClients::start(Arc::clone(&faults.nodes), begun, seed).await?;
-    let workload = Workload::start(workload, &mut Rng::with_seed(seed));
+    let workload = clients::workload(workload, &mut Rng::with_seed(seed))?;
     let mut recovery = RecoveryTimes::default();
     let periods = periods(&faults, &probe, parameters, begun + time, &mut recovery).await;
     let clients = workload.stop().await;

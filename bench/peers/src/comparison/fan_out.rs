@@ -1,19 +1,19 @@
 //! The time from the sending of a write until the last watcher of its key has the event.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bench_kit::load::Latencies;
+use bench_kit::load::{Latencies, Load, Rate, Request, Schedule};
 use bench_kit::{Figures, Meter};
-use peers_bench::client::{Watches, number_of, numbered};
+use peers_bench::client::{Connection, Watches, number_of, numbered, watch_all};
 use peers_bench::cluster::Cluster;
 use raft_server_etcd_client::messages::WatchCreateRequest;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use crate::plan::{Case, Work};
 
@@ -26,6 +26,8 @@ struct Round {
     /// The watchers that lack the event.
     missing: Cell<usize>,
     completed: Notify,
+    /// Of the earlier writes.
+    latencies: RefCell<Latencies>,
 }
 
 /// Runs a case. The next write is sent when all watchers have the event of the last one.
@@ -34,39 +36,42 @@ pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures
     let streams = if case.work == Work::OwnStreams { case.clients } else { case.connections() };
     let (connections, round) =
         (cluster.connect(case.connections()).await?, Rc::new(Round::default()));
+    let watch = WatchCreateRequest { key: key.clone().into(), ..Default::default() };
+    let stream = |first: usize| vec![watch.clone(); (case.clients - first).div_ceil(streams)];
     let mut receivers = JoinSet::new();
-    for (first, connection) in (0..streams.min(case.clients)).zip(connections.iter().cycle()) {
-        let watch = |_| WatchCreateRequest { key: key.clone().into(), ..Default::default() };
-        let watches = connection.watch((first..case.clients).step_by(streams).map(watch).collect());
-        receivers.spawn_local(receive(watches.await?, Rc::clone(&round)));
+    for watches in watch_all(&connections, (0..streams.min(case.clients)).map(stream)).await? {
+        receivers.spawn_local(receive(watches, Rc::clone(&round)));
     }
-    let (writer, mut latencies) = (cluster.connect_to(cluster.leader).await?, Latencies::default());
-    let from = Instant::now() + case.work.warm_up();
-    let (mut busy, mut meter) = (Duration::ZERO, None);
-    while busy < case.measured {
-        if meter.is_none() && Instant::now() >= from {
-            meter = Some(Meter::start(&cluster.processes)?);
-        }
-        round.number.set(round.number.get() + 1);
-        round.missing.set(case.clients);
-        let begun = Instant::now();
-        let received = async {
-            let completed = timeout(EVENT_TIME_MAX, round.completed.notified()).await;
-            completed.with_context(|| format!("{} watchers lack an event", round.missing.get()))?;
-            anyhow::Ok(begun.elapsed())
-        };
-        let put = writer.put(numbered(&key, round.number.get()));
-        let (time, _) = tokio::select! {
-            Some(ended) = receivers.join_next() => match ended?? {},
-            both = async { tokio::try_join!(received, put) } => both?,
-        };
-        if meter.is_some() {
-            latencies.record(time, 1);
-            busy += begun.elapsed();
-        }
+    let writer = cluster.connect(1).await?;
+    let write_for = async |duration_max: Duration| {
+        let load = Load::start(Schedule { duration_max, ..Schedule::endless(1, Rate::Unlimited) })?;
+        let send = async |to: &Connection, _: Request| write(to, &key, case.clients, &round).await;
+        load.run(&writer, send).await?;
+        anyhow::Ok(Figures::of(&round.latencies.take(), load.started().elapsed()))
+    };
+    let measured = async {
+        write_for(case.work.warm_up()).await?;
+        let meter = Meter::start(&cluster.processes)?;
+        write_for(case.measured).await?.using(meter.used()?)
+    };
+    tokio::select! {
+        Some(ended) = receivers.join_next() => match ended?? {},
+        figures = measured => figures,
     }
-    let used = meter.context("nothing was measured")?.used()?;
-    Figures::of(&latencies, busy).using(used)
+}
+
+/// Writes the key, and waits until so many watchers have the event.
+async fn write(to: &Connection, key: &str, watchers: usize, round: &Round) -> anyhow::Result<()> {
+    round.number.set(round.number.get() + 1);
+    round.missing.set(watchers);
+    let begun = Instant::now();
+    let received = async {
+        let completed = timeout(EVENT_TIME_MAX, round.completed.notified()).await;
+        completed.with_context(|| format!("{} watchers lack an event", round.missing.get()))?;
+        round.latencies.borrow_mut().record(begun.elapsed(), 1);
+        anyhow::Ok(())
+    };
+    tokio::try_join!(received, to.put(numbered(key, round.number.get()))).map(drop)
 }
 
 /// Counts the events of a stream, until one is wrong or the stream fails.

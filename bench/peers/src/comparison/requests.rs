@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::ensure;
 use bench_kit::{Figures, Traffic};
-use peers_bench::client::{Connection, OPERATIONS_MAX, get, number_of, numbered, put};
+use peers_bench::client::{Connection, fill, get, number_of, numbered, put};
 use peers_bench::cluster::Cluster;
 
 use crate::plan::{Case, KEYS, Work};
@@ -16,11 +16,7 @@ struct Key(usize);
 /// Runs a case of writes or reads.
 pub(crate) async fn run(case: Case, cluster: &Cluster) -> anyhow::Result<Figures> {
     if !case.work.creates_keys() {
-        let connection = cluster.connect_to(cluster.leader).await?;
-        for first in (0..KEYS).step_by(OPERATIONS_MAX) {
-            let numbers = (first..KEYS).take(OPERATIONS_MAX);
-            connection.put_all(numbers.map(|it| numbered(Key(it), it)).collect()).await?;
-        }
+        fill(&cluster.connect(1).await?, 1, KEYS, |number| numbered(Key(number), number)).await?;
     }
     let connections = cluster.connect(case.connections()).await?;
     let beside = cluster.connect((case.work == Work::LargeValues).into()).await?.pop();

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use bench_kit::load::{Latencies, Load, Rate, Request, Schedule};
 use bench_kit::report::Report;
-use bench_kit::{Figures, repeat, row};
-use peers_bench::client::{Connection, OPERATIONS_MAX, get, numbered};
+use bench_kit::{Figures, row};
+use peers_bench::client::{Connection, fill, get, numbered};
 use peers_bench::cluster::Cluster;
 use raft_server_etcd_client::messages::{
     LeaseRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest,
@@ -63,7 +63,7 @@ pub(crate) async fn run(
     holder.grant(LEASE, TTL.as_secs()).await?;
     tokio::select! {
         failed = keep_alive(&holder) => match failed? {},
-        filled = fill(&writer, keys) => filled?,
+        attached = attach(&writer, keys) => attached?,
     }
     let renewed = Instant::now();
     holder.keep_alive(LEASE).await?;
@@ -115,13 +115,9 @@ async fn keep_alive(connection: &Connection) -> anyhow::Result<Infallible> {
 }
 
 /// Attaches the keys to the lease.
-async fn fill(connections: &[Connection], keys: usize) -> anyhow::Result<()> {
+async fn attach(connections: &[Connection], keys: usize) -> anyhow::Result<()> {
     let put = |number| PutRequest { lease: LEASE, ..numbered(key(LEASED, number), number) };
-    repeat(connections, FILLERS, keys.div_ceil(OPERATIONS_MAX), async |connection, batch| {
-        let numbers = (batch * OPERATIONS_MAX..keys).take(OPERATIONS_MAX);
-        connection.put_all(numbers.map(put).collect()).await.map(drop)
-    })
-    .await?;
+    fill(connections, FILLERS, keys, put).await?;
     let count = count(&connections[0], LEASED).await?;
     ensure!(count == keys, "the store has {count} of the {keys} keys before the lease ends");
     Ok(())

@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 use bench_kit::load::{Latencies, Load, Rate, Request, Schedule};
 use bench_kit::report::Report;
 use bench_kit::row;
-use peers_bench::client::{Connection, OPERATIONS_MAX, Watches, numbered};
+use peers_bench::client::{Connection, OPERATIONS_MAX, Watches, numbered, watch_all};
 use peers_bench::cluster::Cluster;
 use raft_server_etcd_client::messages::WatchCreateRequest as Watch;
 use tokio::task::JoinSet;
@@ -143,14 +143,10 @@ async fn create(
     streams: usize,
     cluster: &Cluster,
 ) -> anyhow::Result<Vec<Watches>> {
-    let connections = cluster.connect(CONNECTIONS).await?;
-    let mut created = Vec::new();
-    for (first, connection) in (0..streams.min(watchers)).zip(connections.iter().cycle()) {
-        let watch = |it| Watch { key: key(it).into(), watch_id: it as i64 + 1, ..Watch::default() };
-        created
-            .push(connection.watch((first..watchers).step_by(streams).map(watch).collect()).await?);
-    }
-    Ok(created)
+    let watch =
+        |it: usize| Watch { key: key(it).into(), watch_id: it as i64 + 1, ..Watch::default() };
+    let stream = |first: usize| (first..watchers).step_by(streams).map(watch).collect();
+    watch_all(&cluster.connect(CONNECTIONS).await?, (0..streams.min(watchers)).map(stream)).await
 }
 
 async fn write(
