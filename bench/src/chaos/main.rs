@@ -4,6 +4,7 @@
 //!
 //! The seed determines which faults happen and when. What the processes make of them also depends on the
 //! machine: a run with the same seed is similar, not equal.
+#![expect(clippy::print_stdout, reason = "the program prints what it does and finds")]
 
 mod clients;
 mod etcd;
@@ -11,7 +12,6 @@ mod faults;
 mod links;
 mod nodes;
 mod operators;
-mod output;
 mod record;
 mod recordings;
 mod recovery;
@@ -28,7 +28,6 @@ use std::time::Duration;
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 
-use output::print;
 use run::{Finished, Parameters};
 use verify::{StoredVersions, Violation};
 
@@ -52,7 +51,7 @@ struct Args {
 fn main() -> anyhow::Result<ExitCode> {
     let args = Args::parse();
     let seed = args.seed.unwrap_or_else(|| fastrand::u64(..));
-    print(&format!("chaos: --seed {seed} --minutes {} --clients {}", args.minutes, args.clients));
+    println!("chaos: --seed {seed} --minutes {} --clients {}", args.minutes, args.clients);
     let time = Duration::try_from_secs_f64(args.minutes * 60.0)?;
     let parameters = Parameters { seed, time, clients: args.clients };
     let temporary = tempfile::Builder::new().prefix("raft-chaos-").tempdir()?;
@@ -69,7 +68,7 @@ fn main() -> anyhow::Result<ExitCode> {
     let finished = match ended {
         Ok(Some(finished)) => finished,
         Ok(None) => {
-            print("interrupted");
+            println!("interrupted");
             return Ok(ExitCode::FAILURE);
         }
         Err(error) => {
@@ -80,15 +79,15 @@ fn main() -> anyhow::Result<ExitCode> {
 
     let mut violations = violations(&finished, time);
     match recordings::replay(&finished.recordings) {
-        Ok(summary) => print(&summary),
+        Ok(summary) => println!("{summary}"),
         Err(error) => violations.push(Violation::new(format!("the replay fails: {error:#}"))),
     }
-    print(&report::summary(&finished, &violations));
+    report::summary(&finished, &violations);
     if violations.is_empty() {
         return Ok(ExitCode::SUCCESS);
     }
     let directory = temporary.keep();
-    print(&report::details(&finished.calls, &violations, &directory)?);
+    report::details(&finished.calls, &violations, &directory)?;
     Ok(ExitCode::FAILURE)
 }
 

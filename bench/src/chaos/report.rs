@@ -1,9 +1,11 @@
 //! What a run prints at its end.
 
-use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
+
+use bench_kit::report::Report;
+use bench_kit::row;
 
 use crate::record::{Call, CallNumber, Outcome, Request};
 use crate::run::Finished;
@@ -16,26 +18,29 @@ const VIOLATIONS_MAX: usize = 10;
 /// How many calls of the same key are printed before and after those of a violation.
 const NEIGHBOURS: usize = 15;
 
-/// One line for each kind of fault, and the sums.
-pub(crate) fn summary(finished: &Finished, violations: &[Violation]) -> String {
+/// Prints a row for each kind of fault, and the sums.
+pub(crate) fn summary(finished: &Finished, violations: &[Violation]) {
     let written = |call: &Call| match call.outcome {
         Outcome::Written { .. } => call.ended,
         Outcome::Read { .. } | Outcome::Refused | Outcome::Unknown => None,
     };
     let mut writes: Vec<Duration> = finished.calls.iter().filter_map(written).collect();
     writes.sort_unstable();
-    let mut text =
-        String::from("| fault | times | longest time without a write, s |\n| --- | --- | --- |\n");
+    let mut report = Report::default();
+    report.table("Faults");
     for kind in FaultKind::ALL {
         let faults: Vec<_> = finished.faults.iter().filter(|fault| fault.kind == kind).collect();
         let longest = faults.iter().map(|fault| longest_pause(&writes, fault)).max();
-        let longest = longest.unwrap_or_default().as_secs_f64();
-        text += &format!("| {kind} | {} | {longest:.1} |\n", faults.len());
+        report.row(row![
+            "fault" => kind.to_string(),
+            "times" => faults.len(),
+            "longest time without a write, s" => longest.unwrap_or_default().as_secs_f64(),
+        ]);
     }
     let count =
         |wanted: fn(&Call) -> bool| finished.calls.iter().filter(|call| wanted(call)).count();
-    text.extend(finished.etcd.iter().map(|etcd| etcd.summary() + "\n"));
-    text += &format!(
+    finished.etcd.iter().for_each(|etcd| println!("{}", etcd.summary()));
+    println!(
         "{} calls: {} writes, {} reads, {} refused, {} with an unknown outcome; {} snapshots received\n\
          after the faults: a write within {:.1} s, all members agree within {:.1} s\n\
          {} violations, {} lost writes",
@@ -50,7 +55,6 @@ pub(crate) fn summary(finished: &Finished, violations: &[Violation]) -> String {
         violations.len(),
         violations.iter().filter(|violation| violation.is_lost_write).count(),
     );
-    text
 }
 
 /// The longest time without a completed write that overlaps with a fault. `writes` are in order.
@@ -60,30 +64,26 @@ fn longest_pause(writes: &[Duration], fault: &PastFault) -> Duration {
     pauses.map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
 }
 
-/// The first violations, with the calls that surround them. All calls are written to a file.
+/// Prints the first violations, with the calls that surround them. All calls are written to a file.
 pub(crate) fn details(
     calls: &[Call],
     violations: &[Violation],
     directory: &Path,
-) -> anyhow::Result<String> {
-    let mut all = String::new();
-    for call in calls {
-        writeln!(all, "{}", line(call))?;
-    }
+) -> anyhow::Result<()> {
+    let all: String = calls.iter().map(|call| line(call) + "\n").collect();
     fs::write(directory.join("calls.txt"), all)?;
-    let mut text = String::new();
     for violation in violations.iter().take(VIOLATIONS_MAX) {
-        writeln!(text, "VIOLATION: {}", violation.text)?;
+        println!("VIOLATION: {}", violation.text);
     }
     if let Some(Violation { calls: shown, .. }) = violations.iter().find(|v| !v.calls.is_empty()) {
-        writeln!(text, "calls of the keys of the first one, its own with `>`:")?;
+        println!("calls of the keys of the first one, its own with `>`:");
         for call in surrounding(calls, shown) {
             let mark = if shown.contains(&call.number) { '>' } else { ' ' };
-            writeln!(text, "{mark} {}", line(call))?;
+            println!("{mark} {}", line(call));
         }
     }
-    writeln!(text, "data, logs, faults.log and calls.txt are in {}", directory.display())?;
-    Ok(text)
+    println!("data, logs, faults.log and calls.txt are in {}", directory.display());
+    Ok(())
 }
 
 /// These calls, and some before and after them with the same keys.

@@ -18,7 +18,6 @@ use crate::faults::Faults;
 use crate::links::DisturbedLinks;
 use crate::nodes::Nodes;
 use crate::operators::Operators;
-use crate::output::print;
 use crate::record::{Call, Recorder};
 use crate::recordings::Recordings;
 use crate::recovery::{self, RecoveryTimes};
@@ -71,7 +70,7 @@ pub(crate) async fn run(
     let begun = Instant::now();
     let links = Arc::new(DisturbedLinks::new(seed));
     let machines = MachineFaults::compile(directory, MEMBERS + SPARES)
-        .inspect_err(|error| print(&format!("without faults of machines: {error:#}")))
+        .inspect_err(|error| println!("without faults of machines: {error:#}"))
         .ok();
     let cluster = Cluster::new(Setup {
         settings: [SMALL_LOG, SMALL_RING, JSON_LOGS, etcd::SETTINGS].concat(),
@@ -159,13 +158,13 @@ async fn periods(
         faults.timeline.note("all members agree");
         faults.nodes.expect_working_disks();
         *recovery = recovery.max(RecoveryTimes { write, agreement });
-        print(&format!(
+        println!(
             "period {number}: {} faults; then a write after {:.1} s, all {} members agree after {:.1} s",
             planned.len(),
             write.as_secs_f64(),
             faults.nodes.members().len(),
             agreement.as_secs_f64(),
-        ));
+        );
     }
     Ok(())
 }
