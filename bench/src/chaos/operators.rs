@@ -1,15 +1,16 @@
 //! What operators do: they transfer the leadership, and add, remove and replace nodes.
 
+use std::future::ready;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
+use bench_kit::until;
 use fastrand::Rng;
-use raft_core::{Incarnation, LogIndex};
 use raft_server::kv::client::Client;
 use raft_server::kv::protocol::{MemberChange, MemberRole, MembershipMember, MembershipReport};
 use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::nodes::{Nodes, id_of};
 use crate::schedule::FaultKind;
@@ -17,7 +18,6 @@ use crate::timeline::Timeline;
 
 /// The most time for one change, faults included.
 const CHANGE_TIME_MAX: Duration = Duration::from_secs(90);
-const INTERVAL: Duration = Duration::from_millis(50);
 /// A cluster keeps at least so many members.
 const MEMBERS_MIN: usize = 3;
 
@@ -26,13 +26,15 @@ const MEMBERS_MIN: usize = 3;
 pub(crate) struct Operators {
     nodes: Arc<Nodes>,
     client: Client,
+    /// Held during a change of the membership.
+    changing: Mutex<()>,
     /// The latest version of the membership that is known to be committed.
-    version: Mutex<LogIndex>,
+    version: AtomicU64,
 }
 
 impl Operators {
     pub(crate) fn new(nodes: Arc<Nodes>, client: Client) -> Self {
-        Self { nodes, client, version: Mutex::new(LogIndex::ZERO) }
+        Self { nodes, client, changing: Mutex::new(()), version: AtomicU64::new(0) }
     }
 
     /// Requests that a random member leads. The cluster may refuse it.
@@ -47,7 +49,7 @@ impl Operators {
 
     /// Adds a node that is not a member, if there is one.
     pub(crate) async fn add(&self, timeline: &Timeline) -> anyhow::Result<()> {
-        let version = &mut *self.version.lock().await;
+        let _changing = self.changing.lock().await;
         let Some(node) = self.nodes.reserve_spare() else { return Ok(()) };
         let place = node.place;
         let addition = async {
@@ -59,16 +61,16 @@ impl Operators {
                 client_address: addresses.client.clone(),
                 incarnation: None,
             };
-            self.change(version, &add, |report| member(report, place).is_some()).await?;
+            self.change(&add, |report| member(report, place).is_some()).await?;
             self.nodes.add_member(place);
-            self.promote(version, place).await
+            self.promote(place).await
         };
         timeline.during(FaultKind::Addition, &format!("node {}", id_of(place)), addition).await
     }
 
     /// Removes a member and its data, unless there are few members.
     pub(crate) async fn remove(&self, timeline: &Timeline, rng: &mut Rng) -> anyhow::Result<()> {
-        let version = &mut *self.version.lock().await;
+        let _changing = self.changing.lock().await;
         if self.nodes.members().len() <= MEMBERS_MIN {
             return Ok(());
         }
@@ -76,7 +78,7 @@ impl Operators {
         let place = node.place;
         let removal = async {
             let remove = MemberChange::Remove { node: id_of(place) };
-            self.change(version, &remove, |report| member(report, place).is_none()).await?;
+            self.change(&remove, |report| member(report, place).is_none()).await?;
             self.nodes.remove_member(place);
             self.nodes.kill(place).await?;
             self.nodes.wipe(place).await
@@ -86,99 +88,68 @@ impl Operators {
 
     /// Removes the data of a member, and has the cluster admit the node again.
     pub(crate) async fn replace(&self, timeline: &Timeline, rng: &mut Rng) -> anyhow::Result<()> {
-        let version = &mut *self.version.lock().await;
+        let _changing = self.changing.lock().await;
         let Some(node) = self.nodes.reserve_member(rng).await else { return Ok(()) };
         let place = node.place;
         let replacement = async {
             // A cluster that does not know the incarnation of a member would admit the new one at once.
             let is_pinned = |member: &MembershipMember| member.incarnation.is_some();
-            self.until(version, |report| report.members.iter().all(is_pinned)).await?;
+            let pinned =
+                || async { self.membership().await.filter(|it| it.members.iter().all(is_pinned)) };
+            until(CHANGE_TIME_MAX, pinned).await.context("a member has no known incarnation")?;
             self.nodes.kill(place).await?;
             self.nodes.wipe(place).await?;
             self.nodes.start(place).await?;
-            let incarnation = self.new_incarnation(place).await?;
+            let created = until(CHANGE_TIME_MAX, || ready(self.nodes.incarnation(place))).await;
+            let incarnation =
+                created.with_context(|| format!("node {} creates no data", id_of(place)))?;
             let replace = MemberChange::Replace { node: id_of(place), incarnation };
             let is_admitted = |report: &MembershipReport| {
                 member(report, place).is_some_and(|member| member.incarnation == Some(incarnation))
             };
-            self.change(version, &replace, is_admitted).await?;
-            self.promote(version, place).await
+            self.change(&replace, is_admitted).await?;
+            self.promote(place).await
         };
         let details = format!("node {}", id_of(place));
         timeline.during(FaultKind::Replacement, &details, replacement).await
     }
 
-    /// Waits until a node has created its data directory.
-    async fn new_incarnation(&self, place: usize) -> anyhow::Result<Incarnation> {
-        let deadline = Instant::now() + CHANGE_TIME_MAX;
-        loop {
-            if let Some(incarnation) = self.nodes.incarnation(place) {
-                return Ok(incarnation);
-            }
-            ensure!(Instant::now() < deadline, "node {} creates no data", id_of(place));
-            sleep(INTERVAL).await;
-        }
-    }
-
-    async fn promote(&self, version: &mut LogIndex, place: usize) -> anyhow::Result<()> {
+    async fn promote(&self, place: usize) -> anyhow::Result<()> {
         let promote = MemberChange::Promote { node: id_of(place) };
         let is_voter = |report: &MembershipReport| {
             member(report, place).is_some_and(|member| member.role == MemberRole::Voter)
         };
-        self.change(version, &promote, is_voter).await
+        self.change(&promote, is_voter).await
     }
 
     /// Requests a change until it is made. Each request names the version that it changes, so that one which
     /// arrives late has no effect.
     async fn change(
         &self,
-        version: &mut LogIndex,
         change: &MemberChange,
         is_made: impl Fn(&MembershipReport) -> bool,
     ) -> anyhow::Result<()> {
-        let mut last_error = String::new();
-        let attempts = async {
-            loop {
-                if let Some(report) = self.membership(version).await {
-                    if is_made(&report) {
-                        return;
-                    }
-                    let request =
-                        self.client.change_membership(change.clone(), Some(report.version));
-                    if let Err(error) = request.await {
-                        last_error = error.to_string();
-                    }
-                }
-                sleep(INTERVAL).await;
+        let last_error = Mutex::new(String::new());
+        let attempt = || async {
+            let report = self.membership().await?;
+            if is_made(&report) {
+                return Some(());
             }
+            let request = self.client.change_membership(change.clone(), Some(report.version));
+            let error = request.await.err()?.to_string();
+            *last_error.lock().await = error;
+            None
         };
-        let made = timeout_at(Instant::now() + CHANGE_TIME_MAX, attempts).await;
-        made.with_context(|| format!("{change:?} is not made: {last_error}"))
-    }
-
-    async fn until(
-        &self,
-        version: &mut LogIndex,
-        wanted: impl Fn(&MembershipReport) -> bool,
-    ) -> anyhow::Result<()> {
-        let reports = async {
-            while !self.membership(version).await.is_some_and(|report| wanted(&report)) {
-                sleep(INTERVAL).await;
-            }
-        };
-        let reached = timeout_at(Instant::now() + CHANGE_TIME_MAX, reports).await;
-        reached.context("the membership does not become as expected")
+        let made = until(CHANGE_TIME_MAX, attempt).await;
+        made.with_context(|| format!("{change:?} is not made: {}", last_error.into_inner()))
     }
 
     /// The committed membership, at the latest known version or a later one.
-    async fn membership(&self, version: &mut LogIndex) -> Option<MembershipReport> {
+    async fn membership(&self) -> Option<MembershipReport> {
         let (leader, _) = self.nodes.leader().await?;
         let report = self.client.membership_of(&self.nodes.addresses(leader).client).await.ok()?;
-        let is_known = report.is_final && report.version >= *version;
-        is_known.then(|| {
-            *version = report.version;
-            report
-        })
+        let version = report.is_final.then_some(report.version.get())?;
+        (version >= self.version.fetch_max(version, Ordering::Relaxed)).then_some(report)
     }
 }
 

@@ -1,10 +1,11 @@
 //! What a cluster has to do soon after the faults have ended.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
+use anyhow::Context;
+use bench_kit::until;
 use bytes::Bytes;
-use tokio::time::{sleep, timeout};
 
 use crate::clients::RecordedClient;
 use crate::nodes::{Nodes, id_of};
@@ -14,7 +15,6 @@ use crate::record::{Outcome, Request};
 pub(crate) const WRITE_TIME_MAX: Duration = Duration::from_secs(10);
 /// In this time all members have applied what the leader has committed. A snapshot may be necessary.
 pub(crate) const AGREEMENT_TIME_MAX: Duration = Duration::from_secs(60);
-const INTERVAL: Duration = Duration::from_millis(50);
 
 /// How long a cluster took after the faults.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,35 +35,40 @@ pub(crate) async fn accepts_a_write(
     nodes: &Nodes,
     client: &RecordedClient,
 ) -> anyhow::Result<Duration> {
-    let begun = Instant::now();
-    let written = async {
-        loop {
-            start_all(nodes).await?;
-            let outcome = client.call(Bytes::from_static(b"probe"), Request::Put).await?;
-            if matches!(outcome, Outcome::Written { .. }) {
-                return anyhow::Ok(());
-            }
-            sleep(INTERVAL).await;
-        }
-    };
-    let in_time = timeout(WRITE_TIME_MAX, written).await;
-    in_time
-        .with_context(|| format!("no write is accepted in {WRITE_TIME_MAX:?} without faults"))??;
-    Ok(begun.elapsed())
+    let written = until_with_all_running(nodes, WRITE_TIME_MAX, || async {
+        let outcome = client.call(Bytes::from_static(b"probe"), Request::Put).await?;
+        anyhow::Ok(matches!(outcome, Outcome::Written { .. }))
+    });
+    let time = written.await?;
+    time.with_context(|| format!("no write is accepted in {WRITE_TIME_MAX:?} without faults"))
 }
 
 /// Waits until all members follow one leader and have applied what it has committed. Returns how long that
 /// took.
 pub(crate) async fn agrees(nodes: &Nodes) -> anyhow::Result<Duration> {
+    let last = Cell::new(String::new());
+    let agreed = until_with_all_running(nodes, AGREEMENT_TIME_MAX, || async {
+        let Some(difference) = difference(nodes).await else { return anyhow::Ok(true) };
+        last.set(difference);
+        Ok(false)
+    });
+    agreed.await?.with_context(|| {
+        format!("the nodes do not agree in {AGREEMENT_TIME_MAX:?} without faults: {}", last.take())
+    })
+}
+
+/// The time until a condition holds; `None` if it does not in `time_max`. An error ends the wait.
+async fn until_with_all_running<F: Future<Output = anyhow::Result<bool>>>(
+    nodes: &Nodes,
+    time_max: Duration,
+    holds: impl Fn() -> F,
+) -> anyhow::Result<Option<Duration>> {
     let begun = Instant::now();
-    loop {
+    let attempt = || async {
         start_all(nodes).await?;
-        let Some(difference) = difference(nodes).await else { return Ok(begun.elapsed()) };
-        if begun.elapsed() > AGREEMENT_TIME_MAX {
-            bail!("the nodes do not agree in {AGREEMENT_TIME_MAX:?} without faults: {difference}");
-        }
-        sleep(INTERVAL).await;
-    }
+        anyhow::Ok(holds().await?.then(|| begun.elapsed()))
+    };
+    until(time_max, || async { attempt().await.transpose() }).await.transpose()
 }
 
 /// Starts the members that have ended because of their disks. An operator may have stopped another one.

@@ -1,14 +1,14 @@
 //! Replacing a member whose disk was lost, at full load.
 
 use std::fs;
+use std::future::ready;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use bench_kit::Traffic;
+use bench_kit::{Traffic, until};
 use raft_server::kv::client::Retry;
 use raft_storage::RocksLogStore;
 use rustix::process::Signal;
-use tokio::time::sleep;
 
 use crate::control::Load;
 use crate::program::on_cluster;
@@ -16,7 +16,7 @@ use crate::steps::Steps;
 
 /// The keys that the writers write in turn.
 const KEYS: u64 = 1_000_000;
-const INTERVAL: Duration = Duration::from_millis(100);
+const CREATION_TIME_MAX: Duration = Duration::from_secs(120);
 
 impl Steps {
     /// Empties the directory of a follower, and has the cluster admit it and make it a voter again, while
@@ -32,13 +32,9 @@ impl Steps {
 
         let cluster = &self.testbed.cluster;
         let log = cluster.data_dir(new).join("log");
-        let identity = loop {
-            match RocksLogStore::identity_of(&log) {
-                Ok(Some(identity)) => break identity,
-                // It is being created.
-                Ok(None) | Err(_) => sleep(INTERVAL).await,
-            }
-        };
+        // It cannot be read while it is being created.
+        let identity = || ready(RocksLogStore::identity_of(&log).ok().flatten());
+        let identity = until(CREATION_TIME_MAX, identity).await.context("no data is created")?;
         let (node, incarnation) = (new.to_string(), identity.incarnation.0.to_string());
         on_cluster(cluster, &["members", "replace", &node, "--incarnation", &incarnation])
             .await

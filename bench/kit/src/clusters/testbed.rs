@@ -1,9 +1,10 @@
 //! A cluster that serves, and what benchmarks do with it through the native protocol.
 
 use std::fs;
+use std::future::ready;
 use std::path::Path;
 use std::process::ExitStatus;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use raft_server_client::{Client, Retry};
@@ -16,6 +17,7 @@ use super::cluster::{Cluster, Setup};
 use super::figures::Figures;
 use super::traffic::{Traffic, key, put, repeat};
 use super::usage::Usage;
+use super::waiting::{until, until_with_pause};
 
 /// The time limit of a call, and of each wait for a state.
 const TIME_MAX: Duration = Duration::from_secs(30);
@@ -160,16 +162,16 @@ impl Testbed {
 
     /// Waits until a running node says that it leads.
     pub async fn leader(&self) -> anyhow::Result<u64> {
-        let begun = Instant::now();
-        while begun.elapsed() < TIME_MAX {
+        let leader = || async {
             for node in self.cluster.running() {
                 if self.status(node).await.is_ok_and(|status| status.role == Role::Leader) {
-                    return Ok(node);
+                    return Some(node);
                 }
             }
-            sleep(POLL_INTERVAL).await;
-        }
-        bail!("no node is the leader{}", self.logs())
+            None
+        };
+        let found = until(TIME_MAX, leader).await;
+        found.with_context(|| format!("no node is the leader{}", self.logs()))
     }
 
     /// The node after the leader.
@@ -180,14 +182,9 @@ impl Testbed {
     /// Sends a signal that ends a node, and waits for that. Clients on this thread continue meanwhile.
     pub async fn end(&mut self, node: u64, signal: Signal) -> anyhow::Result<ExitStatus> {
         self.cluster.signal(node, signal);
-        let begun = Instant::now();
-        while begun.elapsed() < STOP_TIME_MAX {
-            match self.cluster.wait(node, Duration::ZERO) {
-                Some(status) => return Ok(status),
-                None => sleep(Duration::from_millis(1)).await,
-            }
-        }
-        bail!("node {node} does not stop{}", self.logs())
+        let status = || ready(self.cluster.wait(node, Duration::ZERO));
+        let ended = until_with_pause(Duration::from_millis(1), STOP_TIME_MAX, status).await;
+        ended.with_context(|| format!("node {node} does not stop{}", self.logs()))
     }
 
     /// Starts a node again, and waits until it has applied what was committed then.

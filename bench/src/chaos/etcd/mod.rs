@@ -9,12 +9,13 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use bench_kit::until;
 use fastrand::Rng;
 use raft_server::kv::messages::etcd::{Empty, PutRequest};
 use raft_server_etcd_client::methods::{LEASE_LEASES, PUT};
 use raft_server_fixtures::checks::{self, Counts, Filter, History, LeaseLife, Watch, Written};
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use self::port::Port;
 use self::watchers::{Watcher, lock};
@@ -30,7 +31,6 @@ const PREFIXES: [&str; 5] = ["", "", "", "key-1", holders::PREFIX];
 const HOLDERS: usize = 4;
 /// The most time for each step before the first fault and after the last one.
 const STEP_TIME_MAX: Duration = Duration::from_secs(30);
-const INTERVAL: Duration = Duration::from_millis(50);
 /// A run with less than this in each minute has shown too little.
 const EVENTS_MIN: f64 = 500.0;
 const PROGRESS_MIN: f64 = 20.0;
@@ -84,13 +84,12 @@ impl EtcdClients {
         let ended = async {
             let leases = holders.join_all().await.concat();
             // A holder forgets a lease if the outcome of its grant or its put is unknown.
-            let list = || port.call(LEASE_LEASES, &Empty {});
-            while !list().await.is_ok_and(|listed| listed.leases.is_empty()) {
-                sleep(INTERVAL).await;
-            }
-            leases
+            let gone = || async {
+                port.call(LEASE_LEASES, &Empty {}).await.ok().filter(|it| it.leases.is_empty())
+            };
+            until(STEP_TIME_MAX, gone).await.map(|_| leases)
         };
-        let leases = timeout(STEP_TIME_MAX, ended).await.with_context(|| {
+        let leases = timeout(STEP_TIME_MAX, ended).await.ok().flatten().with_context(|| {
             format!("leases have not ended after {STEP_TIME_MAX:?} without keep-alives")
         })?;
         let last_revision = put(&port, "last").await?;
@@ -105,15 +104,9 @@ impl EtcdClients {
 /// Writes a key, and returns the revision.
 async fn put(port: &Port, key: &'static str) -> anyhow::Result<i64> {
     let request = PutRequest { key: key.into(), ..PutRequest::default() };
-    let attempts = async {
-        loop {
-            if let Ok(response) = port.call(PUT, &request).await {
-                return response.header.unwrap_or_default().revision;
-            }
-            sleep(INTERVAL).await;
-        }
-    };
-    let written = timeout(STEP_TIME_MAX, attempts).await;
+    let attempt = || async { port.call(PUT, &request).await.ok() };
+    let written = until(STEP_TIME_MAX, attempt).await;
+    let written = written.map(|response| response.header.unwrap_or_default().revision);
     written.with_context(|| format!("the etcd port accepts no write in {STEP_TIME_MAX:?}"))
 }
 
