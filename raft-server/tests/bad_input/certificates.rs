@@ -7,6 +7,7 @@ use raft_transport_quic::tls::issuer::{Template, Usage};
 
 use super::serve;
 use crate::process::cluster::Cluster;
+use crate::process::tls_files::write_certificate;
 
 #[test]
 fn unreadable_certificate_is_named() {
@@ -53,14 +54,13 @@ fn certificate_without_a_usage_that_a_node_needs_is_reported() {
     let certificate = Template::holder("node", &holder).usages(&[Usage::ServerAuth]);
     let certificate = certificate.signed_by(&authority).unwrap();
     std::fs::write(cluster.path("ca.pem"), authority.pem()).unwrap();
-    std::fs::write(cluster.path("node-1.pem"), certificate.pem()).unwrap();
-    std::fs::write(cluster.path("node-1.key"), certificate.key_pem()).unwrap();
+    write_certificate(&cluster.path("node-1"), &certificate);
     let warning = ["node-1.pem", "restricts its usage and lacks clientAuth"];
-    super::check(&cluster, &[]).expect(0, &warning);
+    cluster.check(1, &[]).expect(0, &warning);
     // The start ends soon after the warning: its log cannot be created.
     std::fs::write(cluster.data_dir(1), "no directory").unwrap();
     let start = serve(&cluster, &["--bootstrap"]);
-    assert!(start.code != Some(0) && start.output.contains(warning[1]), "{}", start.output);
+    assert!(start.code != Some(0) && start.printed().contains(warning[1]), "{}", start.printed());
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn unusable_revocation_list_is_named() {
     let cluster = Cluster::new(3);
     let flag = format!("--tls-crl={}", cluster.path("ca.pem").display());
     let expected = ["ca.pem contains no usable revocation list"];
-    super::check(&cluster, &[&flag]).expect(78, &expected);
+    cluster.check(1, &[&flag]).expect(78, &expected);
     serve(&cluster, &["--bootstrap", &flag]).expect(78, &expected);
 }
 
@@ -79,12 +79,12 @@ fn check_warns_of_a_key_that_other_users_can_read() {
     let cluster = Cluster::new(3);
     let key = cluster.path("node-1.key");
     std::fs::set_permissions(&key, PermissionsExt::from_mode(0o600)).unwrap();
-    let quiet = super::check(&cluster, &[]);
-    assert!(!quiet.output.contains("private key"), "{}", quiet.output);
+    let quiet = cluster.check(1, &[]);
+    assert!(!quiet.printed().contains("private key"), "{}", quiet.printed());
     let remedy = format!("chmod 600 {}", key.display());
     for mode in [0o640, 0o604, 0o620] {
         std::fs::set_permissions(&key, PermissionsExt::from_mode(mode)).unwrap();
-        super::check(&cluster, &[]).expect(
+        cluster.check(1, &[]).expect(
             0,
             &["warning: the private key", "node-1.key", &format!("mode 0{mode:o}"), &remedy],
         );

@@ -1,16 +1,18 @@
 //! Invalid settings.
 
-use super::{check, check_with, run};
-use crate::process::cluster::{BINARY, Cluster};
+use super::check_with;
+use crate::process::cluster::Cluster;
+use crate::process::program::{finish, program, shell};
 
 #[test]
 fn valid_configuration_passes() {
-    check(&Cluster::new(3), &[]).expect(0, &["is valid", "3 members"]);
+    Cluster::new(3).check(1, &[]).expect(0, &["is valid", "3 members"]);
 }
 
 #[test]
 fn election_timeout_is_at_least_three_heartbeats() {
-    check(&Cluster::new(3), &["--election-timeout=100ms"])
+    Cluster::new(3)
+        .check(1, &["--election-timeout=100ms"])
         .expect(78, &["at most a third of election_timeout", "raise election_timeout to 300ms"]);
 }
 
@@ -18,10 +20,7 @@ fn election_timeout_is_at_least_three_heartbeats() {
 fn flag_overrides_the_environment_which_overrides_the_file() {
     let cluster = Cluster::new(3);
     let with = |variable: &str, flags: &[&str]| {
-        let mut command = std::process::Command::new(BINARY);
-        command.arg("check").arg("--config").arg(cluster.config(1)).args(flags);
-        command.env("RAFT_SERVER_NODE_ID", variable);
-        run(command, b"")
+        finish(cluster.command_on(1, &["check"]).args(flags).env("RAFT_SERVER_NODE_ID", variable))
     };
     with("9", &[]).expect(
         78,
@@ -65,7 +64,7 @@ fn unknown_key_is_located_and_a_similar_one_is_named() {
 
 #[test]
 fn unknown_flag_is_refused_and_a_similar_one_is_named() {
-    check(&Cluster::new(3), &["--election-timeuot=1s"]).expect(2, &["--election-timeout"]);
+    Cluster::new(3).check(1, &["--election-timeuot=1s"]).expect(2, &["--election-timeout"]);
 }
 
 #[test]
@@ -82,7 +81,7 @@ fn all_problems_are_reported_at_once() {
         "log_level `a=b=c`",
         "storage_stall_timeout (1ms)",
     ];
-    check(&Cluster::new(3), &wrong).expect(78, &named);
+    Cluster::new(3).check(1, &wrong).expect(78, &named);
 }
 
 /// The transport drops a message that is longer than a frame each time that it is sent.
@@ -91,14 +90,15 @@ fn append_must_fit_into_a_frame_of_the_transport() {
     let cluster = Cluster::new(3);
     let frame: u64 = 16 << 20;
     let most = frame - raft_core::wire::ENVELOPE_BYTES_MAX;
-    check(&cluster, &[&format!("--limit-append-bytes={most}")]).expect(0, &["is valid"]);
-    check(&cluster, &[&format!("--limit-append-bytes={}", most + 1)]).expect(
+    cluster.check(1, &[&format!("--limit-append-bytes={most}")]).expect(0, &["is valid"]);
+    cluster.check(1, &[&format!("--limit-append-bytes={}", most + 1)]).expect(
         78,
         &[&format!("limit_append_bytes ({}) must be at most {most}", most + 1), "16777216"],
     );
     let command = most - raft_core::Entry::COMMAND_OVERHEAD_BYTES;
-    check(&cluster, &[&format!("--limit-command-bytes={command}")]).expect(0, &["is valid"]);
-    check(&cluster, &[&format!("--limit-command-bytes={}", command + 1)])
+    cluster.check(1, &[&format!("--limit-command-bytes={command}")]).expect(0, &["is valid"]);
+    cluster
+        .check(1, &[&format!("--limit-command-bytes={}", command + 1)])
         .expect(78, &[&format!("limit_command_bytes ({}) must be at most {command}", command + 1)]);
 }
 
@@ -106,7 +106,7 @@ fn append_must_fit_into_a_frame_of_the_transport() {
 #[test]
 fn largest_command_must_fit_into_the_budget() {
     let cluster = Cluster::new(3);
-    check(&cluster, &["--limit-command-bytes=1MiB", "--limit-unapplied-bytes=1MiB"]).expect(
+    cluster.check(1, &["--limit-command-bytes=1MiB", "--limit-unapplied-bytes=1MiB"]).expect(
         78,
         &[
             "limit_command_bytes (1048576) needs a limit_unapplied_bytes of at least",
@@ -116,19 +116,18 @@ fn largest_command_must_fit_into_the_budget() {
     );
     let enough = (1 << 20) + raft_core::Entry::COMMAND_OVERHEAD_BYTES;
     let enough = format!("--limit-unapplied-bytes={enough}");
-    check(&cluster, &["--limit-command-bytes=1MiB", &enough]).expect(0, &["is valid"]);
+    cluster.check(1, &["--limit-command-bytes=1MiB", &enough]).expect(0, &["is valid"]);
 }
 
 #[test]
 fn check_warns_of_an_even_number_of_voters() {
-    check(&Cluster::new(4), &["--bootstrap"]).expect(0, &["4 members: an even number"]);
+    Cluster::new(4).check(1, &["--bootstrap"]).expect(0, &["4 members: an even number"]);
 }
 
 #[test]
 fn missing_file_is_named() {
-    let mut command = std::process::Command::new(BINARY);
-    command.args(["serve", "--config", "/nowhere/node.toml"]);
-    run(command, b"").expect(78, &["/nowhere/node.toml", "No such file"]);
+    finish(&mut program(&["serve", "--config", "/nowhere/node.toml"]))
+        .expect(78, &["/nowhere/node.toml", "No such file"]);
 }
 
 #[test]
@@ -143,7 +142,8 @@ fn roles_name_clients_and_rights_that_exist() {
     with("clients = ['a b']\nadminister = true").expect(78, &["`a b` is no name in a certificate"]);
     with("clients = []\nadminister = true").expect(78, &["a role names no clients"]);
     with("clients = ['web', 'ops']").expect(78, &["the role of web, ops grants nothing"]);
-    check(&cluster, &["--roles=[{clients = ['web'], reads = []}]"])
+    cluster
+        .check(1, &["--roles=[{clients = ['web'], reads = []}]"])
         .expect(2, &["unknown field `reads`", "write a list of tables"]);
 }
 
@@ -151,7 +151,8 @@ fn roles_name_clients_and_rights_that_exist() {
 #[test]
 fn check_warns_of_a_disk_with_less_space_than_the_reserve() {
     let reserve = format!("--storage-reserve-bytes={}", u64::MAX);
-    check(&Cluster::new(3), &[&reserve])
+    Cluster::new(3)
+        .check(1, &[&reserve])
         .expect(0, &["iB free, of which the log takes 141.0 MiB", "lower storage_reserve_bytes"]);
 }
 
@@ -166,9 +167,8 @@ fn check_warns_of_a_member_that_the_address_family_does_not_reach() {
 
 #[test]
 fn check_warns_of_a_low_limit_of_open_files() {
-    let mut command = std::process::Command::new("sh");
-    command.args(["-c", "ulimit -n 1000 && exec \"$0\" check --config \"$1\"", BINARY]);
     let cluster = Cluster::new(3);
-    command.arg(cluster.config(1));
-    run(command, b"").expect(0, &["this process may open 1000 files", "LimitNOFILE"]);
+    let mut command = shell("ulimit -n 1000 && exec \"$0\" check --config \"$1\"");
+    finish(command.arg(cluster.config(1)))
+        .expect(0, &["this process may open 1000 files", "LimitNOFILE"]);
 }

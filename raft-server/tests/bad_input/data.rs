@@ -8,22 +8,20 @@ use raft_core::ports::LogStore;
 use raft_core::{BrokenMark, Entries, LogIndex, Persist, PersistId};
 use raft_storage::{FORMAT, RocksLogStore, RocksOptions};
 
-use super::{check, run, serve};
-use crate::process::cluster::{BINARY, Cluster};
-use crate::runtime::block_on;
+use super::serve;
+use crate::process::cluster::Cluster;
+use crate::process::program::{finish, program};
 
 /// A cluster whose node 1 has data and is not running.
 fn with_data() -> Cluster {
-    let mut cluster = Cluster::started(1);
-    block_on(async { cluster.leader(&cluster.client()).await });
+    let mut cluster = Cluster::led(1);
     cluster.stop();
     cluster
 }
 
 #[test]
 fn directory_in_use_is_refused_with_the_id_of_the_process() {
-    let cluster = Cluster::started(1);
-    block_on(async { cluster.leader(&cluster.client()).await });
+    let cluster = Cluster::led(1);
     let pid = cluster.pid(1).to_string();
     serve(&cluster, &["--listen-http=off"])
         .expect(75, &["is in use by", &pid, "stop that one first"]);
@@ -35,10 +33,8 @@ fn data_of_another_node_is_refused() {
     let data = with_data();
     let flag = format!("--data-dir={}", data.data_dir(1).display());
     serve(&cluster, &[&flag]).expect(78, &["holds the data of", "node 1"]);
-    check(&cluster, &[&flag]).expect(78, &["holds the data of", "node 1"]);
-    let mut command = cluster.serve(2);
-    command.arg(flag);
-    run(command, b"").expect(78, &["node 1", "node 2"]);
+    cluster.check(1, &[&flag]).expect(78, &["holds the data of", "node 1"]);
+    finish(cluster.serve(2).arg(flag)).expect(78, &["node 1", "node 2"]);
 }
 
 #[test]
@@ -53,7 +49,7 @@ fn log_of_another_release_is_refused_with_both_formats_and_what_to_do() {
         let numbers = [format!("format {format}"), format!("format {FORMAT}")];
         let refused = serve(&cluster, &[]);
         refused.expect(78, &[&numbers[0], &numbers[1], "run the release that wrote it"]);
-        assert!(!refused.output.contains("damaged"), "{}", refused.output);
+        assert!(!refused.printed().contains("damaged"), "{}", refused.printed());
     }
 }
 
@@ -83,9 +79,8 @@ fn newer_format_of_any_store_is_refused_before_anything_is_written() {
         let (_, rest) = rest.split_once('\n').unwrap();
         std::fs::write(&path, format!("{kind} 99\n{rest}")).unwrap();
         let before = files_below(&data_dir);
-        let mut recover = std::process::Command::new(BINARY);
-        recover.args(["recover", "--apply", "--force", "--data-dir"]).arg(&data_dir);
-        for refused in [serve(&cluster, &[]), run(recover, b"")] {
+        let mut recover = program(&["recover", "--apply", "--force", "--data-dir"]);
+        for refused in [serve(&cluster, &[]), finish(recover.arg(&data_dir))] {
             refused.expect(78, &["format 99"]);
         }
         assert!(files_below(&data_dir) == before, "{kind}: the data directory has changed");
@@ -123,10 +118,9 @@ fn interrupted_first_start_is_completed_only_with_the_same_list() {
     std::fs::write(&identity, format!("{body}crc32c {crc:08x}\n")).unwrap();
     serve(&cluster, &[]).expect(78, &["the first start of this node was interrupted", "remove"]);
 
-    let config = cluster.config_text(1);
-    std::fs::write(cluster.config(1), format!("bootstrap = true\n{config}")).unwrap();
+    cluster.configure(1, "bootstrap = true\n");
     cluster.start(1);
-    block_on(async { cluster.leader(&cluster.client()).await });
+    cluster.elected();
     cluster.stop();
     let completed = std::fs::read_to_string(&identity).unwrap();
     assert_eq!(completed, written, "with the incarnation of the first start");
@@ -160,26 +154,22 @@ fn broken_mark_stays_until_an_operator_removes_it() {
     store.persist(&[mark]).unwrap();
     drop(store);
 
-    let on_log = |verb: &str| {
-        let mut command = std::process::Command::new(BINARY);
-        command.args(["log", verb, "--data-dir"]).arg(cluster.data_dir(1));
-        run(command, b"")
+    let on_log = |arguments: &[&str]| {
+        finish(program(&["log"]).args(arguments).arg("--data-dir").arg(cluster.data_dir(1)))
     };
     for _ in 0..2 {
         serve(&cluster, &[])
             .expect(70, &["entry 2", "injected fault", "raft-server log mark-fixed --data-dir"]);
     }
-    on_log("status").expect(0, &["broken       at entry 2: injected fault"]);
-    let mut as_json = std::process::Command::new(BINARY);
-    as_json.args(["log", "status", "-o", "json", "--data-dir"]).arg(cluster.data_dir(1));
-    run(as_json, b"").expect(0, &["\"broken\":{\"index\":2,\"reason\":\"injected fault\"}"]);
-    on_log("mark-fixed").expect(0, &["marked fixed", "entry 2"]);
-    let mut by_config = std::process::Command::new(BINARY);
-    by_config.args(["log", "mark-fixed", "--config"]).arg(cluster.config(1));
-    run(by_config, b"").expect(0, &["was not marked broken"]);
-    on_log("status").expect(0, &["broken       no"]);
+    on_log(&["status"]).expect(0, &["broken       at entry 2: injected fault"]);
+    on_log(&["status", "-o", "json"])
+        .expect(0, &["\"broken\":{\"index\":2,\"reason\":\"injected fault\"}"]);
+    on_log(&["mark-fixed"]).expect(0, &["marked fixed", "entry 2"]);
+    finish(&mut cluster.command_on(1, &["log", "mark-fixed"]))
+        .expect(0, &["was not marked broken"]);
+    on_log(&["status"]).expect(0, &["broken       no"]);
     cluster.start(1);
-    block_on(async { cluster.leader(&cluster.client()).await });
+    cluster.elected();
     cluster.stop();
 }
 
@@ -189,7 +179,7 @@ fn start_warns_of_a_key_that_other_users_can_read() {
     let open = std::fs::Permissions::from_mode(0o644);
     std::fs::set_permissions(cluster.path("node-1.key"), open).unwrap();
     cluster.start(1);
-    block_on(async { cluster.leader(&cluster.client()).await });
+    cluster.elected();
     cluster.stop();
     assert!(cluster.log(1).contains("WARN"), "{}", cluster.log(1));
     assert!(cluster.log(1).contains("node-1.key"), "{}", cluster.log(1));
@@ -199,8 +189,8 @@ fn start_warns_of_a_key_that_other_users_can_read() {
 fn check_warns_of_a_data_directory_that_other_users_can_access() {
     let cluster = with_data();
     let directory = cluster.data_dir(1);
-    assert!(!check(&cluster, &[]).output.contains("data directory"));
+    assert!(!cluster.check(1, &[]).printed().contains("data directory"));
     std::fs::set_permissions(&directory, PermissionsExt::from_mode(0o750)).unwrap();
     let remedy = format!("chmod 700 {}", directory.display());
-    check(&cluster, &[]).expect(0, &["warning: ", "data directory", "0750", &remedy]);
+    cluster.check(1, &[]).expect(0, &["warning: ", "data directory", "0750", &remedy]);
 }

@@ -2,9 +2,8 @@
 
 use std::net::{TcpListener, UdpSocket};
 
-use super::{check, serve};
+use super::serve;
 use crate::process::cluster::Cluster;
-use crate::runtime::block_on;
 
 #[test]
 fn peer_port_in_use_is_named_with_its_protocol() {
@@ -38,15 +37,16 @@ fn check_warns_of_ports_that_cannot_be_bound() {
     let [peer, http] = [cluster.ports(1).peer, cluster.ports(1).http];
     let bound = (UdpSocket::bind(peer).unwrap(), TcpListener::bind(http).unwrap());
     let warnings = [format!("UDP {peer} cannot be bound"), format!("TCP {http} cannot be bound")];
-    check(&cluster, &[]).expect(0, &[&warnings[0], &warnings[1], "is valid"]);
+    cluster.check(1, &[]).expect(0, &[&warnings[0], &warnings[1], "is valid"]);
     // An address for documentation, which no machine has.
-    check(&cluster, &["--listen-client=192.0.2.1:7001"])
+    cluster
+        .check(1, &["--listen-client=192.0.2.1:7001"])
         .expect(0, &["warning: UDP 192.0.2.1:7001 cannot be bound", "is valid"]);
     drop(bound);
 
     cluster.start(1);
-    block_on(async { cluster.leader(&cluster.client()).await });
-    let of_running = check(&cluster, &[]);
-    assert!(!of_running.output.contains("cannot be bound"), "{}", of_running.output);
+    cluster.elected();
+    let of_running = cluster.check(1, &[]);
+    assert!(!of_running.printed().contains("cannot be bound"), "{}", of_running.printed());
     cluster.stop();
 }

@@ -2,22 +2,19 @@
 
 use std::net::{SocketAddr, UdpSocket};
 
-use bytes::Bytes;
 use quinn::{Connection, ConnectionError, Endpoint};
 use raft_server::kv::client::Client;
-use raft_server::kv::state_machine::Put;
 use raft_transport_quic::CloseCode;
-use raft_transport_quic::tls::{Protocol, SERVER_NAME, TlsFiles, TlsIdentity, client_config};
+use raft_transport_quic::tls::{Protocol, SERVER_NAME, TlsIdentity, client_config};
 
 use crate::process::cluster::Cluster;
+use crate::process::keys::put_of;
 use crate::process::poll::PATIENCE;
 use crate::runtime::block_on;
 
 /// Connects to a port with the certificate of a holder, in one of the two protocols.
 async fn dial(cluster: &Cluster, holder: &str, protocol: Protocol, to: SocketAddr) -> Connection {
-    let file = |kind: &str| cluster.path(&format!("{holder}.{kind}"));
-    let files = TlsFiles { ca: cluster.path("ca.pem"), certificate: file("pem"), key: file("key") };
-    let identity = TlsIdentity::load(&files).unwrap();
+    let identity = TlsIdentity::load(&cluster.tls_files(holder)).unwrap();
     let endpoint = Endpoint::client("127.0.0.1:0".parse().unwrap()).unwrap();
     let config = client_config(&identity, protocol).unwrap();
     endpoint.connect_with(config, to, SERVER_NAME).unwrap().await.unwrap()
@@ -33,12 +30,7 @@ async fn refusal(connection: &Connection) -> (u64, String) {
 }
 
 async fn put(client: &Client) {
-    let put = Put {
-        key: Bytes::from_static(b"key"),
-        value: Bytes::from_static(b"value"),
-        prev_kv: false,
-    };
-    client.put(put).await.unwrap();
+    client.put(put_of("key", "value")).await.unwrap();
 }
 
 #[test]

@@ -1,19 +1,16 @@
 //! Users and tokens.
 
-use raft_server::kv::state_machine::Put;
 use serde_json::{Value, json};
 
-use super::nodes::{Nodes, PLAIN, bytes};
-use crate::process::poll::until_blocking;
+use super::nodes::{Nodes, bytes};
+use crate::process::keys::put_of;
+use crate::process::poll::until_true;
 use crate::runtime::runtime;
 
 /// `root`, and `test`, which has the name of the client certificate and may use the keys `app/`.
 pub(super) fn enable(nodes: &Nodes) -> [String; 2] {
     enable_with(|path, body| drop(nodes.ok(1, path, body)));
-    ["root", "test"].map(|user| {
-        let response = nodes.ok(1, "auth/authenticate", &json!({ "name": user, "password": user }));
-        response["token"].as_str().unwrap().to_owned()
-    })
+    ["root", "test"].map(|user| nodes.log_in(user))
 }
 
 /// The same without the logins, with a function that makes a call.
@@ -107,19 +104,15 @@ fn password_that_release_0_1_2_has_emptied_admits_nobody_unlike_one_that_was_add
 
 #[test]
 fn signed_token_outlasts_a_restart_but_not_the_password() {
-    let mut nodes = Nodes::new(
-        2,
-        &format!("{PLAIN}auth_token = 'jwt,sign-method=ES256,priv-key=client.key'\n"),
-    );
-    nodes.cluster.ids().for_each(|node| nodes.cluster.start(node));
-    nodes.cluster.ids().for_each(|node| nodes.wait_until_ready(node));
+    let mut nodes =
+        Nodes::started_with(2, "auth_token = 'jwt,sign-method=ES256,priv-key=client.key'\n");
     let [root, test] = enable(&nodes);
     nodes.cluster.kill(2);
     nodes.cluster.start(2);
     nodes.wait_until_open(2);
     let read =
         |token, key| nodes.call(2, token, "kv/range", &json!({ "key": bytes(key) })).whole().0;
-    until_blocking(|| (read(&root, "b") != 503).then_some(()), || nodes.cluster.log(2));
+    until_true(|| read(&root, "b") != 503, || nodes.cluster.log(2));
     assert_eq!(
         [read(&test, "app/a"), read(&test, "b"), read(&test[1..], "app/a")],
         [200, 403, 401]
@@ -136,9 +129,7 @@ fn certificate_on_the_client_port_has_the_rights_of_its_user() {
     let [root, _] = enable(&nodes);
     runtime().block_on(async {
         let client = nodes.cluster.client();
-        let put = |key: &'static str| {
-            client.put(Put { key: key.into(), value: "v".into(), prev_kv: false })
-        };
+        let put = |key: &'static str| client.put(put_of(key, "v"));
         put("app/a").await.unwrap();
         assert!(put("b").await.unwrap_err().to_string().contains("permission denied"));
         assert!(client.get("b".into()).await.is_err());

@@ -98,9 +98,7 @@ fn burst_of_logins_waits() {
     let nodes = Nodes::started(1);
     // With a low cost.
     let hash = bytes("$2a$04$......................LAtw7/ohmmBAhnXqmkuIz83Rl5Qdjhm");
-    nodes.ok(1, "auth/user/add", &json!({ "name": "root", "hashedPassword": hash }));
-    nodes.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
-    nodes.ok(1, "auth/enable", &json!({}));
+    nodes.enable_with_root(&json!({ "name": "root", "hashedPassword": hash }));
     runtime().block_on(async {
         let connection = nodes.connect_with_window(1, 1 << 16).await.unwrap();
         let request = AuthenticateRequest { name: "root".into(), password: "password".into() };

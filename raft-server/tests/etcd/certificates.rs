@@ -7,17 +7,14 @@ use raft_server::kv::messages::Code;
 use raft_server::kv::messages::etcd::{AlarmRequest, Empty};
 use raft_server_etcd_client::methods::{ALARM, DEFRAGMENT, STATUS};
 use raft_transport_quic::tls::issuer::{Issued, Template, revocation_list};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::{
-    ClientConfig, ClientConnection, RootCertStore, StreamOwned, SupportedProtocolVersion, version,
-};
+use rustls::{ClientConnection, StreamOwned, SupportedProtocolVersion, version};
 
 use super::auth::enable_with;
 use super::connection::put;
 use super::nodes::Nodes;
 use crate::http_text::{exchange, json_call, request};
 use crate::process::poll::{PATIENCE, until_blocking};
+use crate::process::tls_files::{builder, presenting, roots, write_certificate};
 use crate::runtime::runtime;
 
 const OWN: &str = "etcd_tls_certificate = 'server.pem'\netcd_tls_key = 'server.key'\n";
@@ -34,8 +31,7 @@ impl Port {
         let authority =
             Template::authority("etcd-ca").host_name("app.example").self_signed().unwrap();
         let mut port = Self { nodes, authority };
-        port.write("etcd-ca.pem", port.authority.pem());
-        port.write("etcd-ca.key", port.authority.key_pem());
+        write_certificate(&port.nodes.cluster.path("etcd-ca"), &port.authority);
         let of_nodes = std::fs::read_to_string(port.nodes.cluster.path("ca.pem")).unwrap();
         port.write("both.pem", of_nodes + &port.authority.pem());
         port.issue("server", "localhost", 1);
@@ -69,8 +65,7 @@ impl Port {
     fn issue(&self, name: &str, host: &str, serial: u64) {
         let template = Template::new(name).host_name(host).serial(serial).years(2020, 2100);
         let issued = template.signed_by(&self.authority).unwrap();
-        self.write(&format!("{name}.pem"), issued.pem());
-        self.write(&format!("{name}.key"), issued.key_pem());
+        write_certificate(&self.nodes.cluster.path(name), &issued);
     }
 
     /// Writes the list in DER, as etcd needs it.
@@ -91,36 +86,18 @@ impl Port {
         version: &'static SupportedProtocolVersion,
         request: &str,
     ) -> String {
-        let mut roots = RootCertStore::empty();
-        roots.add(self.authority.der().clone()).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let cluster = &self.nodes.cluster;
         let config =
-            ClientConfig::builder_with_provider(provider).with_protocol_versions(&[version]);
-        let config = config.unwrap().with_root_certificates(roots);
-        let config = match name {
-            None => config.with_no_client_auth(),
-            Some(name) => {
-                let [chain, key] =
-                    ["pem", "key"].map(|it| self.nodes.cluster.path(&format!("{name}.{it}")));
-                let chain = vec![CertificateDer::from_pem_file(chain).unwrap()];
-                config
-                    .with_client_auth_cert(chain, PrivateKeyDer::from_pem_file(key).unwrap())
-                    .unwrap()
-            }
-        };
+            builder(&[version]).with_root_certificates(roots(&cluster.path("etcd-ca.pem")));
+        let config = presenting(config, name.map(|name| cluster.path(name)));
         let tls = ClientConnection::new(Arc::new(config), "localhost".try_into().unwrap()).unwrap();
-        let socket = UnixStream::connect(self.nodes.cluster.path("tls.sock")).unwrap();
+        let socket = UnixStream::connect(cluster.path("tls.sock")).unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();
         exchange(StreamOwned::new(tls, socket), request)
     }
 
     fn accepts(&self, name: Option<&str>) -> bool {
         self.secure(name, &version::TLS13, &request("GET /health", &[], "")).contains(" 200 ")
-    }
-
-    fn until_logged(&self, text: &str) {
-        let log = || self.nodes.cluster.log(1);
-        until_blocking(|| log().contains(text).then_some(()), log);
     }
 
     /// The codes of a write to `app/a`, of a write to `b`, and of a defragmentation.
@@ -186,14 +163,14 @@ fn refused_certificate_is_logged_with_the_cause_and_one_that_is_accepted_may_nam
         (Some("stranger"), "names none of the allowed hosts"),
     ] {
         assert!(!port.accepts(name), "{cause}");
-        port.until_logged(cause);
+        port.nodes.cluster.until_logged(1, cause);
     }
     port.enable_users();
     assert_eq!(port.codes("root")[0], Code::InvalidArgument);
     runtime().block_on(async {
         let _open = port.nodes.connect_with_tls(Some("test")).await.unwrap();
         port.revoke(3);
-        port.until_logged("is revoked by");
+        port.nodes.cluster.until_logged(1, "is revoked by");
     });
     assert_eq!(["test", "root"].map(|name| port.accepts(Some(name))), [false, true]);
     assert!(!port.nodes.cluster.log(1).contains("reset by peer"));
@@ -215,5 +192,5 @@ fn certificate_needs_the_uri_of_a_client_by_default() {
     let port = Port::started("etcd_tls_ca = 'both.pem'");
     let accepted = ["client", "node-1", "root"].map(|name| port.accepts(Some(name)));
     assert_eq!(accepted, [true, false, false]);
-    port.until_logged("set client_identity");
+    port.nodes.cluster.until_logged(1, "set client_identity");
 }

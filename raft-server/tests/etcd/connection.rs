@@ -6,15 +6,14 @@ use prost::Message;
 use raft_server_etcd_client::messages::{PutRequest, PutResponse};
 use raft_server_etcd_client::methods::PUT;
 use raft_server_etcd_client::{Code, Connection, Error, Options, Responses};
-use rustls::ClientConfig;
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use super::nodes::Nodes;
 use crate::process::poll::PATIENCE;
+use crate::process::tls_files::{builder, presenting};
 
 const OPTIONS: Options =
     Options { connection_window_bytes: 1 << 30, silence_max: Some(PATIENCE), ..Options::DEFAULT };
@@ -37,22 +36,9 @@ impl Nodes {
 
     /// Connects to the first node, with the certificate of this name.
     pub(super) async fn connect_with_tls(&self, name: Option<&str>) -> Option<Connection> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .unwrap();
-        let config = config.dangerous().with_custom_certificate_verifier(Arc::new(AnyNode));
-        let mut config = match name
-            .map(|name| ["pem", "key"].map(|kind| self.cluster.path(&format!("{name}.{kind}"))))
-        {
-            None => config.with_no_client_auth(),
-            Some([certificate, key]) => {
-                let chain = vec![CertificateDer::from_pem_file(certificate).unwrap()];
-                config
-                    .with_client_auth_cert(chain, PrivateKeyDer::from_pem_file(key).unwrap())
-                    .unwrap()
-            }
-        };
+        let config = builder(rustls::DEFAULT_VERSIONS).dangerous();
+        let config = config.with_custom_certificate_verifier(Arc::new(AnyNode));
+        let mut config = presenting(config, name.map(|name| self.cluster.path(name)));
         config.alpn_protocols = vec![b"h2".to_vec()];
         let stream = TcpStream::connect(self.address(1)).await.ok()?;
         let stream = TlsConnector::from(Arc::new(config))

@@ -1,7 +1,5 @@
 //! The corruption check, with stores that were altered while their node was down.
 
-use std::process::Command as Program;
-
 use raft_core::NodeId;
 use raft_core::ports::StateMachine;
 use raft_server::kv::messages::etcd::PutRequest;
@@ -9,24 +7,19 @@ use raft_server::kv::messages::store::Command;
 use raft_server::kv::messages::store::command::Op;
 use raft_server::kv::protocol::{Consistency, MemberChange};
 use raft_server::kv::state_machine::{KeyRange, KvOptions, KvStateMachine, RangeRequest};
-use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::nodes::{Nodes, PLAIN, bytes};
-use crate::process::poll::{PATIENCE, until_blocking};
+use super::nodes::{Nodes, bytes};
+use crate::process::poll::{PATIENCE, until_blocking, until_true};
+use crate::process::program::copy_directory;
 use crate::runtime::runtime;
 
 const AT_START: &str = "corruption_check_at_start = true\n";
 const OFTEN: &str = "corruption_check_interval = \"50ms\"\n";
 
-fn stop(nodes: &mut Nodes, node: u64) {
-    nodes.cluster.signal(node, Signal::TERM);
-    nodes.cluster.ended(node);
-}
-
 fn put(nodes: &Nodes, node: u64, value: &str) {
     let put = || nodes.post(node, "kv/put", &json!({ "key": bytes("a"), "value": bytes(value) }));
-    until_blocking(|| (put().0 == 200).then_some(()), || put().1.to_string());
+    until_true(|| put().0 == 200, || put().1.to_string());
 }
 
 /// The value of `a` in the store of this member, or the error.
@@ -39,12 +32,12 @@ fn get(nodes: &Nodes, node: u64) -> Value {
 fn alter(nodes: &mut Nodes, node: u64) {
     let (store, aside) = (nodes.cluster.data_dir(node).join("store"), nodes.cluster.path("aside"));
     put(nodes, node, "first");
-    stop(nodes, node);
-    assert!(Program::new("cp").arg("-r").arg(&store).arg(&aside).status().unwrap().success());
+    nodes.cluster.terminate(node);
+    copy_directory(&store, &aside);
     nodes.cluster.start(node);
     nodes.wait_until_ready(node);
     nodes.ok(node, "kv/put", &json!({ "key": bytes("a"), "value": bytes("right") }));
-    stop(nodes, node);
+    nodes.cluster.terminate(node);
     let identity = nodes.cluster.identity(node);
     let open = || KvStateMachine::open(&store, identity, &KvOptions::default()).unwrap();
     let last = open().applied_id();
@@ -56,22 +49,12 @@ fn alter(nodes: &mut Nodes, node: u64) {
     machine.flush(last).unwrap();
 }
 
-/// Puts a setting before the others.
-fn add_setting(nodes: &Nodes, node: u64, setting: &str) {
-    let path = nodes.cluster.config(node);
-    let text = std::fs::read_to_string(&path).unwrap();
-    std::fs::write(path, format!("{setting}{text}")).unwrap();
-}
-
 fn until_alarms(nodes: &Nodes, node: u64, expected: &Value) {
     nodes.wait_until_open(node);
     let list = || nodes.post(node, "maintenance/alarm", &json!({}));
     let is_expected =
         |(status, listed): (u16, Value)| status == 200 && listed["alarms"] == *expected;
-    until_blocking(
-        || is_expected(list()).then_some(()),
-        || format!("{}: {}", list().1, nodes.cluster.log(node)),
-    );
+    until_true(|| is_expected(list()), || format!("{}: {}", list().1, nodes.cluster.log(node)));
 }
 
 fn is_refused(nodes: &Nodes, node: u64) -> bool {
@@ -82,7 +65,7 @@ fn is_refused(nodes: &Nodes, node: u64) -> bool {
 fn altered_member_is_named_at_its_start_and_serves_nothing_until_it_is_repaired() {
     let mut nodes = Nodes::started(3);
     alter(&mut nodes, 3);
-    add_setting(&nodes, 3, AT_START);
+    nodes.cluster.configure(3, AT_START);
     nodes.cluster.start(3);
     nodes.wait_until_open(3);
     let refused = || {
@@ -111,17 +94,17 @@ fn altered_member_is_named_at_its_start_and_serves_nothing_until_it_is_repaired(
     });
 
     // Without the others, nothing but its own store tells the member.
-    (1..=3).for_each(|node| nodes.cluster.kill(node));
+    nodes.cluster.kill_all();
     nodes.cluster.start(3);
     nodes.wait_until_open(3);
-    until_blocking(|| is_refused(&nodes, 3).then_some(()), || nodes.cluster.log(3));
+    until_true(|| is_refused(&nodes, 3), || nodes.cluster.log(3));
 
     // With an empty store it applies the log again.
     nodes.cluster.kill(3);
     std::fs::remove_dir_all(nodes.cluster.data_dir(3).join("store")).unwrap();
     let (store, identity) = (nodes.cluster.data_dir(3).join("store"), nodes.cluster.identity(3));
     drop(KvStateMachine::open(&store, identity, &KvOptions::default()).unwrap());
-    (1..=3).for_each(|node| nodes.cluster.start(node));
+    nodes.cluster.start_all();
     until_alarms(&nodes, 3, &json!([alarm]));
     let disarm = json!({ "action": "DEACTIVATE", "memberID": 3, "alarm": "CORRUPT" });
     assert_eq!(nodes.ok(3, "maintenance/alarm", &disarm)["alarms"], json!([alarm]));
@@ -133,11 +116,10 @@ fn altered_leader_names_itself_ends_its_watches_and_gives_up_the_leadership() {
     let mut nodes = Nodes::started(3);
     alter(&mut nodes, 3);
     // Only the setting of the leader counts.
-    add_setting(&nodes, 3, OFTEN);
+    nodes.cluster.configure(3, OFTEN);
     nodes.cluster.start(3);
     nodes.wait_until_ready(3);
-    let mut watch = nodes.call(3, "", "watch", &json!({ "create_request": { "key": bytes("c") } }));
-    let _created = (watch.status(), watch.next());
+    let mut watch = nodes.watch(3, &json!({ "key": bytes("c") }));
     assert_eq!(get(&nodes, 3), bytes("wrong"));
     runtime().block_on(async {
         let node = NodeId(3);
@@ -146,7 +128,7 @@ fn altered_leader_names_itself_ends_its_watches_and_gives_up_the_leadership() {
     });
     assert_eq!(watch.next()["error"]["grpc_code"], 14);
     until_alarms(&nodes, 1, &json!([{ "memberID": "3", "alarm": "CORRUPT" }]));
-    until_blocking(|| (nodes.leader() != 3).then_some(()), || nodes.cluster.log(3));
+    until_true(|| nodes.leader() != 3, || nodes.cluster.log(3));
     assert!(nodes.cluster.log(3).contains("has priority 0"));
     put(&nodes, 1, "later");
 }
@@ -155,7 +137,7 @@ fn altered_leader_names_itself_ends_its_watches_and_gives_up_the_leadership() {
 fn two_members_that_differ_refuse_writes() {
     let mut nodes = Nodes::started(2);
     alter(&mut nodes, 2);
-    add_setting(&nodes, 2, AT_START);
+    nodes.cluster.configure(2, AT_START);
     nodes.cluster.start(2);
     until_alarms(&nodes, 1, &json!([{ "alarm": "CORRUPT" }]));
     let refused = nodes.post(1, "kv/put", &json!({ "key": bytes("a") })).1;
@@ -165,9 +147,7 @@ fn two_members_that_differ_refuse_writes() {
 
 #[test]
 fn equal_stores_raise_no_alarm_and_a_member_without_the_others_starts() {
-    let mut nodes = Nodes::new(3, &format!("{PLAIN}{AT_START}{OFTEN}"));
-    (1..=3).for_each(|node| nodes.cluster.start(node));
-    (1..=3).for_each(|node| nodes.wait_until_ready(node));
+    let mut nodes = Nodes::started_with(3, &format!("{AT_START}{OFTEN}"));
     nodes.cluster.kill(3);
     for round in 0..20 {
         put(&nodes, 1, "value");
@@ -177,18 +157,18 @@ fn equal_stores_raise_no_alarm_and_a_member_without_the_others_starts() {
             nodes.cluster.start(3);
         }
     }
-    stop(&mut nodes, 3);
+    nodes.cluster.terminate(3);
     let passed =
         |nodes: &Nodes| nodes.cluster.log(3).matches("has passed the corruption check").count();
     let before = passed(&nodes);
     nodes.cluster.start(3);
-    until_blocking(|| (passed(&nodes) > before).then_some(()), || nodes.cluster.log(3));
+    until_true(|| passed(&nodes) > before, || nodes.cluster.log(3));
     for node in 1..=3 {
         let log = nodes.cluster.log(node);
         assert!(!log.contains("differ") && !log.contains("CORRUPT"), "{log}");
     }
-    (1..=3).for_each(|node| nodes.cluster.kill(node));
+    nodes.cluster.kill_all();
     nodes.cluster.start(3);
     nodes.wait_until_open(3);
-    until_blocking(|| (get(&nodes, 3) == bytes("value")).then_some(()), || nodes.cluster.log(3));
+    until_true(|| get(&nodes, 3) == bytes("value"), || nodes.cluster.log(3));
 }

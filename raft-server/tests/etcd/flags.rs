@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
-use std::os::unix::net::UnixDatagram;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -15,8 +14,10 @@ use tempfile::TempDir;
 use super::migration::save;
 use super::nodes::{Nodes, bytes, send_to};
 use crate::http_text::json_call;
-use crate::process::cluster::{BINARY, capture};
-use crate::process::poll::{PATIENCE, ended, until_blocking};
+use crate::process::cluster::capture;
+use crate::process::notifications::Notifications;
+use crate::process::poll::{ended, until_blocking, until_contains};
+use crate::process::program::{BINARY, finish, shell};
 
 /// Members `m0`, `m1` and so on. Dropping this kills them.
 pub(crate) struct Members {
@@ -74,6 +75,13 @@ impl Members {
         command
     }
 
+    /// The command of a member with its flags.
+    fn command(&self, member: usize) -> Command {
+        let mut command = self.etcd();
+        command.args(self.flags(member).map(|(flag, value)| format!("--{flag}={value}")));
+        command
+    }
+
     fn spawn(&mut self, member: usize, command: &mut Command) {
         self.kill(member);
         let process =
@@ -82,8 +90,7 @@ impl Members {
     }
 
     pub(crate) fn start(&mut self, member: usize, further: &str) {
-        let flags = self.flags(member).map(|(flag, value)| format!("--{flag}={value}"));
-        self.spawn(member, self.etcd().args(flags).args(further.split_whitespace()));
+        self.spawn(member, self.command(member).args(further.split_whitespace()));
     }
 
     /// Adds a member, and starts it with what `etcdctl member add` prints. Returns its id.
@@ -169,41 +176,29 @@ impl Members {
 #[test]
 fn member_is_ready_for_systemd_once_it_serves() {
     let mut members = Members::new(2);
-    let systemd = UnixDatagram::bind(members.path("notify")).unwrap();
-    systemd.set_read_timeout(Some(PATIENCE)).unwrap();
-    let next = || {
-        let mut message = [0; 512];
-        let length = systemd.recv(&mut message).unwrap();
-        String::from_utf8_lossy(&message[..length]).into_owned()
-    };
+    let systemd = Notifications::bind(&members.path("notify"));
     let cluster = format!("--initial-cluster={}", members.list(&[0, 1]));
-    let mut command = members.etcd();
-    command.args(members.flags(0).map(|(flag, value)| format!("--{flag}={value}"))).arg(&cluster);
-    members.spawn(0, command.env("NOTIFY_SOCKET", members.path("notify")));
-    let alone = std::iter::repeat_with(next).find(|it| it.contains("knows no leader")).unwrap();
+    let mut command = members.command(0);
+    members.spawn(0, command.arg(&cluster).env("NOTIFY_SOCKET", members.path("notify")));
+    let alone = systemd.until(|it| it.contains("knows no leader"));
     assert!(!alone.contains("READY") && !alone.contains("EXTEND"), "{alone}");
     members.start(1, &cluster);
-    let ready = std::iter::repeat_with(next).find(|it| it.starts_with("READY=1")).unwrap();
+    let ready = systemd.until(|it| it.starts_with("READY=1"));
     assert!(!ready.contains("knows no leader"), "{ready}");
 }
 
 #[test]
 fn one_member_starts_from_variables_with_a_password_and_again_from_a_file() {
     let mut members = Members::new(1);
-    let version =
-        String::from_utf8(members.etcd().arg("-version").output().unwrap().stdout).unwrap();
-    let systemd = UnixDatagram::bind(members.path("notify")).unwrap();
-    systemd.set_read_timeout(Some(PATIENCE)).unwrap();
+    let version = finish(members.etcd().arg("-version")).stdout;
+    let systemd = Notifications::bind(&members.path("notify"));
     let variable = |(flag, value): (&str, String)| {
         (format!("ETCD_{}", flag.to_uppercase().replace('-', "_")), value)
     };
     let mut command = members.etcd();
     command.envs(members.flags(0).map(variable)).env("ETCD_SNAPSHOT_COUNT", "5");
     members.spawn(0, command.env("NOTIFY_SOCKET", members.path("notify")));
-    let mut message = [0; 512];
-    while !message.starts_with(b"READY=1") {
-        systemd.recv(&mut message).unwrap_or_else(|_| panic!("{}", members.log(0)));
-    }
+    systemd.until(|it| it.starts_with("READY=1"));
     members.put(0, "1");
     let status = members.ok(0, "", "maintenance/status", &json!({}));
     assert!(
@@ -279,8 +274,7 @@ fn cluster_grows_from_one_member_by_a_learner_which_moves_and_exits_when_it_is_r
     members.start(2, "--data-dir m1.etcd --initial-cluster-state existing");
     members.put(2, "2");
     members.until_voters(0, &[0, 2]);
-    let has_logged = |words| members.log(2).contains(words).then_some(());
-    until_blocking(|| has_logged("established TCP streaming connection"), || members.log(2));
+    until_contains(|| members.log(2), "established TCP streaming connection");
     members.ok(0, "", "cluster/member/remove", &json!({ "ID": id }));
     assert!(ended(members.running.get_mut(&2).unwrap()).success(), "{}", members.log(2));
     assert!(members.log(2).contains("the member has been permanently removed from the cluster"));
@@ -302,8 +296,7 @@ fn majority_begins_a_cluster_and_a_new_token_begins_another() {
         members.start(member, &flags(&members, "new"));
     }
     members.put(1, "new");
-    let alerts = || members.log(0).contains("another history").then_some(());
-    until_blocking(alerts, || members.log(0));
+    until_contains(|| members.log(0), "another history");
     members.assert_value(0, "", "new");
 }
 
@@ -332,9 +325,8 @@ fn wiped_member_that_begins_alone_yields_to_its_cluster_until_it_is_confirmed() 
     assert!(members.refusal(0).contains("has yielded to the cluster"), "{}", members.log(0));
     members.start(1, &both);
 
-    let flags = members.flags(0).map(|(flag, value)| format!("--{flag}={value}"));
-    members.spawn(0, members.etcd().args(flags).env(format!("{variable}_HISTORY"), id));
-    until_blocking(|| members.log(0).contains("another history").then_some(()), || members.log(0));
+    members.spawn(0, members.command(0).env(format!("{variable}_HISTORY"), id));
+    until_contains(|| members.log(0), "another history");
     members.assert_value(0, "", "second");
     assert!(!members.log(1).contains("permanently removed"));
 }
@@ -352,9 +344,7 @@ fn directory_of_etcd_is_refused_with_the_command_after_which_the_same_flags_star
     assert_eq!(fs::read_dir(members.path("it's")).unwrap().count(), 1);
     let arguments =
         refusal.lines().find_map(|line| line.strip_prefix("  raft-server ")).expect(&refusal);
-    let imported =
-        Command::new("sh").args(["-c", &format!("\"$0\" {arguments}"), BINARY]).output().unwrap();
-    assert!(imported.status.success(), "{imported:?}");
+    finish(&mut shell(&format!("\"$0\" {arguments}"))).success();
     members.start(0, "--data-dir it's");
     members.assert_value(0, "", "1");
     assert_eq!(fs::read(of_etcd.join("snap/db")).unwrap(), database);

@@ -2,13 +2,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use raft_server::kv::state_machine::Put;
 use serde_json::{Value, json};
 
 use super::migration::save;
 use super::nodes::{Nodes, PLAIN, bytes};
-use crate::process::poll::until_blocking;
-use crate::process::running::Running;
+use crate::process::keys::put_of;
+use crate::process::poll::{until_blocking, until_true};
+use crate::process::program::Running;
 use crate::runtime::runtime;
 
 struct Move {
@@ -28,31 +28,26 @@ impl Move {
         std::fs::write(&file, save(&source, "")).unwrap();
         let config = target.cluster.config(1);
         let arguments = format!("import {} --follow --config {}", file.display(), config.display());
-        Running::start(&target.cluster, &arguments).ends_with(0);
+        target.cluster.run_beside(&arguments).finish().success();
         target.cluster.start(1);
         target.wait_until_ready(1);
         Self { source, target }
     }
 
-    /// Starts a command, whose output is in the directory of `beside`.
-    fn start(&self, beside: &Nodes, flags: &str) -> Running {
+    fn start(&self, flags: &str) -> Running {
         let (from, to) = (self.source.address(1), self.target.address(1));
-        Running::start(
-            &beside.cluster,
-            &format!("import --from http://{from} --to http://{to} {flags}"),
-        )
+        let arguments = format!("import --from http://{from} --to http://{to} {flags}");
+        self.target.cluster.run_beside(&arguments)
     }
 
     #[track_caller]
     fn run(&self, flags: &str, code: i32, text: &str) {
-        let mut command = self.start(&self.target, flags);
-        command.ends_with(code);
-        assert!(command.printed().contains(text), "{}", command.printed());
+        self.start(flags).finish().expect(code, &[text]);
     }
 
     fn until_target(&self, path: &str, body: &Value, holds: impl Fn(&Value) -> bool) {
         let response = || self.target.post(1, path, body).1;
-        until_blocking(|| holds(&response()).then_some(()), || format!("{path}: {}", response()));
+        until_true(|| holds(&response()), || format!("{path}: {}", response()));
     }
 }
 
@@ -80,11 +75,11 @@ fn new_cluster_has_the_revisions_leases_and_compactions_of_its_source_and_then_t
     let Move { source, target } = &moving;
     let refusal = target.post(1, "kv/put", &json!({ "key": bytes("a") })).1.to_string();
     assert!(refusal.contains("follows another one"), "{refusal}");
-    let native = Put { key: "a".into(), value: "v".into(), prev_kv: false };
+    let native = put_of("a", "v");
     let refusal = runtime().block_on(async { target.cluster.client().put(native).await });
     assert!(refusal.unwrap_err().to_string().contains("follows another one"));
 
-    let mut follower = moving.start(source, "--follow");
+    let follower = moving.start("--follow");
     // Lease 3 has no keys, and the value needs several parts.
     for id in [2, 3] {
         source.ok(1, "lease/grant", &json!({ "ID": id, "TTL": 600 }));
@@ -104,14 +99,12 @@ fn new_cluster_has_the_revisions_leases_and_compactions_of_its_source_and_then_t
 
     put(source, "last", "1");
     moving.run("--finish --fence", 0, "at revision 8 with 81 keys, 2 leases");
-    follower.ends_with(0);
+    follower.finish().success();
     assert_eq!(
         source.post(1, "kv/put", &json!({ "key": bytes("a") })).1["error"],
         "etcdserver: corrupt cluster"
     );
-    let resumed = json!({ "create_request": { "key": bytes("last"), "start_revision": 8 } });
-    let mut watch = target.call(1, "", "watch", &resumed);
-    let _created = (watch.status(), watch.next());
+    let mut watch = target.watch(1, &json!({ "key": bytes("last"), "start_revision": 8 }));
     assert_eq!(watch.next()["result"]["events"][0]["kv"]["mod_revision"], "8");
     assert_eq!(put(target, "last", "2"), "9");
     assert_eq!(watch.next()["result"]["events"][0]["kv"]["version"], "2");
@@ -238,9 +231,8 @@ fn alarm_other_cluster_and_history_that_is_gone_are_refused_with_the_remedy() {
     }
     let to = moving.target.address(1);
     let arguments = format!("import --finish --from http://{to} --to http://{to}");
-    let mut itself = Running::start(&source.cluster, &arguments);
-    itself.ends_with(1);
-    itself.until_printed("--from names a cluster that follows");
+    let itself = source.cluster.run_beside(&arguments).finish();
+    itself.expect(1, &["--from names a cluster that follows"]);
     moving.source = source;
     let newest = put(&moving.source, "z", "3");
     moving.source.ok(1, "kv/compaction", &json!({ "revision": newest }));

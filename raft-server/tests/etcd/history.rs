@@ -5,21 +5,13 @@ use serde_json::{Value, json};
 use super::nodes::{Nodes, PLAIN, bytes};
 use crate::process::cluster::{Cluster, SMALL_LOG};
 use crate::process::http;
-use crate::process::membership::succeed;
-use crate::process::poll::until_blocking;
-use crate::process::small_logs::{compact_past, converges, follower, metric};
+use crate::process::poll::{until_contains, until_true};
+use crate::process::small_logs::{leave_behind, metric};
 use crate::runtime::runtime;
-
-fn started(settings: &str) -> Nodes {
-    let mut nodes = Nodes::new(1, &format!("{PLAIN}{settings}"));
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
-    nodes
-}
 
 fn until_metric(cluster: &Cluster, name: &str, value: u64) {
     let page = || http::get(cluster, "/metrics");
-    until_blocking(|| page().contains(&format!("\n{name} {value}\n")).then_some(()), page);
+    until_contains(page, &format!("\n{name} {value}\n"));
 }
 
 fn until_compacted(cluster: &Cluster, revision: u64) {
@@ -29,18 +21,13 @@ fn until_compacted(cluster: &Cluster, revision: u64) {
 /// Release 0.1.0 could not read an upgraded store.
 #[test]
 fn node_compacts_by_its_configuration_without_an_upgrade_of_the_store() {
-    let mut cluster = Cluster::new(1);
-    let text = std::fs::read_to_string(cluster.config(1)).unwrap();
-    std::fs::write(cluster.config(1), format!("auto_compaction_retention = '100ms'\n{text}"))
-        .unwrap();
-    cluster.start(1);
+    let cluster = Cluster::started_with(1, "auto_compaction_retention = '100ms'\n");
     for key in ["a", "b", "a"] {
-        succeed(&cluster, &["put", key, "1"]);
+        cluster.succeed(&["put", key, "1"]);
     }
     until_compacted(&cluster, 3);
     until_metric(&cluster, "etcd_debugging_mvcc_keys_total", 2);
-    let status: Value =
-        serde_json::from_str(&succeed(&cluster, &["status", "-o", "json"])).unwrap();
+    let status = cluster.run(&["status", "-o", "json"]).json();
     let store = &status[0]["store"];
     assert_eq!([&store["keys"], &store["revision"], &store["compact_revision"]], [2, 3, 3]);
     assert!(store["size_bytes"].as_u64() > Some(0), "{store}");
@@ -50,34 +37,31 @@ fn node_compacts_by_its_configuration_without_an_upgrade_of_the_store() {
 
 #[test]
 fn retention_of_the_cluster_replaces_that_of_the_node_and_survives_a_restart() {
-    let mut nodes = started("auto_compaction_retention = 8\n");
+    let mut nodes = Nodes::started_with(1, "auto_compaction_retention = 8\n");
     for _ in 0..9 {
         nodes.ok(1, "kv/put", &json!({ "key": bytes("a") }));
     }
     let shown = |cluster: &Cluster| {
-        let report = succeed(cluster, &["settings", "get", "-o", "json"]);
-        let settings = &serde_json::from_str::<Value>(&report).unwrap()["settings"];
+        let settings = &cluster.run(&["settings", "get", "-o", "json"]).json()["settings"];
         ["period", "revisions"].map(|it| settings[format!("auto_compaction_{it}")]["value"].clone())
     };
     assert_eq!(shown(&nodes.cluster), [json!("28800s"), json!(0)]);
-    succeed(&nodes.cluster, &["settings", "set", "auto_compaction_revisions=3"]);
+    nodes.cluster.succeed(&["settings", "set", "auto_compaction_revisions=3"]);
     until_compacted(&nodes.cluster, 7);
     nodes.cluster.kill(1);
     nodes.cluster.start(1);
     nodes.wait_until_ready(1);
     assert_eq!(shown(&nodes.cluster), [json!("0s"), json!(3)]);
-    succeed(&nodes.cluster, &["settings", "reset", "auto_compaction_revisions"]);
+    nodes.cluster.succeed(&["settings", "reset", "auto_compaction_revisions"]);
     assert_eq!(shown(&nodes.cluster), [json!("28800s"), json!(0)]);
 }
 
 /// With authentication, which the commands of the node must pass.
 #[test]
 fn quota_raises_the_alarm_until_the_store_is_compacted_and_the_alarm_is_disarmed() {
-    let nodes = started("quota_bytes = '8MiB'\n");
+    let nodes = Nodes::started_with(1, "quota_bytes = '8MiB'\n");
     let root = json!({ "name": "root", "password": "secret" });
-    nodes.ok(1, "auth/user/add", &root);
-    nodes.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
-    nodes.ok(1, "auth/enable", &json!({}));
+    nodes.enable_with_root(&root);
     let token = nodes.ok(1, "auth/authenticate", &root)["token"].take();
     let call = |path, body: &Value| nodes.call(1, token.as_str().unwrap(), path, body).whole().1;
 
@@ -88,7 +72,7 @@ fn quota_raises_the_alarm_until_the_store_is_compacted_and_the_alarm_is_disarmed
     let status = call("maintenance/status", &json!({}));
     assert_eq!(status["errors"], json!(["memberID:1 alarm:NOSPACE "]));
     assert_eq!(status["dbSizeQuota"], (8 << 20).to_string());
-    let table = succeed(&nodes.cluster, &["status"]);
+    let table = nodes.cluster.succeed(&["status"]);
     assert!(table.contains("the alarm NOSPACE refuses writes"), "{table}");
 
     call("kv/compaction", &json!({ "revision": status["header"]["revision"] }));
@@ -106,18 +90,15 @@ fn quota_raises_the_alarm_until_the_store_is_compacted_and_the_alarm_is_disarmed
 #[test]
 fn defragment_removes_a_snapshot_that_is_no_longer_needed() {
     let (runtime, mut nodes) = (runtime(), Nodes::new(3, &format!("{PLAIN}{SMALL_LOG}")));
-    nodes.cluster.ids().for_each(|node| nodes.cluster.start(node));
+    nodes.cluster.start_all();
     let client = nodes.cluster.client();
-    let away = runtime.block_on(follower(&nodes.cluster, &client));
-    let at = runtime.block_on(nodes.cluster.until(&client, away, |it| it.leader.is_some()));
-    nodes.cluster.kill(away);
-    runtime.block_on(compact_past(&nodes.cluster, &client, at.last_log.index));
+    let (away, _) = runtime.block_on(leave_behind(&mut nodes.cluster, &client));
     nodes.cluster.start(away);
-    runtime.block_on(converges(&nodes.cluster, &client, away));
+    runtime.block_on(nodes.cluster.settle(&client, [away]));
     nodes.wait_until_ready(away);
     nodes.ok(away, "kv/put", &json!({ "key": bytes("a") }));
     let snapshots = || metric(&nodes.cluster, away, "raft_snapshots");
     assert_eq!(snapshots(), 1);
     nodes.ok(away, "maintenance/defragment", &json!({}));
-    until_blocking(|| (snapshots() == 0).then_some(()), || nodes.cluster.log(away));
+    until_true(|| snapshots() == 0, || nodes.cluster.log(away));
 }

@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 
 use super::nodes::{Nodes, PLAIN, bytes};
 use crate::http_text::request;
-use crate::process::poll::until_blocking;
+use crate::process::keys::put_of;
+use crate::process::poll::{until_contains, until_equal};
 use crate::runtime::runtime;
 
 #[test]
@@ -90,8 +91,7 @@ fn lock_passes_to_the_next_contender_when_its_lease_ends() {
     let count = || {
         nodes.ok(1, "kv/range", &json!({ "key": bytes("job/"), "range_end": bytes("job0") }))["count"].clone()
     };
-    let until_count =
-        |expected| until_blocking(|| (count() == expected).then_some(()), || count().to_string());
+    let until_count = |expected: &str| until_equal(count, &json!(expected));
     let leaves = nodes.call(2, "", "lock/lock", &contender(11));
     until_count("2");
     let waits = nodes.call(3, "", "lock/lock", &contender(12));
@@ -158,25 +158,19 @@ fn store_is_upgraded_only_once_every_member_has_responded() {
         std::fs::write(nodes.cluster.config(node), text).unwrap();
         nodes.cluster.start(node);
     }
-    let put = Put { key: "a".into(), value: "old".into(), prev_kv: false };
+    let put = put_of("a", "old");
     runtime().block_on(async { nodes.cluster.client().put(put).await.unwrap() });
     nodes.cluster.stop();
     nodes.configure(1, PLAIN);
     [1, 2].into_iter().for_each(|node| nodes.cluster.start(node));
-    until_blocking(|| std::net::TcpStream::connect(nodes.address(1)).ok(), || nodes.cluster.log(1));
+    nodes.wait_until_open(1);
     let refusal = || nodes.post(1, "kv/put", &json!({ "key": bytes("b") })).1["error"].to_string();
-    until_blocking(|| refusal().contains("node 3 does not respond").then_some(()), refusal);
+    until_contains(refusal, "node 3 does not respond");
     let identity =
         std::fs::read_to_string(nodes.cluster.data_dir(1).join("store/IDENTITY")).unwrap();
     assert!(identity.starts_with("raft-kv 3"), "{identity}");
     nodes.cluster.start(3);
     nodes.wait_until_ready(1);
-    let mut watch = nodes.call(
-        1,
-        "",
-        "watch",
-        &json!({ "create_request": { "key": bytes("a"), "start_revision": 1 } }),
-    );
-    let _created = (watch.status(), watch.next());
+    let mut watch = nodes.watch(1, &json!({ "key": bytes("a"), "start_revision": 1 }));
     assert_eq!(watch.next()["result"]["events"][0]["kv"]["value"], bytes("old"));
 }

@@ -1,17 +1,16 @@
 //! What one client may hold, and how large a response of a watch is.
 
-use raft_server::kv::state_machine::{DeleteRange, KeyRange, Put};
+use raft_server::kv::state_machine::{DeleteRange, KeyRange};
 use serde_json::{Value, json};
 
-use super::nodes::{Nodes, PLAIN, bytes};
+use super::nodes::{Nodes, bytes};
 use crate::http_text::json_call;
+use crate::process::keys::put_of;
 use crate::runtime::runtime;
 
 #[test]
 fn client_has_no_more_leases_and_watches_than_its_limits() {
-    let mut nodes = Nodes::new(1, &format!("{PLAIN}limit_leases = 1\nlimit_watches = 2\n"));
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
+    let nodes = Nodes::started_with(1, "limit_leases = 1\nlimit_watches = 2\n");
     let grant = |id| nodes.post(1, "lease/grant", &json!({ "ID": id, "TTL": 600 })).0;
     assert_eq!([grant(1), grant(2)], [200, 429]);
     nodes.ok(1, "lease/revoke", &json!({ "ID": 1 }));
@@ -28,9 +27,7 @@ fn client_has_no_more_leases_and_watches_than_its_limits() {
 #[test]
 fn requests_may_be_as_large_as_the_settings_permit() {
     let limits = "etcd_request_bytes_max = \"3MiB\"\netcd_txn_operations_max = 9000\n";
-    let mut nodes = Nodes::new(1, &format!("{PLAIN}{limits}"));
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
+    let nodes = Nodes::started_with(1, limits);
     let put = |length| {
         let put = json!({ "key": bytes("a"), "value": bytes(&"v".repeat(length)) });
         nodes.post(1, "kv/put", &put).1["message"].take()
@@ -56,8 +53,7 @@ fn large_revision_arrives_in_fragments_if_the_watch_requests_them() {
     }
     let (key, end) = (bytes("k"), bytes("l"));
     let create = json!({ "key": key, "range_end": end, "prev_kv": true, "fragment": true });
-    let mut watch = nodes.call(1, "", "watch", &json!({ "create_request": create }));
-    let _created = (watch.status(), watch.next());
+    let mut watch = nodes.watch(1, &create);
     nodes.ok(1, "kv/deleterange", &json!({ "key": key, "range_end": end }));
     let mut next = || {
         let result = watch.next()["result"].take();
@@ -75,7 +71,7 @@ fn alarm_stops_the_writes_of_both_ports_and_leaves_deletions() {
     assert_eq!(nodes.post(1, "kv/put", &json!({ "key": bytes("a") })).0, 429);
     runtime().block_on(async {
         let client = nodes.cluster.client();
-        let put = Put { key: "a".into(), value: "v".into(), prev_kv: false };
+        let put = put_of("a", "v");
         let refused = client.put(put.clone()).await.unwrap_err().to_string();
         assert!(refused.contains("alarm NOSPACE"), "{refused}");
         client.delete(DeleteRange { range: KeyRange::all(), prev_kv: false }).await.unwrap();

@@ -1,11 +1,10 @@
 //! Calls that wait for a lock or in an election, and end without it.
 
-use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::auth::enable;
-use super::nodes::{Nodes, PLAIN, Reply, bytes};
-use crate::process::poll::until_blocking;
+use super::nodes::{Nodes, Reply, bytes};
+use crate::process::poll::{until_equal, until_true};
 
 const LOCK: &str = "lock/lock";
 const CAMPAIGN: &str = "election/campaign";
@@ -20,7 +19,7 @@ fn until_version(nodes: &Nodes, (node, token): (u64, &str), lease: u64, version:
     let read = || nodes.call(node, token, "kv/range", &request).whole();
     let has =
         |(status, range): (u16, Value)| status == 200 && range["kvs"][0]["version"] == *version;
-    until_blocking(|| has(read()).then_some(()), || read().1.to_string());
+    until_true(|| has(read()), || read().1.to_string());
 }
 
 fn grant(nodes: &Nodes) {
@@ -68,11 +67,10 @@ fn member_that_stops_withdraws_the_keys_of_its_waiters() {
     let all = json!({ "key": bytes("app/lock/"), "range_end": bytes("app/lock0") });
     let until_count = |nodes: &Nodes, count: &str| {
         let read = || nodes.post(other, "kv/range", &all).1["count"].clone();
-        until_blocking(|| (read() == count).then_some(()), || read().to_string());
+        until_equal(read, &json!(count));
     };
     until_count(&nodes, "40");
-    nodes.cluster.signal(leader.0, Signal::TERM);
-    nodes.cluster.ended(leader.0);
+    nodes.cluster.terminate(leader.0);
     until_count(&nodes, "1");
 }
 
@@ -87,9 +85,7 @@ fn campaign_outlasts_its_token_and_leaves_no_key_when_it_loses_its_rights() {
 }
 
 fn outlast_token_and_lose_rights(path: &str) {
-    let mut nodes = Nodes::new(1, &format!("{PLAIN}etcd_token_idle_time = \"2s\"\n"));
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
+    let nodes = Nodes::started_with(1, "etcd_token_idle_time = \"2s\"\n");
     grant(&nodes);
     let [root, test] = enable(&nodes);
     let root = (1, &root[..]);

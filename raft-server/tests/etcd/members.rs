@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::nodes::{Nodes, PLAIN, bytes};
 use crate::process::cluster::Cluster;
-use crate::process::poll::until_blocking;
+use crate::process::poll::until_true;
 use crate::runtime::runtime;
 
 #[test]
@@ -27,12 +27,9 @@ fn added_member_votes_once_it_has_caught_up_and_its_id_is_not_used_again() {
     nodes.cluster.start_with(2, false);
     let expected = json!({ "ID": "2", "name": "node-2", "peerURLs": urls["peerURLs"], "clientURLs": [format!("http://{}", nodes.address(2))] });
     let second = || nodes.ok(1, "cluster/member/list", &json!({}))["members"][1].clone();
-    until_blocking(
-        || (second() == expected).then_some(()),
-        || format!("{}: {}", second(), nodes.cluster.log(2)),
-    );
+    until_true(|| second() == expected, || format!("{}: {}", second(), nodes.cluster.log(2)));
     let remove = || nodes.post(1, "cluster/member/remove", &json!({ "ID": 2 }));
-    until_blocking(|| (remove().0 == 200).then_some(()), || remove().1.to_string());
+    until_true(|| remove().0 == 200, || remove().1.to_string());
     assert_eq!(remove().1["error"], "etcdserver: member not found");
     assert_eq!(nodes.ok(1, "cluster/member/add", &urls)["member"]["ID"], "3");
 }
@@ -64,9 +61,7 @@ fn removed_member_ends_its_streams_and_takes_no_client_of_grpc() {
     let nodes = Nodes::started(3);
     let leader = nodes.leader();
     let removed = leader % 3 + 1;
-    let mut watch =
-        nodes.call(removed, "", "watch", &json!({ "create_request": { "key": bytes("a") } }));
-    let _created = (watch.status(), watch.next());
+    let mut watch = nodes.watch(removed, &json!({ "key": bytes("a") }));
     nodes.ok(leader, "cluster/member/remove", &json!({ "ID": removed }));
     assert_eq!(watch.next()["error"]["grpc_code"], 14);
     runtime().block_on(async {

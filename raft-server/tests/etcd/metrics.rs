@@ -2,10 +2,11 @@
 
 use serde_json::json;
 
-use super::nodes::{Nodes, PLAIN, bytes};
+use super::nodes::{Nodes, bytes};
 use crate::http_text::json_call;
 use crate::process::http;
-use crate::process::poll::until_blocking;
+use crate::process::http::metric_in;
+use crate::process::poll::{until_blocking, until_true};
 
 const WATCH: &str =
     r#"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#;
@@ -16,10 +17,7 @@ const REVOKE: &str =
 fn until_shown(nodes: &Nodes, lines: &[&str]) {
     let pages = || [nodes.get(1, "/metrics").text(), http::get(&nodes.cluster, "/metrics")];
     let shows = |page: &String| lines.iter().all(|line| page.lines().any(|it| it == *line));
-    until_blocking(
-        || pages().iter().all(shows).then_some(()),
-        || format!("{lines:?} are not all in {}", pages()[0]),
-    );
+    until_true(|| pages().iter().all(shows), || format!("{lines:?} are not all in {}", pages()[0]));
 }
 
 #[test]
@@ -72,10 +70,7 @@ fn bytes_of_calls_flushes_and_round_trips_are_counted() {
     let mut watch = nodes.call(1, "", "watch", &create);
     let _event = (watch.status(), watch.next(), watch.next());
     let page = nodes.get(1, "/metrics").text();
-    let value = |name: &str| -> u64 {
-        let sample = page.lines().find_map(|line| line.strip_prefix(name));
-        sample.unwrap_or_else(|| panic!("{name} is not in {page}")).trim().parse().unwrap()
-    };
+    let value = |name: &str| metric_in(&page, name);
     let bytes =
         ["received", "sent"].map(|it| value(&format!("etcd_network_client_grpc_{it}_bytes_total")));
     // The value has 40,000 bytes in JSON.
@@ -87,12 +82,8 @@ fn bytes_of_calls_flushes_and_round_trips_are_counted() {
 /// Its stream is not polled, so it cannot count itself.
 #[test]
 fn watch_whose_client_does_not_read_is_counted_as_slow() {
-    let mut nodes = Nodes::new(1, &format!("{PLAIN}limit_event_bytes = \"1MiB\"\n"));
-    nodes.cluster.start(1);
-    nodes.wait_until_ready(1);
-    let create = json!({ "create_request": { "key": bytes("a") } });
-    let mut watch = nodes.call(1, "", "watch", &create);
-    let _created = (watch.status(), watch.next());
+    let nodes = Nodes::started_with(1, "limit_event_bytes = \"1MiB\"\n");
+    let _watch = nodes.watch(1, &json!({ "key": bytes("a") }));
     let put = json!({ "key": bytes("a"), "value": bytes(&"v".repeat(256 << 10)) });
     let is_slow = || {
         nodes.ok(1, "kv/put", &put);

@@ -1,14 +1,13 @@
 //! Snapshots for etcd, and `raft-server import`.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
 use super::nodes::{Nodes, PLAIN, Reply, bytes};
-use crate::process::cluster::BINARY;
-use crate::process::poll::until_blocking;
+use crate::process::poll::{until_blocking, until_true};
+use crate::process::program::{Finished, finish};
 
 fn begin(nodes: &Nodes, token: &str) -> (u16, Reply) {
     let mut reply = nodes.call(1, token, "maintenance/snapshot", &json!({}));
@@ -25,16 +24,8 @@ pub(super) fn save(nodes: &Nodes, token: &str) -> Vec<u8> {
     file
 }
 
-fn import(nodes: &Nodes, file: &Path) -> (Option<i32>, String) {
-    let mut command = Command::new(BINARY);
-    command.arg("import").arg(file).arg("--config").arg(nodes.cluster.config(1));
-    let output = command.stdin(Stdio::null()).output().unwrap();
-    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
-}
-
-fn log_in(nodes: &Nodes, user: &str) -> String {
-    let response = nodes.ok(1, "auth/authenticate", &json!({ "name": user, "password": user }));
-    response["token"].as_str().unwrap().to_owned()
+fn import(nodes: &Nodes, file: &Path) -> Finished {
+    finish(&mut nodes.cluster.command_on(1, &["import", file.to_str().unwrap()]))
 }
 
 #[test]
@@ -43,32 +34,27 @@ fn only_root_saves_a_snapshot_and_a_new_cluster_continues_from_it() {
     nodes.ok(1, "lease/grant", &json!({ "ID": 7, "TTL": 600 }));
     nodes.ok(1, "kv/put", &json!({ "key": bytes("a"), "value": bytes("1") }));
     nodes.ok(1, "kv/put", &json!({ "key": bytes("a"), "value": bytes("2"), "lease": 7 }));
-    for user in ["root", "other"] {
-        nodes.ok(1, "auth/user/add", &json!({ "name": user, "password": user }));
-    }
-    nodes.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
-    nodes.ok(1, "auth/enable", &json!({}));
-    for (token, text) in [("", "user name is empty"), (&log_in(&nodes, "other"), "denied")] {
+    nodes.ok(1, "auth/user/add", &json!({ "name": "other", "password": "other" }));
+    nodes.enable_with_root(&json!({ "name": "root", "password": "root" }));
+    for (token, text) in [("", "user name is empty"), (&nodes.log_in("other"), "denied")] {
         let refusal = begin(&nodes, token).1.next().to_string();
         assert!(refusal.contains(text), "{refusal:.200}");
     }
-    let (file, path) = (save(&nodes, &log_in(&nodes, "root")), nodes.cluster.path("etcd.db"));
+    let (file, path) = (save(&nodes, &nodes.log_in("root")), nodes.cluster.path("etcd.db"));
 
     let mut imported = Nodes::new(1, PLAIN);
     std::fs::write(&path, &file[..file.len() - 1]).unwrap();
-    let (code, refused) = import(&imported, &path);
-    assert!(code == Some(74) && refused.contains("is damaged"), "{refused}");
+    import(&imported, &path).expect(74, &["is damaged"]);
     std::fs::write(&path, file).unwrap();
-    let (code, text) = import(&imported, &path);
-    assert!(code == Some(0) && text.contains("1 keys, 1 leases, 2 users"), "{text}");
-    assert_eq!(import(&imported, &path).0, Some(78));
+    import(&imported, &path).expect(0, &["1 keys, 1 leases, 2 users"]);
+    import(&imported, &path).expect(78, &[]);
     imported.cluster.start(1);
     let refuses = || {
         std::net::TcpStream::connect(imported.address(1)).ok()?;
         (imported.post(1, "kv/range", &json!({ "key": bytes("a") })).0 == 400).then_some(())
     };
     until_blocking(refuses, || imported.cluster.log(1));
-    let root = log_in(&imported, "root");
+    let root = imported.log_in("root");
     let call = |path, body| imported.call(1, &root, path, &body).whole().1;
     let value = |revision: u64| {
         call("kv/range", json!({ "key": bytes("a"), "revision": revision }))["kvs"][0]["value"]
@@ -104,5 +90,5 @@ fn clients_that_leave_free_their_places_and_their_files() {
     drop(clients);
     assert_eq!(third.status(), 200);
     drop(third);
-    until_blocking(|| (files() == 0).then_some(()), || nodes.cluster.log(1));
+    until_true(|| files() == 0, || nodes.cluster.log(1));
 }

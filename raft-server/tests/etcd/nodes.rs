@@ -37,16 +37,15 @@ impl Nodes {
     /// The same with further settings.
     pub(crate) fn started_with(count: usize, settings: &str) -> Self {
         let mut nodes = Self::new(count, &format!("{PLAIN}{settings}"));
-        nodes.cluster.ids().for_each(|node| nodes.cluster.start(node));
+        nodes.cluster.start_all();
         nodes.cluster.ids().for_each(|node| nodes.wait_until_ready(node));
         nodes
     }
 
     /// Puts the port and settings before the configuration of a node.
     pub(crate) fn configure(&self, node: u64, settings: &str) {
-        let (path, address) = (self.cluster.config(node), self.address(node));
-        let text = std::fs::read_to_string(&path).unwrap();
-        std::fs::write(path, format!("listen_etcd = \"{address}\"\n{settings}{text}")).unwrap();
+        let address = self.address(node);
+        self.cluster.configure(node, &format!("listen_etcd = \"{address}\"\n{settings}"));
     }
 
     pub(crate) fn wait_until_ready(&self, node: u64) {
@@ -94,6 +93,26 @@ impl Nodes {
         let (status, response) = self.post(node, path, body);
         assert_eq!(status, 200, "{path} {body}: {response}");
         response
+    }
+
+    /// Opens a watch with this request, and reads the response that it is created.
+    pub(crate) fn watch(&self, node: u64, create: &Value) -> Reply {
+        let mut watch = self.call(node, "", "watch", &json!({ "create_request": create }));
+        let _created = (watch.status(), watch.next());
+        watch
+    }
+
+    /// Adds the user root with this request, and enables authentication.
+    pub(crate) fn enable_with_root(&self, root: &Value) {
+        self.ok(1, "auth/user/add", root);
+        self.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
+        self.ok(1, "auth/enable", &json!({}));
+    }
+
+    /// The token of a user whose password is its name.
+    pub(crate) fn log_in(&self, user: &str) -> String {
+        let response = self.ok(1, "auth/authenticate", &json!({ "name": user, "password": user }));
+        response["token"].as_str().unwrap().to_owned()
     }
 }
 

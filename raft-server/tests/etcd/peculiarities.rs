@@ -31,8 +31,7 @@ fn put_within_a_deletion_with_an_open_end_is_applied_in_its_order() {
     assert_eq!(nodes.ok(1, "kv/range", &all)["count"], Value::Null);
 
     let create = json!({ "key": bytes("b"), "start_revision": 3, "prev_kv": true });
-    let mut watch = nodes.call(1, "", "watch", &json!({ "create_request": create }));
-    let _created = (watch.status(), watch.next());
+    let mut watch = nodes.watch(1, &create);
     let kv = |at: &str, version: &str| json!({ "key": bytes("b"), "create_revision": "3", "mod_revision": at, "version": version });
     let deleted = |at: &str, before: Value| json!({ "type": "DELETE", "kv": { "key": bytes("b"), "mod_revision": at }, "prev_kv": before });
     assert_eq!(
@@ -83,9 +82,7 @@ fn pages_and_errors_have_the_texts_and_codes_of_etcd() {
         assert_eq!(error(path, request), "etcdserver: requested lease not found");
     }
     assert_eq!(error("lock/unlock", json!({})), "etcdserver: key is not provided");
-    nodes.ok(1, "auth/user/add", &json!({ "name": "root", "options": { "no_password": true } }));
-    nodes.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
-    nodes.ok(1, "auth/enable", &json!({}));
+    nodes.enable_with_root(&json!({ "name": "root", "options": { "no_password": true } }));
     for path in ["defragment", "hash", "hashkv", "snapshot"].map(|it| format!("maintenance/{it}")) {
         let (status, body) = nodes.post(1, &path, &json!({}));
         assert_eq!((status, &body["message"]), (400, &json!("etcdserver: user name is empty")));

@@ -80,9 +80,7 @@ fn slow_reader_gets_one_revision_until_it_loses_its_right() {
     assert_eq!((read.iter().map(|it| it.kvs.len()).sum::<usize>(), code), (KEYS, Code::Ok));
     assert_eq!(read.last().unwrap().header.unwrap().revision, 25);
 
-    nodes.ok(1, "auth/user/add", &json!({ "name": "root", "options": { "no_password": true } }));
-    nodes.ok(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
-    nodes.ok(1, "auth/enable", &json!({}));
+    nodes.enable_with_root(&json!({ "name": "root", "options": { "no_password": true } }));
     let (read, code) = runtime.block_on(parts(late));
     assert_eq!((read.last().unwrap().header, code), (None, Code::InvalidArgument));
     let refused =

@@ -2,15 +2,13 @@
 
 use raft_server::kv::client::Error;
 use raft_server::kv::protocol::WatchRequest;
-use raft_server::kv::state_machine::{KeyRange, Put, Revision, StoreRefusal};
-use rustix::process::Signal;
+use raft_server::kv::state_machine::{KeyRange, Revision, StoreRefusal};
 use serde_json::{Value, json};
 
 use super::auth::enable;
 use super::nodes::{Nodes, bytes};
-use crate::process::membership::run;
-use crate::process::poll::until_blocking;
-use crate::process::recover::{expect, recover};
+use crate::process::keys::put_of;
+use crate::process::poll::until_contains;
 use crate::runtime::runtime;
 
 fn revision(response: &Value) -> u64 {
@@ -26,14 +24,13 @@ fn member_without_a_quorum_keeps_its_last_rights() {
     let [root, _] = enable(&nodes);
     let revoke = json!({ "name": "test", "role": "app" });
     assert_eq!(nodes.call(1, &root, "auth/user/revoke", &revoke).whole().0, 200);
-    let endpoint = nodes.cluster.ports(follower).client.to_string();
+    let endpoint = nodes.cluster.endpoint(follower);
     let read = |nodes: &Nodes| {
         let arguments = ["get", "app/secret", "--serializable", "--endpoints", &endpoint];
-        let output = run(&nodes.cluster, &arguments);
-        String::from_utf8_lossy(&output.stderr).into_owned()
+        nodes.cluster.run(&arguments).stderr
     };
-    until_blocking(|| read(&nodes).contains("permission denied").then_some(()), || read(&nodes));
-    nodes.cluster.ids().for_each(|node| nodes.cluster.kill(node));
+    until_contains(|| read(&nodes), "permission denied");
+    nodes.cluster.kill_all();
     nodes.cluster.start(follower);
     nodes.wait_until_open(follower);
     let refusal = read(&nodes);
@@ -45,8 +42,7 @@ fn first_read_and_first_watch_after_a_crash_have_all_that_the_member_had() {
     let mut nodes = Nodes::started(3);
     let follower = nodes.leader() % 3 + 1;
     // Only a store that is upgraded on the disk is read without a barrier.
-    nodes.cluster.signal(follower, Signal::TERM);
-    nodes.cluster.ended(follower);
+    nodes.cluster.terminate(follower);
     nodes.cluster.start(follower);
     nodes.wait_until_ready(follower);
     let put = |number| json!({ "request_put": { "key": bytes(&format!("k{number}")) } });
@@ -78,19 +74,16 @@ fn recovered_cluster_uses_no_revision_again_and_ends_the_watches_of_the_lost_one
     let lost = (0..3).map(|_| revision(&nodes.ok(other, "kv/put", &put))).max().unwrap();
     nodes.cluster.ids().filter(|it| *it != survivor).for_each(|node| nodes.cluster.kill(node));
     for _ in 0..2 {
-        expect(
-            &recover(&nodes.cluster, survivor, &["--apply"]),
-            0,
-            &["revisions are skipped", "applied."],
-        );
+        let recovered = nodes.cluster.recover(survivor, &["--apply"]);
+        recovered.expect(0, &["revisions are skipped", "applied."]);
     }
-    let other = recover(&nodes.cluster, survivor, &["--apply", "--bump-revision", "0"]);
-    expect(&other, 78, &["an earlier attempt skips revisions"]);
+    let other = nodes.cluster.recover(survivor, &["--apply", "--bump-revision", "0"]);
+    other.expect(78, &["an earlier attempt skips revisions"]);
     nodes.cluster.start(survivor);
     nodes.wait_until_ready(survivor);
     runtime.block_on(async {
         let client = nodes.cluster.client();
-        let put = Put { key: "a".into(), value: "new".into(), prev_kv: false };
+        let put = put_of("a", "new");
         let written = client.put(put).await.unwrap().revision.get();
         assert!((1_000_000_000..1_000_000_010).contains(&written), "{written}: skipped once");
         let from = Some(Revision(lost + 1));

@@ -5,16 +5,15 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Ipv4Addr, TcpListener};
 use std::time::Instant;
 
-use raft_server::kv::state_machine::Put;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::nodes::{Nodes, PLAIN, bytes};
+use super::nodes::{Nodes, bytes};
 use crate::http_text::request;
 use crate::process::cluster::Cluster;
 use crate::process::http::get_from;
-use crate::process::membership::run;
-use crate::process::poll::{PATIENCE, until_blocking};
+use crate::process::keys::put_of;
+use crate::process::poll::{PATIENCE, until_blocking, until_contains, until_true};
 use crate::runtime::block_on;
 
 const ROLES: &str = "roles = [{ clients = [\"*\"], read = [\"\"], write = [\"a\"] }]\n";
@@ -72,14 +71,6 @@ impl Collector {
     }
 }
 
-fn started(count: usize, settings: &str) -> (Nodes, u64) {
-    let mut nodes = Nodes::new(count, &format!("{PLAIN}{settings}"));
-    nodes.cluster.ids().for_each(|node| nodes.cluster.start(node));
-    nodes.cluster.ids().for_each(|node| nodes.wait_until_ready(node));
-    let leader = block_on(async { nodes.cluster.leader(&nodes.cluster.client()).await });
-    (nodes, leader)
-}
-
 fn names(trace: &[Value]) -> Vec<&str> {
     trace.iter().map(|span| span["name"].as_str().unwrap()).collect()
 }
@@ -106,8 +97,8 @@ fn until_all_are_logged(cluster: &Cluster, node: u64) {
 #[test]
 fn the_trace_of_a_client_continues_through_every_node() {
     let mut collector = Collector::new();
-    let (nodes, leader) = started(3, &collector.setting());
-    let follower = leader % 3 + 1;
+    let nodes = Nodes::started_with(3, &collector.setting());
+    let follower = nodes.cluster.elected() % 3 + 1;
     let is_write = |span: &&Value| span["name"].as_str().unwrap().ends_with("write log");
     let mut ids = (1..).map(|id: u128| format!("{id:032x}"));
     // A node that the machine delays is left out.
@@ -141,46 +132,44 @@ fn the_trace_of_a_client_continues_through_every_node() {
 fn requests_of_the_client_port_are_traced_and_a_collector_that_fails_is_logged() {
     let mut collector = Collector::new();
     let cluster =
-        Cluster::started_with(1, &format!("trace_one_in = 1\n{ROLES}{}", collector.setting()));
-    block_on(cluster.leader(&cluster.client()));
-    run(&cluster, &["get", "a"]);
+        Cluster::led_with(1, &format!("trace_one_in = 1\n{ROLES}{}", collector.setting()));
+    cluster.run(&["get", "a"]);
     collector.receive("503 Service Unavailable");
-    let put = Put { key: "a".into(), value: "1".into(), prev_kv: false };
+    let put = put_of("a", "1");
     block_on(async { cluster.client().put(put).await.unwrap() });
     let put = collector.trace_with(|span| span["name"] == "Put");
     let stages = ["admit", "append", "commit", "apply", "respond"];
     assert_eq!(names(&put)[1..], [&stages[..], &["node 1: write log", "node 1: apply"]].concat());
-    assert!(run(&cluster, &["get", "a"]).status.success());
+    cluster.succeed(&["get", "a"]);
     let read = collector.trace_with(|span| span["name"] == "read");
     assert_eq!(names(&read)[..2], ["Range", "admit"]);
-    assert!(!run(&cluster, &["put", "secret", "1"]).status.success());
+    assert_ne!(cluster.run(&["put", "secret", "1"]).code, Some(0));
     let refused = collector.trace_with(|span| span["name"] == "Put" && span["status"]["code"] == 2);
     assert!(!json!(refused).to_string().contains("secret"), "{refused:?}");
-    assert!(run(&cluster, &["lease", "grant", "60"]).status.success());
+    cluster.succeed(&["lease", "grant", "60"]);
     assert!(names(&collector.trace_with(|span| span["name"] == "LeaseGrant")).contains(&"commit"));
-    let log = || cluster.log(1);
-    until_blocking(|| log().contains("accepts traces again").then_some(()), log);
-    assert!(log().contains("it responds with 503"), "{}", log());
+    let log = until_contains(|| cluster.log(1), "accepts traces again");
+    assert!(log.contains("it responds with 503"), "{log}");
 }
 
 #[test]
 fn a_slow_write_is_logged_with_the_stage_that_it_waited_in() {
     let settings = "log_format = \"json\"\nslow_request_time = \"20ms\"\ncheck_quorum = false\n";
     // A follower alone cannot elect another leader after its pause.
-    let (nodes, _) = started(2, settings);
+    let nodes = Nodes::started_with(2, settings);
     // The nodes write their own records, which must not be taken for the put.
     let members = || nodes.ok(1, "cluster/member/list", &json!({ "linearizable": true }));
     let is_listed = |at: usize| members()["members"][at]["clientURLs"].is_array();
-    until_blocking(|| (0..2).all(is_listed).then_some(()), || members().to_string());
+    until_true(|| (0..2).all(is_listed), || members().to_string());
     let leader = nodes.leader();
     until_all_are_logged(&nodes.cluster, leader);
     nodes.cluster.signal(3 - leader, Signal::STOP);
     let mut put = nodes.call(leader, "", "kv/put", &json!({ "key": bytes("held\n") }));
     let explanation = || get_from(&nodes.cluster, leader, "/explain");
     let waits = format!("is durable at {leader}, not at");
-    until_blocking(|| explanation().contains(&waits).then_some(()), explanation);
+    until_contains(explanation, &waits);
     let held = Instant::now();
-    until_blocking(|| (held.elapsed().as_millis() > 50).then_some(()), String::new);
+    until_true(|| held.elapsed().as_millis() > 50, String::new);
     nodes.cluster.signal(3 - leader, Signal::CONT);
     assert_eq!(put.status(), 200);
 

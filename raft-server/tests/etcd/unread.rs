@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::connection::{put, rest};
 use super::nodes::Nodes;
+use crate::process::http::metric_in;
 use crate::process::poll::{PATIENCE, until_blocking};
 use crate::runtime::runtime;
 
@@ -64,13 +65,10 @@ const SMALL_BUDGETS: &str =
 
 /// Waits until responses have had to wait, and checks the memory that the others take.
 fn expect_budget_to_be_reached(nodes: &Nodes) {
-    let metric = |name: &str| {
-        let page = nodes.get(1, "/metrics").text();
-        page.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok()).unwrap()
-    };
+    let metric = |name: &str| metric_in(&nodes.get(1, "/metrics").text(), name);
     let has_waited = || (metric("raft_client_response_waits_total") > 0).then_some(());
     until_blocking(has_waited, || nodes.cluster.log(1));
-    let bytes = metric("raft_client_response_bytes ");
+    let bytes = metric("raft_client_response_bytes");
     assert!((512 << 10..3 << 19).contains(&bytes), "{bytes}");
 }
 

@@ -1,14 +1,11 @@
 //! Members at other addresses, and a second process in the place of a member.
 
-use std::path::Path;
-use std::process::Command;
-
-use bench_kit::Process;
 use raft_server::kv::protocol::MembershipReport;
 
-use super::cluster::{Cluster, capture};
+use super::cluster::Cluster;
 use super::operations::{until_membership, until_pinned};
-use super::poll::{self, PATIENCE};
+use super::poll::{self, PATIENCE, until_contains};
+use super::program::{Running, copy_directory};
 use crate::runtime::runtime;
 
 /// As after a move into another network. The log has the earlier addresses, and every file the new ones.
@@ -55,29 +52,13 @@ fn process_with_a_copy_of_the_data_of_a_member_is_refused() {
     runtime.block_on(until_pinned(&cluster.client()));
     cluster.stop();
     let copy = cluster.path("copy");
-    let copied = Command::new("cp").arg("-a").args([&cluster.data_dir(2), &copy]).status().unwrap();
-    assert!(copied.success());
-    for node in cluster.ids() {
-        cluster.start(node);
-    }
-    runtime.block_on(cluster.leader(&cluster.client()));
-    let log = cluster.path("copy.log");
-    let _second = start_copy(&cluster, &copy, &log);
-    let refused = || {
-        let is_reported =
-            [1, 3].iter().any(|&node| cluster.log(node).contains("two processes run as node 2"));
-        let is_refused =
-            std::fs::read_to_string(&log).unwrap().contains("another process runs as node 2");
-        (is_reported && is_refused).then_some(())
-    };
-    poll::until_blocking(refused, || {
-        format!("{}\n{}", cluster.log(1), std::fs::read_to_string(&log).unwrap())
-    });
-}
-
-fn start_copy(cluster: &Cluster, data_dir: &Path, log: &Path) -> Process {
+    copy_directory(&cluster.data_dir(2), &copy);
+    cluster.start_all();
+    cluster.elected();
     let mut command = cluster.serve(2);
-    command.arg("--data-dir").arg(data_dir).args(["--listen-http", "off"]);
+    command.arg("--data-dir").arg(&copy).args(["--listen-http", "off"]);
     command.args(["--listen-peer", "127.0.0.1:0", "--listen-client", "127.0.0.1:0"]);
-    Process::start(command.stderr(capture(log))).unwrap()
+    let second = Running::start(&mut command);
+    until_contains(|| cluster.log(1) + &cluster.log(3), "two processes run as node 2");
+    until_contains(|| second.stderr(), "another process runs as node 2");
 }

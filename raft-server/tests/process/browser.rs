@@ -76,14 +76,9 @@ impl Browser {
 
     /// Waits until the page shows a text.
     pub(super) fn wait_for(&mut self, text: &str) {
-        let last = std::cell::RefCell::new(Value::Null);
-        poll::until_blocking(
-            || {
-                last.replace(self.evaluate("document.body.innerText"));
-                last.borrow().as_str()?.contains(text).then_some(())
-            },
-            || format!("`{text}` is not in {}", last.borrow()),
-        );
+        let browser = std::cell::RefCell::new(self);
+        let shown = || browser.borrow_mut().evaluate("document.body.innerText");
+        poll::until_contains(|| shown().as_str().unwrap_or_default().to_owned(), text);
     }
 
     /// Presses a key.

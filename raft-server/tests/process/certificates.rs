@@ -28,7 +28,7 @@ fn running_node_uses_renewed_certificates_and_keeps_the_earlier_ones_until_they_
     cluster.certify("next", &holder, Validity { from_year, to_year: to_year + 10 });
     rename(cluster.path("next.pem"), cluster.path("node-1.pem")).unwrap();
     let refusal = "node-1.key does not belong to the certificate";
-    until_blocking(|| cluster.log(1).contains(refusal).then_some(()), shown);
+    cluster.until_logged(1, refusal);
     assert_eq!(expiry(&cluster), Some(first));
     rename(cluster.path("next.key"), cluster.path("node-1.key")).unwrap();
     until_blocking(|| expiry(&cluster).filter(|&expiry| expiry > first), shown);

@@ -3,18 +3,19 @@
 use std::fs::File;
 use std::ops::{Deref, DerefMut};
 use std::path::Path;
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use bench_kit::Setup;
-use raft_core::{ClusterId, Identity, NodeId};
+use raft_core::{ClusterId, Identity, LogIndex, NodeId};
 use raft_server::kv::client::{Client, Retry};
 use raft_server::kv::protocol::StatusReport;
 use raft_storage::{FileLogStore, RocksLogStore};
+use rustix::process::Signal;
 
 use super::poll::{self, PATIENCE};
-
-/// The binary under test.
-pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_raft-server");
+use super::program::{BINARY, Finished, Running, finish, program};
+use crate::runtime::block_on;
 
 /// Settings with which the log keeps little, so that a node that was away for a few hundred writes
 /// needs a snapshot.
@@ -46,11 +47,69 @@ impl Cluster {
     pub(crate) fn started_with(count: usize, settings: &str) -> Self {
         let mut cluster = Self::new(count);
         for node in cluster.ids() {
-            let text = cluster.config_text(node);
-            std::fs::write(cluster.config(node), format!("{settings}{text}")).unwrap();
+            cluster.configure(node, settings);
+        }
+        cluster.start_all();
+        cluster
+    }
+
+    /// As [`Cluster::new`], with the first three nodes started as the only members.
+    pub(crate) fn three_started_of(count: usize) -> Self {
+        let mut cluster = Self::new(count);
+        for node in 1..=3 {
+            cluster.list_members(node, &[1, 2, 3]);
             cluster.start(node);
         }
         cluster
+    }
+
+    /// As [`Cluster::started`], once a leader is elected.
+    pub(crate) fn led(count: usize) -> Self {
+        Self::led_with(count, "")
+    }
+
+    /// As [`Cluster::started_with`], once a leader is elected.
+    pub(crate) fn led_with(count: usize, settings: &str) -> Self {
+        let cluster = Self::started_with(count, settings);
+        cluster.elected();
+        cluster
+    }
+
+    /// Puts settings before the configuration of a node.
+    pub(crate) fn configure(&self, node: u64, settings: &str) {
+        let text = std::fs::read_to_string(self.config(node)).unwrap();
+        std::fs::write(self.config(node), format!("{settings}{text}")).unwrap();
+    }
+
+    pub(crate) fn start_all(&mut self) {
+        self.ids().for_each(|node| self.start(node));
+    }
+
+    pub(crate) fn kill_all(&mut self) {
+        self.ids().for_each(|node| self.kill(node));
+    }
+
+    /// Sends SIGTERM to a node, and waits until it has ended.
+    pub(crate) fn terminate(&mut self, node: u64) -> ExitStatus {
+        self.signal(node, Signal::TERM);
+        self.ended(node)
+    }
+
+    /// Kills a node, and starts it again without its data.
+    pub(crate) fn wipe(&mut self, node: u64, bootstrap: bool) {
+        self.kill(node);
+        std::fs::remove_dir_all(self.data_dir(node)).unwrap();
+        self.start_with(node, bootstrap);
+    }
+
+    /// The client address of a node.
+    pub(crate) fn endpoint(&self, node: u64) -> String {
+        self.ports(node).client.to_string()
+    }
+
+    /// A node as `members add` takes it.
+    pub(crate) fn member(&self, node: u64) -> String {
+        format!("{node}={}/{}", self.ports(node).peer, self.ports(node).client)
     }
 
     /// The identity that a node's data carries, once there is any.
@@ -83,7 +142,7 @@ impl Cluster {
         node: u64,
         wanted: impl Fn(&StatusReport) -> bool,
     ) -> StatusReport {
-        let address = self.ports(node).client.to_string();
+        let address = self.endpoint(node);
         poll::until(
             async || client.status_of(&address).await.ok().filter(&wanted),
             || format!("node {node} does not reach the expected state: {}", self.log(node)),
@@ -97,6 +156,69 @@ impl Cluster {
         let running = |leader: NodeId| self.running().any(|node| node == leader.get());
         let report = self.until(client, node, |report| report.leader.is_some_and(running)).await;
         report.leader.expect("the report has a leader").get()
+    }
+
+    /// Waits until these nodes have applied the last entry of the leader, and returns its index.
+    pub(crate) async fn settle(
+        &self,
+        client: &Client,
+        nodes: impl IntoIterator<Item = u64>,
+    ) -> LogIndex {
+        let leader = self.leader(client).await;
+        let last = self.until(client, leader, |_| true).await.last_log.index;
+        for node in nodes {
+            self.until(client, node, |report| report.applied_index >= last).await;
+        }
+        last
+    }
+
+    /// As [`Cluster::leader`], for a thread without a runtime.
+    pub(crate) fn elected(&self) -> u64 {
+        block_on(self.leader(&self.client()))
+    }
+
+    pub(crate) fn until_logged(&self, node: u64, text: &str) {
+        poll::until_contains(|| self.log(node), text);
+    }
+}
+
+/// The command line.
+impl Cluster {
+    /// A command with the client file of the cluster.
+    pub(crate) fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = program(arguments);
+        command.env("RAFT_CLIENT", self.path("client.toml"));
+        command
+    }
+
+    pub(crate) fn run(&self, arguments: &[&str]) -> Finished {
+        finish(&mut self.command(arguments))
+    }
+
+    /// The standard output of a command that must succeed.
+    #[track_caller]
+    pub(crate) fn succeed(&self, arguments: &[&str]) -> String {
+        self.run(arguments).success()
+    }
+
+    /// Starts a command whose arguments are separated by blanks.
+    pub(crate) fn run_beside(&self, arguments: &str) -> Running {
+        Running::start(self.command(&[]).args(arguments.split(' ')))
+    }
+
+    /// A command with the configuration of a node.
+    pub(crate) fn command_on(&self, node: u64, arguments: &[&str]) -> Command {
+        let mut command = program(arguments);
+        command.arg("--config").arg(self.config(node));
+        command
+    }
+
+    pub(crate) fn check(&self, node: u64, flags: &[&str]) -> Finished {
+        finish(self.command_on(node, &["check"]).args(flags))
+    }
+
+    pub(crate) fn recover(&self, node: u64, flags: &[&str]) -> Finished {
+        finish(self.command_on(node, &["recover"]).args(flags))
     }
 }
 

@@ -2,14 +2,10 @@
 
 #![cfg(target_os = "linux")]
 
-use std::process::{Command, Stdio};
-
-use bench_kit::Process;
 use raft_testkit::preload::PreloadedLibrary;
 
-use super::cluster::{BINARY, Cluster};
-use super::membership::succeed;
-use super::poll::ended;
+use super::cluster::Cluster;
+use super::program::finish;
 
 /// Delays each lookup of a name.
 const SLOW_LOOKUP: &str = r#"
@@ -30,19 +26,18 @@ int getaddrinfo(const char *host, const char *service, const struct addrinfo *hi
 fn succeed_with_slow_lookups(cluster: &Cluster, seconds: u32, arguments: &[&str]) {
     let source = format!("#define SECONDS {seconds}{SLOW_LOOKUP}");
     let library = PreloadedLibrary::compile(&cluster.path(""), "slow_lookup", &source).unwrap();
-    let mut command = Command::new(BINARY);
-    command.args(arguments).env("RAFT_CLIENT", cluster.path("client.toml"));
-    library.load_in(command.stdin(Stdio::null()).stdout(Stdio::null()));
-    assert!(ended(&mut Process::start(&mut command).unwrap()).success(), "{arguments:?}");
+    let mut command = cluster.command(arguments);
+    library.load_in(&mut command);
+    finish(&mut command).success();
 }
 
 /// A node with one place keeps that of a client that has vanished for 10 seconds.
 #[test]
 fn next_command_gets_the_connection_of_the_one_before() {
     let cluster = Cluster::started_with(1, "limit_connections = 1\n");
-    succeed(&cluster, &["put", "a", "1", "--timeout", "20"]);
+    cluster.succeed(&["put", "a", "1", "--timeout", "20"]);
     for _ in 0..3 {
-        succeed(&cluster, &["get", "a"]);
+        cluster.succeed(&["get", "a"]);
     }
 }
 
@@ -50,7 +45,7 @@ fn next_command_gets_the_connection_of_the_one_before() {
 #[test]
 fn command_succeeds_although_lookups_of_names_take_longer_than_its_attempts() {
     let cluster = Cluster::started(1);
-    succeed(&cluster, &["put", "a", "1", "--timeout", "20"]);
+    cluster.succeed(&["put", "a", "1", "--timeout", "20"]);
     let endpoint = format!("localhost:{}", cluster.ports(1).client.port());
     let arguments = ["get", "a", "--endpoints", &endpoint, "--timeout", "15"];
     succeed_with_slow_lookups(&cluster, 3, &arguments);
@@ -59,7 +54,7 @@ fn command_succeeds_although_lookups_of_names_take_longer_than_its_attempts() {
 #[test]
 fn command_with_a_result_does_not_wait_for_a_lookup() {
     let cluster = Cluster::started(1);
-    succeed(&cluster, &["put", "a", "1", "--timeout", "20"]);
+    cluster.succeed(&["put", "a", "1", "--timeout", "20"]);
     let client = cluster.ports(1).client;
     let endpoints = format!("{client},localhost:{}", client.port());
     let arguments = ["status", "--endpoints", &endpoints, "--timeout", "1"];

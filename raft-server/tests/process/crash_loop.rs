@@ -5,25 +5,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::future::try_join_all;
 use raft_core::NodeId;
-use raft_server::kv::client::{Client, Error};
+use raft_server::kv::client::Client;
 use raft_server::kv::protocol::MemberChange;
-use raft_server::kv::state_machine::{Put, Revision};
-use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use raft_server::kv::state_machine::Revision;
 
 use super::cluster::{Cluster, SMALL_LOG};
-use super::history::{Acknowledged, History};
+use super::history::History;
 use super::operations;
-use super::poll::PATIENCE;
+use super::writers::Writers;
 use crate::runtime::block_on;
 
 /// Rounds without `CRASH_LOOP_ROUNDS`.
 const ROUNDS_DEFAULT: usize = 20;
 const WRITERS: usize = 8;
 const READERS: usize = 2;
-/// Keys of one writer: few, so that each is written often.
-const KEYS: u64 = 32;
 
 /// The main guarantee of the server: after each SIGKILL of the leader under load and its restart,
 /// wiped and replaced members, transfers, changes of the membership and snapshots, every node has
@@ -54,7 +51,10 @@ async fn run(rounds: usize, faults: Faults) {
     };
     let client = cluster.client();
     cluster.leader(&client).await;
-    let load = Load::start(&cluster);
+    let writers = Writers::start(&cluster, WRITERS);
+    let stop = Arc::new(AtomicBool::new(false));
+    let reader = |name| tokio::spawn(read(name, cluster.client(), stop.clone()));
+    let readers: Vec<_> = (0..READERS).map(reader).collect();
     let seed = std::env::var("CRASH_LOOP_SEED").ok().and_then(|seed| seed.parse().ok());
     let seed = seed.unwrap_or_else(|| fastrand::u64(..));
     println!("crash loop: CRASH_LOOP_SEED={seed}");
@@ -62,7 +62,7 @@ async fn run(rounds: usize, faults: Faults) {
     let mut failovers = Vec::new();
     let mut counts = [0; 4];
     for round in 1..=rounds {
-        load.next_acknowledgement().await;
+        writers.next_acknowledgement().await;
         let leader = cluster.leader(&client).await;
         let follower = (leader + rng.u64(0..2)) % 3 + 1;
         // The first rounds of a short run are of every kind.
@@ -73,7 +73,7 @@ async fn run(rounds: usize, faults: Faults) {
         };
         counts[kind] += 1;
         match kind {
-            0 => failovers.push(kill_leader(&mut cluster, &client, &load, leader).await),
+            0 => failovers.push(kill_leader(&mut cluster, &client, &writers, leader).await),
             1 => wipe(&mut cluster, &client, follower, rng.bool()).await,
             2 => {
                 // The leader may have changed; then the target leads already, or is refused.
@@ -90,8 +90,10 @@ async fn run(rounds: usize, faults: Faults) {
             println!("round {round} of {rounds}");
         }
     }
-    let (history, reads) = load.stop().await;
-    settle(&cluster, &client).await;
+    stop.store(true, Ordering::Relaxed);
+    let history = writers.stop().await;
+    let reads: usize = try_join_all(readers).await.unwrap().into_iter().sum();
+    cluster.settle(&client, cluster.ids()).await;
     cluster.stop();
     let lost = verify(&cluster, &history);
     let installed: usize =
@@ -113,10 +115,15 @@ async fn run(rounds: usize, faults: Faults) {
 }
 
 /// Kills the leader and starts it again. Returns how long no write was acknowledged.
-async fn kill_leader(cluster: &mut Cluster, client: &Client, load: &Load, leader: u64) -> Duration {
+async fn kill_leader(
+    cluster: &mut Cluster,
+    client: &Client,
+    writers: &Writers,
+    leader: u64,
+) -> Duration {
     let killed = Instant::now();
     cluster.kill(leader);
-    load.next_acknowledgement().await;
+    writers.next_acknowledgement().await;
     let failover = killed.elapsed();
     cluster.start(leader);
     cluster.until(client, leader, |report| report.leader.is_some()).await;
@@ -127,19 +134,8 @@ async fn kill_leader(cluster: &mut Cluster, client: &Client, load: &Load, leader
 /// the cluster admit the new one.
 async fn wipe(cluster: &mut Cluster, client: &Client, follower: u64, bootstrap: bool) {
     operations::until_pinned(client).await;
-    cluster.kill(follower);
-    std::fs::remove_dir_all(cluster.data_dir(follower)).unwrap();
-    cluster.start_with(follower, bootstrap);
+    cluster.wipe(follower, bootstrap);
     operations::replace(cluster, client, follower).await;
-}
-
-/// Waits until every node has applied the last entry of the leader.
-async fn settle(cluster: &Cluster, client: &Client) {
-    let leader = cluster.leader(client).await;
-    let last = cluster.until(client, leader, |_| true).await.last_log.index;
-    for node in cluster.ids() {
-        cluster.until(client, node, |report| report.applied_index >= last).await;
-    }
 }
 
 /// Counts the acknowledged writes that a node has lost, and checks that all nodes hold the same data.
@@ -157,87 +153,6 @@ fn verify(cluster: &Cluster, history: &History) -> usize {
     }
     assert!(hashes.windows(2).all(|pair| pair[0] == pair[1]), "the nodes differ: {hashes:?}");
     lost
-}
-
-/// The writers and readers.
-struct Load {
-    stop: Arc<AtomicBool>,
-    writers: Vec<JoinHandle<History>>,
-    readers: Vec<JoinHandle<usize>>,
-    /// When the newest acknowledged write was begun.
-    newest: watch::Receiver<Instant>,
-}
-
-impl Load {
-    fn start(cluster: &Cluster) -> Self {
-        let stop = Arc::new(AtomicBool::new(false));
-        let (sender, newest) = watch::channel(Instant::now());
-        let writers = (0..WRITERS)
-            .map(|name| tokio::spawn(write(name, cluster.client(), stop.clone(), sender.clone())))
-            .collect();
-        let readers = (0..READERS)
-            .map(|name| tokio::spawn(read(name, cluster.client(), stop.clone())))
-            .collect();
-        Self { stop, writers, readers, newest }
-    }
-
-    /// Waits until a write is acknowledged that was begun after this call. A response that the killed
-    /// leader had already sent does not count.
-    async fn next_acknowledgement(&self) {
-        let now = Instant::now();
-        let mut newest = self.newest.clone();
-        let acknowledged = newest.wait_for(|begun| *begun > now);
-        tokio::time::timeout(PATIENCE, acknowledged)
-            .await
-            .expect("no write is acknowledged")
-            .expect("the writers run");
-    }
-
-    async fn stop(self) -> (History, usize) {
-        self.stop.store(true, Ordering::Relaxed);
-        let mut histories = Vec::new();
-        for writer in self.writers {
-            histories.push(writer.await.unwrap());
-        }
-        let mut reads = 0;
-        for reader in self.readers {
-            reads += reader.await.unwrap();
-        }
-        (History::merge(histories), reads)
-    }
-}
-
-async fn write(
-    name: usize,
-    client: Client,
-    stop: Arc<AtomicBool>,
-    newest: watch::Sender<Instant>,
-) -> History {
-    let mut history = History::default();
-    for serial in 0_u64.. {
-        if stop.load(Ordering::Relaxed) {
-            break;
-        }
-        let key = Bytes::from(format!("writer-{name}/{}", serial % KEYS));
-        let value = Bytes::from(format!("{name}:{serial}:{}", "x".repeat(64)));
-        let begun = Instant::now();
-        let put = Put { key: key.clone(), value: value.clone(), prev_kv: false };
-        match client.put(put).await {
-            Ok(at) => {
-                history.acknowledged.push(Acknowledged { key, value, revision: at.revision });
-                newest.send_if_modified(|newest| {
-                    let newer = begun > *newest;
-                    *newest = begun.max(*newest);
-                    newer
-                });
-            }
-            Err(Error::Unknown { .. } | Error::OutputNotKept) => history.unknown += 1,
-            // The write had no effect; the client has retried it up to its deadline.
-            Err(Error::Unavailable { .. } | Error::Busy { .. }) => {}
-            Err(error) => panic!("a correct write was refused: {error}"),
-        }
-    }
-    history
 }
 
 /// Reads one key of each writer in turn. The revisions of the store and of each key never fall.

@@ -1,17 +1,14 @@
 //! The dashboard and `top`, with real nodes.
 
-use std::process::Command;
-
-use bytes::Bytes;
 use raft_core::NodeId;
-use raft_server::kv::state_machine::Put;
 use serde_json::{Value, json};
 
 use super::browser::Browser;
-use super::cluster::{BINARY, Cluster};
-use super::http::{get, get_from, send};
-use super::membership::succeed;
+use super::cluster::Cluster;
+use super::http::{get, json_from, send};
+use super::keys::put_of;
 use super::poll;
+use super::program::{finish, program};
 use crate::http_text::request_to;
 use crate::runtime::runtime;
 
@@ -21,19 +18,11 @@ pub(super) fn overview_with(
     node: u64,
     condition: impl Fn(&Value) -> bool,
 ) -> Value {
-    let page = || get_from(cluster, node, "/v1/overview");
+    let overview = || json_from(cluster, node, "/v1/overview");
     poll::until_blocking(
-        || serde_json::from_str(page().split_once("\r\n\r\n")?.1).ok().filter(&condition),
-        || format!("the overview is not as expected: {}", page()),
+        || Some(overview()).filter(|it| !it.is_null() && condition(it)),
+        || format!("the overview is not as expected: {}", overview()),
     )
-}
-
-/// The exit code and the output of `top`, which has no terminal.
-fn top(cluster: &Cluster, arguments: &[&str]) -> (Option<i32>, String) {
-    let mut command = Command::new(BINARY);
-    command.args(["top", "--interval=0.1", "--client"]).arg(cluster.path("client.toml"));
-    let output = command.args(arguments).output().unwrap();
-    (output.status.code(), String::from_utf8(output.stdout).unwrap())
 }
 
 #[test]
@@ -43,10 +32,7 @@ fn follower_shows_the_whole_cluster_with_its_election_and_a_member_that_is_down(
     let leader = runtime.block_on(cluster.leader(&client)) % 3 + 1;
     let (follower, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     runtime.block_on(client.transfer(Some(NodeId(leader)))).unwrap();
-    let secret = Bytes::from_static(b"secret");
-    runtime
-        .block_on(client.put(Put { key: secret.clone(), value: secret, prev_kv: false }))
-        .unwrap();
+    runtime.block_on(client.put(put_of("secret", "secret"))).unwrap();
 
     let member = |overview: &Value, node: u64| {
         overview["members"][usize::try_from(node - 1).unwrap()].clone()
@@ -65,8 +51,9 @@ fn follower_shows_the_whole_cluster_with_its_election_and_a_member_that_is_down(
     assert!(overview["events"].as_array().unwrap().iter().any(is_vote), "{overview}");
 
     let endpoint = format!("--endpoints={}", cluster.ports(follower).client);
-    let (code, text) = top(&cluster, &[&endpoint]);
-    assert_eq!(code, Some(0));
+    // It has no terminal, so it ends by itself.
+    let mut top = program(&["top", "--interval=0.1", &endpoint, "--client"]);
+    let text = finish(top.arg(cluster.path("client.toml"))).success();
     assert!(text.contains(&format!("\n{leader}     leader ")), "one endpoint names all: {text}");
 
     cluster.kill(other);
@@ -79,9 +66,8 @@ fn follower_shows_the_whole_cluster_with_its_election_and_a_member_that_is_down(
 /// Such a read needs no barrier.
 #[test]
 fn serializable_reads_are_counted() {
-    let cluster = Cluster::started(1);
-    runtime().block_on(cluster.leader(&cluster.client()));
-    succeed(&cluster, &["range", "--prefix", "a", "--serializable"]);
+    let cluster = Cluster::led(1);
+    cluster.succeed(&["range", "--prefix", "a", "--serializable"]);
     overview_with(&cluster, 1, |it| it["members"][0]["overview"]["reads"].as_u64() > Some(0));
 }
 
@@ -101,10 +87,7 @@ fn browsers_are_led_to_a_page_that_may_load_nothing_and_share_one_survey() {
         assert!(send(&cluster, &foreign).starts_with("HTTP/1.1 403"));
     }
     let taken = || overview_with(&cluster, 1, |_| true)["unix_microseconds"].take();
-    poll::until_blocking(
-        || (taken() == taken()).then_some(()),
-        || "each request takes a survey of its own".to_owned(),
-    );
+    poll::until_true(|| taken() == taken(), || "each request takes a survey of its own".to_owned());
 }
 
 /// Shows the last overview again, with markup in every text of a node.
@@ -118,19 +101,18 @@ const SHOW_MARKUP: &str = r#"{
   [document.querySelectorAll("img").length, document.body.innerText.split(markup).length - 1];
 }"#;
 
-/// A paused page of a single node, on a screen of 1280 by 800 pixels.
-fn paused_page(cluster: &Cluster) -> Option<Browser> {
+/// The page of a single healthy node, on a screen of so many pixels.
+fn page(cluster: &Cluster, width: u32, height: u32) -> Option<Browser> {
     let Some(mut browser) = Browser::start() else {
         tidy::skip("chromium is not installed");
         return None;
     };
     overview_with(cluster, 1, |overview| overview["verdict"]["level"] == "healthy");
-    let screen = json!({ "width": 1280, "height": 800, "deviceScaleFactor": 1, "mobile": false });
+    let screen =
+        json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
     browser.call("Emulation.setDeviceMetricsOverride", &screen);
     browser.call("Page.navigate", &json!({ "url": format!("http://{}/", cluster.ports(1).http) }));
     browser.wait_for("Healthy Node 1 leads");
-    browser.press("p");
-    browser.wait_for("Paused");
     Some(browser)
 }
 
@@ -163,7 +145,9 @@ const SHOW_HISTORY: &str = r#"{
 #[test]
 fn first_screen_has_the_history_the_newest_event_and_no_bar_of_a_member_that_is_down() {
     let cluster = Cluster::started(1);
-    let Some(mut browser) = paused_page(&cluster) else { return };
+    let Some(mut browser) = page(&cluster, 1280, 800) else { return };
+    browser.press("p");
+    browser.wait_for("Paused");
     assert_eq!(browser.evaluate(SHOW_HISTORY), "Throughput: at most 70,000 in the last 60 min");
     assert_eq!(browser.evaluate(SHOW_SILENT_MEMBER), json!(["not responding", 0]));
     assert_eq!(browser.evaluate(SHOW_MANY_EVENTS), true);
@@ -172,15 +156,8 @@ fn first_screen_has_the_history_the_newest_event_and_no_bar_of_a_member_that_is_
 #[test]
 fn page_shows_a_node_in_a_browser_until_the_node_ends() {
     let mut cluster = Cluster::started(1);
-    let Some(mut browser) = Browser::start() else {
-        tidy::skip("chromium is not installed");
-        return;
-    };
-    overview_with(&cluster, 1, |overview| overview["verdict"]["level"] == "healthy");
-    let narrow = json!({ "width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false });
-    browser.call("Emulation.setDeviceMetricsOverride", &narrow);
-    browser.call("Page.navigate", &json!({ "url": format!("http://{}/", cluster.ports(1).http) }));
-    for text in ["Healthy Node 1 leads", "Throughput", "Responding 1 of 1", "Node 1: started"] {
+    let Some(mut browser) = page(&cluster, 360, 740) else { return };
+    for text in ["Throughput", "Responding 1 of 1", "Node 1: started"] {
         browser.wait_for(text);
     }
     assert_eq!(browser.evaluate("document.documentElement.scrollWidth <= innerWidth"), true);

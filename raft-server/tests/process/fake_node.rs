@@ -1,7 +1,5 @@
 //! Commands of the program, against a fake node.
 
-use std::process::Stdio;
-
 use raft_core::LogIndex;
 use raft_server::kv::protocol::{Refusal, RequestBody, ResponseBody, SnapshotRequest};
 use raft_server_fixtures::fake_node::FakeNode;
@@ -9,18 +7,29 @@ use raft_server_fixtures::setup::{status, with_node, within};
 use raft_server_fixtures::tls::Issuer;
 use tokio::process::Command;
 
-use crate::process::cluster::BINARY;
+use super::program::program;
 
 /// What a command prints that fails at this node.
 async fn failure(issuer: &Issuer, node: &FakeNode, arguments: &[&str]) -> String {
     let directory = tempfile::tempdir().unwrap();
     let [ca, certificate, key] = issuer.client_files(directory.path());
-    let mut command = Command::new(BINARY);
-    command.args(arguments).args(["--endpoints", &node.address()]);
+    let mut command = Command::from(program(arguments));
+    command.args(["--endpoints", &node.address()]);
     command.arg("--cacert").arg(ca).arg("--cert").arg(certificate).arg("--key").arg(key);
-    let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await.unwrap();
+    let output = command.kill_on_drop(true).output().await.unwrap();
     assert!(!output.status.success(), "{output:?}");
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+/// What a command prints while a node runs without an end.
+async fn beside(command: impl Future<Output = String>, node: impl Future<Output = ()>) -> String {
+    let first = async {
+        tokio::select! {
+            printed = command => printed,
+            () = node => unreachable!("the node runs on"),
+        }
+    };
+    within(first).await
 }
 
 #[tokio::test]
@@ -57,13 +66,7 @@ async fn promotion_ends_once_no_node_can_be_reached_any_more() {
         connection.finish().await;
         node.fail_handshakes(&Issuer::new()).await;
     };
-    let printed = within(async {
-        tokio::select! {
-            printed = failure(&issuer, &node, &["members", "promote", "4"]) => printed,
-            () = lagging => unreachable!("the node runs on"),
-        }
-    });
-    let printed = printed.await;
+    let printed = beside(failure(&issuer, &node, &["members", "promote", "4"]), lagging).await;
     assert!(printed.contains("node 4 has entry 1 of 9"), "{printed}");
     assert!(printed.contains("TLS") && !printed.contains("still waiting"), "{printed}");
 }
@@ -78,12 +81,7 @@ async fn promotion_of_a_learner_with_every_entry_does_not_blame_its_lag() {
         connection.refuse_next(Refusal::Lagging { reason, match_index, last_index }).await;
         std::future::pending().await
     };
-    let printed = within(async {
-        tokio::select! {
-            printed = failure(&issuer, &node, &["members", "promote", "4", "--wait", "0"]) => printed,
-            () = lagging => unreachable!("the node runs on"),
-        }
-    });
-    let printed = printed.await;
+    let printed =
+        beside(failure(&issuer, &node, &["members", "promote", "4", "--wait", "0"]), lagging).await;
     assert!(printed.contains("node 4 has every entry: it does not respond"), "{printed}");
 }

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use bytes::Bytes;
 use raft_core::NodeId;
 use raft_server::kv::client::Client;
 use raft_server::kv::protocol::MemberChange;
-use raft_server::kv::state_machine::Put;
 use tokio::task::JoinSet;
 
 use super::cluster::Cluster;
+use super::keys::put_of;
 use super::operations;
 use super::poll::{self, PATIENCE};
 
@@ -32,9 +31,7 @@ fn cluster() -> Cluster {
         }
         std::fs::write(cluster.config(node), text).unwrap();
     }
-    for node in cluster.ids() {
-        cluster.start(node);
-    }
+    cluster.start_all();
     cluster
 }
 
@@ -56,8 +53,7 @@ async fn write(client: Client, key: String, written: Arc<AtomicU64>, stop: Arc<A
     let mut count = 0;
     while !stop.load(Ordering::Relaxed) {
         count += 1;
-        let (key, value) = (Bytes::from(key.clone()), Bytes::from(count.to_string()));
-        client.put(Put { key, value, prev_kv: false }).await.unwrap();
+        client.put(put_of(key.clone(), count.to_string())).await.unwrap();
         written.fetch_add(1, Ordering::Relaxed);
     }
     count
@@ -68,7 +64,7 @@ async fn write(client: Client, key: String, written: Arc<AtomicU64>, stop: Arc<A
 async fn writes_through_a_follower_are_applied_once_when_leaders_are_killed() {
     let mut cluster = cluster();
     let observer = cluster.client();
-    let endpoint = cluster.ports(REACHED).client.to_string();
+    let endpoint = cluster.endpoint(REACHED);
     let client = cluster.client_of(vec![endpoint], PATIENCE);
     let (written, stop) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicBool::new(false)));
     distant_leader(&cluster, &observer, &client).await;

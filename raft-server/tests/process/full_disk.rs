@@ -1,25 +1,24 @@
 //! Nodes whose disks become full: processes on small file systems.
 
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use bytes::Bytes;
 use raft_server::kv::client::{Client, Error};
 use raft_server::kv::protocol::StatusReport;
-use raft_server::kv::state_machine::{DeleteRange, KeyRange, Put};
+use raft_server::kv::state_machine::{DeleteRange, KeyRange};
 use raft_server::space::SpaceLevel;
 
-use super::cluster::{BINARY, Cluster, identity_in};
+use super::cluster::{Cluster, identity_in};
 use super::history::{Acknowledged, History};
+use super::keys::put_of;
+use super::namespace::own_namespace;
 use super::poll;
+use super::program::{finish, program};
 use crate::runtime::block_on;
 
-/// The directory with the mounts; set in the process that has a mount namespace of its own.
-const MOUNTS: &str = "RAFT_TEST_SMALL_FILE_SYSTEMS";
 /// The size of the small disks. They hold the write-ahead log that RocksDB allocates in advance, about
 /// 140 MiB: an allocation that fails takes all free space for a moment, which a node could sample.
 const DISK_BYTES: u64 = 512 << 20;
@@ -27,40 +26,13 @@ const LARGE_BYTES: usize = 512 << 10;
 /// Exit codes of `raft-server`.
 const EXIT_STORAGE: i32 = 74;
 
-/// Runs a test with two small file systems, `a` and `b`, in a directory. They need a mount namespace
-/// of their own, in which the test runs itself again. Without the permission to create one it is
-/// skipped.
+/// Runs a test with two small file systems, `a` and `b`, in a directory. They need a mount namespace.
 pub(super) fn with_small_file_systems(test_name: &str, test: impl FnOnce(&Path)) {
-    if let Some(mounts) = std::env::var_os(MOUNTS) {
-        return test(Path::new(&mounts));
+    let mount = format!("mount -t tmpfs -o size={DISK_BYTES} tmpfs");
+    let preparation = format!("mkdir -p a b && {mount} \"$PWD/a\" && {mount} \"$PWD/b\"");
+    if let Some(mounts) = own_namespace('m', &preparation, test_name) {
+        test(&mounts);
     }
-    let directory = tempfile::tempdir().unwrap();
-    let mut refused = String::new();
-    for flags in ["-m", "-rm"] {
-        let mount = format!(
-            "for name in a b; do mkdir -p \"${MOUNTS}/$name\" && \
-             mount -t tmpfs -o size={DISK_BYTES} tmpfs \"${MOUNTS}/$name\" || exit 9; done"
-        );
-        let unshare = |script: &str, arguments: &[OsString]| {
-            let mut command = Command::new("unshare");
-            command.args([flags, "sh", "-c", script]).args(arguments);
-            command.env(MOUNTS, directory.path()).stdin(Stdio::null());
-            command
-        };
-        match unshare(&mount, &[]).output() {
-            Ok(probe) if probe.status.success() => {
-                let itself = std::env::current_exe().unwrap().into_os_string();
-                let arguments = [itself, test_name.into(), "--exact".into(), "--nocapture".into()];
-                let script = format!("{mount}; exec \"$0\" \"$@\"");
-                let status = unshare(&script, &arguments).status().unwrap();
-                assert!(status.success(), "{test_name} in its own mount namespace: {status}");
-                return;
-            }
-            Ok(probe) => refused += &String::from_utf8_lossy(&probe.stderr),
-            Err(error) => refused += &error.to_string(),
-        }
-    }
-    tidy::skip(&format!("no file system can be mounted here: {refused}"));
 }
 
 /// A file that fills a file system.
@@ -121,7 +93,7 @@ async fn write(client: &Client, number: u64, bytes: usize, history: &mut History
     let mut value = vec![0; bytes];
     value[..8].copy_from_slice(&number.to_be_bytes());
     let (key, value) = (Bytes::from(format!("key {}", number % 8)), Bytes::from(value));
-    let put = Put { key: key.clone(), value: value.clone(), prev_kv: false };
+    let put = put_of(key.clone(), value.clone());
     // The large values fill the disks, and find no quorum in the end. The others must succeed on a busy machine too.
     let patience = if bytes >= LARGE_BYTES { Duration::from_secs(2) } else { poll::PATIENCE };
     match tokio::time::timeout(patience, client.put(put)).await {
@@ -176,9 +148,7 @@ async fn fill_up(mounts: &Path) {
         ballast.remove();
     }
     for data in &data[..2] {
-        let mut command = Command::new(BINARY);
-        let status = command.args(["log", "status", "--data-dir"]).arg(data).output().unwrap();
-        let status = String::from_utf8_lossy(&status.stdout).into_owned();
+        let status = finish(program(&["log", "status", "--data-dir"]).arg(data)).stdout;
         assert!(status.lines().any(|line| line == "broken       no"), "{status}");
     }
 
@@ -189,11 +159,7 @@ async fn fill_up(mounts: &Path) {
     write(&client, number, 64, &mut history).await;
     let last = history.acknowledged.last().unwrap();
     assert_eq!(last.value[..8], number.to_be_bytes(), "the cluster does not accept writes");
-    let leader = cluster.leader(&client).await;
-    let last = cluster.until(&client, leader, |_| true).await.last_log.index;
-    for node in cluster.ids() {
-        cluster.until(&client, node, |report| report.applied_index >= last).await;
-    }
+    cluster.settle(&client, cluster.ids()).await;
     cluster.stop();
     for (node, data) in (1..).zip(&data) {
         let (missing, _) = history.missing_from(data, identity_in(data));
@@ -225,19 +191,14 @@ async fn fall_below_the_reserve(mounts: &Path) {
         configure(&cluster, node, data, &keys);
     }
     // One of the two nodes with small disks is the leader: the other timeout is far longer.
-    for node in cluster.ids() {
-        cluster.start(node);
-    }
+    cluster.start_all();
     let client = cluster.client();
     let leader = cluster.leader(&client).await;
     // RocksDB allocates a write-ahead log with its first write. A node that applies the second
     // command has written the first one to both databases.
     for key in ["a", "b"] {
-        client.put(put(key, "1")).await.unwrap();
-        let last = cluster.until(&client, leader, |_| true).await.last_log.index;
-        for node in [1, 2] {
-            cluster.until(&client, node, |report| report.applied_index >= last).await;
-        }
+        client.put(put_of(key, "1")).await.unwrap();
+        cluster.settle(&client, [1, 2]).await;
     }
 
     cluster.kill(3);
@@ -250,7 +211,7 @@ async fn fall_below_the_reserve(mounts: &Path) {
     let ballast = fill();
     cluster.until(&client, leader, level(SpaceLevel::Low)).await;
     cluster.until(&client, 3 - leader, is_short).await;
-    let refused = client.put(put("a", "2")).await;
+    let refused = client.put(put_of("a", "2")).await;
     assert!(matches!(refused, Err(Error::NoSpace(_))), "{refused:?}");
     println!("{}", refused.unwrap_err());
     // The disks have filled one after the other, so the leader may have given way.
@@ -268,7 +229,7 @@ async fn fall_below_the_reserve(mounts: &Path) {
         ballast.remove();
         cluster.until(&client, node, level(SpaceLevel::Ample)).await;
     }
-    client.put(put("a", "2")).await.unwrap();
+    client.put(put_of("a", "2")).await.unwrap();
 
     // Elections work below the reserve, and a node starts below it.
     // RocksDB may use more of what is left meanwhile, and it may release a write-ahead log.
@@ -284,7 +245,7 @@ async fn fall_below_the_reserve(mounts: &Path) {
     for node in [1, 2] {
         cluster.until(&client, node, |report| report.leader.is_some_and(|l| l.get() == 3)).await;
     }
-    client.put(put("a", "2")).await.unwrap();
+    client.put(put_of("a", "2")).await.unwrap();
     cluster.kill(leader);
     cluster.kill(3);
     cluster.start(leader);
@@ -320,20 +281,19 @@ async fn install_without_space(mounts: &Path) {
     }
     let client = cluster.client();
     assert_eq!(cluster.leader(&client).await, 1);
-    client.put(put("a", "1")).await.unwrap();
-    let last = cluster.until(&client, 1, |_| true).await.last_log.index;
-    cluster.until(&client, 2, |report| report.applied_index >= last).await;
+    client.put(put_of("a", "1")).await.unwrap();
+    let last = cluster.settle(&client, [2]).await;
     cluster.kill(2);
     for value in ["2", "3", "4"] {
-        client.put(put("a", value)).await.unwrap();
+        client.put(put_of("a", value)).await.unwrap();
     }
-    let leader = cluster.ports(1).client.to_string();
+    let leader = cluster.endpoint(1);
     assert!(client.compact_log(&leader).await.unwrap() > last.next());
 
     let [of_leader, of_follower] =
         ["a", "b"].map(|name| Ballast::leaving(RESERVE_BYTES / 2, &mounts.join(name)));
     cluster.start(2);
-    until_logged(&cluster, 1, &["no snapshot taken", "free some space"]).await;
+    until_line_logged(&cluster, 1, &["no snapshot taken", "free some space"]).await;
     // RocksDB has released a write-ahead log at the start.
     let is_short = |report: &StatusReport| {
         of_follower.top_up(RESERVE_BYTES / 2);
@@ -341,27 +301,22 @@ async fn install_without_space(mounts: &Path) {
     };
     cluster.until(&client, 2, is_short).await;
     of_leader.remove();
-    until_logged(&cluster, 1, &["snapshot not delivered", "free some space"]).await;
+    until_line_logged(&cluster, 1, &["snapshot not delivered", "free some space"]).await;
     let report = cluster.until(&client, 2, |_| true).await;
     assert!(report.applied_index <= last, "{report:?}");
     of_follower.remove();
-    let last = cluster.until(&client, 1, |_| true).await.last_log.index;
-    cluster.until(&client, 2, |report| report.applied_index >= last).await;
+    cluster.settle(&client, [2]).await;
     cluster.stop();
     let hash = |data: &Path| History::default().missing_from(data, identity_in(data)).1;
     assert_eq!(hash(&data[1]), hash(&data[0]));
 }
 
 /// Waits until one line of a node's log contains all of these.
-async fn until_logged(cluster: &Cluster, node: u64, parts: &[&str]) {
+async fn until_line_logged(cluster: &Cluster, node: u64, parts: &[&str]) {
     let is_logged = async || {
         let log = cluster.log(node);
         log.lines().any(|line| parts.iter().all(|part| line.contains(part))).then_some(())
     };
     let failure = || format!("node {node} does not log {parts:?}: {}", cluster.log(node));
     poll::until(is_logged, failure).await;
-}
-
-fn put(key: &'static str, value: &'static str) -> Put {
-    Put { key: key.into(), value: value.into(), prev_kv: false }
 }

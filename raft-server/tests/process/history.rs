@@ -24,6 +24,8 @@ pub(crate) struct History {
     pub(crate) acknowledged: Vec<Acknowledged>,
     /// Writes with an unknown outcome.
     pub(crate) unknown: usize,
+    /// Writes that have failed without an effect.
+    pub(crate) refused: usize,
 }
 
 impl History {
@@ -31,6 +33,7 @@ impl History {
         histories.into_iter().fold(Self::default(), |mut all, one| {
             all.acknowledged.extend(one.acknowledged);
             all.unknown += one.unknown;
+            all.refused += one.refused;
             all
         })
     }

@@ -10,6 +10,7 @@ use raft_server_fixtures::tls::CLUSTER;
 use tokio::task::JoinSet;
 
 use super::cluster::Cluster;
+use super::keys::put_of;
 use super::poll;
 
 const MIB: u64 = 1 << 20;
@@ -20,7 +21,7 @@ const COUNTED_MAX: u64 = 64 * 5 * MIB / 2 + (CONNECTIONS - 64) * MIB / 5 + 128 *
 const MEMORY_MAX: u64 = COUNTED_MAX * 3 / 2;
 
 fn put(key: &str, value_bytes: usize) -> Put {
-    Put { key: key.to_owned().into(), value: vec![b'v'; value_bytes].into(), prev_kv: false }
+    put_of(key.to_owned(), vec![b'v'; value_bytes])
 }
 
 /// More requests than a node accepts on a connection. The first responses are larger than what QUIC buffers on

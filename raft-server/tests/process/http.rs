@@ -3,6 +3,7 @@
 use std::net::TcpStream;
 
 use raft_core::LogIndex;
+use serde_json::Value;
 
 use super::cluster::Cluster;
 use super::poll::{self, PATIENCE};
@@ -32,6 +33,19 @@ pub(crate) fn get(cluster: &Cluster, path: &str) -> String {
 /// A page of one node, with its head.
 pub(crate) fn get_from(cluster: &Cluster, node: u64, path: &str) -> String {
     send_to(cluster, node, &request_to("localhost", &format!("GET {path}"), &[], ""))
+}
+
+/// The body of a page in JSON; null while the node serves something else.
+pub(super) fn json_from(cluster: &Cluster, node: u64, path: &str) -> Value {
+    let page = get_from(cluster, node, path);
+    let body = page.split_once("\r\n\r\n").map_or("", |(_, body)| body);
+    serde_json::from_str(body).unwrap_or_default()
+}
+
+/// The value of a metric in a page. The name includes the labels.
+pub(crate) fn metric_in(page: &str, name: &str) -> u64 {
+    let value = page.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value.unwrap_or_else(|| panic!("no {name} in {page}")).parse().unwrap()
 }
 
 #[test]
@@ -65,9 +79,7 @@ fn pages_distinguish_a_ready_node_from_one_without_a_leader() {
     assert!(explained.contains("\r\n\r\nnode 1: "), "{explained}");
     let explained = get(&cluster, "/v1/explain");
     assert!(explained.contains("{\"raft\":{\"node\":1,\"role\":"), "{explained}");
-    let status = get(&cluster, "/v1/status");
-    let body = status.split("\r\n\r\n").nth(1).unwrap();
-    let body: serde_json::Value = serde_json::from_str(body).unwrap();
+    let body = json_from(&cluster, 1, "/v1/status");
     assert_eq!(body["node_id"], 1);
     assert_eq!(body["membership"]["voters"], serde_json::json!([1, 2, 3]));
     assert_eq!(body["peers"]["2"]["connected"], true);
@@ -86,18 +98,13 @@ fn pages_distinguish_a_ready_node_from_one_without_a_leader() {
     for part in
         ["2 of 3 voters are needed, contact with 1 only", "peers: no connection to node 2: "]
     {
-        poll::until_blocking(
-            || get(&cluster, "/explain").contains(part).then_some(()),
-            || format!("`{part}` is not in {}", get(&cluster, "/explain")),
-        );
+        poll::until_contains(|| get(&cluster, "/explain"), part);
     }
 }
 
 #[test]
 fn invalid_requests_are_refused() {
-    let mut cluster = Cluster::started(1);
-    let runtime = runtime();
-    runtime.block_on(cluster.leader(&cluster.client()));
+    let mut cluster = Cluster::led(1);
     let foreign = request_to("evil.example", "GET /v1/status", &[], "");
     let refusal = send(&cluster, &foreign);
     assert!(refusal.starts_with("HTTP/1.1 403") && refusal.contains("use localhost"), "{refusal}");

@@ -7,17 +7,16 @@ use bytes::Bytes;
 use raft_core::LogIndex;
 use raft_server::kv::client::Client;
 use raft_server::kv::state_machine::{
-    KeyRange, KvOptions, KvStateMachine, Put, QueryResultBody, RangeRequest, Revision, Txn, TxnOp,
+    KeyRange, KvOptions, KvStateMachine, QueryResultBody, RangeRequest, Revision, Txn, TxnOp,
 };
 use raft_server::loopback_ports::LoopbackPorts;
 use raft_server::loopback_proxy::LoopbackProxies;
 
 use super::cluster::Cluster;
-use super::membership::until_logged;
+use super::keys::put_of;
 use super::poll;
 use super::small_logs::{
-    assert_stores_are_equal, compact_past, converges, follower, metric, started_with,
-    started_with_each,
+    assert_stores_are_equal, follower, leave_behind, metric, started_with, started_with_each,
 };
 use crate::runtime::runtime;
 
@@ -56,13 +55,7 @@ fn cut_transfer_continues_at_its_offset_and_no_part_is_installed() {
         cluster.ids().map(|node| (cluster.ports(node).peer, listens(node))).collect();
     let proxies = runtime.block_on(LoopbackProxies::start(&routes)).unwrap();
     let client = cluster.client();
-    let away = runtime.block_on(follower(&cluster, &client));
-    runtime.block_on(cluster.until(&client, away, |report| report.leader.is_some()));
-    cluster.kill(away);
-    // The follower may have received entries after its last status, but none that the leader lacks.
-    let leader = runtime.block_on(cluster.leader(&client));
-    let before = runtime.block_on(cluster.until(&client, leader, |_| true));
-    runtime.block_on(compact_past(&cluster, &client, before.last_log.index));
+    let (away, last) = runtime.block_on(leave_behind(&mut cluster, &client));
     let leader = runtime.block_on(cluster.leader(&client));
 
     let started = Instant::now();
@@ -75,16 +68,16 @@ fn cut_transfer_continues_at_its_offset_and_no_part_is_installed() {
     assert!(started.elapsed() >= least, "{received} bytes took {:?}", started.elapsed());
     let place = usize::try_from(away).unwrap() - 1;
     proxies.cut(place, true);
-    until_logged(&cluster, leader, "the transfer of a snapshot has ended: broken");
+    cluster.until_logged(leader, "the transfer of a snapshot has ended: broken");
 
     cluster.kill(away);
     cluster.start(away);
     let cut = runtime.block_on(cluster.until(&client, away, |_| true));
-    assert!(cut.last_log.index <= before.last_log.index, "{cut:?}");
+    assert!(cut.last_log.index <= last, "{cut:?}");
     assert_eq!(metric(&cluster, away, "raft_snapshots_restored_total"), 0);
 
     proxies.cut(place, false);
-    runtime.block_on(converges(&cluster, &client, away));
+    runtime.block_on(cluster.settle(&client, [away]));
     assert_eq!(metric(&cluster, away, "raft_snapshots_restored_total"), 1);
     let offsets = requested_offsets(&cluster, away);
     assert_eq!(offsets.first(), Some(&0));
@@ -113,7 +106,7 @@ const LATER_MAX: Duration = Duration::from_millis(40);
 async fn set_all(client: &Client, number: usize) {
     let put = |key| {
         let value = format!("{number:0VALUE_BYTES$}");
-        TxnOp::Put(Put { key: format!("key {key:02}").into(), value: value.into(), prev_kv: false })
+        TxnOp::Put(put_of(format!("key {key:02}"), value))
     };
     let then = (0..KEYS).map(put).collect();
     client.txn(Txn { compare: Vec::new(), then, otherwise: Vec::new() }).await.unwrap();
@@ -151,7 +144,7 @@ fn kill_at_any_point_of_an_installation_leaves_no_mixture() {
     let client = cluster.client();
     runtime.block_on(set_all(&client, 0));
     let away = runtime.block_on(follower(&cluster, &client));
-    runtime.block_on(converges(&cluster, &client, away));
+    runtime.block_on(cluster.settle(&client, [away]));
     let mut last = runtime.block_on(cluster.until(&client, away, |_| true)).last_log.index;
     cluster.kill(away);
     let (mut newest, mut held) = (0, number_at(&cluster, away));
@@ -167,10 +160,7 @@ fn kill_at_any_point_of_an_installation_leaves_no_mixture() {
         cluster.start(away);
         let random = POINTS[rng.usize(..POINTS.len())];
         let point = POINTS.get(round).copied().unwrap_or(random);
-        poll::until_blocking(
-            || cluster.log(away)[logged..].contains(point).then_some(()),
-            || format!("node {away} does not log `{point}`: {}", cluster.log(away)),
-        );
+        poll::until_contains(|| cluster.log(away).split_off(logged), point);
         poll::random_moment(&mut rng, LATER_MAX);
         cluster.kill(away);
         let found = number_at(&cluster, away);
@@ -187,7 +177,7 @@ fn kill_at_any_point_of_an_installation_leaves_no_mixture() {
 async fn compact_after(cluster: &Cluster, client: &Client, index: LogIndex) -> LogIndex {
     client.transfer(None).await.unwrap();
     let leader = cluster.leader(client).await;
-    let first = client.compact_log(&cluster.ports(leader).client.to_string()).await.unwrap();
+    let first = client.compact_log(&cluster.endpoint(leader)).await.unwrap();
     assert!(first > index.next(), "the log begins at {first}");
     cluster.until(client, leader, |_| true).await.last_log.index
 }

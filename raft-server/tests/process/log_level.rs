@@ -1,22 +1,20 @@
 //! The filter of the log of a running node.
 
 use super::cluster::Cluster;
-use super::membership::{run, succeed};
 use crate::runtime::block_on;
 
 const DETAILED: &str = " DEBUG ";
 
 #[test]
 fn the_level_changes_until_it_is_reset() {
-    let mut cluster = Cluster::started(1);
-    block_on(cluster.leader(&cluster.client()));
+    let mut cluster = Cluster::led(1);
     assert!(!cluster.log(1).contains(DETAILED));
-    let changed = succeed(&cluster, &["log-level", "debug", "--for", "1h"]);
+    let changed = cluster.succeed(&["log-level", "debug", "--for", "1h"]);
     assert!(changed.contains("debug for 3") && changed.contains("then info"), "{changed}");
-    let reset = succeed(&cluster, &["log-level", "--reset"]);
+    let reset = cluster.succeed(&["log-level", "--reset"]);
     assert!(reset.ends_with("  info\n"), "{reset}");
     // A new connection has detailed lines.
-    succeed(&cluster, &["status"]);
+    cluster.succeed(&["status"]);
     cluster.stop();
     let log = cluster.log(1);
     let (before, after) = log.split_once("in force again").unwrap();
@@ -32,16 +30,15 @@ fn only_administrators_change_the_level_and_they_need_no_leader() {
         let role = format!(
             "roles = [{{ clients = [\"test\"], read = [\"\"], administer = {administers} }}]\n"
         );
-        std::fs::write(cluster.config(node), role + &cluster.config_text(node)).unwrap();
+        cluster.configure(node, &role);
     }
     for (node, expected) in [(1, "lacks the right `administer`"), (2, "debug for")] {
         cluster.start(node);
         block_on(cluster.until(&cluster.client(), node, |_| true));
-        let address = cluster.ports(node).client.to_string();
-        let output = run(&cluster, &["log-level", "debug", "--endpoints", &address]);
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert!(text.contains(expected), "{output:?}");
-        assert_eq!(output.status.success(), node == 2);
+        let address = cluster.endpoint(node);
+        let output = cluster.run(&["log-level", "debug", "--endpoints", &address]);
+        assert!(output.stdout.contains(expected), "{output:?}");
+        assert_eq!(output.code == Some(0), node == 2);
         cluster.kill(node);
     }
 }

@@ -1,32 +1,14 @@
 //! Nodes that lost their disks while `bootstrap` is still in their configurations.
 
-use bytes::Bytes;
-use raft_server::kv::client::Client;
-use raft_server::kv::state_machine::Put;
-
 use super::cluster::Cluster;
 use super::http::get_from;
-use super::membership::until_logged;
+use super::keys::{expect_written, write_keys};
 use super::operations::until_pinned;
-use super::poll::until_blocking;
-use super::recover::{expect, recover};
+use super::poll::until_contains;
 use crate::runtime::runtime;
 
 fn until_explained(cluster: &Cluster, node: u64, text: &str) {
-    until_blocking(
-        || get_from(cluster, node, "/explain").contains(text).then_some(()),
-        || {
-            format!(
-                "node {node} does not explain `{text}`: {}",
-                get_from(cluster, node, "/explain")
-            )
-        },
-    );
-}
-
-async fn write(client: &Client) {
-    let put = Put { key: "key".into(), value: "kept".into(), prev_kv: false };
-    client.put(put).await.unwrap();
+    until_contains(|| get_from(cluster, node, "/explain"), text);
 }
 
 /// Without the rule for the first election the two new nodes elect each other, and clients find an
@@ -38,17 +20,14 @@ fn two_wiped_nodes_of_three_do_not_begin_a_second_log() {
     runtime.block_on(async {
         cluster.leader(&client).await;
         until_pinned(&client).await;
-        write(&client).await;
-        let last = client.membership().await.unwrap().last_index;
-        cluster.until(&client, 3, |report| report.applied_index >= last).await;
+        write_keys(&client, [0]).await;
+        cluster.settle(&client, [3]).await;
     });
-    for node in cluster.ids() {
-        cluster.kill(node);
-    }
+    cluster.kill_all();
     for node in [1, 2] {
         std::fs::remove_dir_all(cluster.data_dir(node)).unwrap();
         cluster.start_with(node, true);
-        until_logged(&cluster, node, "the first leader needs the vote of every listed member");
+        cluster.until_logged(node, "the first leader needs the vote of every listed member");
     }
     for node in [1, 2] {
         let waits = "the first election needs every listed voter; node 3 has not responded";
@@ -56,8 +35,8 @@ fn two_wiped_nodes_of_three_do_not_begin_a_second_log() {
     }
     cluster.start(3);
     for node in [1, 2] {
-        until_logged(&cluster, node, "it neither votes nor counts");
-        until_logged(&cluster, node, "`raft-server recover`");
+        cluster.until_logged(node, "it neither votes nor counts");
+        cluster.until_logged(node, "`raft-server recover`");
     }
     until_explained(&cluster, 3, "2 of 3 voters are needed, contact with 3 only");
     for node in cluster.ids() {
@@ -69,14 +48,11 @@ fn two_wiped_nodes_of_three_do_not_begin_a_second_log() {
     }
 
     // What the log of the wiped nodes names: the node with the data continues.
-    for node in cluster.ids() {
-        cluster.kill(node);
-    }
-    expect(&recover(&cluster, 3, &["--apply"]), 0, &["applied."]);
+    cluster.kill_all();
+    cluster.recover(3, &["--apply"]).expect(0, &["applied."]);
     cluster.start(3);
     runtime.block_on(async {
         cluster.leader(&client).await;
-        let read = client.get(Bytes::from_static(b"key")).await.unwrap();
-        assert!(read.value.is_some(), "the acknowledged write is lost");
+        expect_written(&client, [0]).await;
     });
 }

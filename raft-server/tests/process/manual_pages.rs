@@ -1,22 +1,21 @@
 //! Manual pages and completions, which the program makes from its command line.
 
 use std::fs;
-use std::process::{Command, Output};
 
-use super::cluster::BINARY;
+use super::program::{BINARY, Finished, command_of, finish, program};
 
-fn run(arguments: &[&str]) -> Output {
-    Command::new(BINARY).args(arguments).env("RAFT_SERVER_TLS_KEY", "private").output().unwrap()
+fn run(arguments: &[&str]) -> Finished {
+    finish(program(arguments).env("RAFT_SERVER_TLS_KEY", "private"))
 }
 
 #[test]
 fn every_command_has_a_page_with_its_flags_and_variables() {
     let directory = tempfile::tempdir().unwrap();
     let pages = directory.path().join("man1");
-    assert!(run(&["manual-pages", pages.to_str().unwrap()]).status.success());
+    run(&["manual-pages", pages.to_str().unwrap()]).success();
     let page = |name: &str| fs::read_to_string(pages.join(format!("{name}.1"))).unwrap();
 
-    let help = String::from_utf8(run(&["--help"]).stdout).unwrap();
+    let help = run(&["--help"]).stdout;
     let listed = help.lines().skip_while(|line| *line != "Commands:").skip(1);
     let listed = listed.take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("   "));
     let commands: Vec<&str> = listed.filter_map(|line| line.split_whitespace().next()).collect();
@@ -36,9 +35,7 @@ fn every_command_has_a_page_with_its_flags_and_variables() {
 fn directory_that_cannot_be_written_is_named() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().to_str().unwrap();
-    let output = run(&["manual-pages", path]);
-    assert_eq!(output.status.code(), Some(1));
-    assert!(String::from_utf8_lossy(&output.stderr).contains(path));
+    run(&["manual-pages", path]).expect_error(1, &[path]);
 }
 
 #[test]
@@ -54,7 +51,7 @@ fn bash_completes_commands_and_flags() {
              function=$(complete -p raft-server | sed 's/.*-F \\([^ ]*\\).*/\\1/')
              $function raft-server \"${{COMP_WORDS[2]}}\" \"${{COMP_WORDS[1]}}\"; echo \"${{COMPREPLY[@]}}\""
         );
-        let output = Command::new("bash").args(["-c", &script, BINARY]).output().unwrap();
-        assert_eq!(String::from_utf8_lossy(&output.stdout), expected, "{output:?}");
+        let output = finish(&mut command_of("bash", &["-c", &script, BINARY]));
+        assert_eq!(output.stdout, expected, "{output:?}");
     }
 }

@@ -1,63 +1,21 @@
 //! The members of a cluster of processes change, as an operator changes them.
 
-use std::process::{Command, Output, Stdio};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bench_kit::Process;
-use bytes::Bytes;
 use raft_core::NodeId;
-use raft_server::kv::client::{Client, Error};
+use raft_server::kv::client::Error;
 use raft_server::kv::protocol::{MemberRole, StatusReport};
-use raft_server::kv::state_machine::Put;
-use rustix::process::Signal;
 use tokio::runtime::Runtime;
 
-use super::cluster::{BINARY, Cluster, capture};
-use super::history::{Acknowledged, History};
+use super::cluster::Cluster;
 use super::http::get_from;
-use super::operations::{until_membership, until_pinned};
-use super::poll::{ended, until_blocking};
+use super::keys::put_of;
+use super::operations::{pinned_leader, until_membership, until_pinned};
+use super::program::finish;
+use super::writers::Writers;
 use crate::runtime::{block_on, runtime};
 
 const WRITERS: usize = 4;
-
-/// Runs a command of the client and returns its output.
-pub(crate) fn run(cluster: &Cluster, arguments: &[&str]) -> Output {
-    let mut command = Command::new(BINARY);
-    command.args(arguments).env("RAFT_CLIENT", cluster.path("client.toml")).stdin(Stdio::null());
-    command.output().unwrap()
-}
-
-/// As [`run`], of a command that must succeed.
-pub(crate) fn succeed(cluster: &Cluster, arguments: &[&str]) -> String {
-    let output = run(cluster, arguments);
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    assert!(output.status.success(), "{arguments:?}: {}", text(&output.stderr));
-    text(&output.stdout)
-}
-
-/// Starts a node that must refuse to run, and returns its exit code and what it prints.
-fn refused(cluster: &Cluster, node: u64, flags: &[&str]) -> (Option<i32>, String) {
-    let path = cluster.path("refused.log");
-    let mut command = cluster.serve(node);
-    let mut process = Process::start(command.args(flags).stderr(capture(&path))).unwrap();
-    let status = ended(&mut process);
-    (status.code(), std::fs::read_to_string(path).unwrap())
-}
-
-pub(super) fn until_logged(cluster: &Cluster, node: u64, text: &str) {
-    until_blocking(
-        || cluster.log(node).contains(text).then_some(()),
-        || format!("node {node} does not log `{text}`: {}", cluster.log(node)),
-    );
-}
-
-async fn put(client: &Client, key: &str) -> Result<(), Error> {
-    let (key, value) = (Bytes::copy_from_slice(key.as_bytes()), Bytes::from_static(b"value"));
-    client.put(Put { key, value, prev_kv: false }).await.map(drop)
-}
 
 /// A node whose disk was wiped has lost its vote and the entries that it acknowledged.
 #[test]
@@ -77,11 +35,11 @@ fn replaced_node_counts_once_it_is_promoted() {
         let client = cluster.client();
         let runtime = runtime();
         let wiped = wipe_and_replace(&mut cluster, &runtime, bootstrap);
-        succeed(&cluster, &["members", "promote", &wiped.to_string(), "--wait", "20"]);
+        cluster.succeed(&["members", "promote", &wiped.to_string(), "--wait", "20"]);
         let former = runtime.block_on(cluster.leader(&client));
         let third = (1..=3).find(|node| ![former, wiped].contains(node)).unwrap();
         cluster.kill(third);
-        runtime.block_on(put(&client, "after")).expect("the replaced node counts");
+        runtime.block_on(client.put(put_of("after", "value"))).expect("the replaced node counts");
         cluster.start(third);
         runtime.block_on(cluster.until(&client, third, |report| report.leader.is_some()));
         cluster.stop();
@@ -94,19 +52,16 @@ fn wipe_and_replace(cluster: &mut Cluster, runtime: &Runtime, bootstrap: bool) -
     let leader = runtime.block_on(cluster.leader(&client));
     runtime.block_on(until_pinned(&client));
     let (wiped, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    cluster.kill(wiped);
-    std::fs::remove_dir_all(cluster.data_dir(wiped)).unwrap();
-    cluster.start_with(wiped, bootstrap);
-    until_logged(cluster, wiped, "it neither votes nor counts");
+    cluster.wipe(wiped, bootstrap);
+    cluster.until_logged(wiped, "it neither votes nor counts");
     let incarnation = cluster.identity(wiped).incarnation.to_string();
     let replace = ["members", "replace", &wiped.to_string(), "--incarnation", &incarnation];
     assert!(cluster.log(wiped).contains(&replace.join(" ")), "{}", cluster.log(wiped));
     let readiness = get_from(cluster, wiped, "/readyz");
     assert!(readiness.contains("refuses this node: "), "{readiness}");
-    let address = cluster.ports(wiped).client.to_string();
+    let address = cluster.endpoint(wiped);
     for command in ["status", "explain"] {
-        let shown = run(cluster, &[command, "--endpoints", &address]).stdout;
-        let shown = String::from_utf8_lossy(&shown);
+        let shown = cluster.run(&[command, "--endpoints", &address]).stdout;
         assert!(shown.contains(&replace.join(" ")), "{command}: {shown}");
     }
 
@@ -115,12 +70,12 @@ fn wipe_and_replace(cluster: &mut Cluster, runtime: &Runtime, bootstrap: bool) -
     runtime.block_on(async {
         cluster.until(&client, leader, |report| report.leader.is_none()).await;
         let waits = cluster.client_with_timeout(Duration::from_millis(500));
-        assert!(matches!(put(&waits, "lost").await, Err(Error::Unavailable { .. })));
+        assert!(matches!(waits.put(put_of("lost", "value")).await, Err(Error::Unavailable { .. })));
     });
     cluster.start(other);
-    runtime.block_on(put(&client, "before")).unwrap();
+    runtime.block_on(client.put(put_of("before", "value"))).unwrap();
 
-    succeed(cluster, &replace);
+    cluster.succeed(&replace);
     wiped
 }
 
@@ -128,22 +83,14 @@ fn wipe_and_replace(cluster: &mut Cluster, runtime: &Runtime, bootstrap: bool) -
 /// of one term could commit; if it were refused, the cluster would stop.
 #[test]
 fn longer_list_of_members_changes_no_membership() {
-    let mut cluster = Cluster::new(5);
+    let mut cluster = Cluster::three_started_of(5);
+    cluster.elected();
     for node in 1..=3 {
-        cluster.list_members(node, &[1, 2, 3]);
-        cluster.start(node);
-    }
-    block_on(cluster.leader(&cluster.client()));
-    for node in 1..=3 {
-        cluster.signal(node, Signal::TERM);
-        assert!(cluster.ended(node).success());
+        assert!(cluster.terminate(node).success());
         cluster.list_members(node, &[1, 2, 3, 4, 5]);
-        let mut check = Command::new(BINARY);
-        let checked =
-            check.arg("check").arg("--config").arg(cluster.config(node)).output().unwrap();
+        let checked = cluster.check(node, &[]).stderr;
         cluster.start_with(node, node == 1);
         block_on(cluster.until(&cluster.client(), node, |report| report.leader.is_some()));
-        let checked = String::from_utf8(checked.stderr).unwrap();
         for (printed, known) in [
             (checked, "at the last start it had 1, 2, 3"),
             (cluster.log(node), "members of the cluster are 1, 2, 3"),
@@ -167,9 +114,8 @@ fn node_that_was_bootstrapped_with_another_list_ends_with_a_configuration_error(
         cluster.start(node);
     }
     cluster.list_members(3, &[1, 2, 3, 4]);
-    let (code, printed) = refused(&cluster, 3, &["--bootstrap"]);
-    assert_eq!(code, Some(78), "{printed}");
-    assert!(printed.contains("bootstrapped with different lists of members"), "{printed}");
+    finish(cluster.serve(3).arg("--bootstrap"))
+        .expect_error(78, &["bootstrapped with different lists of members"]);
     std::fs::remove_dir_all(cluster.data_dir(3)).unwrap();
     cluster.list_members(3, &[1, 2, 3]);
     cluster.start(3);
@@ -180,11 +126,7 @@ fn node_that_was_bootstrapped_with_another_list_ends_with_a_configuration_error(
 #[test]
 fn refusals_of_changes_name_what_to_do() {
     let cluster = Cluster::started(1);
-    let client = cluster.client();
-    block_on(async {
-        cluster.leader(&client).await;
-        until_pinned(&client).await;
-    });
+    pinned_leader(&cluster);
     for (arguments, parts) in [
         (&["members", "promote", "1"][..], &["node 1 is not a learner"][..]),
         (&["members", "remove", "7"], &["node 7 is not a member"]),
@@ -192,86 +134,36 @@ fn refusals_of_changes_name_what_to_do() {
         (&["members", "demote", "1", "--if-version", "90"], &["at version", "not 90"]),
         (&["members", "replace", "1", "--incarnation", "1"], &["node 1", "later one"]),
     ] {
-        let output = run(&cluster, arguments);
-        let printed = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(4), "{arguments:?}: {printed}");
-        for part in parts {
-            assert!(printed.contains(part), "{arguments:?}: {printed}");
-        }
+        cluster.run(arguments).expect_error(4, parts);
     }
-    let output = run(&cluster, &["members", "add", "2=0.0.0.0:1/b:2"]);
-    assert_eq!(output.status.code(), Some(2));
-    let listed = succeed(&cluster, &["members", "list", "-o", "json"]);
+    cluster.run(&["members", "add", "2=0.0.0.0:1/b:2"]).expect(2, &[]);
+    let listed = cluster.succeed(&["members", "list", "-o", "json"]);
     assert!(listed.contains("\"role\":\"voter\"") && listed.contains("\"version\":"), "{listed}");
-}
-
-/// Writers that stop when a test ends. Every call of theirs must succeed.
-struct Writers {
-    stop: Arc<AtomicBool>,
-    tasks: Vec<tokio::task::JoinHandle<History>>,
-}
-
-impl Writers {
-    fn start(cluster: &Cluster) -> Self {
-        let stop = Arc::<AtomicBool>::default();
-        let writer = |name| tokio::spawn(write(name, cluster.client(), Arc::clone(&stop)));
-        let tasks = (0..WRITERS).map(writer).collect();
-        Self { stop, tasks }
-    }
-
-    async fn stop(self) -> History {
-        self.stop.store(true, Ordering::Relaxed);
-        let mut histories = Vec::new();
-        for task in self.tasks {
-            histories.push(task.await.unwrap());
-        }
-        History::merge(histories)
-    }
-}
-
-async fn write(name: usize, client: Client, stop: Arc<AtomicBool>) -> History {
-    let mut history = History::default();
-    for serial in 0_u64.. {
-        if stop.load(Ordering::Relaxed) {
-            break;
-        }
-        let key = Bytes::from(format!("writer-{name}/{}", serial % 16));
-        let value = Bytes::from(format!("{name}:{serial}"));
-        let put = Put { key: key.clone(), value: value.clone(), prev_kv: false };
-        let at = client.put(put).await.expect("no call fails");
-        history.acknowledged.push(Acknowledged { key, value, revision: at.revision });
-    }
-    history
 }
 
 /// All three members are replaced one after the other, while clients write.
 #[test]
 fn rolling_replacement_of_all_nodes_under_load_loses_no_write() {
-    let mut cluster = Cluster::new(6);
-    for node in 1..=3 {
-        cluster.list_members(node, &[1, 2, 3]);
-        cluster.start(node);
-    }
+    let mut cluster = Cluster::three_started_of(6);
     let runtime = runtime();
     let client = cluster.client();
     let writers = runtime.block_on(async {
         cluster.leader(&client).await;
-        Writers::start(&cluster)
+        Writers::start(&cluster, WRITERS)
     });
     for (old, new) in [(1, 4), (2, 5), (3, 6)] {
         // The new node lists one member only, which need not be the leader.
         cluster.list_members(new, &[old, new]);
         cluster.start_with(new, false);
-        until_logged(&cluster, new, "waits for a leader that admits it");
-        let ports = cluster.ports(new);
-        let member = format!("{new}={}/{}", ports.peer, ports.client);
-        succeed(&cluster, &["members", "add", &member, "--promote", "--wait", "20"]);
-        succeed(&cluster, &["members", "remove", &old.to_string()]);
-        until_logged(&cluster, old, "this node is not a member of the cluster");
-        cluster.signal(old, Signal::TERM);
-        assert!(cluster.ended(old).success(), "{}", cluster.log(old));
+        cluster.until_logged(new, "waits for a leader that admits it");
+        let member = cluster.member(new);
+        cluster.succeed(&["members", "add", &member, "--promote", "--wait", "20"]);
+        cluster.succeed(&["members", "remove", &old.to_string()]);
+        cluster.until_logged(old, "this node is not a member of the cluster");
+        assert!(cluster.terminate(old).success(), "{}", cluster.log(old));
     }
     let history = runtime.block_on(writers.stop());
+    assert_eq!((history.unknown, history.refused), (0, 0), "no call fails");
     assert!(history.acknowledged.len() > 100, "{} writes", history.acknowledged.len());
     let report = runtime.block_on(until_membership(&client, |report| report.is_final));
     let voters = report.members.iter().filter(|member| member.role == MemberRole::Voter);

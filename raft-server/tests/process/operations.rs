@@ -1,16 +1,12 @@
 //! Changes of the membership of a cluster of processes.
 
-use std::time::Duration;
-
 use raft_core::{LogIndex, NodeId};
 use raft_server::kv::client::{Client, Error};
 use raft_server::kv::protocol::{MemberChange, MemberRole, MembershipReport};
 
 use super::cluster::Cluster;
-use super::poll::{until, until_within};
-
-/// The deadline of a change. A learner that receives the whole log under load catches up slowly.
-const CHANGE_TIME_MAX: Duration = Duration::from_secs(120);
+use super::poll::{TIME_MAX, until, until_within};
+use crate::runtime::block_on;
 
 /// Waits until the membership, as a node reports it, fulfils a condition.
 pub(super) async fn until_membership(
@@ -27,6 +23,12 @@ pub(crate) async fn until_pinned(client: &Client) {
         report.is_final && report.members.iter().all(|member| member.incarnation.is_some())
     };
     until_membership(client, is_pinned).await;
+}
+
+/// As [`until_pinned`], for a thread without a runtime. Returns the leader.
+pub(super) fn pinned_leader(cluster: &Cluster) -> u64 {
+    block_on(until_pinned(&cluster.client()));
+    cluster.elected()
 }
 
 /// Replaces the data directory of a member by a new one, of a node that runs on it.
@@ -65,5 +67,6 @@ pub(super) async fn change(client: &Client, change: MemberChange) {
             Err(error) => panic!("{change:?}: {error}"),
         }
     };
-    until_within(CHANGE_TIME_MAX, attempt, || format!("{change:?} is not made")).await;
+    // A learner that receives the whole log under load catches up slowly.
+    until_within(TIME_MAX, attempt, || format!("{change:?} is not made")).await;
 }

@@ -4,13 +4,12 @@ use raft_transport_quic::tls::issuer::{Issued, Template};
 
 use super::cluster::Cluster;
 use super::dashboard::overview_with;
-use super::poll;
+use super::tls_files::write_certificate;
 
 /// Writes a certificate without a URI in place of that of a node.
 fn certify(cluster: &Cluster, ca: &Issued, node: u64, host: &str) {
     let certificate = Template::new("peer").names(&[host]).signed_by(ca).unwrap();
-    std::fs::write(cluster.path(&format!("node-{node}.pem")), certificate.pem()).unwrap();
-    std::fs::write(cluster.path(&format!("node-{node}.key")), certificate.key_pem()).unwrap();
+    write_certificate(&cluster.path(&format!("node-{node}")), &certificate);
 }
 
 #[test]
@@ -20,9 +19,7 @@ fn both_nodes_log_a_wrong_host_and_the_cluster_forms_once_that_certificate_is_re
     std::fs::write(cluster.path("ca.pem"), ca.pem()).unwrap();
     for (node, host) in [(1, "127.0.0.1"), (2, "127.0.0.2")] {
         certify(&cluster, &ca, node, host);
-        let settings = "peer_identity = 'address'\npeer_allowed_cn = ['peer']\n";
-        std::fs::write(cluster.config(node), settings.to_owned() + &cluster.config_text(node))
-            .unwrap();
+        cluster.configure(node, "peer_identity = 'address'\npeer_allowed_cn = ['peer']\n");
         cluster.start(node);
     }
     let lines = [
@@ -40,8 +37,7 @@ fn both_nodes_log_a_wrong_host_and_the_cluster_forms_once_that_certificate_is_re
         (2, "dials from 127.0.0.1 is not valid for that address: it names 127.0.0.2"),
     ];
     for (node, line) in lines {
-        let missing = || format!("node {node} does not log `{line}`: {}", cluster.log(node));
-        poll::until_blocking(|| cluster.log(node).contains(line).then_some(()), missing);
+        cluster.until_logged(node, line);
     }
 
     certify(&cluster, &ca, 2, "127.0.0.1");

@@ -5,12 +5,15 @@
 //! never beyond a deadline, and before a fault at a random point. Everything else waits for an event: a response, the end of a
 //! process, a line of output.
 
+use std::fmt::Debug;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 pub(crate) use bench_kit::PATIENCE;
 use bench_kit::Process;
 
+/// The deadline of what takes long on a busy machine: a whole command, or a load.
+pub(crate) const TIME_MAX: Duration = Duration::from_secs(120);
 /// The pause between two requests.
 const INTERVAL: Duration = Duration::from_millis(10);
 
@@ -51,6 +54,24 @@ pub(crate) fn until_blocking<T>(
         assert!(Instant::now() < deadline, "{}", failure());
         std::thread::sleep(INTERVAL);
     }
+}
+
+/// Waits until a condition holds.
+pub(crate) fn until_true(mut holds: impl FnMut() -> bool, failure: impl FnOnce() -> String) {
+    until_blocking(|| holds().then_some(()), failure);
+}
+
+/// Reads a text until it contains a part, and returns that text.
+pub(crate) fn until_contains(read: impl Fn() -> String, part: &str) -> String {
+    until_blocking(
+        || Some(read()).filter(|text| text.contains(part)),
+        || format!("`{part}` is not in {}", read()),
+    )
+}
+
+/// Reads a value until it is the expected one.
+pub(crate) fn until_equal<T: PartialEq + Debug>(read: impl Fn() -> T, expected: &T) {
+    until_true(|| read() == *expected, || format!("{:?} does not become {expected:?}", read()));
 }
 
 /// Lets a random time pass: what follows happens at a random point of what another process does.

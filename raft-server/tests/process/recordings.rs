@@ -5,7 +5,6 @@ use std::fs;
 use raft_testkit::replay::Replay;
 
 use super::cluster::Cluster;
-use super::membership::{run, succeed};
 use crate::runtime::block_on;
 
 const KEY: &str = "confidential-key";
@@ -14,9 +13,9 @@ const VALUE: &str = "private-value-of-a-customer";
 #[test]
 fn recordings_explain_a_killed_leader_and_have_no_keys_and_values() {
     let mut cluster = Cluster::started(3);
-    succeed(&cluster, &["put", KEY, VALUE]);
-    succeed(&cluster, &["get", KEY]);
-    let killed = block_on(cluster.leader(&cluster.client()));
+    cluster.succeed(&["put", KEY, VALUE]);
+    cluster.succeed(&["get", KEY]);
+    let killed = cluster.elected();
     let survivor = cluster.ids().find(|&node| node != killed).unwrap();
     let before =
         block_on(cluster.until(&cluster.client(), survivor, |it| it.leader.is_some())).term;
@@ -24,11 +23,11 @@ fn recordings_explain_a_killed_leader_and_have_no_keys_and_values() {
     let elected =
         |it: &raft_server::kv::protocol::StatusReport| it.term > before && it.leader.is_some();
     let term = block_on(cluster.until(&cluster.client(), survivor, elected)).term.to_string();
-    succeed(&cluster, &["put", KEY, VALUE]);
+    cluster.succeed(&["put", KEY, VALUE]);
 
     let file = cluster.path("incident.recording");
     let arguments = ["record", "save", file.to_str().unwrap(), "--term", &term];
-    let text = succeed(&cluster, &arguments);
+    let text = cluster.succeed(&arguments);
     assert!(
         text.matches("missing: ").count() == 1 && text.ends_with(&format!("--term {term}\n")),
         "{text}"
@@ -40,18 +39,14 @@ fn recordings_explain_a_killed_leader_and_have_no_keys_and_values() {
             && answer.contains(&format!("nothing arrived from node {killed}")),
         "{answer}"
     );
-    assert!(
-        String::from_utf8_lossy(&run(&cluster, &arguments).stderr).contains("it exists already")
-    );
+    assert!(cluster.run(&arguments).stderr.contains("it exists already"));
 
     for (flag, value) in [("--term", "99"), ("--at", "2020-01-01T00:00:00Z")] {
         let other = cluster.path(&format!("{value}.recording"));
-        let at = cluster.ports(survivor).client.to_string();
-        let output = run(
-            &cluster,
-            &["record", "save", other.to_str().unwrap(), flag, value, "--endpoints", &at],
-        );
-        assert!(output.status.code() == Some(1) && other.exists(), "{output:?}");
+        let at = cluster.endpoint(survivor);
+        let path = other.to_str().unwrap();
+        let output = cluster.run(&["record", "save", path, flag, value, "--endpoints", &at]);
+        assert!(output.code == Some(1) && other.exists(), "{output:?}");
     }
 
     cluster.stop();
@@ -78,19 +73,14 @@ fn only_administrators_get_a_recording_and_they_need_no_leader() {
         let role = format!(
             "roles = [{{ clients = [\"test\"], read = [\"\"], administer = {administers} }}]"
         );
-        fs::write(
-            cluster.config(node),
-            format!("{role}\n{setting}\n{}", cluster.config_text(node)),
-        )
-        .unwrap();
+        cluster.configure(node, &format!("{role}\n{setting}\n"));
         cluster.start(node);
         block_on(cluster.until(&cluster.client(), node, |_| true));
-        let (address, file) =
-            (cluster.ports(node).client.to_string(), cluster.path(&format!("{node}.recording")));
+        let (address, file) = (cluster.endpoint(node), cluster.path(&format!("{node}.recording")));
         let output =
-            run(&cluster, &["record", "save", file.to_str().unwrap(), "--endpoints", &address]);
-        assert!(String::from_utf8_lossy(&output.stdout).contains(expected), "{output:?}");
-        assert_eq!((output.status.success(), file.exists()), (node == 2, node == 2));
+            cluster.run(&["record", "save", file.to_str().unwrap(), "--endpoints", &address]);
+        assert!(output.stdout.contains(expected), "{output:?}");
+        assert_eq!((output.code == Some(0), file.exists()), (node == 2, node == 2));
         cluster.kill(node);
     }
 }

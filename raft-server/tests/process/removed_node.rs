@@ -5,12 +5,11 @@ use std::sync::{Arc, Mutex};
 
 use raft_core::ports::{Inbox, PeerAddress, PeerRefusal, Transport};
 use raft_core::{Incarnation, LogIndex, Message, NodeId};
-use raft_transport_quic::tls::{TlsFiles, TlsIdentity};
+use raft_transport_quic::tls::TlsIdentity;
 use raft_transport_quic::{QuicConfig, QuicTransport};
 
 use super::cluster::Cluster;
-use super::membership::succeed;
-use super::poll::{until, until_blocking};
+use super::poll::until;
 use crate::runtime::runtime;
 
 /// Records the refusals by the members.
@@ -37,15 +36,10 @@ async fn key_of_a_removed_node_opens_no_connection_to_the_members() {
     cluster.leader(&client).await;
     let incarnation = cluster.identity(REMOVED).incarnation;
     tokio::task::block_in_place(|| {
-        succeed(&cluster, &["members", "remove", &REMOVED.to_string()]);
+        cluster.succeed(&["members", "remove", &REMOVED.to_string()]);
         cluster.kill(REMOVED);
     });
-    let tls = TlsIdentity::load(&TlsFiles {
-        ca: cluster.path("ca.pem"),
-        certificate: cluster.path("node-3.pem"),
-        key: cluster.path("node-3.key"),
-    })
-    .unwrap();
+    let tls = TlsIdentity::load(&cluster.tls_files("node-3")).unwrap();
     let refusals = Arc::<Refusals>::default();
     let listen = (Ipv4Addr::LOCALHOST, 0).into();
     let mut config = QuicConfig::new(cluster.id(), NodeId(REMOVED), listen, tls);
@@ -72,11 +66,7 @@ async fn key_of_a_removed_node_opens_no_connection_to_the_members() {
 /// A member that was down while all others were replaced knows none of them, the leader included.
 #[test]
 fn member_that_knows_no_other_member_any_more_is_repaired() {
-    let mut cluster = Cluster::new(5);
-    for node in 1..=3 {
-        cluster.list_members(node, &[1, 2, 3]);
-        cluster.start(node);
-    }
+    let mut cluster = Cluster::three_started_of(5);
     let client = cluster.client();
     let runtime = runtime();
     runtime.block_on(cluster.leader(&client));
@@ -84,20 +74,14 @@ fn member_that_knows_no_other_member_any_more_is_repaired() {
     for (old, new) in [(1, 4), (2, 5)] {
         cluster.list_members(new, &[old, new]);
         cluster.start_with(new, false);
-        let ports = cluster.ports(new);
-        let member = format!("{new}={}/{}", ports.peer, ports.client);
-        succeed(&cluster, &["members", "add", &member, "--promote", "--wait", "20"]);
-        succeed(&cluster, &["members", "remove", &old.to_string()]);
+        let member = cluster.member(new);
+        cluster.succeed(&["members", "add", &member, "--promote", "--wait", "20"]);
+        cluster.succeed(&["members", "remove", &old.to_string()]);
         cluster.kill(old);
     }
-    let put = succeed(&cluster, &["put", "key", "value"]);
+    cluster.succeed(&["put", "key", "value"]);
     cluster.start(3);
-    until_blocking(
-        || {
-            let status = runtime.block_on(client.status_of(&cluster.ports(3).client.to_string()));
-            status.ok().filter(|status| matches!(status.leader, Some(NodeId(4 | 5)))).map(drop)
-        },
-        || format!("node 3 follows no leader after {put}: {}", cluster.log(3)),
-    );
+    runtime
+        .block_on(cluster.until(&client, 3, |status| matches!(status.leader, Some(NodeId(4 | 5)))));
     cluster.stop();
 }

@@ -1,16 +1,13 @@
 //! A recovery that a crash interrupts, or that is repeated, has the same result as one in a single run.
 
 use std::fs;
-use std::path::Path;
-use std::process::Command;
 
-use bytes::Bytes;
 use raft_core::LogIndex;
-use raft_server::kv::state_machine::Put;
 use tokio::runtime::Runtime;
 
 use super::cluster::Cluster;
-use super::recover::{expect, recover};
+use super::keys::{expect_written, write_keys};
+use super::program::{Finished, copy_directory};
 use crate::runtime::runtime;
 
 /// The survivors of four nodes.
@@ -28,11 +25,6 @@ enum Attempt {
     Complete,
 }
 
-fn copy(from: &Path, to: &Path) {
-    let _ = fs::remove_dir_all(to);
-    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
-}
-
 /// Four nodes with some writes, of which two are lost.
 struct Survivors {
     cluster: Cluster,
@@ -45,25 +37,18 @@ impl Survivors {
         let client = cluster.client();
         runtime.block_on(async {
             cluster.leader(&client).await;
-            for number in 0..WRITES {
-                client.put(put(number)).await.unwrap();
-            }
+            write_keys(&client, 0..WRITES).await;
             for node in SURVIVORS {
                 cluster
                     .until(&client, node, |report| report.applied_index > LogIndex(WRITES))
                     .await;
             }
         });
-        for node in cluster.ids() {
-            cluster.kill(node);
-        }
-        let member = |node| {
-            let ports = cluster.ports(node);
-            format!("{node}={}/{}", ports.peer, ports.client)
-        };
+        cluster.kill_all();
+        let member = |node| cluster.member(node);
         let members = format!("--members={}", SURVIVORS.map(member).join(","));
         for node in SURVIVORS {
-            copy(&cluster.data_dir(node), &cluster.path(&format!("kept-{node}")));
+            copy_directory(&cluster.data_dir(node), &cluster.path(&format!("kept-{node}")));
         }
         let survivors = Self { cluster, members };
         SURVIVORS.iter().for_each(|node| survivors.report(*node));
@@ -72,24 +57,24 @@ impl Survivors {
 
     /// Writes the report of a node.
     fn report(&self, node: u64) {
-        let (_, printed) = recover(&self.cluster, node, &["--output=json"]);
+        let printed = self.cluster.recover(node, &["--output=json"]).printed();
         fs::write(self.cluster.path(&format!("report-{node}.json")), printed).unwrap();
     }
 
     fn apply(&self, node: u64) {
-        expect(&self.try_apply(node), 0, &["plan: epoch 1, voters 3, 4", "applied."]);
+        self.try_apply(node).expect(0, &["plan: epoch 1, voters 3, 4", "applied."]);
     }
 
-    fn try_apply(&self, node: u64) -> (Option<i32>, String) {
+    fn try_apply(&self, node: u64) -> Finished {
         let other = SURVIVORS.into_iter().find(|other| *other != node).unwrap();
         let report = self.cluster.path(&format!("report-{other}.json"));
         let report = format!("--report={}", report.display());
-        recover(&self.cluster, node, &["--apply", &self.members, &report])
+        self.cluster.recover(node, &["--apply", &self.members, &report])
     }
 
     /// Brings a data directory into the state that an interrupted attempt leaves.
     fn attempt(&self, node: u64, attempt: Attempt) {
-        copy(&self.cluster.path(&format!("kept-{node}")), &self.cluster.data_dir(node));
+        copy_directory(&self.cluster.path(&format!("kept-{node}")), &self.cluster.data_dir(node));
         self.attempt_again(node, attempt);
     }
 
@@ -101,9 +86,9 @@ impl Survivors {
             Attempt::Draft => fs::write(data.join("IDENTITY.new"), "raft-server 1\nclu").unwrap(),
             Attempt::Identity => {
                 let (log, before) = (data.join("log"), self.cluster.path("log-before"));
-                copy(&log, &before);
+                copy_directory(&log, &before);
                 self.apply(node);
-                copy(&before, &log);
+                copy_directory(&before, &log);
             }
             Attempt::Complete => self.apply(node),
         }
@@ -125,25 +110,17 @@ impl Survivors {
         });
         assert_eq!(one, other);
         SURVIVORS.iter().for_each(|node| cluster.start(*node));
-        let endpoints = SURVIVORS.map(|node| cluster.ports(node).client.to_string());
+        let endpoints = SURVIVORS.map(|node| cluster.endpoint(node));
         let client = cluster.client_of(endpoints.into(), super::poll::PATIENCE);
         runtime.block_on(async {
-            for number in 0..WRITES {
-                let read = client.get(put(number).key).await.unwrap();
-                assert!(read.value.is_some(), "write {number} is lost");
-            }
-            client.put(put(WRITES)).await.unwrap();
+            expect_written(&client, 0..WRITES).await;
+            write_keys(&client, [WRITES]).await;
         });
         for node in SURVIVORS {
             assert!(cluster.is_running(node), "{}", cluster.log(node));
             cluster.kill(node);
         }
     }
-}
-
-fn put(number: u64) -> Put {
-    let key = Bytes::from(format!("key {number}"));
-    Put { key, value: Bytes::from_static(b"value"), prev_kv: false }
 }
 
 /// Survivors of different epochs refuse each other, and their data are the last copies.
@@ -162,10 +139,7 @@ fn survivors_form_one_cluster_after_a_crash_at_each_write_of_a_recovery() {
             SURVIVORS.iter().for_each(|node| survivors.report(*node));
         }
         for node in SURVIVORS {
-            copy(
-                &survivors.cluster.path(&format!("kept-{node}")),
-                &survivors.cluster.data_dir(node),
-            );
+            survivors.attempt(node, Attempt::None);
             survivors.report(node);
         }
     }
@@ -178,8 +152,8 @@ fn survivors_form_one_cluster_after_a_crash_at_each_write_of_a_recovery() {
     // The recovered cluster was in operation: it has a majority, which continues without a recovery.
     let report = format!("--report={}", survivors.cluster.path("report-4.json").display());
     survivors.report(4);
-    let refused = recover(&survivors.cluster, 3, &["--apply", &survivors.members, &report]);
-    expect(&refused, 78, &["2 of 2 voters have their data"]);
+    let refused = survivors.cluster.recover(3, &["--apply", &survivors.members, &report]);
+    refused.expect(78, &["2 of 2 voters have their data"]);
 }
 
 /// In an incident operators repeat commands, write reports at any time and start nodes too early.
@@ -210,9 +184,9 @@ fn survivors_form_one_cluster_after_random_attempts() {
             // Both run, and are killed before one of them has stored an entry.
             let data = survivors.cluster.data_dir(rng.choice(SURVIVORS).unwrap());
             let before = survivors.cluster.path("data-before");
-            copy(&data, &before);
+            copy_directory(&data, &before);
             survivors.run_as_one_cluster(&runtime);
-            copy(&before, &data);
+            copy_directory(&before, &data);
             SURVIVORS.iter().for_each(|node| survivors.report(*node));
             SURVIVORS.iter().for_each(|node| println!("{:?}", survivors.try_apply(*node)));
         }

@@ -1,10 +1,9 @@
 //! The shutdown of a node, and its next start.
 
 use bytes::Bytes;
-use raft_server::kv::state_machine::Put;
-use rustix::process::Signal;
 
 use super::cluster::Cluster;
+use super::keys::put_of;
 use crate::runtime::block_on;
 
 /// A restart by an operator: exit code 0, all data kept, the other nodes continue.
@@ -13,17 +12,11 @@ fn sigterm_shuts_a_leader_down_in_order_and_the_others_continue() {
     block_on(async {
         let mut cluster = Cluster::started(3);
         let client = cluster.client();
-        let put = |value: &'static str| Put {
-            key: Bytes::from_static(b"key"),
-            value: Bytes::from_static(value.as_bytes()),
-            prev_kv: false,
-        };
-        client.put(put("before")).await.unwrap();
+        client.put(put_of("key", "before")).await.unwrap();
         let leader = cluster.leader(&client).await;
-        cluster.signal(leader, Signal::TERM);
-        assert_eq!(cluster.ended(leader).code(), Some(0), "{}", cluster.log(leader));
+        assert_eq!(cluster.terminate(leader).code(), Some(0), "{}", cluster.log(leader));
         assert!(cluster.log(leader).contains("leadership transferred"), "{}", cluster.log(leader));
-        client.put(put("after")).await.unwrap();
+        client.put(put_of("key", "after")).await.unwrap();
         cluster.start(leader);
         let report = cluster.until(&client, leader, |report| report.leader.is_some()).await;
         assert_eq!(report.node.get(), leader);
@@ -36,7 +29,6 @@ fn sigterm_shuts_a_leader_down_in_order_and_the_others_continue() {
 /// The steps of a shutdown wait for at most a part of `shutdown_grace`. Here that is longer than the test waits.
 #[test]
 fn nodes_that_are_stopped_together_do_not_wait_for_each_other() {
-    let mut cluster = Cluster::started_with(3, "shutdown_grace = \"1h\"\n");
-    block_on(async { cluster.leader(&cluster.client()).await });
+    let mut cluster = Cluster::led_with(3, "shutdown_grace = \"1h\"\n");
     cluster.stop();
 }

@@ -1,15 +1,14 @@
 //! Clusters whose logs keep little, so that a node that was away needs a snapshot.
 
-use bytes::Bytes;
 use raft_core::LogIndex;
 use raft_server::kv::client::Client;
-use raft_server::kv::state_machine::Put;
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
 use super::cluster::{Cluster, SMALL_LOG};
 use super::history::History;
-use super::http::get_from;
+use super::http::{get_from, metric_in};
+use super::keys::put_of;
 
 const WRITERS: usize = 32;
 const VALUE_BYTES: usize = 4 << 10;
@@ -23,12 +22,9 @@ pub(super) fn started_with(settings: &str) -> Cluster {
 pub(super) fn started_with_each(settings: impl Fn(u64) -> String) -> Cluster {
     let mut cluster = Cluster::new(3);
     for node in cluster.ids() {
-        let text = format!("{SMALL_LOG}{}{}", settings(node), cluster.config_text(node));
-        std::fs::write(cluster.config(node), text).unwrap();
+        cluster.configure(node, &format!("{SMALL_LOG}{}", settings(node)));
     }
-    for node in cluster.ids() {
-        cluster.start(node);
-    }
+    cluster.start_all();
     cluster
 }
 
@@ -39,9 +35,8 @@ pub(super) async fn write(client: &Client, name: &str, count: usize) {
         let (client, name) = (client.clone(), name.to_owned());
         writers.spawn(async move {
             for serial in (writer..count).step_by(WRITERS) {
-                let key = Bytes::from(format!("{name}/{serial}"));
-                let value = Bytes::from(vec![b'v'; VALUE_BYTES]);
-                client.put(Put { key, value, prev_kv: false }).await.unwrap();
+                let key = format!("{name}/{serial}");
+                client.put(put_of(key, vec![b'v'; VALUE_BYTES])).await.unwrap();
             }
         });
     }
@@ -54,8 +49,20 @@ pub(crate) async fn follower(cluster: &Cluster, client: &Client) -> u64 {
     cluster.ids().find(|node| *node != leader).unwrap()
 }
 
+/// Kills a follower, and compacts the log past its entries. Returns that node, and an index that its log does not exceed.
+pub(crate) async fn leave_behind(cluster: &mut Cluster, client: &Client) -> (u64, LogIndex) {
+    let away = follower(cluster, client).await;
+    cluster.until(client, away, |report| report.leader.is_some()).await;
+    cluster.kill(away);
+    // The follower may have received entries after its last status, but none that the leader lacks.
+    let leader = cluster.leader(client).await;
+    let last = cluster.until(client, leader, |_| true).await.last_log.index;
+    compact_past(cluster, client, last).await;
+    (away, last)
+}
+
 /// Writes until the leader has compacted entries that a stopped node lacks.
-pub(crate) async fn compact_past(cluster: &Cluster, client: &Client, away_at: LogIndex) {
+async fn compact_past(cluster: &Cluster, client: &Client, away_at: LogIndex) {
     for round in 0..20 {
         write(client, &format!("round-{round}"), 500).await;
         let leader = cluster.leader(client).await;
@@ -67,18 +74,9 @@ pub(crate) async fn compact_past(cluster: &Cluster, client: &Client, away_at: Lo
     panic!("the log is not compacted");
 }
 
-/// Waits until a node has applied everything that the leader has committed.
-pub(crate) async fn converges(cluster: &Cluster, client: &Client, node: u64) {
-    let leader = cluster.leader(client).await;
-    let commit = cluster.until(client, leader, |_| true).await.commit_index;
-    cluster.until(client, node, |report| report.applied_index >= commit).await;
-}
-
 /// Waits until every node has applied everything, stops the cluster, and compares the stores.
 pub(super) fn assert_stores_are_equal(runtime: &Runtime, client: &Client, cluster: &mut Cluster) {
-    for node in cluster.ids() {
-        runtime.block_on(converges(cluster, client, node));
-    }
+    runtime.block_on(cluster.settle(client, cluster.ids()));
     cluster.stop();
     let hashes: Vec<_> = cluster
         .ids()
@@ -92,8 +90,5 @@ pub(super) fn assert_stores_are_equal(runtime: &Runtime, client: &Client, cluste
 
 /// The value of a metric without labels.
 pub(crate) fn metric(cluster: &Cluster, node: u64, name: &str) -> u64 {
-    let page = get_from(cluster, node, "/metrics");
-    let prefix = format!("{name} ");
-    let value = page.lines().find_map(|line| line.strip_prefix(&prefix));
-    value.unwrap_or_else(|| panic!("no {name} in {page}")).parse().unwrap()
+    metric_in(&get_from(cluster, node, "/metrics"), name)
 }

@@ -1,19 +1,14 @@
 //! Compaction and snapshots between processes.
 
-use std::process::{Command, Stdio};
-
 use bytes::Bytes;
 use raft_core::{LogIndex, Term};
 
-use super::cluster::{BINARY, Cluster};
+use super::cluster::Cluster;
 use super::full_disk::with_small_file_systems;
 use super::installs::received_bytes;
 use super::operations::until_pinned;
 use super::poll;
-use super::recover::{expect, recover};
-use super::small_logs::{
-    assert_stores_are_equal, compact_past, converges, follower, metric, started_with, write,
-};
+use super::small_logs::{assert_stores_are_equal, leave_behind, metric, started_with, write};
 use crate::runtime::runtime;
 
 #[test]
@@ -21,15 +16,12 @@ fn node_that_was_away_gets_a_snapshot_and_every_log_stays_small() {
     let runtime = runtime();
     let mut cluster = started_with("");
     let client = cluster.client();
-    let away = runtime.block_on(follower(&cluster, &client));
-    let at = runtime.block_on(cluster.until(&client, away, |report| report.leader.is_some()));
-    cluster.kill(away);
-    runtime.block_on(compact_past(&cluster, &client, at.last_log.index));
+    let (away, _) = runtime.block_on(leave_behind(&mut cluster, &client));
     cluster.start(away);
-    runtime.block_on(converges(&cluster, &client, away));
+    runtime.block_on(cluster.settle(&client, [away]));
     assert_eq!(metric(&cluster, away, "raft_snapshots_restored_total"), 1);
     runtime.block_on(write(&client, "after", 1_000));
-    runtime.block_on(converges(&cluster, &client, away));
+    runtime.block_on(cluster.settle(&client, [away]));
     for node in cluster.ids() {
         let bytes = metric(&cluster, node, "raft_log_bytes");
         assert!(bytes < 4 << 20, "the log of node {node} has {bytes} bytes");
@@ -37,7 +29,7 @@ fn node_that_was_away_gets_a_snapshot_and_every_log_stays_small() {
     // A restart continues with the compacted log.
     cluster.kill(away);
     cluster.start(away);
-    runtime.block_on(converges(&cluster, &client, away));
+    runtime.block_on(cluster.settle(&client, [away]));
     assert_eq!(metric(&cluster, away, "raft_snapshots_restored_total"), 0);
     assert_stores_are_equal(&runtime, &client, &mut cluster);
 }
@@ -50,10 +42,7 @@ fn kill_during_an_install_leaves_the_old_or_the_new_state() {
     // A transfer takes about two seconds.
     let mut cluster = started_with("snapshot_bytes_per_second = \"1MiB\"\n");
     let client = cluster.client();
-    let away = runtime.block_on(follower(&cluster, &client));
-    let at = runtime.block_on(cluster.until(&client, away, |report| report.leader.is_some()));
-    cluster.kill(away);
-    runtime.block_on(compact_past(&cluster, &client, at.last_log.index));
+    let (away, _) = runtime.block_on(leave_behind(&mut cluster, &client));
 
     cluster.start(away);
     let received = || (received_bytes(&cluster, away) > 256 << 10).then_some(());
@@ -61,8 +50,7 @@ fn kill_during_an_install_leaves_the_old_or_the_new_state() {
     cluster.kill(away);
 
     cluster.start(away);
-    let restores = || cluster.log(away).contains("restoring the state machine").then_some(());
-    poll::until_blocking(restores, || format!("nothing is restored: {}", cluster.log(away)));
+    cluster.until_logged(away, "restoring the state machine");
     cluster.kill(away);
 
     cluster.start(away);
@@ -75,10 +63,7 @@ fn transfer_of_a_snapshot_is_shown_in_percent_and_bytes() {
     let runtime = runtime();
     let mut cluster = started_with("snapshot_bytes_per_second = \"256KiB\"\n");
     let client = cluster.client();
-    let away = runtime.block_on(follower(&cluster, &client));
-    let at = runtime.block_on(cluster.until(&client, away, |report| report.leader.is_some()));
-    cluster.kill(away);
-    runtime.block_on(compact_past(&cluster, &client, at.last_log.index));
+    let (away, _) = runtime.block_on(leave_behind(&mut cluster, &client));
     cluster.start(away);
     let expected = [
         ("status", format!("to node {away}: ")),
@@ -86,23 +71,13 @@ fn transfer_of_a_snapshot_is_shown_in_percent_and_bytes() {
         ("status", format!("node {away} receives the snapshot up to entry ")),
     ];
     for (command, text) in expected {
-        let shown = || {
-            let (_, output) = run(&cluster, &[command]);
-            output.lines().any(|line| line.contains(&text) && line.contains(" %, ")).then_some(())
-        };
-        poll::until_blocking(shown, || {
-            format!("`{text}` is not in {}", run(&cluster, &[command]).1)
-        });
+        let shown = || cluster.run(&[command]).printed();
+        let has_progress = |line: &str| line.contains(&text) && line.contains(" %, ");
+        poll::until_true(
+            || shown().lines().any(has_progress),
+            || format!("`{text}` is not in {}", shown()),
+        );
     }
-}
-
-/// Runs a command of the program against the cluster. Returns its exit code and its output.
-fn run(cluster: &Cluster, arguments: &[&str]) -> (Option<i32>, String) {
-    let mut command = Command::new(BINARY);
-    command.args(arguments).env("RAFT_CLIENT", cluster.path("client.toml"));
-    let output = command.stdin(Stdio::null()).output().unwrap();
-    let text = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8(text).unwrap())
 }
 
 /// A backup that cannot be restored is found when it is made, not when it is needed.
@@ -115,10 +90,8 @@ fn saved_snapshot_is_verified_and_damage_is_found() {
     let path = cluster.path("saved.snapshot");
     let file = path.to_str().unwrap();
 
-    let (code, saved) = run(&cluster, &["snapshot", "save", file, "--output", "json"]);
-    assert_eq!(code, Some(0), "{saved}");
-    let (code, status) = run(&cluster, &["snapshot", "status", file, "--output", "json"]);
-    assert_eq!(code, Some(0), "{status}");
+    let saved = cluster.succeed(&["snapshot", "save", file, "--output", "json"]);
+    let status = cluster.succeed(&["snapshot", "status", file, "--output", "json"]);
     let report = runtime.block_on(cluster.until(&client, 1, |_| true));
     for expected in [
         format!("\"last_index\":{}", report.applied_index),
@@ -131,20 +104,19 @@ fn saved_snapshot_is_verified_and_damage_is_found() {
     let crc = saved.split("\"crc32c\":").nth(1).unwrap().split(',').next().unwrap();
     assert!(status.contains(crc), "{crc} is not in {status}");
 
-    let (code, refused) = run(&cluster, &["snapshot", "save", file]);
-    assert_eq!(code, Some(1), "{refused}");
-    assert!(refused.contains("exists already"), "{refused}");
+    cluster.run(&["snapshot", "save", file]).expect(1, &["exists already"]);
 
-    let (code, missing) = run(&cluster, &["snapshot", "status", "nowhere"]);
-    assert_eq!((code, &*missing), (Some(1), "raft-server: there is no file nowhere\n"));
+    let missing = cluster.run(&["snapshot", "status", "nowhere"]);
+    assert_eq!(
+        (missing.code, &*missing.printed()),
+        (Some(1), "raft-server: there is no file nowhere\n")
+    );
 
     let mut bytes = std::fs::read(&path).unwrap();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     std::fs::write(&path, bytes).unwrap();
-    let (code, damaged) = run(&cluster, &["snapshot", "status", file]);
-    assert_eq!(code, Some(74), "{damaged}");
-    assert!(damaged.contains("checksum"), "{damaged}");
+    cluster.run(&["snapshot", "status", file]).expect(74, &["checksum"]);
 }
 
 #[test]
@@ -153,15 +125,14 @@ fn log_is_compacted_on_demand() {
     let mut cluster = Cluster::started(1);
     let client = cluster.client();
     runtime.block_on(write(&client, "key", 50));
-    let (code, compacted) = run(&cluster, &["compact-log"]);
-    assert_eq!(code, Some(0), "{compacted}");
+    let compacted = cluster.succeed(&["compact-log"]);
     let report = runtime.block_on(cluster.until(&client, 1, |_| true));
     assert!(report.first_index > LogIndex(50), "{report:?}");
     assert!(compacted.contains(&format!("begins at entry {}", report.first_index)), "{compacted}");
     cluster.kill(1);
-    let (code, failed) = run(&cluster, &["compact-log", "--timeout", "1"]);
-    assert_eq!(code, Some(4), "{failed}");
-    assert!(failed.contains("the logs of 1 of 1 nodes are not compacted"), "{failed}");
+    cluster
+        .run(&["compact-log", "--timeout", "1"])
+        .expect(4, &["the logs of 1 of 1 nodes are not compacted"]);
 }
 
 /// A backup at regular times must not fail because nothing was written since the last one.
@@ -180,49 +151,45 @@ fn backup_of_an_unchanged_state_succeeds_and_replaces_no_other_file() {
     let into = cluster.path("backups/saved");
     // It may be that of a volume which is not mounted.
     for refused in [&arguments[..], &["snapshot", "save", into.to_str().unwrap()]] {
-        let (code, text) = run(&cluster, refused);
-        assert_eq!(code, Some(1), "{text}");
-        assert!(text.contains("there is no such directory") && !directory.exists(), "{text}");
+        cluster.run(refused).expect(1, &["there is no such directory"]);
+        assert!(!directory.exists());
     }
     std::fs::create_dir(&directory).unwrap();
-    let (code, first) = run(&cluster, &arguments);
-    assert_eq!(code, Some(0), "{first}");
-    assert_eq!(run(&cluster, &arguments), (code, first.clone()));
+    let first = cluster.run(&arguments);
+    first.expect(0, &[]);
+    let again = cluster.run(&arguments);
+    assert_eq!((again.code, again.printed()), (first.code, first.printed()));
     let other = Cluster::started(1);
     runtime.block_on(write(&other.client(), "other", 3));
-    let (code, saved) = run(&other, &["snapshot", "save", other.path("s").to_str().unwrap()]);
-    assert_eq!(code, Some(0), "{saved}");
-    std::fs::copy(other.path("s"), first.trim()).unwrap();
-    let (code, refused) = run(&cluster, &arguments);
-    assert_eq!(code, Some(1), "{refused}");
-    assert!(refused.contains("holds another state"), "{refused}");
+    other.succeed(&["snapshot", "save", other.path("s").to_str().unwrap()]);
+    std::fs::copy(other.path("s"), first.printed().trim()).unwrap();
+    cluster.run(&arguments).expect(1, &["holds another state"]);
+}
+
+/// A node with so many keys `saved/NUMBER`, and the path of their snapshot in its directory.
+fn saved_cluster(keys: usize) -> (Cluster, String) {
+    let cluster = Cluster::started(1);
+    runtime().block_on(write(&cluster.client(), "saved", keys));
+    let file = cluster.path("saved.snapshot").display().to_string();
+    cluster.succeed(&["snapshot", "save", &file]);
+    (cluster, file)
 }
 
 /// A backup is worth what its restore is worth: a new cluster continues from the saved state.
 #[test]
 fn new_cluster_continues_from_a_saved_snapshot() {
     let runtime = runtime();
-    let saved = Cluster::started(1);
-    runtime.block_on(write(&saved.client(), "saved", 100));
-    let path = saved.path("saved.snapshot");
-    let file = path.to_str().unwrap();
-    let (code, text) = run(&saved, &["snapshot", "save", file]);
-    assert_eq!(code, Some(0), "{text}");
+    let (saved, file) = saved_cluster(100);
 
     let mut restored = Cluster::new(3);
     for node in restored.ids() {
         let config = restored.config(node);
-        let arguments = ["snapshot", "restore", file, "--config", config.to_str().unwrap()];
-        let (code, text) = run(&restored, &arguments);
-        assert_eq!(code, Some(0), "{text}");
-        let (code, refused) = run(&restored, &arguments);
-        assert_eq!(code, Some(78), "{refused}");
-        assert!(refused.contains("is not empty"), "{refused}");
+        let arguments = ["snapshot", "restore", &file, "--config", config.to_str().unwrap()];
+        restored.succeed(&arguments);
+        restored.run(&arguments).expect(78, &["is not empty"]);
     }
     let before = runtime.block_on(saved.client().get(Bytes::from_static(b"saved/99"))).unwrap();
-    for node in restored.ids() {
-        restored.start(node);
-    }
+    restored.start_all();
     let client = restored.client();
     runtime.block_on(write(&client, "later", 100));
     for name in ["saved/99", "later/99"] {
@@ -243,11 +210,7 @@ fn snapshot_is_restored_into_the_root_of_a_volume() {
         "process::snapshots::snapshot_is_restored_into_the_root_of_a_volume",
         |mounts| {
             let runtime = runtime();
-            let saved = Cluster::started(1);
-            runtime.block_on(write(&saved.client(), "saved", 10));
-            let path = saved.path("saved.snapshot");
-            let file = path.to_str().unwrap();
-            assert_eq!(run(&saved, &["snapshot", "save", file]).0, Some(0));
+            let (_saved, file) = saved_cluster(10);
             let mut restored = Cluster::new(1);
             let volume = mounts.join("a");
             std::fs::create_dir(volume.join("lost+found")).unwrap();
@@ -259,11 +222,8 @@ fn snapshot_is_restored_into_the_root_of_a_volume() {
             std::fs::write(restored.config(1), text).unwrap();
             let config = restored.config(1);
             let config = config.to_str().unwrap();
-            let (code, refused) = run(&restored, &["serve", "--config", config]);
-            assert_eq!(code, Some(78), "{refused}");
-            assert!(refused.contains("was interrupted"), "{refused}");
-            let (code, text) = run(&restored, &["snapshot", "restore", file, "--config", config]);
-            assert_eq!(code, Some(0), "{text}");
+            restored.run(&["serve", "--config", config]).expect(78, &["was interrupted"]);
+            restored.succeed(&["snapshot", "restore", &file, "--config", config]);
             restored.start_with(1, false);
             let found = runtime.block_on(restored.client().get(Bytes::from_static(b"saved/9")));
             assert!(found.unwrap().value.is_some());
@@ -274,33 +234,20 @@ fn snapshot_is_restored_into_the_root_of_a_volume() {
 /// Nodes of the saved cluster could join the new one and undo what it has acknowledged.
 #[test]
 fn restored_cluster_needs_an_id_of_its_own() {
-    let runtime = runtime();
-    let saved = Cluster::started(1);
-    runtime.block_on(write(&saved.client(), "saved", 10));
-    let path = saved.path("saved.snapshot");
-    let file = path.to_str().unwrap();
-    let (code, text) = run(&saved, &["snapshot", "save", file]);
-    assert_eq!(code, Some(0), "{text}");
+    let (saved, file) = saved_cluster(10);
     let (config, data_dir) = (saved.config(1), saved.path("new"));
-    let mut arguments = vec!["snapshot", "restore", file, "--config", config.to_str().unwrap()];
+    let mut arguments = vec!["snapshot", "restore", &file, "--config", config.to_str().unwrap()];
     arguments.extend(["--data-dir", data_dir.to_str().unwrap()]);
-    let (code, refused) = run(&saved, &arguments);
-    assert_eq!(code, Some(78), "{refused}");
-    assert!(refused.contains("set a new cluster_id"), "{refused}");
+    saved.run(&arguments).expect(78, &["set a new cluster_id"]);
     arguments.push("--same-cluster-id");
-    let (code, text) = run(&saved, &arguments);
-    assert_eq!(code, Some(0), "{text}");
+    saved.succeed(&arguments);
 }
 
 /// Terms are fencing tokens, and a backup knows none that came after it.
 #[test]
 fn terms_rise_through_two_restores_of_one_backup_and_a_recovery() {
     let runtime = runtime();
-    let saved = Cluster::started(1);
-    runtime.block_on(write(&saved.client(), "saved", 1));
-    let path = saved.path("saved.snapshot");
-    let file = path.to_str().unwrap();
-    assert_eq!(run(&saved, &["snapshot", "save", file]).0, Some(0));
+    let (_saved, file) = saved_cluster(1);
     let mut highest = Term(0);
     let mut expect_higher_term = |cluster: &mut Cluster| {
         cluster.start_with(1, false);
@@ -309,8 +256,7 @@ fn terms_rise_through_two_restores_of_one_backup_and_a_recovery() {
         let term = runtime.block_on(cluster.until(&client, 1, |_| true)).term;
         assert!(term > highest, "{term} after {highest}");
         highest = term;
-        let (code, status) = run(cluster, &["status", "--output", "json"]);
-        assert!(code == Some(0) && status.contains(&format!("\"term\":{term}")), "{status}");
+        cluster.run(&["status", "--output", "json"]).expect(0, &[&format!("\"term\":{term}")]);
         assert_eq!(metric(cluster, 1, "raft_term"), term.get());
         cluster.kill(1);
         term
@@ -318,13 +264,13 @@ fn terms_rise_through_two_restores_of_one_backup_and_a_recovery() {
     let restore = |flags: &[&str]| {
         let cluster = Cluster::new(1);
         let config = cluster.config(1);
-        let arguments = ["snapshot", "restore", file, "--config", config.to_str().unwrap()];
-        (run(&cluster, &[&arguments, flags].concat()).0, cluster)
+        let arguments = ["snapshot", "restore", &file, "--config", config.to_str().unwrap()];
+        (cluster.run(&[&arguments, flags].concat()).code, cluster)
     };
     expect_higher_term(&mut restore(&[]).1);
     let (_, mut second) = restore(&[]);
     expect_higher_term(&mut second);
-    expect(&recover(&second, 1, &["--apply", "--force"]), 0, &["applied."]);
+    second.recover(1, &["--apply", "--force"]).expect(0, &["applied."]);
     assert!(
         std::fs::read_to_string(second.data_dir(1).join("IDENTITY")).unwrap().contains("\norigin ")
     );
@@ -333,7 +279,7 @@ fn terms_rise_through_two_restores_of_one_backup_and_a_recovery() {
     assert_eq!(restore(&["--term-floor=18446744073709551615"]).0, Some(2));
     let (_, mut third) = restore(&["--term-floor=3000000000000000"]);
     assert!(expect_higher_term(&mut third) > Term(3_000_000_000_000_000));
-    expect(&recover(&third, 1, &["--apply", "--force", "--term-floor=4000000000000000"]), 0, &[]);
+    third.recover(1, &["--apply", "--force", "--term-floor=4000000000000000"]).expect(0, &[]);
     assert!(expect_higher_term(&mut third) > Term(4_000_000_000_000_000));
 }
 
@@ -349,15 +295,13 @@ fn state_is_saved_without_a_quorum_but_never_empty() {
     let save = |cluster: &Cluster, name| {
         let (file, endpoint) =
             (cluster.path(name), format!("--endpoints={}", cluster.ports(1).client));
-        run(cluster, &["snapshot", "save", file.to_str().unwrap(), &endpoint])
+        cluster.run(&["snapshot", "save", file.to_str().unwrap(), &endpoint])
     };
-    expect(&save(&cluster, "last copy"), 0, &["may lack acknowledged writes"]);
+    save(&cluster, "last copy").expect(0, &["may lack acknowledged writes"]);
     assert!(cluster.log(1).contains("may lack acknowledged writes"), "{}", cluster.log(1));
 
-    cluster.kill(1);
-    std::fs::remove_dir_all(cluster.data_dir(1)).unwrap();
-    cluster.start_with(1, true);
+    cluster.wipe(1, true);
     runtime.block_on(cluster.until(&client, 1, |_| true));
-    expect(&save(&cluster, "empty"), 4, &["has no data of its cluster"]);
+    save(&cluster, "empty").expect(4, &["has no data of its cluster"]);
     assert!(!cluster.path("empty").exists());
 }

@@ -1,15 +1,13 @@
 //! A node during its start.
 
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 use raft_testkit::preload::PreloadedLibrary;
 use rustix::fs::{CWD, FileType, Mode, mknodat};
-use rustix::process::Signal;
 
-use super::cluster::{BINARY, Cluster};
+use super::cluster::Cluster;
 use super::http::get;
-use crate::runtime::runtime;
+use super::program::{finish, program};
 
 /// The recovery of a long log takes minutes. Here the first read of the data blocks, because the
 /// file is a pipe without a writer.
@@ -20,8 +18,7 @@ fn node_serves_probes_and_handles_signals_while_it_opens_its_data() {
     std::fs::create_dir_all(&log).unwrap();
     mknodat(CWD, log.join("IDENTITY"), FileType::Fifo, Mode::from_raw_mode(0o600), 0).unwrap();
     // The process exits after this time although the recovery blocks.
-    let text = cluster.config_text(1);
-    std::fs::write(cluster.config(1), format!("shutdown_grace = \"200ms\"\n{text}")).unwrap();
+    cluster.configure(1, "shutdown_grace = \"200ms\"\n");
     cluster.start(1);
     assert!(get(&cluster, "/livez").starts_with("HTTP/1.1 200"));
     for path in ["/readyz", "/metrics", "/v1/status"] {
@@ -29,16 +26,13 @@ fn node_serves_probes_and_handles_signals_while_it_opens_its_data() {
         assert!(response.starts_with("HTTP/1.1 503"), "{response}");
         assert!(response.contains("starting"), "{response}");
     }
-    cluster.signal(1, Signal::TERM);
-    assert_eq!(cluster.ended(1).code(), Some(0), "{}", cluster.log(1));
+    assert_eq!(cluster.terminate(1).code(), Some(0), "{}", cluster.log(1));
     assert!(cluster.log(1).contains("shutting down during the start"), "{}", cluster.log(1));
 }
 
 #[test]
 fn data_directory_is_closed_to_other_users() {
-    let runtime = runtime();
-    let mut cluster = Cluster::started(1);
-    runtime.block_on(cluster.leader(&cluster.client()));
+    let mut cluster = Cluster::led(1);
     let data_dir = cluster.data_dir(1);
     let mode = || std::fs::metadata(&data_dir).unwrap().permissions().mode() & 0o777;
     assert_eq!(mode(), 0o700);
@@ -48,7 +42,7 @@ fn data_directory_is_closed_to_other_users() {
 
     std::fs::set_permissions(&data_dir, PermissionsExt::from_mode(0o750)).unwrap();
     cluster.start(1);
-    runtime.block_on(cluster.leader(&cluster.client()));
+    cluster.elected();
     cluster.stop();
     assert_eq!(mode(), 0o750, "the node does not change the mode");
     assert!(cluster.log(1).contains(warning), "{}", cluster.log(1));
@@ -81,8 +75,7 @@ __attribute__((constructor)) static void begin(void) {
 "#;
     let directory = tempfile::tempdir().unwrap();
     let clock = PreloadedLibrary::compile(directory.path(), "clock", CLOCK).unwrap();
-    let mut command = Command::new(BINARY);
-    clock.load_in(command.arg("--version"));
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{output:?}");
+    let mut command = program(&["--version"]);
+    clock.load_in(&mut command);
+    finish(&mut command).success();
 }

@@ -1,16 +1,15 @@
 //! `status --watch` while nodes come and go.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use bench_kit::Process;
 use serde_json::Value;
 
-use super::cluster::{BINARY, Cluster};
-use super::membership::succeed;
+use super::cluster::Cluster;
 use super::operations::until_pinned;
 use super::poll::{ended, until_blocking};
-use super::running::Running;
+use super::program::Running;
 use crate::runtime::block_on;
 
 /// Waits until the last document has these nodes; `None` for one that does not respond.
@@ -38,9 +37,9 @@ fn watch_follows_the_members_and_outlasts_the_cluster() {
     let (_, certificates) = all.split_once('\n').unwrap();
     let first = format!("endpoints = [\"{}\"]\n{certificates}", cluster.ports(1).client);
     std::fs::write(&path, first).unwrap();
-    let mut watch = Running::start(&cluster, "status --watch 100ms -o json");
+    let watch = cluster.run_beside("status --watch 100ms -o json");
     until_shown(&watch, &[Some(1), Some(2), Some(3)]);
-    succeed(&cluster, &["members", "remove", "3"]);
+    cluster.succeed(&["members", "remove", "3"]);
     until_shown(&watch, &[Some(1), Some(2)]);
     cluster.kill(1);
     cluster.kill(2);
@@ -48,16 +47,15 @@ fn watch_follows_the_members_and_outlasts_the_cluster() {
     cluster.start(2);
     until_shown(&watch, &[None, Some(2)]);
     watch.interrupt();
-    watch.ends_with(0);
+    watch.finish().success();
 }
 
 /// As with `| head`.
 #[test]
 fn watch_appends_plain_text_to_a_pipe_until_that_is_closed() {
     let cluster = Cluster::started(1);
-    let mut command = Command::new(BINARY);
-    command.args(["status", "--watch", "100ms"]).env("RAFT_CLIENT", cluster.path("client.toml"));
-    let mut process = Process::start(command.stdin(Stdio::null()).stdout(Stdio::piped())).unwrap();
+    let mut command = cluster.command(&["status", "--watch", "100ms"]);
+    let mut process = Process::start(command.stdout(Stdio::piped())).unwrap();
     let lines = BufReader::new(process.stdout.take().unwrap()).lines().take(8);
     let text = lines.collect::<Result<Vec<_>, _>>().unwrap().join("\n");
     assert!(ended(&mut process).success());

@@ -21,7 +21,6 @@ use super::{copy, root};
 use crate::etcd::flags::Members;
 use crate::etcd::nodes::{Nodes, PLAIN, bytes};
 use crate::process::cluster::{Cluster, identity_in};
-use crate::process::membership::run;
 use crate::process::poll::until_blocking;
 
 pub(super) fn directory() -> PathBuf {
@@ -70,7 +69,7 @@ fn started(name: &str) -> (Nodes, u64) {
 #[test]
 fn recovered_node_has_its_data_and_its_retention() {
     let (nodes, _) = started("native");
-    let settings = String::from_utf8(run(&nodes.cluster, &["settings", "get"]).stdout).unwrap();
+    let settings = nodes.cluster.run(&["settings", "get"]).stdout;
     let is_kept =
         |line: &str| line.split_whitespace().eq(["auto_compaction_revisions", "1000", "cluster"]);
     assert!(settings.lines().any(is_kept), "{settings}");

@@ -22,7 +22,6 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Once;
 use std::time::Duration;
 
@@ -32,13 +31,14 @@ use raft_core::{
     Body, ClusterSettings, CommitNotification, DeclineReason, FollowerProposals, FollowerReads,
     LeasePolicy, LogIndex, Message, Rpc, TimeoutNowResponse, wire,
 };
-use raft_server::kv::state_machine::{CapturedSummary, KvOptions, KvStateMachine, Put};
+use raft_server::kv::state_machine::{CapturedSummary, KvOptions, KvStateMachine};
 use raft_storage::{FileSnapshotStore, RocksLogStore, RocksOptions};
 use raft_testkit::{Cluster as SimCluster, any, timeout_now};
 
-use crate::process::cluster::{BINARY, Cluster};
-use crate::process::membership::succeed;
+use crate::process::cluster::Cluster;
+use crate::process::keys::{expect_written, put_of, write_keys};
 use crate::process::operations::until_pinned;
+use crate::process::program::{finish, program};
 use crate::runtime::{block_on, runtime};
 
 const KV: KvOptions = KvOptions { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20 };
@@ -117,13 +117,9 @@ fn copy(from: &Path, to: &Path) {
 
 /// What the program reports of a data directory.
 fn report(data_dir: &Path) -> serde_json::Value {
-    let mut command = Command::new(BINARY);
-    let command = command.args(["recover", "--output", "json", "--data-dir"]).arg(data_dir);
-    let output = command.output().unwrap();
-    let printed = String::from_utf8(output.stdout).unwrap();
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{error}\n{RECORD_AGAIN}");
-    serde_json::from_str::<serde_json::Value>(&printed).unwrap()["report"].clone()
+    let output = finish(program(&["recover", "--output", "json", "--data-dir"]).arg(data_dir));
+    assert_eq!(output.code, Some(0), "{}\n{RECORD_AGAIN}", output.stderr);
+    output.json()["report"].take()
 }
 
 /// The recorded nodes: the only voter, whose log is compacted and which has a snapshot, and a learner
@@ -134,41 +130,28 @@ const NOTHING_KEPT: &str = "compaction_kept_entries = 0\ncompaction_kept_bytes =
                             compaction_follower_bytes = 0\n";
 const KEYS: u64 = 5;
 
-fn key(number: u64) -> Bytes {
-    Bytes::from(format!("key {number}"))
-}
-
 /// Writes in sessions, superseded versions, several memberships, a snapshot, and a restored store.
 fn record_data_directories(directory: &Path) {
     let mut cluster = Cluster::new(2);
     for (node, members) in [(1, &[1][..]), (2, &[1, 2])] {
         cluster.list_members(node, members);
-        let config = fs::read_to_string(cluster.config(node)).unwrap();
-        fs::write(cluster.config(node), format!("{NOTHING_KEPT}{config}")).unwrap();
+        cluster.configure(node, NOTHING_KEPT);
     }
     cluster.start(1);
     let client = cluster.client();
     let runtime = runtime();
-    let put = async |number| {
-        let put = Put { key: key(number), value: Bytes::from("value"), prev_kv: false };
-        client.put(put).await.unwrap()
-    };
     runtime.block_on(async {
-        for number in (0..KEYS).chain(0..2) {
-            put(number).await;
-        }
-        client.compact_log(&cluster.ports(1).client.to_string()).await.unwrap();
+        write_keys(&client, (0..KEYS).chain(0..2)).await;
+        client.compact_log(&cluster.endpoint(1)).await.unwrap();
     });
     cluster.start_with(2, false);
-    let ports = cluster.ports(2);
-    let learner = format!("2={}/{}", ports.peer, ports.client);
-    succeed(&cluster, &["members", "add", &learner]);
-    succeed(&cluster, &["settings", "set", "limit_command_bytes=64KiB"]);
+    let learner = cluster.member(2);
+    cluster.succeed(&["members", "add", &learner]);
+    cluster.succeed(&["settings", "set", "limit_command_bytes=64KiB"]);
     runtime.block_on(async {
         until_pinned(&client).await;
-        put(KEYS).await;
-        let last = cluster.until(&client, 1, |_| true).await.last_log.index;
-        cluster.until(&client, 2, |report| report.applied_index >= last).await;
+        write_keys(&client, [KEYS]).await;
+        cluster.settle(&client, [2]).await;
     });
     cluster.stop();
     let mut expected = serde_json::Map::new();
@@ -234,12 +217,9 @@ fn node_of_an_earlier_release_continues() {
         cluster.start(1);
         let client = cluster.client();
         block_on(async {
-            for number in 0..=KEYS {
-                let read = client.get(key(number)).await.unwrap();
-                assert!(read.value.is_some(), "{}: key {number}", release.display());
-            }
-            let put = Put { key: key(0), value: Bytes::from("later"), prev_kv: false };
-            client.put(put).await.unwrap();
+            println!("{}", release.display());
+            expect_written(&client, 0..=KEYS).await;
+            client.put(put_of("key 0", "later")).await.unwrap();
         });
         cluster.stop();
     }

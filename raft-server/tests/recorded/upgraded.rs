@@ -21,7 +21,6 @@ use serde_json::{Value, json};
 use super::{KV, copy, root};
 use crate::etcd::nodes::{Nodes, PLAIN, bytes};
 use crate::process::cluster::{Cluster, identity_in};
-use crate::process::membership::succeed;
 use crate::process::poll::until_blocking;
 use crate::runtime::block_on;
 
@@ -56,10 +55,9 @@ fn record_in(directory: &Path) {
     let (client, own) = (nodes.cluster.client(), nodes.cluster.ports(1).client);
     block_on(async { client.compact_log(&own.to_string()).await.unwrap() });
     nodes.cluster.start_with(2, false);
-    let ports = nodes.cluster.ports(2);
-    succeed(&nodes.cluster, &["members", "add", &format!("2={}/{}", ports.peer, ports.client)]);
+    nodes.cluster.succeed(&["members", "add", &nodes.cluster.member(2)]);
     nodes.wait_until_ready(2);
-    succeed(&nodes.cluster, &["members", "remove", "2"]);
+    nodes.cluster.succeed(&["members", "remove", "2"]);
     nodes.cluster.kill(2);
     write(&nodes, "second", 3);
     nodes.ok(1, "auth/user/add", &json!({ "name": "root", "password": "secret" }));
@@ -80,7 +78,7 @@ fn write(nodes: &Nodes, name: &str, lease: i64) {
         nodes.ok(1, "kv/put", &json!({ "key": key, "value": bytes("v"), "lease": lease }));
     }
     nodes.ok(1, "lease/revoke", &json!({ "ID": lease + 1 }));
-    succeed(&nodes.cluster, &["put", "shared", name]);
+    nodes.cluster.succeed(&["put", "shared", name]);
     // The index of changes has the version that the same revision deletes.
     let nested = |op: Value| json!({ "request_txn": { "success": [op] } });
     let ops = [

@@ -3,6 +3,8 @@
 use raft_transport_quic::tls::issuer::{Issuer, KeyPair, Template};
 
 use super::directory::Directory;
+use crate::process::poll::until_contains;
+use crate::process::tls_files::write_certificate;
 
 const UNTRUSTED: &str = "not a trusted authority";
 
@@ -26,7 +28,7 @@ fn authority_of_clients_makes_no_node_at_any_port() {
         "node-2/ca.pem",
         &(directory.read("authority/ca.pem") + &directory.read("client-authority/ca.pem")),
     );
-    assert!(directory.run("cert client web").2.contains("--authority client-authority"));
+    assert!(directory.run("cert client web").stderr.contains("--authority client-authority"));
     (1..=2).for_each(|node| directory.start(node));
     // Each node dials the other: one has refused the certificate, and the other was told so.
     directory.until_logged(1, UNTRUSTED);
@@ -56,8 +58,7 @@ fn running_node_loads_a_renewal_a_revocation_and_a_further_authority_of_clients(
     directory.succeed("cert renew node-1/node.pem --valid-for 36h");
     let joined = |one, other| directory.read(one) + &directory.read(other);
     directory.write("node-1/client-ca.pem", &joined("client-authority/ca.pem", "next/ca.pem"));
-    let is_refused = || directory.run("get a").2.contains("is revoked").then_some(());
-    crate::process::poll::until_blocking(is_refused, || directory.read("node-1.log"));
+    until_contains(|| directory.run("get a").stderr, "is revoked");
     directory.succeed("get a --client client-web/client.toml");
     let metrics = directory.metrics_for("client-web/client");
     for line in ["raft_tls_certificate_days_left 1\n", "raft_tls_authority_days_left 3\n"] {
@@ -72,8 +73,7 @@ fn authority_of_clients_makes_no_node_although_that_of_nodes_has_certified_it() 
     let root = Template::authority("root").self_signed().unwrap();
     let below = Template::authority("clients").signed_by(&root).unwrap();
     directory.write("root.pem", &root.pem());
-    directory.write("ca.pem", &below.pem());
-    directory.write("ca.key", &below.key_pem());
+    write_certificate(&directory.path("ca"), &below);
     directory
         .succeed("cert renew node-1/node.pem node-2/node.pem --authority . --issued-by authority");
     directory.succeed("check node-1 node-2 --tls-ca root.pem");
@@ -88,10 +88,10 @@ fn authority_of_clients_that_is_no_root_is_warned_about() {
     let root = Issuer::from_ca_cert_pem(&directory.read("authority/ca.pem"), key).unwrap();
     let below = Template::authority("below").signed_by(&root).unwrap();
     let warning = "no independent root";
-    assert!(!directory.run("check node-1").2.contains(warning));
+    assert!(!directory.run("check node-1").stderr.contains(warning));
     directory.write("node-1/client-ca.pem", &below.pem());
     for check in ["check node-1", "check --config node-1/node.toml"] {
-        assert!(directory.run(check).2.contains(warning), "{check}");
+        assert!(directory.run(check).stderr.contains(warning), "{check}");
     }
     directory.start(1);
     directory.until_logged(1, warning);

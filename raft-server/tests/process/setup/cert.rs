@@ -6,6 +6,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use raft_transport_quic::tls::issuer::Template;
 
 use super::directory::Directory;
+use crate::process::tls_files::write_certificate;
 
 const CLUSTER: &str = "4ed186a69619eca318c2d61ba4f659c1";
 
@@ -63,8 +64,7 @@ fn certificate_moves_to_another_authority_only_on_request() {
 fn authority_of_another_program_issues_and_renews_an_expired_certificate() {
     let directory = Directory::init("--nodes a");
     let ca = Template::authority("another program").self_signed().unwrap();
-    directory.write("ca.pem", &ca.pem());
-    directory.write("ca.key", &ca.key_pem());
+    write_certificate(&directory.path("ca"), &ca);
     let expired = Template::new("old").uri(format!("raft://{CLUSTER}/node/2")).years(2010, 2020);
     let expired = expired.signed_by(&ca).unwrap();
     directory.write("old.pem", &expired.pem());

@@ -2,20 +2,20 @@
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 
 use bench_kit::Process;
 use raft_server::loopback_ports::LoopbackPorts;
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConnection, StreamOwned};
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::http_text::{exchange, request_to};
-use crate::process::cluster::{BINARY, capture};
-use crate::process::poll::{PATIENCE, until_blocking};
+use crate::process::cluster::capture;
+use crate::process::poll::{PATIENCE, until_contains};
+use crate::process::program::{Finished, finish, program};
+use crate::process::tls_files::{builder, presenting, roots};
 
 /// Commands run in it. Dropping it kills the nodes.
 pub(super) struct Directory {
@@ -57,34 +57,29 @@ impl Directory {
     }
 
     fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(BINARY);
-        command.args(line.split_whitespace()).current_dir(self.root.path()).stdin(Stdio::null());
+        let mut command = program(&[]);
+        command.args(line.split_whitespace()).current_dir(self.root.path());
         command.env("RAFT_CLIENT", "admin/client.toml");
         command
     }
 
-    /// The exit code, stdout and stderr of a command.
-    pub(super) fn run(&self, line: &str) -> (Option<i32>, String, String) {
-        let output = self.command(line).output().unwrap();
-        let text = |bytes| String::from_utf8(bytes).unwrap();
-        (output.status.code(), text(output.stdout), text(output.stderr))
+    pub(super) fn run(&self, line: &str) -> Finished {
+        finish(&mut self.command(line))
     }
 
+    #[track_caller]
     pub(super) fn succeed(&self, line: &str) -> String {
-        let (code, stdout, stderr) = self.run(line);
-        assert_eq!(code, Some(0), "{line}: {stderr}");
-        stdout
+        self.run(line).success()
     }
 
     /// Runs a command that must fail for this reason.
     pub(super) fn fail(&self, line: &str, reason: &str) {
-        let (code, stdout, stderr) = self.run(line);
-        let text = stdout + &stderr;
-        assert!(code != Some(0) && text.contains(reason), "{line}: {code:?}: {text}");
+        let failed = self.run(line);
+        assert!(failed.code != Some(0) && failed.printed().contains(reason), "{failed:?}");
     }
 
     pub(super) fn json(&self, line: &str) -> Value {
-        serde_json::from_str(&self.succeed(&format!("{line} --output json"))).unwrap()
+        self.run(&format!("{line} --output json")).json()
     }
 
     /// Starts a node for the first time.
@@ -99,27 +94,15 @@ impl Directory {
     }
 
     pub(super) fn until_logged(&self, node: u64, text: &str) {
-        let log = || self.read(&format!("node-{node}.log"));
-        until_blocking(
-            || log().contains(text).then_some(()),
-            || format!("no `{text}` in {}", log()),
-        );
+        until_contains(|| self.read(&format!("node-{node}.log")), text);
     }
 
     /// The metrics at the port for clients of etcd of the node at 127.0.0.1, for the holder of `STEM.pem`; empty if
     /// the node refuses it. The host in the certificate of the node is checked.
     pub(super) fn metrics_for(&self, stem: &str) -> String {
-        let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_file(self.path("authority/ca.pem")).unwrap()).unwrap();
-        let chain = CertificateDer::pem_file_iter(self.path(&format!("{stem}.pem"))).unwrap();
-        let key = PrivateKeyDer::from_pem_file(self.path(&format!("{stem}.key"))).unwrap();
-        let config =
-            ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-                .with_safe_default_protocol_versions()
-                .unwrap()
-                .with_root_certificates(roots)
-                .with_client_auth_cert(chain.map(Result::unwrap).collect(), key)
-                .unwrap();
+        let config = builder(rustls::DEFAULT_VERSIONS)
+            .with_root_certificates(roots(&self.path("authority/ca.pem")));
+        let config = presenting(config, Some(self.path(stem)));
         let tls = ClientConnection::new(Arc::new(config), self.etcd().ip().into()).unwrap();
         let socket = TcpStream::connect(self.etcd()).unwrap();
         socket.set_read_timeout(Some(PATIENCE)).unwrap();

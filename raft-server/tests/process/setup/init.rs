@@ -1,10 +1,9 @@
 //! `init`, and `check` of what it has written.
 
 use std::os::unix::fs::PermissionsExt;
-use std::process::Command;
 
 use super::directory::Directory;
-use crate::process::cluster::BINARY;
+use crate::process::program::{Finished, finish, shell};
 
 /// Scripts read the table of `status`, which therefore has no line and no column about certificates.
 #[test]
@@ -13,7 +12,7 @@ fn nodes_of_init_make_a_cluster_whose_status_shows_the_days_left() {
     directory.succeed("cert renew node-2/node.pem --valid-for 492h");
     (1..=2).for_each(|node| directory.start(node));
     directory.succeed("put greeting hello --timeout 20");
-    let (_, table, note) = directory.run("status");
+    let Finished { stdout: table, stderr: note, .. } = directory.run("status");
     assert_eq!(table.lines().count(), 3, "{table}");
     let others: Vec<_> = note.lines().filter(|line| !line.starts_with("store of node ")).collect();
     assert_eq!(others, ["certificates expire in 10 days (node 1), 20 days (node 2)"]);
@@ -78,10 +77,8 @@ fn init_can_be_repeated_after_a_failed_write() {
     let directory = Directory::init("--nodes a");
     // The certificates fit into this limit, and the script does not.
     let limited = "trap '' XFSZ; ulimit -f 4; exec \"$0\" init --nodes a --out again/cluster";
-    let mut shell = Command::new("sh");
-    let output =
-        shell.args(["-c", limited, BINARY]).current_dir(directory.path("")).output().unwrap();
-    assert!(String::from_utf8_lossy(&output.stderr).contains("cannot write"), "{output:?}");
+    let output = finish(shell(limited).current_dir(directory.path("")));
+    assert!(output.stderr.contains("cannot write"), "{output:?}");
     assert!(!directory.path("again").exists());
     directory.succeed("init --nodes a --out again/cluster");
 }
@@ -89,14 +86,14 @@ fn init_can_be_repeated_after_a_failed_write() {
 #[test]
 fn advice_about_a_missing_host_keeps_the_other_hosts() {
     let directory = Directory::init("--nodes a.example");
-    let text = directory.run("check node-1 --etcd-url https://b.example:1").2;
+    let text = directory.run("check node-1 --etcd-url https://b.example:1").stderr;
     assert!(text.contains("--host a.example,b.example`"), "{text}");
 }
 
 #[test]
 fn check_finds_what_differs_between_the_files_of_nodes() {
     let directory = Directory::init("--nodes a.example,fd00::2,10.0.0.3");
-    let (code, _, text) = directory.run("check .");
+    let Finished { code, stderr: text, .. } = directory.run("check .");
     assert_eq!((code, text.lines().count()), (Some(0), 1), "{text}");
     assert!(text.contains("3 nodes and 1 client"), "{text}");
     directory.succeed("init --nodes a,b --out other");
@@ -131,7 +128,8 @@ fn check_finds_what_differs_between_the_files_of_nodes() {
         (own, "node_id = 2\netcd_url = 'https://b.example:1'\n", 0, "does not name b.example"),
     ] {
         directory.write("node-2/node.toml", &original.replace(from, to));
-        let (found, _, text) = directory.run("check node-1 ./node-2 node-3/node.toml admin");
-        assert!(found == Some(code) && text.contains(finding), "{to}: {found:?}: {text}");
+        directory
+            .run("check node-1 ./node-2 node-3/node.toml admin")
+            .expect_error(code, &[finding]);
     }
 }

@@ -1,11 +1,9 @@
 //! What `install.sh` refuses before it changes anything.
 
-use std::process::Command;
-
 use raft_transport_quic::tls::issuer::Template;
 
 use super::directory::Directory;
-use crate::process::cluster::BINARY;
+use crate::process::program::{BINARY, command_of, finish};
 
 /// The steps of the script that change the machine.
 const CHANGES: &str = "\nadd_user\ncopy_files\nadd_unit\nstart\n";
@@ -35,13 +33,10 @@ fn refusal(directory: &Directory, flags: &str) -> Option<String> {
         .replace("/run/systemd/system", ".")
         .replace("/home/* | /root/* | /tmp/* | /var/tmp/*", "/hidden");
     directory.write("node-1/checks.sh", &checks);
-    let mut shell = Command::new("sh");
-    let output = shell
-        .arg(directory.path("node-1/checks.sh"))
-        .args(flags.split_whitespace())
-        .output()
-        .unwrap();
-    (!output.status.success()).then(|| String::from_utf8(output.stderr).unwrap())
+    let mut command = command_of("sh", &[]);
+    let output =
+        finish(command.arg(directory.path("node-1/checks.sh")).args(flags.split_whitespace()));
+    (output.code != Some(0)).then_some(output.stderr)
 }
 
 #[test]

@@ -5,7 +5,8 @@ use std::process::Command;
 use raft_transport_quic::tls::{TlsFiles, TlsLoader};
 
 use super::directory::Directory;
-use crate::process::poll::until_blocking;
+use crate::process::poll::until_true;
+use crate::process::program::{Finished, command_of, finish};
 
 const P256: &str = "ec -pkeyopt ec_paramgen_curve:P-256";
 const AUTHORITY: &str = "-addext basicConstraints=critical,CA:TRUE";
@@ -22,20 +23,14 @@ impl Pki {
         Some(Self(Directory::init("--nodes 127.0.0.1")))
     }
 
-    /// Whether the command succeeds, and what it prints.
-    fn try_openssl(&self, line: &str) -> (bool, String) {
-        let mut command = Command::new("openssl");
-        let output = command.args(line.split_whitespace()).current_dir(self.0.path("")).output();
-        let output = output.unwrap();
-        (
-            output.status.success(),
-            String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),
+    fn try_openssl(&self, line: &str) -> Finished {
+        finish(
+            command_of("openssl", &[]).args(line.split_whitespace()).current_dir(self.0.path("")),
         )
     }
 
     fn openssl(&self, line: &str) {
-        let (has_succeeded, output) = self.try_openssl(line);
-        assert!(has_succeeded, "{line}: {output}");
+        self.try_openssl(line).success();
     }
 
     /// Writes `STEM.pem` and `STEM.key`, without the extensions that the machine configures.
@@ -108,10 +103,10 @@ fn revocation_takes_effect_with_every_kind_of_name_key_and_serial_number() {
             pki.0.succeed(&format!("cert revoke {stem}.pem --authority {ca}"));
         }
         assert_eq!(pki.refuses(&ca, ["web", "next", "kept"]), [true, true, false], "{flags}");
-        let (_, output) = pki.try_openssl(&format!(
+        let output = pki.try_openssl(&format!(
             "verify -partial_chain -crl_check -CAfile {ca}/ca.pem -CRLfile {ca}/revoked.pem web.pem"
         ));
-        assert!(output.contains("certificate revoked"), "{flags}: {output}");
+        assert!(output.printed().contains("certificate revoked"), "{flags}: {output:?}");
     }
 }
 
@@ -146,9 +141,8 @@ fn authority_that_may_not_sign_lists_revokes_with_a_warning() {
         &format!("-subj /CN=ca {AUTHORITY} -addext keyUsage=keyCertSign"),
     );
     pki.issue_to("web", "client/web", "own", "7");
-    assert!(
-        pki.0.run("cert revoke web.pem --authority own").2.contains("lacks the key usage cRLSign")
-    );
+    let warnings = pki.0.run("cert revoke web.pem --authority own").stderr;
+    assert!(warnings.contains("lacks the key usage cRLSign"), "{warnings}");
     assert_eq!(pki.refuses("own", ["web"]), [true]);
 }
 
@@ -222,9 +216,9 @@ fn running_node_keeps_its_lists_instead_of_a_wrong_one_and_refuses_a_revoked_aut
     pki.0.write("node-1/ca.pem", &trusted.concat());
     let flags = "--etcd-tls-certificate node-1/node.pem --etcd-tls-key node-1/node.key --etcd-tls-ca node-1/ca.pem";
     let check = format!("check --config node-1/node.toml {flags}");
-    assert!(pki.0.run(&check).2.contains("set etcd_tls_crl"));
+    assert!(pki.0.run(&check).stderr.contains("set etcd_tls_crl"));
     pki.openssl("crl -in node-1/revoked.pem -outform DER -out list.der");
-    assert!(pki.0.run(&format!("{check} --tls-crl list.der")).2.contains("set etcd_tls_crl"));
+    assert!(pki.0.run(&format!("{check} --tls-crl list.der")).stderr.contains("set etcd_tls_crl"));
     let with_list = format!("{flags} --etcd-tls-crl node-1/revoked.pem");
     pki.0.serve(1, &format!("--bootstrap {with_list}"));
     let put = |stem| format!("put a 1 --cert {stem}.pem --key {stem}.key");
@@ -232,8 +226,7 @@ fn running_node_keeps_its_lists_instead_of_a_wrong_one_and_refuses_a_revoked_aut
 
     pki.0.write("node-1/revoked.pem", &pki.list("wrong", &[], "crlnumber=number"));
     let log = || pki.0.read("node-1.log");
-    let until_both_log =
-        |text| until_blocking(|| (log().matches(text).count() >= 2).then_some(()), log);
+    let until_both_log = |text| until_true(|| log().matches(text).count() >= 2, log);
     until_both_log("is not signed by the trusted authority");
     assert!(pki.0.metrics_for("web").contains("raft_tls_"));
     pki.0.succeed(&put("web"));
@@ -249,5 +242,5 @@ fn running_node_keeps_its_lists_instead_of_a_wrong_one_and_refuses_a_revoked_aut
     assert_eq!(pki.0.metrics_for("web"), "");
     assert!(pki.0.metrics_for("kept").contains("raft_tls_"));
     assert!(log().contains("in the CA file is revoked"), "{}", log());
-    assert!(pki.0.run(&check).2.contains("in the CA file is revoked"));
+    assert!(pki.0.run(&check).stderr.contains("in the CA file is revoked"));
 }

@@ -69,11 +69,11 @@ fn key_that_the_next_authority_has_revoked_is_not_renewed_from_an_earlier_certif
     directory.write("old.pem", &directory.read("admin/client.pem"));
     directory.succeed("cert renew admin/client.pem --authority next --issued-by authority");
     let revoke = "cert revoke --client admin --authority next";
-    assert!(directory.run(revoke).2.contains("revoke it too, with --authority authority"));
+    assert!(directory.run(revoke).stderr.contains("revoke it too, with --authority authority"));
     directory.fail("cert renew old.pem --authority next --issued-by authority", "is revoked");
     directory.fail("cert renew old.pem", "is revoked");
     directory.succeed("cert revoke --client admin");
-    assert_eq!(directory.run(revoke).2, "");
+    assert_eq!(directory.run(revoke).stderr, "");
 }
 
 #[test]
