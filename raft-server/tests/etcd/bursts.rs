@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::connection::{put, rest};
 use super::nodes::{Nodes, bytes};
-use crate::process::poll::PATIENCE;
+use crate::process::poll::TIME_MAX;
 use crate::runtime::runtime;
 
 const SMALL_BUDGET: &str = "limit_identity_request_bytes = \"2MiB\"\n";
@@ -31,7 +31,7 @@ fn burst_of_puts_waits_for_the_budget_on_one_connection_and_on_many() {
                     [70_000, 70_000, 70_000, 30_000, 1][number % 5],
                 )
             };
-            let puts = timeout(PATIENCE, join_all((0..750).map(put))).await.unwrap();
+            let puts = timeout(TIME_MAX, join_all((0..750).map(put))).await.unwrap();
             puts.into_iter().for_each(|put| drop(put.unwrap()));
         });
     }

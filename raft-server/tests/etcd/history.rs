@@ -21,7 +21,7 @@ fn until_compacted(cluster: &Cluster, revision: u64) {
 /// Release 0.1.0 could not read an upgraded store.
 #[test]
 fn node_compacts_by_its_configuration_without_an_upgrade_of_the_store() {
-    let cluster = Cluster::started_with(1, "auto_compaction_retention = '100ms'\n");
+    let cluster = Cluster::led_with(1, "auto_compaction_retention = '100ms'\n");
     for key in ["a", "b", "a"] {
         cluster.succeed(&["put", key, "1"]);
     }

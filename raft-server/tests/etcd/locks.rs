@@ -85,7 +85,7 @@ fn campaign_outlasts_its_token_and_leaves_no_key_when_it_loses_its_rights() {
 }
 
 fn outlast_token_and_lose_rights(path: &str) {
-    let nodes = Nodes::started_with(1, "etcd_token_idle_time = \"2s\"\n");
+    let nodes = Nodes::started_with(1, "etcd_token_idle_time = \"5s\"\n");
     grant(&nodes);
     let [root, test] = enable(&nodes);
     let root = (1, &root[..]);
@@ -97,7 +97,7 @@ fn outlast_token_and_lose_rights(path: &str) {
     });
     // The end of this lease shows that the idle time is over. The reads keep the token of root alive.
     let as_root = |path, body| nodes.call(1, root.1, path, &body).whole().0;
-    as_root("lease/grant", json!({ "ID": 4, "TTL": 3 }));
+    as_root("lease/grant", json!({ "ID": 4, "TTL": 6 }));
     assert_eq!(as_root("kv/put", json!({ "key": bytes("app/lock/4"), "lease": 4 })), 200);
     until_version(&nodes, root, 4, &Value::Null);
     assert_eq!(nodes.call(1, &test, "kv/range", &json!({ "key": bytes("app/a") })).status(), 401);

@@ -6,7 +6,7 @@ use super::nodes::{Nodes, bytes};
 use crate::http_text::json_call;
 use crate::process::http;
 use crate::process::http::metric_in;
-use crate::process::poll::{until_blocking, until_true};
+use crate::process::poll::{until_blocking, until_contains, until_true};
 
 const WATCH: &str =
     r#"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#;
@@ -69,7 +69,11 @@ fn bytes_of_calls_flushes_and_round_trips_are_counted() {
     let create = json!({ "create_request": { "key": bytes("a"), "start_revision": 1 } });
     let mut watch = nodes.call(1, "", "watch", &create);
     let _event = (watch.status(), watch.next(), watch.next());
-    let page = nodes.get(1, "/metrics").text();
+    // Each scrape takes a sample of the peers that are connected.
+    let page = until_contains(
+        || nodes.get(1, "/metrics").text(),
+        "round_trip_time_seconds_count{To=\"2\"}",
+    );
     let value = |name: &str| metric_in(&page, name);
     let bytes =
         ["received", "sent"].map(|it| value(&format!("etcd_network_client_grpc_{it}_bytes_total")));

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::connection::put;
 use super::nodes::{Nodes, bytes};
 use crate::http_text::request_to;
-use crate::process::poll::{PATIENCE, until_blocking};
+use crate::process::poll::{TIME_MAX, until_blocking};
 use crate::runtime::runtime;
 
 #[test]
@@ -89,7 +89,7 @@ fn writes_with_large_responses_wait_until_their_client_has_read_earlier_ones() {
     };
     let (unread, responses) = std::thread::scope(|scope| {
         let observer = scope.spawn(observe);
-        let responses = runtime.block_on(async { timeout(PATIENCE, join_all(writes)).await });
+        let responses = runtime.block_on(async { timeout(TIME_MAX, join_all(writes)).await });
         (observer.join().unwrap(), responses.unwrap())
     });
     assert!(unread < Some(WRITES / 2), "{unread:?} writes are applied");

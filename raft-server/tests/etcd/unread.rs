@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::connection::{put, rest};
 use super::nodes::Nodes;
 use crate::process::http::metric_in;
-use crate::process::poll::{PATIENCE, until_blocking};
+use crate::process::poll::{TIME_MAX, until_blocking};
 use crate::runtime::runtime;
 
 fn range(key: &'static str, range_end: &'static str) -> RangeRequest {
@@ -56,7 +56,7 @@ fn unread_ranges_and_watches_hold_up_no_other_call_of_their_connection() {
             assert_eq!((keys.sum::<usize>(), code), (KEYS, Code::Ok));
         }
     };
-    runtime().block_on(async { timeout(PATIENCE, test).await.expect("no call waits") });
+    runtime().block_on(async { timeout(TIME_MAX, test).await.expect("no call waits") });
 }
 
 /// One connection may have 192 KiB and 768 KiB of them in memory.

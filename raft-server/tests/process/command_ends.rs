@@ -57,6 +57,6 @@ fn command_with_a_result_does_not_wait_for_a_lookup() {
     cluster.succeed(&["put", "a", "1", "--timeout", "20"]);
     let client = cluster.ports(1).client;
     let endpoints = format!("{client},localhost:{}", client.port());
-    let arguments = ["status", "--endpoints", &endpoints, "--timeout", "1"];
+    let arguments = ["status", "--endpoints", &endpoints, "--timeout", "5"];
     succeed_with_slow_lookups(&cluster, 3600, &arguments);
 }

@@ -7,6 +7,7 @@ use super::browser::Browser;
 use super::cluster::Cluster;
 use super::http::{get, json_from, send};
 use super::keys::put_of;
+use super::operations::transfer;
 use super::poll;
 use super::program::{finish, program};
 use crate::http_text::request_to;
@@ -31,24 +32,31 @@ fn follower_shows_the_whole_cluster_with_its_election_and_a_member_that_is_down(
     let (runtime, client) = (runtime(), cluster.client());
     let leader = runtime.block_on(cluster.leader(&client)) % 3 + 1;
     let (follower, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);
-    runtime.block_on(client.transfer(Some(NodeId(leader)))).unwrap();
+    runtime.block_on(transfer(&client, Some(NodeId(leader))));
     runtime.block_on(client.put(put_of("secret", "secret"))).unwrap();
 
     let member = |overview: &Value, node: u64| {
         overview["members"][usize::try_from(node - 1).unwrap()].clone()
     };
-    let overview = overview_with(&cluster, follower, |it| it["verdict"]["level"] == "healthy");
-    assert_eq!((&overview["seen_from"], &overview["leader"]), (&json!(follower), &json!(leader)));
-    let has_written = |node| {
-        let writes = member(&overview, node)["overview"]["write_times"]["counts"].take();
-        writes.as_array().unwrap().iter().any(|count| count != 0)
+    let has_written = |overview: &Value, node| {
+        let writes = member(overview, node)["overview"]["write_times"]["counts"].take();
+        writes.as_array().is_some_and(|counts| counts.iter().any(|count| count != 0))
     };
-    assert!(cluster.ids().any(has_written), "{overview}");
+    let has_vote = |overview: &Value| {
+        let is_vote = |event: &Value| {
+            event["kind"] == "vote"
+                && event["sent_to"] == leader
+                && event["term"] == overview["term"]
+        };
+        overview["events"].as_array().unwrap().iter().any(is_vote)
+    };
+    // A survey may be older than the election or the write.
+    let overview = overview_with(&cluster, follower, |it| {
+        let is_led = it["verdict"]["level"] == "healthy" && it["leader"] == leader;
+        is_led && has_vote(it) && cluster.ids().any(|node| has_written(it, node))
+    });
+    assert_eq!(overview["seen_from"], follower);
     assert!(!overview.to_string().contains("secret"));
-    let is_vote = |event: &Value| {
-        event["kind"] == "vote" && event["sent_to"] == leader && event["term"] == overview["term"]
-    };
-    assert!(overview["events"].as_array().unwrap().iter().any(is_vote), "{overview}");
 
     let endpoint = format!("--endpoints={}", cluster.ports(follower).client);
     // It has no terminal, so it ends by itself.
@@ -57,9 +65,12 @@ fn follower_shows_the_whole_cluster_with_its_election_and_a_member_that_is_down(
     assert!(text.contains(&format!("\n{leader}     leader ")), "one endpoint names all: {text}");
 
     cluster.kill(other);
-    let overview = overview_with(&cluster, follower, |it| member(it, other)["error"].is_string());
-    let verdict = overview["verdict"]["text"].as_str().unwrap();
-    assert!(verdict.starts_with(&format!("node {other} does not respond")), "{overview}");
+    let verdict = format!("node {other} does not respond");
+    let overview = overview_with(&cluster, follower, |it| {
+        let is_named =
+            it["verdict"]["text"].as_str().is_some_and(|text| text.starts_with(&verdict));
+        is_named && member(it, other)["error"].is_string()
+    });
     assert_eq!(member(&overview, other)["overview"], Value::Null);
 }
 

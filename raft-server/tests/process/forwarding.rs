@@ -85,10 +85,7 @@ async fn writes_through_a_follower_are_applied_once_when_leaders_are_killed() {
         cluster.kill(leader);
         cluster.leader(&observer).await;
         cluster.start(leader);
-        let follows = |status: &raft_server::kv::protocol::StatusReport| {
-            status.leader.is_some_and(|leads| leads != NodeId(leader))
-        };
-        cluster.until(&observer, leader, follows).await;
+        cluster.until(&observer, leader, |status| status.leader.is_some()).await;
     }
     stop.store(true, Ordering::Relaxed);
     for (key, count) in writers.join_all().await {

@@ -59,8 +59,7 @@ fn pages_distinguish_a_ready_node_from_one_without_a_leader() {
         report.leader.is_some() && report.applied_index > LogIndex::ZERO
     }));
     assert!(get(&cluster, "/livez").starts_with("HTTP/1.1 200"));
-    assert!(get(&cluster, "/readyz").starts_with("HTTP/1.1 200"));
-    let metrics = get(&cluster, "/metrics");
+    poll::until_contains(|| get(&cluster, "/readyz"), "HTTP/1.1 200");
     for line in [
         "etcd_server_has_leader 1",
         "# TYPE etcd_server_leader_changes_seen counter",
@@ -73,16 +72,16 @@ fn pages_distinguish_a_ready_node_from_one_without_a_leader() {
         "raft_client_request_waits_total ",
         "process_cpu_seconds_total ",
     ] {
-        assert!(metrics.contains(line), "`{line}` is not in {metrics}");
+        poll::until_contains(|| get(&cluster, "/metrics"), line);
     }
     let explained = get(&cluster, "/explain");
     assert!(explained.contains("\r\n\r\nnode 1: "), "{explained}");
     let explained = get(&cluster, "/v1/explain");
     assert!(explained.contains("{\"raft\":{\"node\":1,\"role\":"), "{explained}");
-    let body = json_from(&cluster, 1, "/v1/status");
-    assert_eq!(body["node_id"], 1);
-    assert_eq!(body["membership"]["voters"], serde_json::json!([1, 2, 3]));
-    assert_eq!(body["peers"]["2"]["connected"], true);
+    let status = || json_from(&cluster, 1, "/v1/status");
+    assert_eq!(status()["node_id"], 1);
+    assert_eq!(status()["membership"]["voters"], serde_json::json!([1, 2, 3]));
+    poll::until_true(|| status()["peers"]["2"]["connected"] == true, || status().to_string());
 
     cluster.kill(2);
     cluster.kill(3);

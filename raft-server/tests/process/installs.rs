@@ -14,6 +14,7 @@ use raft_server::loopback_proxy::LoopbackProxies;
 
 use super::cluster::Cluster;
 use super::keys::put_of;
+use super::operations::transfer;
 use super::poll;
 use super::small_logs::{
     assert_stores_are_equal, follower, leave_behind, metric, started_with, started_with_each,
@@ -56,7 +57,6 @@ fn cut_transfer_continues_at_its_offset_and_no_part_is_installed() {
     let proxies = runtime.block_on(LoopbackProxies::start(&routes)).unwrap();
     let client = cluster.client();
     let (away, last) = runtime.block_on(leave_behind(&mut cluster, &client));
-    let leader = runtime.block_on(cluster.leader(&client));
 
     let started = Instant::now();
     cluster.start(away);
@@ -68,7 +68,10 @@ fn cut_transfer_continues_at_its_offset_and_no_part_is_installed() {
     assert!(started.elapsed() >= least, "{received} bytes took {:?}", started.elapsed());
     let place = usize::try_from(away).unwrap() - 1;
     proxies.cut(place, true);
-    cluster.until_logged(leader, "the transfer of a snapshot has ended: broken");
+    let logs = || {
+        cluster.ids().filter(|&node| node != away).map(|node| cluster.log(node)).collect::<String>()
+    };
+    poll::until_contains(logs, "the transfer of a snapshot has ended: broken");
 
     cluster.kill(away);
     cluster.start(away);
@@ -78,7 +81,7 @@ fn cut_transfer_continues_at_its_offset_and_no_part_is_installed() {
 
     proxies.cut(place, false);
     runtime.block_on(cluster.settle(&client, [away]));
-    assert_eq!(metric(&cluster, away, "raft_snapshots_restored_total"), 1);
+    poll::until_equal(|| metric(&cluster, away, "raft_snapshots_restored_total"), &1);
     let offsets = requested_offsets(&cluster, away);
     assert_eq!(offsets.first(), Some(&0));
     let resumed = *offsets.last().unwrap();
@@ -175,7 +178,7 @@ fn kill_at_any_point_of_an_installation_leaves_no_mixture() {
 /// Compacts the log of the leader past an entry. Returns its last one. Another node leads before: a leader
 /// keeps the log for a node that was installing its snapshot.
 async fn compact_after(cluster: &Cluster, client: &Client, index: LogIndex) -> LogIndex {
-    client.transfer(None).await.unwrap();
+    transfer(client, None).await;
     let leader = cluster.leader(client).await;
     let first = client.compact_log(&cluster.endpoint(leader)).await.unwrap();
     assert!(first > index.next(), "the log begins at {first}");

@@ -11,6 +11,7 @@ use super::cluster::Cluster;
 use super::http::get_from;
 use super::keys::put_of;
 use super::operations::{pinned_leader, until_membership, until_pinned};
+use super::poll::{until, until_contains};
 use super::program::finish;
 use super::writers::Writers;
 use crate::runtime::{block_on, runtime};
@@ -56,13 +57,12 @@ fn wipe_and_replace(cluster: &mut Cluster, runtime: &Runtime, bootstrap: bool) -
     cluster.until_logged(wiped, "it neither votes nor counts");
     let incarnation = cluster.identity(wiped).incarnation.to_string();
     let replace = ["members", "replace", &wiped.to_string(), "--incarnation", &incarnation];
-    assert!(cluster.log(wiped).contains(&replace.join(" ")), "{}", cluster.log(wiped));
-    let readiness = get_from(cluster, wiped, "/readyz");
-    assert!(readiness.contains("refuses this node: "), "{readiness}");
+    cluster.until_logged(wiped, &replace.join(" "));
+    until_contains(|| get_from(cluster, wiped, "/readyz"), "refuses this node: ");
     let address = cluster.endpoint(wiped);
     for command in ["status", "explain"] {
-        let shown = cluster.run(&[command, "--endpoints", &address]).stdout;
-        assert!(shown.contains(&replace.join(" ")), "{command}: {shown}");
+        let shown = || cluster.run(&[command, "--endpoints", &address]).stdout;
+        until_contains(shown, &replace.join(" "));
     }
 
     // Without the third member there is no quorum: the wiped one does not count.
@@ -70,7 +70,12 @@ fn wipe_and_replace(cluster: &mut Cluster, runtime: &Runtime, bootstrap: bool) -
     runtime.block_on(async {
         cluster.until(&client, leader, |report| report.leader.is_none()).await;
         let waits = cluster.client_with_timeout(Duration::from_millis(500));
-        assert!(matches!(waits.put(put_of("lost", "value")).await, Err(Error::Unavailable { .. })));
+        // The outcome of an attempt is unknown if the response comes after its time.
+        let is_refused = async || {
+            let error = waits.put(put_of("lost", "value")).await.unwrap_err();
+            matches!(error, Error::Unavailable { .. }).then_some(())
+        };
+        until(is_refused, || "the write is not refused".to_owned()).await;
     });
     cluster.start(other);
     runtime.block_on(client.put(put_of("before", "value"))).unwrap();
@@ -162,6 +167,8 @@ fn rolling_replacement_of_all_nodes_under_load_loses_no_write() {
         cluster.until_logged(old, "this node is not a member of the cluster");
         assert!(cluster.terminate(old).success(), "{}", cluster.log(old));
     }
+    let has_enough = |status: &StatusReport| status.revision.is_some_and(|it| it.get() > 100);
+    runtime.block_on(cluster.until(&client, 6, has_enough));
     let history = runtime.block_on(writers.stop());
     assert_eq!((history.unknown, history.refused), (0, 0), "no call fails");
     assert!(history.acknowledged.len() > 100, "{} writes", history.acknowledged.len());

@@ -41,6 +41,12 @@ pub(super) async fn replace(cluster: &Cluster, client: &Client, node: u64) {
     promote(client, node.get()).await;
 }
 
+/// Transfers the leadership. An attempt fails if its target needs longer than an election timeout.
+pub(super) async fn transfer(client: &Client, target: Option<NodeId>) {
+    let attempt = async || client.transfer(target).await.ok();
+    until(attempt, || "the leadership is not transferred".to_owned()).await;
+}
+
 /// Makes a learner a voter once it has caught up.
 pub(super) async fn promote(client: &Client, node: u64) {
     change(client, MemberChange::Promote { node: NodeId(node) }).await;

@@ -12,7 +12,7 @@ const VALUE: &str = "private-value-of-a-customer";
 
 #[test]
 fn recordings_explain_a_killed_leader_and_have_no_keys_and_values() {
-    let mut cluster = Cluster::started(3);
+    let mut cluster = Cluster::led(3);
     cluster.succeed(&["put", KEY, VALUE]);
     cluster.succeed(&["get", KEY]);
     let killed = cluster.elected();

@@ -1,7 +1,5 @@
 //! Recovery of a cluster that has lost its quorum.
 
-use raft_core::LogIndex;
-
 use super::cluster::Cluster;
 use super::http::json_from;
 use super::keys::{expect_written, write_keys};
@@ -26,8 +24,7 @@ fn last_node_of_three_continues_with_all_acknowledged_writes() {
     runtime.block_on(async {
         cluster.leader(&client).await;
         write_keys(&client, 0..WRITES).await;
-        // The entries before the writes are empty, or memberships.
-        cluster.until(&client, 3, |report| report.applied_index > LogIndex(WRITES)).await;
+        cluster.settle(&client, [3]).await;
     });
     let lost = history(&cluster, 3);
     cluster.kill_all();
@@ -68,6 +65,7 @@ fn member_that_had_joined_is_refused_after_a_recovery_without_it() {
     cluster.start(1);
     cluster.start_with(2, false);
     let (runtime, client) = (runtime(), cluster.client());
+    cluster.elected();
     let member = cluster.member(2);
     cluster.succeed(&["members", "add", &member, "--promote", "--wait", "20"]);
     let identity = cluster.data_dir(2).join("IDENTITY");
@@ -110,8 +108,7 @@ fn recovery_is_refused_if_it_would_lose_what_is_left() {
     runtime.block_on(async {
         cluster.leader(&client).await;
         write_keys(&client, [1]).await;
-        cluster.until(&client, 1, |report| report.applied_index > LogIndex(1)).await;
-        cluster.until(&client, 2, |report| report.applied_index > LogIndex(1)).await;
+        cluster.settle(&client, [1, 2]).await;
     });
     cluster.kill(1);
     runtime.block_on(async {

@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use raft_core::LogIndex;
 use tokio::runtime::Runtime;
 
 use super::cluster::Cluster;
@@ -38,11 +37,7 @@ impl Survivors {
         runtime.block_on(async {
             cluster.leader(&client).await;
             write_keys(&client, 0..WRITES).await;
-            for node in SURVIVORS {
-                cluster
-                    .until(&client, node, |report| report.applied_index > LogIndex(WRITES))
-                    .await;
-            }
+            cluster.settle(&client, SURVIVORS).await;
         });
         cluster.kill_all();
         let member = |node| cluster.member(node);

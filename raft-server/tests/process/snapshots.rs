@@ -19,12 +19,15 @@ fn node_that_was_away_gets_a_snapshot_and_every_log_stays_small() {
     let (away, _) = runtime.block_on(leave_behind(&mut cluster, &client));
     cluster.start(away);
     runtime.block_on(cluster.settle(&client, [away]));
-    assert_eq!(metric(&cluster, away, "raft_snapshots_restored_total"), 1);
+    poll::until_equal(|| metric(&cluster, away, "raft_snapshots_restored_total"), &1);
     runtime.block_on(write(&client, "after", 1_000));
     runtime.block_on(cluster.settle(&client, [away]));
     for node in cluster.ids() {
-        let bytes = metric(&cluster, node, "raft_log_bytes");
-        assert!(bytes < 4 << 20, "the log of node {node} has {bytes} bytes");
+        let bytes = || metric(&cluster, node, "raft_log_bytes");
+        poll::until_true(
+            || bytes() < 4 << 20,
+            || format!("the log of node {node} has {} bytes", bytes()),
+        );
     }
     // A restart continues with the compacted log.
     cluster.kill(away);
