@@ -113,15 +113,39 @@ fn control_characters_of_an_address_are_escaped_in_the_message() {
     assert!(!refused.printed().contains('\u{1b}'), "{refused:?}");
 }
 
+/// Parts of the warnings that are true if a node gets no processor or no disk for a while.
+const DELAY_WARNINGS: [&str; 5] = [
+    "cannot connect to peer",
+    "follower does not respond",
+    "leaves the leadership to healthier voters",
+    ", mostly in ",
+    "using TCP",
+];
+
+/// Three nodes that have logged no warning and no error, and their leader. A start with a delay is not healthy, and
+/// is repeated a few times; any other warning fails at once.
+fn started_without_a_warning() -> (Cluster, u64) {
+    let mut logs = String::new();
+    for _ in 0..5 {
+        let cluster = Cluster::started(3);
+        let leader = pinned_leader(&cluster);
+        logs = cluster.ids().map(|node| cluster.log(node)).collect();
+        assert!(!logs.contains("ERROR"), "a healthy start logs: {logs}");
+        if !logs.contains(" WARN ") {
+            return (cluster, leader);
+        }
+        for warning in logs.lines().filter(|line| line.contains(" WARN ")) {
+            let is_delay = DELAY_WARNINGS.iter().any(|part| warning.contains(part));
+            assert!(is_delay, "a healthy start logs: {logs}");
+        }
+    }
+    panic!("every start logs a warning: {logs}");
+}
+
 /// A client file that names one node must not hide the others.
 #[test]
 fn commands_about_nodes_reach_every_member_and_fail_without_a_leader() {
-    let mut cluster = Cluster::started(3);
-    let leader = pinned_leader(&cluster);
-    for node in cluster.ids() {
-        let log = cluster.log(node);
-        assert!(!log.contains(" WARN ") && !log.contains("ERROR"), "a healthy start logs: {log}");
-    }
+    let (mut cluster, leader) = started_without_a_warning();
     let (removed, last) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     let address = |node| cluster.endpoint(node);
     let path = cluster.path("client.toml");

@@ -7,7 +7,7 @@ use super::browser::Browser;
 use super::cluster::Cluster;
 use super::http::{get, json_from, send};
 use super::keys::put_of;
-use super::operations::transfer;
+use super::operations::{prevent_elections, transfer};
 use super::poll;
 use super::program::{finish, program};
 use crate::http_text::request_to;
@@ -29,6 +29,7 @@ pub(super) fn overview_with(
 #[test]
 fn follower_shows_the_whole_cluster_with_its_election_and_a_member_that_is_down() {
     let mut cluster = Cluster::started(3);
+    prevent_elections(&cluster);
     let (runtime, client) = (runtime(), cluster.client());
     let leader = runtime.block_on(cluster.leader(&client)) % 3 + 1;
     let (follower, other) = (leader % 3 + 1, (leader + 1) % 3 + 1);

@@ -1,5 +1,8 @@
 //! Commands of the program, against a fake node.
 
+use std::panic::AssertUnwindSafe;
+
+use futures_util::FutureExt;
 use raft_core::LogIndex;
 use raft_server::kv::protocol::{Refusal, RequestBody, ResponseBody, SnapshotRequest};
 use raft_server_fixtures::fake_node::FakeNode;
@@ -32,25 +35,45 @@ async fn beside(command: impl Future<Output = String>, node: impl Future<Output 
     within(first).await
 }
 
+/// The limit also applies to the handshake and to the status, which may exceed the short one on a busy machine.
 #[tokio::test]
 async fn time_limit_of_a_command_holds_while_the_disk_of_the_node_hangs() {
+    for seconds in ["3", "12"] {
+        let Some(printed) = compaction_that_hangs(seconds).await else { continue };
+        assert!(
+            printed.contains(&format!("does not respond within {seconds} seconds")),
+            "{printed}"
+        );
+        return;
+    }
+    panic!("the command does not request the compaction");
+}
+
+/// What `compact-log` prints with this time limit; `None` if it has given up before its request.
+async fn compaction_that_hangs(seconds: &str) -> Option<String> {
     let issuer = Issuer::new();
     let node = FakeNode::new(&issuer, 1);
-    let hanging = async {
+    let until_request = async {
         let mut connection = node.accept().await;
         let request = connection.request().await;
         assert_eq!(request.body, RequestBody::Status);
         connection.respond(request.id, ResponseBody::Status(Box::new(status()))).await;
         // The members are not needed.
         connection.refuse_next(Refusal::MembershipNotChanged { reason: String::new() }).await;
-        let request = connection.request().await;
+        (connection.request().await, connection)
+    };
+    let hanging = async {
+        // A fake node panics if its client closes the connection early.
+        let (request, mut connection) =
+            AssertUnwindSafe(until_request).catch_unwind().await.ok()?;
         assert_eq!(request.body, RequestBody::Snapshot(SnapshotRequest::CompactLog));
         // Pings get their responses.
         assert!(connection.next_request().await.is_none(), "a second request");
+        Some(())
     };
-    let compaction = failure(&issuer, &node, &["compact-log", "--timeout", "3"]);
-    let (printed, ()) = with_node(compaction, hanging).await;
-    assert!(printed.contains("does not respond within 3 seconds"), "{printed}");
+    let arguments = ["compact-log", "--timeout", seconds];
+    let (printed, requested) = with_node(failure(&issuer, &node, &arguments), hanging).await;
+    requested.map(|()| printed)
 }
 
 /// It would try again without a pause for as long as it may wait for the learner.

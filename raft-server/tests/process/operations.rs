@@ -1,11 +1,12 @@
-//! Changes of the membership of a cluster of processes.
+//! Changes of the membership and the leadership of a cluster of processes.
 
 use raft_core::{LogIndex, NodeId};
 use raft_server::kv::client::{Client, Error};
 use raft_server::kv::protocol::{MemberChange, MemberRole, MembershipReport};
 
 use super::cluster::Cluster;
-use super::poll::{TIME_MAX, until, until_within};
+use super::http::json_from;
+use super::poll::{TIME_MAX, until, until_equal, until_true, until_within};
 use crate::runtime::block_on;
 
 /// Waits until the membership, as a node reports it, fulfils a condition.
@@ -29,6 +30,20 @@ pub(crate) async fn until_pinned(client: &Client) {
 pub(super) fn pinned_leader(cluster: &Cluster) -> u64 {
     block_on(until_pinned(&cluster.client()));
     cluster.elected()
+}
+
+/// Raises the election timeout of all nodes, so that a busy machine causes no election and fails no transfer. In the
+/// configurations it would delay the first election too.
+pub(super) fn prevent_elections(cluster: &Cluster) {
+    block_on(until_pinned(&cluster.client()));
+    until_equal(|| cluster.run(&["settings", "set", "election_timeout=5s"]).code, &Some(0));
+    for node in cluster.ids() {
+        let settings = || json_from(cluster, node, "/v1/status")["settings"].clone();
+        until_true(
+            || settings()["election_timeout"]["cluster"].is_string(),
+            || format!("node {node} keeps its election timeout: {}", settings()),
+        );
+    }
 }
 
 /// Replaces the data directory of a member by a new one, of a node that runs on it.

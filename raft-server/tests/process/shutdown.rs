@@ -4,15 +4,21 @@ use bytes::Bytes;
 
 use super::cluster::Cluster;
 use super::keys::put_of;
+use super::operations::prevent_elections;
+use super::poll::until_equal;
 use crate::runtime::block_on;
 
 /// A restart by an operator: exit code 0, all data kept, the other nodes continue.
 #[test]
 fn sigterm_shuts_a_leader_down_in_order_and_the_others_continue() {
+    // The transfer may take a fifth of this time.
+    let mut cluster = Cluster::started_with(3, "shutdown_grace = \"20s\"\n");
+    prevent_elections(&cluster);
     block_on(async {
-        let mut cluster = Cluster::started(3);
         let client = cluster.client();
-        client.put(put_of("key", "before")).await.unwrap();
+        let written = client.put(put_of("key", "before")).await.unwrap().revision;
+        // Until it has the write, node 1 may name an earlier leader.
+        cluster.until(&client, 1, |report| report.revision >= Some(written)).await;
         let leader = cluster.leader(&client).await;
         assert_eq!(cluster.terminate(leader).code(), Some(0), "{}", cluster.log(leader));
         assert!(cluster.log(leader).contains("leadership transferred"), "{}", cluster.log(leader));
@@ -22,8 +28,10 @@ fn sigterm_shuts_a_leader_down_in_order_and_the_others_continue() {
         assert_eq!(report.node.get(), leader);
         let read = client.get(Bytes::from_static(b"key")).await.unwrap();
         assert_eq!(read.value.unwrap().value, "after");
-        cluster.stop();
     });
+    // A leader may wait for an election timeout if its successor stops too.
+    until_equal(|| cluster.run(&["settings", "reset", "election_timeout"]).code, &Some(0));
+    cluster.stop();
 }
 
 /// The steps of a shutdown wait for at most a part of `shutdown_grace`. Here that is longer than the test waits.
