@@ -117,11 +117,11 @@ impl Running {
     }
 
     pub(crate) fn stdout(&self) -> String {
-        std::fs::read_to_string(self.stdout.path()).unwrap()
+        text_of(&self.stdout)
     }
 
     pub(crate) fn stderr(&self) -> String {
-        std::fs::read_to_string(self.stderr.path()).unwrap()
+        text_of(&self.stderr)
     }
 
     pub(crate) fn until_printed(&self, text: &str) {
@@ -172,4 +172,9 @@ impl Piped {
     pub(crate) fn code(mut self) -> Option<i32> {
         ended(&mut self.process).code()
     }
+}
+
+/// A value may be binary, and a running command may have written a part of a character.
+fn text_of(output: &NamedTempFile) -> String {
+    String::from_utf8_lossy(&std::fs::read(output.path()).unwrap()).into_owned()
 }
