@@ -44,14 +44,24 @@ fn test_runner_is_compiled_only_if_no_download_runs() {
             printf '#!/bin/sh\n{program}\n' >cargo-nextest; chmod +x cargo-nextest; tar -czf "$2" cargo-nextest"#
         )
     };
-    let downloads = [(serving("echo 1.0.0"), ""), (serving("false"), "1"), ("false".into(), "1")];
-    for (curl, compiled) in downloads {
-        let cargo = r#"printf 1 >>"$MACHINE/compiled""#;
-        let programs = [("curl", &*curl), ("cargo", cargo), ("micromamba", "false")];
+    let downloads = [
+        (serving("echo 1.0.0"), "1.0.0\n"),
+        (serving("false"), "compiled\n"),
+        ("false".into(), "compiled\n"),
+    ];
+    for (curl, printed) in downloads {
+        let cargo = r#"echo compiled >>"$MACHINE/compiled""#;
+        // The last one hides a test runner that is installed on this machine.
+        let programs = [
+            ("curl", &*curl),
+            ("cargo", cargo),
+            ("micromamba", "false"),
+            ("cargo-nextest", "false"),
+        ];
         let output = Machine::with(&programs).run(
-            r#"source scripts/tools.sh; find_tool "$MACHINE" cargo-nextest; cat "$MACHINE/compiled""#,
+            r#"source scripts/tools.sh; find_tool "$MACHINE" cargo-nextest; cargo-nextest; cat "$MACHINE/compiled""#,
         );
-        assert_eq!(output.stdout, compiled.as_bytes(), "{curl}: {output:?}");
+        assert_eq!(output.stdout, printed.as_bytes(), "{curl}: {output:?}");
     }
 }
 
