@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use quinn::{Connection, ConnectionError, Endpoint};
 use raft_core::NodeId;
-use raft_core::ports::{PeerAddress, Transport};
-use raft_transport_quic::tls::{PeerIdentity, Protocol, SERVER_NAME, TlsIdentity, client_config};
-use raft_transport_quic::{AcceptCounts, CloseCode, QuicTransport};
+use raft_transport_quic::tls::{Protocol, SERVER_NAME, TlsIdentity, client_config};
+use raft_transport_quic::{CloseCode, QuicTransport};
 
-use crate::authority::{Authority, CLUSTER};
+use crate::authority::Authority;
 use crate::raw::{
-    Counting, ONE, TWO, WAIT_MAX, config, configure, hello, raw_dial, send_raw, start,
+    ONE, TWO, WAIT_MAX, assert_closed, config, configure, dial, hello, send_raw, start, start_with,
+    until_true,
 };
 
 const THREE: NodeId = NodeId(3);
@@ -21,17 +21,12 @@ async fn node_that_is_not_a_configured_peer_is_refused_with_a_reason() {
     let ca = Authority::new("ours");
     let (two, inbox) = start(TWO, ca.node(TWO));
     configure(&two, ONE);
-    let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: THREE });
-    let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await;
-    let connection = connection.unwrap();
+    let connection = dial(&ca, THREE, &two).await;
     send_raw(&connection, &hello()).await.unwrap();
-    let end = connection.closed().await;
-    let ConnectionError::ApplicationClosed(close) = &end else { panic!("{end}") };
-    assert_eq!(close.error_code, CloseCode::NotAPeer.into(), "{end}");
-    let reason = "node 3 is not among the peers of node 2";
-    assert!(end.to_string().contains(reason), "{end}");
+    assert_closed(&connection, CloseCode::NotAPeer, "node 3 is not among the peers of node 2")
+        .await;
     // The node counts the refusal after it has closed the connection.
-    until_counted(&two, |counts| counts.refused_not_a_peer > 0).await;
+    until_true(&two, || two.accept_counts().refused_not_a_peer > 0).await;
     assert_eq!(two.accept_counts().refused_not_a_peer, 1);
     assert_eq!((inbox.messages(), two.status().len()), (0, 1));
 }
@@ -103,17 +98,7 @@ fn node_with_limits(total: usize, per_source: usize, tls: TlsIdentity) -> Arc<Qu
     config.handshake_timeout = WAIT_MAX;
     config.handshakes_max = total;
     config.handshakes_per_source_max = per_source;
-    QuicTransport::start(config, Arc::new(Counting::default())).unwrap()
-}
-
-/// Waits until the counters of accepted connections meet a condition.
-async fn until_counted(node: &QuicTransport, wanted: impl Fn(AcceptCounts) -> bool) {
-    let reached = async {
-        while !wanted(node.accept_counts()) {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(WAIT_MAX, reached).await.unwrap();
+    start_with(config).0
 }
 
 /// A handshake can be started without a certificate, from many validated addresses.
@@ -122,10 +107,10 @@ async fn handshakes_from_other_addresses_do_not_use_up_the_reserve_of_a_peer() {
     const PEER: [u8; 4] = [127, 0, 0, 1];
     let ca = Authority::new("ours");
     let two = node_with_limits(4, 4, ca.node(TWO));
-    two.set_peers(&[PeerAddress::new(ONE, "127.0.0.1:1")], None);
+    configure(&two, ONE);
     let mut stalled = StalledDials::from([127, 0, 0, 3], two.local_addr(), ca.node(THREE));
     stalled.connect(4);
-    until_counted(&two, |counts| counts.handshakes >= 4).await;
+    until_true(&two, || two.accept_counts().handshakes >= 4).await;
     assert!(two.accept_counts().address_checks >= 2, "{:?}", two.accept_counts());
     let refused = dial_from([127, 0, 0, 4], &ca.node(THREE), two.local_addr()).await;
     assert!(matches!(refused, Err(ConnectionError::ConnectionClosed(_))), "{refused:?}");
@@ -137,10 +122,10 @@ async fn handshakes_from_other_addresses_do_not_use_up_the_reserve_of_a_peer() {
 async fn one_source_address_does_not_use_up_all_handshakes() {
     let ca = Authority::new("ours");
     let two = node_with_limits(16, 4, ca.node(TWO));
-    two.set_peers(&[PeerAddress::new(ONE, "127.0.0.1:1")], None);
+    configure(&two, ONE);
     let mut stalled = StalledDials::from([127, 0, 0, 3], two.local_addr(), ca.node(THREE));
     stalled.connect(20);
-    until_counted(&two, |counts| counts.handshakes >= 4).await;
+    until_true(&two, || two.accept_counts().handshakes >= 4).await;
     // The peer dials from another address than the configured one.
     dial_from([127, 0, 0, 4], &ca.node(ONE), two.local_addr()).await.unwrap();
     let refused = dial_from([127, 0, 0, 3], &ca.node(ONE), two.local_addr()).await;

@@ -4,12 +4,12 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use raft_core::ports::{Inbox, PeerAddress, Transport};
+use raft_core::ports::{Inbox, Transport};
 use raft_core::{Message, NodeId};
 use raft_transport_quic::QuicTransport;
 
 use crate::authority::Authority;
-use crate::raw::{ONE, TWO, WAIT_MAX, append, config};
+use crate::raw::{ONE, TWO, WAIT_MAX, append, config, set_peer};
 
 /// The append of a leader to a follower that lags, with default limits.
 const APPEND_BYTES: u64 = 1 << 20;
@@ -47,8 +47,8 @@ fn large_append_on_a_new_connection_takes_a_fraction_of_an_election_timeout() {
         let (one, _) = start(&authority, ONE);
         let (two, arrivals) = start(&authority, TWO);
         drop(inside);
-        two.set_peers(&[PeerAddress::new(ONE, one.local_addr().to_string())], None);
-        one.set_peers(&[PeerAddress::new(TWO, two.local_addr().to_string())], None);
+        set_peer(&two, ONE, one.local_addr());
+        set_peer(&one, TWO, two.local_addr());
         let small = loop {
             one.send(append(256));
             if let Ok(small) = arrivals.recv_timeout(Duration::from_millis(1)) {

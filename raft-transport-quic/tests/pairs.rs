@@ -5,32 +5,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::{Connection, ConnectionError, Endpoint};
-use raft_core::ports::{PeerAddress, Transport};
-use raft_core::{Message, NodeId};
-use raft_transport_quic::tls::{PeerIdentity, Protocol, server_config};
+use raft_core::Message;
+use raft_core::ports::Transport;
+use raft_transport_quic::tls::{PeerIdentity, Protocol};
 use raft_transport_quic::{CloseCode, PeerCounts, QuicTransport};
 use tokio::time::timeout;
 
 use crate::authority::{Authority, CLUSTER};
 use crate::raw::{
-    Counting, ONE, TWO, WAIT_MAX, config, configure, frame, hello, hello_after_restart,
-    hello_numbered, raw_dial, raw_dial_from, send_raw, start, vote,
+    Counting, ONE, TWO, WAIT_MAX, config, configure, dial, frame, hello, hello_after_restart,
+    hello_numbered, listen, raw_dial_from, send_raw, set_peer, start, start_with, vote,
 };
-
-/// An endpoint in the place of the peer, which accepts the dials of the node under test.
-fn listen(ca: &Authority, node: NodeId) -> Endpoint {
-    let tls = server_config(&ca.node(node), Protocol::Peer).unwrap();
-    Endpoint::server(tls, (Ipv4Addr::LOCALHOST, 0).into()).unwrap()
-}
 
 async fn accept(endpoint: &Endpoint) -> Connection {
     let incoming = timeout(WAIT_MAX, endpoint.accept()).await.unwrap().unwrap();
     timeout(WAIT_MAX, incoming).await.unwrap().unwrap()
-}
-
-async fn dial(ca: &Authority, node: NodeId, to: &QuicTransport) -> Connection {
-    let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node });
-    raw_dial(Some(&issued), Protocol::Peer, to.local_addr()).await.unwrap()
 }
 
 /// The sequence number in the hello of the node under test; an error if it closes the connection.
@@ -59,10 +48,6 @@ fn only_counts(transport: &QuicTransport) -> PeerCounts {
     transport.status()[0].counts
 }
 
-fn set_peer(transport: &QuicTransport, node: NodeId, address: std::net::SocketAddr) {
-    transport.set_peers(&[PeerAddress::new(node, address.to_string())], None);
-}
-
 /// Otherwise node 1 would use the connection that node 2 dialled, and replace it, together with the
 /// messages on it, when the hello of node 2 arrives on the one that node 1 itself dialled.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -71,8 +56,7 @@ async fn lower_node_uses_no_other_connection_while_it_offers_its_own() {
     let two = listen(&ca, TWO);
     let mut patient = config(ONE, ca.node(ONE));
     patient.handshake_timeout = WAIT_MAX;
-    let inbox = Arc::new(Counting::default());
-    let one = QuicTransport::start(patient, inbox.clone()).unwrap();
+    let (one, inbox) = start_with(patient);
     set_peer(&one, TWO, two.local_addr().unwrap());
     let offered = accept(&two).await;
     receive_sequence(&offered).await.unwrap();
@@ -97,8 +81,7 @@ async fn lower_node_gives_up_its_offer_when_the_hello_of_the_peer_is_overdue() {
     let two = listen(&ca, TWO);
     let mut patient = config(ONE, ca.node(ONE));
     patient.handshake_timeout = WAIT_MAX / 3;
-    let inbox = Arc::new(Counting::default());
-    let one = QuicTransport::start(patient, inbox.clone()).unwrap();
+    let (one, inbox) = start_with(patient);
     set_peer(&one, TWO, two.local_addr().unwrap());
     let offered = accept(&two).await;
     receive_sequence(&offered).await.unwrap();
@@ -213,7 +196,7 @@ async fn member_at_the_address_in_the_peer_set_is_kept_and_not_a_copy_at_the_fur
     let mut config = config(ONE, ca.node(ONE));
     config.handshake_timeout = WAIT_MAX;
     config.further_addresses = [(TWO, silent.local_addr().unwrap().to_string())].into();
-    let one = QuicTransport::start(config, Arc::new(Counting::default())).unwrap();
+    let (one, _) = start_with(config);
     set_peer(&one, TWO, two.local_addr().unwrap());
     accept(&two).await.close(CloseCode::Shutdown.into(), b"node 2 restarts");
     silent.set_read_timeout(Some(WAIT_MAX)).unwrap();

@@ -1,8 +1,9 @@
 //! Peers whose bytes a test writes itself.
 
+use std::fmt::Display;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Condvar, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quinn::{Connection, Endpoint};
 use raft_core::ports::{Inbox, PeerAddress, Transport};
@@ -10,12 +11,12 @@ use raft_core::{
     AppendEntries, Body, Entry, GroupId, Incarnation, LogId, LogIndex, LogSlice, Message, NodeId,
     RequestVoteResponse, Round, Rpc, Term, wire,
 };
-use raft_transport_quic::tls::{Protocol, TlsIdentity};
-use raft_transport_quic::{QuicConfig, QuicTransport};
+use raft_transport_quic::tls::{PeerIdentity, Protocol, TlsIdentity, server_config};
+use raft_transport_quic::{CloseCode, PeerStatus, QuicConfig, QuicTransport};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::authority::{CLUSTER, Issued};
+use crate::authority::{Authority, CLUSTER, Issued};
 
 pub(crate) const ONE: NodeId = NodeId(1);
 pub(crate) const TWO: NodeId = NodeId(2);
@@ -70,13 +71,48 @@ pub(crate) fn config(node: NodeId, tls: TlsIdentity) -> QuicConfig {
 }
 
 pub(crate) fn start(node: NodeId, tls: TlsIdentity) -> (Arc<QuicTransport>, Arc<Counting>) {
+    start_with(config(node, tls))
+}
+
+pub(crate) fn start_with(config: QuicConfig) -> (Arc<QuicTransport>, Arc<Counting>) {
     let inbox = Arc::new(Counting::default());
-    (QuicTransport::start(config(node, tls), inbox.clone()).unwrap(), inbox)
+    (QuicTransport::start(config, inbox.clone()).unwrap(), inbox)
+}
+
+/// Makes a node the only peer.
+pub(crate) fn set_peer(transport: &QuicTransport, peer: NodeId, address: impl Display) {
+    transport.set_peers(&[PeerAddress::new(peer, address.to_string())], None);
 }
 
 /// Adds a node to the peer set, with an address at which no node listens.
 pub(crate) fn configure(transport: &QuicTransport, peer: NodeId) {
-    transport.set_peers(&[PeerAddress::new(peer, "127.0.0.1:1")], None);
+    set_peer(transport, peer, "127.0.0.1:1");
+}
+
+/// Waits until a condition holds. The failure shows the status of this transport.
+pub(crate) async fn until_true(transport: &QuicTransport, holds: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < WAIT_MAX, "{:?}", transport.status());
+        tokio::task::yield_now().await;
+    }
+}
+
+/// Waits until the status of every peer meets a condition.
+pub(crate) async fn until(transport: &QuicTransport, wanted: impl Fn(&PeerStatus) -> bool) {
+    until_true(transport, || transport.status().iter().all(&wanted)).await;
+}
+
+/// An endpoint in the place of the peer, which accepts the dials of the node under test.
+pub(crate) fn listen(ca: &Authority, node: NodeId) -> Endpoint {
+    let tls = server_config(&ca.node(node), Protocol::Peer).unwrap();
+    Endpoint::server(tls, (Ipv4Addr::LOCALHOST, 0).into()).unwrap()
+}
+
+/// Dials the node under test in the place of a peer.
+pub(crate) async fn dial(ca: &Authority, node: NodeId, to: &QuicTransport) -> Connection {
+    let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node });
+    raw_dial(Some(&issued), Protocol::Peer, to.local_addr()).await.unwrap()
 }
 
 /// Dials with this certificate or none, and accepts any certificate.
@@ -124,6 +160,14 @@ pub(crate) async fn close_reason(connection: Result<Connection, quinn::Connectio
         }
         Err(error) => error.to_string(),
     }
+}
+
+/// Waits until the other side closes a connection with this code, and a reason that contains this text.
+pub(crate) async fn assert_closed(connection: &Connection, code: CloseCode, reason: &str) {
+    let end = tokio::time::timeout(WAIT_MAX, connection.closed()).await.unwrap();
+    let quinn::ConnectionError::ApplicationClosed(close) = &end else { panic!("{end}") };
+    assert_eq!(close.error_code, code.into(), "{end}");
+    assert!(end.to_string().contains(reason), "{reason:?} is not in {end}");
 }
 
 #[derive(Debug)]

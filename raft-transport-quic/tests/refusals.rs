@@ -11,14 +11,15 @@ use raft_transport_quic::{CloseCode, PeerStatus, QuicTransport, TransportError};
 
 use crate::authority::{Authority, CLUSTER, Issued};
 use crate::raw::{
-    Counting, ONE, TWO, WAIT_MAX, close_reason, config, configure, frame, frame_of_unknown_kind,
-    framed, hello, hello_of, raw_dial, send_raw, start, vote,
+    Counting, ONE, TWO, WAIT_MAX, assert_closed, close_reason, config, configure, dial, frame,
+    frame_of_unknown_kind, framed, hello, hello_of, raw_dial, send_raw, set_peer, start,
+    start_with, vote,
 };
 
 /// Node 1 dials this address as the one of node 2. Returns its status after the dial has failed.
 fn failed_dial(tls: TlsIdentity, address: SocketAddr) -> PeerStatus {
     let (one, inbox) = start(ONE, tls);
-    one.set_peers(&[PeerAddress::new(TWO, address.to_string())], None);
+    set_peer(&one, TWO, address);
     inbox.wait("the failure of the dial", |seen| seen.unreachable > 0);
     let status = one.status().remove(0);
     assert!(!status.connected && status.counts.failed_dials > 0, "{status:?}");
@@ -72,7 +73,7 @@ async fn dial_that_reaches_another_cluster_reports_its_name() {
     let cluster = ClusterId(0xbad);
     let mut foreign = config(TWO, ca.node_of(cluster, TWO));
     foreign.cluster = cluster;
-    let two = QuicTransport::start(foreign, Arc::new(Counting::default())).unwrap();
+    let (two, _) = start_with(foreign);
     let status = failed_dial(ca.node(ONE), two.local_addr());
     assert_error_contains(&status, &["wrong cluster", &CLUSTER.to_string(), &cluster.to_string()]);
 }
@@ -173,13 +174,9 @@ async fn protocol_violation_closes_the_connection_with_a_code_and_a_reason() {
     ];
     let count = cases.len();
     for (bad, code, expected) in cases {
-        let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-        let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await.unwrap();
+        let connection = dial(&ca, ONE, &two).await;
         send_raw(&connection, &[hello(), good.clone(), bad].concat()).await.unwrap();
-        let end = tokio::time::timeout(WAIT_MAX, connection.closed()).await.unwrap();
-        let quinn::ConnectionError::ApplicationClosed(close) = &end else { panic!("{end}") };
-        assert_eq!(close.error_code, code.into(), "{end}");
-        assert!(end.to_string().contains(expected), "{expected:?} is not in {end}");
+        assert_closed(&connection, code, expected).await;
     }
     inbox.wait("the good messages before the bad ones", |seen| seen.messages == count);
 }
@@ -196,8 +193,7 @@ async fn connection_that_does_not_begin_with_a_hello_is_closed() {
         hello_of(2, 1),
         [&[0], frame(&vote(ONE, TWO)).as_slice()].concat(),
     ] {
-        let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-        let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await.unwrap();
+        let connection = dial(&ca, ONE, &two).await;
         send_raw(&connection, &first_bytes).await.unwrap();
         let end = close_reason(Ok(connection)).await;
         assert!(end.contains("did not begin the connection with a hello"), "{end}");
@@ -265,7 +261,7 @@ async fn fingerprint_is_taken_only_from_a_peer_that_is_not_behind() {
         two.set_peers(&[PeerAddress::new(ONE, "127.0.0.1:1")], Some(LogIndex(7)));
         let mut founder = config(ONE, ca.node(ONE));
         founder.bootstrap_fingerprint = Some(0xf00d);
-        let one = QuicTransport::start(founder, Arc::new(Counting::default())).unwrap();
+        let (one, _) = start_with(founder);
         one.set_peers(
             &[PeerAddress::new(TWO, two.local_addr().to_string())],
             Some(LogIndex(version)),

@@ -7,18 +7,16 @@ use std::time::{Duration, SystemTime};
 
 use quinn::{Connection, Endpoint};
 use raft_core::NodeId;
-use raft_core::ports::{PeerAddress, Transport};
+use raft_transport_quic::PeerStatus;
 use raft_transport_quic::tls::issuer::{Template, Usage};
 use raft_transport_quic::tls::{
     PeerIdentity, Protocol, SERVER_NAME, TlsError, TlsFiles, TlsLoader, client_config,
     server_config,
 };
-use raft_transport_quic::{PeerStatus, QuicTransport};
 use rustls::pki_types::CertificateDer;
-use tokio::time::timeout;
 
 use crate::authority::{Authority, CLUSTER, Issued};
-use crate::raw::{ONE, TWO, WAIT_MAX, start};
+use crate::raw::{ONE, TWO, set_peer, start, until};
 
 fn name(node: NodeId) -> String {
     PeerIdentity::Node { cluster: CLUSTER, node }.to_string()
@@ -125,16 +123,6 @@ async fn renewed_certificates_are_presented_on_new_connections() {
     }
 }
 
-pub(crate) async fn until(transport: &QuicTransport, wanted: impl Fn(&PeerStatus) -> bool) {
-    let reached = async {
-        while !transport.status().iter().all(&wanted) {
-            tokio::task::yield_now().await;
-        }
-    };
-    let reached = timeout(WAIT_MAX, reached).await;
-    assert!(reached.is_ok(), "{:?}", transport.status());
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn revoked_certificate_ends_its_connection_and_opens_no_other() {
     let ca = Authority::new("ours");
@@ -146,8 +134,8 @@ async fn revoked_certificate_ends_its_connection_and_opens_no_other() {
     let revoked = ca.issue(&[&name(ONE)]);
     let (one, _inbox) = start(ONE, revoked.load().unwrap());
     let (two, _inbox) = start(TWO, loader.identity().clone());
-    one.set_peers(&[PeerAddress::new(TWO, two.local_addr().to_string())], None);
-    two.set_peers(&[PeerAddress::new(ONE, one.local_addr().to_string())], None);
+    set_peer(&one, TWO, two.local_addr());
+    set_peer(&two, ONE, one.local_addr());
     until(&one, |peer| peer.connected).await;
     until(&two, |peer| peer.connected).await;
 

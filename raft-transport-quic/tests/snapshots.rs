@@ -2,21 +2,20 @@
 
 use std::sync::{Arc, Mutex};
 
-use quinn::{Connection, ConnectionError, RecvStream, SendStream};
+use quinn::{Connection, RecvStream, SendStream};
 use raft_core::ports::{
     Inbox, IncomingSnapshot, OutgoingSnapshot, SnapshotOffer, SnapshotOutcome, SnapshotRefusal,
     SnapshotResponse, SnapshotTransfer, StorageFailure, Transport,
 };
 use raft_core::{LogId, LogIndex, Message, NodeId, Term, wire};
-use raft_transport_quic::tls::{PeerIdentity, Protocol};
 use raft_transport_quic::{CloseCode, QuicTransport};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::authority::{Authority, CLUSTER};
+use crate::authority::Authority;
 use crate::raw::{
-    ONE, TWO, WAIT_MAX, config, configure, frame, framed, hello, hello_of, raw_dial, send_raw,
-    start, vote,
+    ONE, TWO, WAIT_MAX, assert_closed, config, configure, dial, frame, framed, hello, hello_of,
+    send_raw, start, vote,
 };
 
 const SIZE: u64 = 1000;
@@ -72,9 +71,8 @@ fn chunk_bytes(offset: u64, data: &[u8]) -> Vec<u8> {
     framed(&[&offset.to_be_bytes()[..], &checksum.to_be_bytes(), data].concat())
 }
 
-async fn dial(ca: &Authority, to: &QuicTransport, hello: &[u8]) -> Connection {
-    let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-    let connection = raw_dial(Some(&issued), Protocol::Peer, to.local_addr()).await.unwrap();
+async fn dial_with(ca: &Authority, to: &QuicTransport, hello: &[u8]) -> Connection {
+    let connection = dial(ca, ONE, to).await;
     send_raw(&connection, hello).await.unwrap();
     connection
 }
@@ -105,7 +103,7 @@ fn taking(ca: &Authority) -> (Arc<QuicTransport>, Arc<Taking>) {
 async fn snapshot_of_documented_bytes_is_received() {
     let ca = Authority::new("ours");
     let (two, inbox) = taking(&ca);
-    let connection = dial(&ca, &two, &hello_of(1, 2)).await;
+    let connection = dial_with(&ca, &two, &hello_of(1, 2)).await;
     let (mut outgoing, mut incoming) = open(&connection, &offer_bytes(&offer(ONE, TWO))).await;
     assert_eq!(response(&mut incoming).await, [0; 9], "the data is requested from its start");
     outgoing.write_all(&chunk_bytes(0, &[7; 400])).await.unwrap();
@@ -121,7 +119,7 @@ async fn snapshot_of_documented_bytes_is_received() {
 async fn altered_chunk_is_refused_before_the_host_receives_it() {
     let ca = Authority::new("ours");
     let (two, inbox) = taking(&ca);
-    let connection = dial(&ca, &two, &hello_of(1, 2)).await;
+    let connection = dial_with(&ca, &two, &hello_of(1, 2)).await;
     let (mut outgoing, mut incoming) = open(&connection, &offer_bytes(&offer(ONE, TWO))).await;
     response(&mut incoming).await;
     let mut altered = chunk_bytes(0, &[7; 400]);
@@ -153,12 +151,9 @@ async fn violation_on_the_stream_of_a_snapshot_closes_the_connection() {
         (with(vec![0x10, 0, 0, 0]), CloseCode::FrameTooLarge, "exceeds the limit"),
     ];
     for (number, (bytes, code, expected)) in (1..).zip(cases) {
-        let connection = dial(&ca, &two, &crate::raw::hello_of_process(100 + number)).await;
+        let connection = dial_with(&ca, &two, &crate::raw::hello_of_process(100 + number)).await;
         let _streams = open(&connection, &bytes).await;
-        let end = timeout(WAIT_MAX, connection.closed()).await.unwrap();
-        let ConnectionError::ApplicationClosed(close) = &end else { panic!("{end}") };
-        assert_eq!(close.error_code, code.into(), "{end}");
-        assert!(end.to_string().contains(expected), "{expected:?} is not in {end}");
+        assert_closed(&connection, code, expected).await;
     }
     assert_eq!(two.status()[0].counts.violations, 9);
 }
@@ -194,7 +189,7 @@ async fn peer_of_an_older_version_is_reported_as_unsupported() {
     let (two, inbox) = start(TWO, ca.node(TWO));
     configure(&two, ONE);
     let bytes = [hello(), frame(&vote(ONE, TWO))].concat();
-    let _connection = dial(&ca, &two, &bytes).await;
+    let _connection = dial_with(&ca, &two, &bytes).await;
     inbox.wait("the connection", |seen| seen.messages == 1);
     assert_eq!(outcome_of_transfer(&two).await, SnapshotOutcome::Unsupported);
 }
@@ -206,7 +201,7 @@ async fn failed_read_breaks_the_transfer_and_resets_the_stream() {
     let (two, inbox) = start(TWO, ca.node(TWO));
     configure(&two, ONE);
     let bytes = [hello_of(1, 2), frame(&vote(ONE, TWO))].concat();
-    let connection = dial(&ca, &two, &bytes).await;
+    let connection = dial_with(&ca, &two, &bytes).await;
     inbox.wait("the connection", |seen| seen.messages == 1);
     let peer = async {
         let (mut outgoing, mut incoming) =

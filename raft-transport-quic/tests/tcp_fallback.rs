@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quinn::Endpoint;
-use raft_core::ports::{PeerAddress, Transport};
+use raft_core::ports::Transport;
 use raft_transport_quic::tls::{Protocol, SERVER_NAME, client_config, server_config};
 use raft_transport_quic::{
     PeerStatus, PortCheck, PortWatch, QuicConfig, QuicTransport, TcpFallback, TcpFinding,
@@ -17,7 +17,7 @@ use tokio::time::{interval, timeout};
 
 use crate::authority::Authority;
 use crate::firewall::{Firewall, Rules, with_tcp_port};
-use crate::raw::{Counting, ONE, TWO, WAIT_MAX, config, configure, vote};
+use crate::raw::{Counting, ONE, TWO, WAIT_MAX, config, configure, set_peer, start_with, vote};
 
 /// Node 1 dials node 2 through a firewall. Node 2 has no address of node 1.
 struct Pair {
@@ -34,15 +34,15 @@ impl Pair {
     fn start_with(rules: Rules, change: impl Fn(&mut QuicConfig)) -> Self {
         let ca = Authority::new("ours");
         let nodes = [ONE, TWO].map(|node| {
-            let (mut config, inbox) = (config(node, ca.node(node)), Arc::new(Counting::default()));
+            let mut config = config(node, ca.node(node));
             (config.handshake_timeout, config.idle_timeout) = (2 * WAIT_MAX, 2 * WAIT_MAX);
             config.network = with_tcp_port();
             change(&mut config);
-            (QuicTransport::start(config, inbox.clone()).unwrap(), inbox)
+            start_with(config)
         });
         let firewall = Firewall::before(nodes[1].0.local_addr(), rules);
         configure(&nodes[1].0, ONE);
-        nodes[0].0.set_peers(&[PeerAddress::new(TWO, firewall.address.to_string())], None);
+        set_peer(&nodes[0].0, TWO, firewall.address);
         Self { nodes, firewall }
     }
 
@@ -79,7 +79,7 @@ impl Pair {
 fn start_with_tcp_port(ca: &Authority) -> Arc<QuicTransport> {
     let mut config = config(ONE, ca.node(ONE));
     (config.network, config.handshake_timeout) = (with_tcp_port(), WAIT_MAX);
-    let node = QuicTransport::start(config, Arc::new(Counting::default())).unwrap();
+    let (node, _) = start_with(config);
     configure(&node, TWO);
     node
 }
@@ -163,7 +163,7 @@ async fn program_can_bind_the_tcp_port_of_a_transport_with_default_settings() {
         // No other test uses this address.
         config.listen = SocketAddr::from((Ipv4Addr::new(127, 0, 0, 10), 0));
         config.network = network.unwrap_or(config.network);
-        let one = QuicTransport::start(config, Arc::new(Counting::default())).unwrap();
+        let (one, _) = start_with(config);
         TcpListener::bind(one.local_addr()).unwrap();
     }
 }
@@ -236,8 +236,8 @@ async fn stream_comes_from_the_address_that_the_node_listens_at() {
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::new(127, 0, 0, 6), 0)).await.unwrap();
     let mut config = config(ONE, Authority::new("ours").node(ONE));
     config.listen = SocketAddr::from((own, 0));
-    let one = QuicTransport::start(config, Arc::new(Counting::default())).unwrap();
-    one.set_peers(&[PeerAddress::new(TWO, listener.local_addr().unwrap().to_string())], None);
+    let (one, _) = start_with(config);
+    set_peer(&one, TWO, listener.local_addr().unwrap());
     let (_, from) = timeout(WAIT_MAX, listener.accept()).await.unwrap().unwrap();
     assert_eq!(from.ip(), own);
 }
@@ -249,7 +249,7 @@ async fn node_whose_tcp_port_is_taken_starts_and_one_that_stops_frees_it() {
     let taken = TcpListener::bind((Ipv4Addr::new(127, 0, 0, 7), 0)).unwrap();
     let mut config = config(ONE, ca.node(ONE));
     (config.listen, config.network) = (taken.local_addr().unwrap(), with_tcp_port());
-    let start = || QuicTransport::start(config.clone(), Arc::new(Counting::default())).unwrap();
+    let start = || start_with(config.clone()).0;
     let one = start();
     let found = PortCheck::of(one.local_addr()).await.unwrap();
     assert_eq!((found.udp, found.tcp), (UdpFinding::Passes, TcpFinding::NoNode));

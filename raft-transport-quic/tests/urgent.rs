@@ -4,12 +4,12 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use raft_core::ports::{Inbox, PeerAddress, Transport};
+use raft_core::ports::{Inbox, Transport};
 use raft_core::{Body, Message, Rpc, Term};
 use raft_transport_quic::QuicTransport;
 
 use crate::authority::Authority;
-use crate::raw::{ONE, TWO, WAIT_MAX, append, config};
+use crate::raw::{ONE, TWO, WAIT_MAX, append, config, set_peer};
 
 /// An inbox that takes no entries until the test permits it: as if they were on a slow connection.
 struct SlowForEntries {
@@ -53,8 +53,8 @@ fn urgent_heartbeat_arrives_before_the_entries_that_were_sent_first() {
     let (inbox_of_two, received, permit) = inbox();
     let two = start(TWO, inbox_of_two);
     drop(inside);
-    two.set_peers(&[PeerAddress::new(ONE, one.local_addr().to_string())], None);
-    one.set_peers(&[PeerAddress::new(TWO, two.local_addr().to_string())], None);
+    set_peer(&two, ONE, one.local_addr());
+    set_peer(&one, TWO, two.local_addr());
     let greeting = append(0);
     let heartbeat =
         Message { rpc: Rpc::new(Term(2), greeting.body().clone()).unwrap(), ..append(0) };

@@ -4,16 +4,15 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use quinn::{ConnectionError, Endpoint, TransportConfig};
-use raft_core::ports::{HOST_MESSAGE_BYTES_MAX, NotSent, PeerAddress, Transport};
-use raft_transport_quic::tls::{PeerIdentity, Protocol, SERVER_NAME, client_config, server_config};
+use raft_core::ports::{HOST_MESSAGE_BYTES_MAX, NotSent, Transport};
+use raft_transport_quic::tls::{Protocol, SERVER_NAME, client_config};
 use raft_transport_quic::{CloseCode, PeerStatus, QuicTransport};
 
-use crate::authority::{Authority, CLUSTER};
+use crate::authority::Authority;
 use crate::raw::{
-    Counting, ONE, TWO, WAIT_MAX, config, configure, frame, frame_of_unknown_kind, hello_of,
-    raw_dial, send_raw, start, vote,
+    ONE, TWO, WAIT_MAX, assert_closed, config, configure, dial, frame, frame_of_unknown_kind,
+    hello_of, listen, send_raw, set_peer, start, start_with, until, vote,
 };
-use crate::renewal::until;
 
 /// The offset of the flags of a hello in the control stream.
 const FLAGS_AT: usize = 1 + 4 + 24;
@@ -30,8 +29,7 @@ async fn unknown_messages_and_streams_of_a_newer_peer_are_skipped_and_counted() 
     let ca = Authority::new("ours");
     let (two, inbox) = start(TWO, ca.node(TWO));
     configure(&two, ONE);
-    let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-    let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await.unwrap();
+    let connection = dial(&ca, ONE, &two).await;
     let known = frame(&vote(ONE, TWO));
     let bytes = [hello_of(1, 3), known.clone(), frame_of_unknown_kind(), known].concat();
     send_raw(&connection, &bytes).await.unwrap();
@@ -56,8 +54,7 @@ async fn hello_with_further_fields_is_accepted() {
     let ca = Authority::new("ours");
     let (two, inbox) = start(TWO, ca.node(TWO));
     configure(&two, ONE);
-    let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-    let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await.unwrap();
+    let connection = dial(&ca, ONE, &two).await;
     let mut hello = hello_of(1, 3);
     hello.extend([7; 40]);
     hello[4] += 40;
@@ -70,28 +67,19 @@ async fn accepted_connection_without_a_common_version_is_closed_with_both_ranges
     let ca = Authority::new("ours");
     let (two, inbox) = start(TWO, ca.node(TWO));
     configure(&two, ONE);
-    let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-    let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await.unwrap();
+    let connection = dial(&ca, ONE, &two).await;
     let bytes = [hello_of(3, 4), frame(&vote(ONE, TWO))].concat();
     send_raw(&connection, &bytes).await.unwrap();
-    let end = tokio::time::timeout(WAIT_MAX, connection.closed()).await.unwrap();
-    let ConnectionError::ApplicationClosed(close) = &end else { panic!("{end}") };
-    assert_eq!(close.error_code, CloseCode::Version.into(), "{end}");
-    assert!(end.to_string().contains("here 1 to 2, by the other side 3 to 4"), "{end}");
+    assert_closed(&connection, CloseCode::Version, "here 1 to 2, by the other side 3 to 4").await;
     assert_eq!(inbox.messages(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dial_without_a_common_version_reports_both_ranges() {
     let ca = Authority::new("ours");
-    let newer = Endpoint::server(
-        server_config(&ca.node(TWO), Protocol::Peer).unwrap(),
-        (Ipv4Addr::LOCALHOST, 0).into(),
-    )
-    .unwrap();
+    let newer = listen(&ca, TWO);
     let (one, inbox) = start(ONE, ca.node(ONE));
-    let address = newer.local_addr().unwrap().to_string();
-    one.set_peers(&[PeerAddress::new(TWO, address)], None);
+    set_peer(&one, TWO, newer.local_addr().unwrap());
     let connection = newer.accept().await.unwrap().await.unwrap();
     send_raw(&connection, &hello_of(3, 4)).await.unwrap();
     let inbox = Arc::clone(&inbox);
@@ -115,8 +103,7 @@ async fn host_messages_need_the_flag_in_the_hello_and_have_a_limit() {
         let (two, inbox) = start(TWO, ca.node(TWO));
         configure(&two, ONE);
         assert_eq!(two.send_to_host(ONE, "early".into()), Err(NotSent::Unreachable));
-        let issued = ca.issue_to(&PeerIdentity::Node { cluster: CLUSTER, node: ONE });
-        let connection = raw_dial(Some(&issued), Protocol::Peer, two.local_addr()).await.unwrap();
+        let connection = dial(&ca, ONE, &two).await;
         let mut hello = hello_of(1, 2);
         hello[FLAGS_AT] = flags;
         send_raw(&connection, &[hello, frame(&vote(ONE, TWO))].concat()).await.unwrap();
@@ -136,8 +123,7 @@ async fn host_messages_are_refused_until_the_control_stream_is_open() {
     let ca = Authority::new("ours");
     let mut patient = config(TWO, ca.node(TWO));
     patient.handshake_timeout = WAIT_MAX;
-    let inbox = Arc::new(Counting::default());
-    let two = QuicTransport::start(patient, inbox.clone()).unwrap();
+    let (two, inbox) = start_with(patient);
     configure(&two, ONE);
 
     // Node 2 brings the connection into use, and cannot open a stream for its hello.
