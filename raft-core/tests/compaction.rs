@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use raft_core::{Entry, LogId, LogIndex, NodeId, Settings};
+use raft_core::{LogIndex, NodeId, Settings};
 use raft_testkit::{Cluster, Crash, append, append_response, heartbeat, install_snapshot, sent};
 
-fn weight() -> u64 {
-    Entry::command(LogId::ORIGIN, "add 1".into()).weight_bytes()
-}
+use crate::steps::{propose, weight};
 
 /// A leader with this policy, and commands that all nodes but the stopped ones have applied.
 fn cluster(stopped: &[u64], commands: u64, adjust: fn(&mut Settings)) -> Cluster {
@@ -18,13 +16,6 @@ fn cluster(stopped: &[u64], commands: u64, adjust: fn(&mut Settings)) -> Cluster
     }
     propose(&mut c, commands);
     c
-}
-
-fn propose(c: &mut Cluster, commands: u64) {
-    for _ in 0..commands {
-        c.propose(1, "add 1");
-        c.deliver_all();
-    }
 }
 
 /// Node 3 acknowledges a snapshot up to entry 5. Leader 1 has appended four more during the transfer.

@@ -1,7 +1,5 @@
 //! What a node explains: one test for each finding.
 
-use std::time::Duration;
-
 use raft_core::{
     ApplyFailurePolicy, Entry, Event, FollowerProposals, FollowerReads, LogIndex, NodeId, Settings,
 };
@@ -10,9 +8,7 @@ use raft_testkit::{
     leader_is, pre_vote, pre_vote_response, sent, vote,
 };
 
-const fn millis(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
+use crate::steps::{millis, propose};
 
 /// Node 1 leads, and everything is delivered.
 fn led(c: Cluster) -> Cluster {
@@ -21,13 +17,6 @@ fn led(c: Cluster) -> Cluster {
     c.heartbeat(1);
     c.deliver_all();
     c
-}
-
-fn propose(c: &mut Cluster, commands: u64) {
-    for _ in 0..commands {
-        c.propose(1, "add 1");
-        c.deliver_all();
-    }
 }
 
 #[test]

@@ -1,9 +1,8 @@
 //! How long a cluster is without a leader after a crash, in virtual time.
 
-use std::time::Duration;
-
-use raft_core::RoleKind;
 use raft_testkit::{Cluster, Crash, Timers, append};
+
+use crate::steps::{leader, millis};
 
 const SEEDS: u64 = 400;
 
@@ -16,14 +15,6 @@ enum LastHeartbeat {
     ReachesOne,
     /// All, and their transports report that the connection is lost.
     ConnectionLost,
-}
-
-fn millis(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
-
-fn leader(c: &Cluster) -> Option<u64> {
-    (1..=c.size() as u64).find(|&node| c.status(node).role == RoleKind::Leader)
 }
 
 /// The time from the crash of the leader to the next leader, in milliseconds. Each disk takes 3 ms for

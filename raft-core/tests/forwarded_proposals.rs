@@ -8,6 +8,8 @@ use raft_testkit::{
     propose, propose_response, timeout_now,
 };
 
+use crate::steps::led_by_node_1;
+
 /// How long a follower waits for a response before it repeats its message.
 const REPEATED_AFTER: Duration = Duration::from_millis(150);
 
@@ -315,14 +317,11 @@ const COMMAND: &str = "add 1";
 
 /// The smallest limits that permit the command.
 fn cluster_for_one_command() -> Cluster {
-    let mut c = cluster().config(|settings| {
+    led_by_node_1(cluster().config(|settings| {
         let bytes = COMMAND.len() as u64;
         settings.limits.command_bytes_max = bytes;
         settings.limits.unapplied_bytes_max = bytes + Entry::COMMAND_OVERHEAD_BYTES;
-    });
-    c.elect(1);
-    c.deliver_all();
-    c
+    }))
 }
 
 #[test]

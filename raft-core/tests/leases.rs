@@ -10,11 +10,9 @@ use raft_testkit::{
     Cluster, Crash, Rule, any, append, append_response, leader_is, timeout_now, vote, vote_response,
 };
 
-const DRIFT: Duration = millis(15);
+use crate::steps::millis;
 
-const fn millis(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
+const DRIFT: Duration = millis(15);
 
 /// Election timeouts of 300 ms: a lease lasts 285 ms.
 fn cluster() -> Cluster {

@@ -7,11 +7,9 @@ use raft_testkit::{
     Cluster, CommandOutcome, Crash, any, append, leader_is, read_index, read_index_response,
 };
 
-const BOUND: Duration = Duration::from_millis(100);
+use crate::steps::millis;
 
-fn millis(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
+const BOUND: Duration = Duration::from_millis(100);
 
 fn cluster(title: &str) -> Cluster {
     let mut c = Cluster::new(3).scenario(title).follower_reads(FollowerReads::ReadIndex);

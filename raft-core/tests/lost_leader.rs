@@ -5,6 +5,8 @@ use std::time::Duration;
 use raft_core::{FollowerProposals, Settings};
 use raft_testkit::{Cluster, Timers, append, propose, propose_response};
 
+use crate::steps::led_by_node_1;
+
 const TIMEOUT: Duration = Duration::from_millis(300);
 
 fn led() -> Cluster {
@@ -12,16 +14,13 @@ fn led() -> Cluster {
 }
 
 fn led_with(timers: Timers, change: fn(&mut Settings)) -> Cluster {
-    let mut c = Cluster::new(3).keep(0).timers(timers).config(move |settings| {
+    led_by_node_1(Cluster::new(3).keep(0).timers(timers).config(move |settings| {
         settings.follower_proposals = FollowerProposals::Forward;
         settings.awaits_outcomes = true;
         settings.election_timeout_min = TIMEOUT;
         settings.check_quorum = false;
         change(settings);
-    });
-    c.elect(1);
-    c.deliver_all();
-    c
+    }))
 }
 
 /// Node 2 is elected by node 3, which learns what it commits.

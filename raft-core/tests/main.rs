@@ -37,6 +37,7 @@ mod slow_disks;
 mod snapshots;
 mod stalled_disks;
 mod state_machine;
+mod steps;
 mod thrifty_rounds;
 mod transfer;
 mod urgent_heartbeats;

@@ -5,12 +5,11 @@ use std::time::Duration;
 use raft_core::{LogIndex, Participation, RoleKind};
 use raft_testkit::{Cluster, Crash, Timers, append, append_response};
 
+use crate::steps::led_by_node_1;
+
 /// A cluster of three voters and `spares` further nodes, led by node 1.
 fn led(spares: usize) -> Cluster {
-    let mut c = Cluster::new(3).spares(spares);
-    c.elect(1);
-    c.deliver_all();
-    c
+    led_by_node_1(Cluster::new(3).spares(spares))
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! A node's memory stays within its limits, however slow its disk, state machine or peers are.
 
-use bytes::Bytes;
-use raft_core::{Body, Entry, LogId, NodeId, RoleKind};
+use raft_core::{Body, Entry, NodeId, RoleKind};
 use raft_testkit::{Cluster, append};
+
+use crate::steps::{propose, weight};
 
 const TAIL_BYTES_MAX: u64 = 2_000;
 const UNAPPLIED_BYTES_MAX: u64 = 4_000;
@@ -14,18 +15,6 @@ fn small_limits(size: usize) -> Cluster {
         config.limits.apply_bytes_max = 1_000;
         config.limits.command_bytes_max = 1_000;
     })
-}
-
-fn weight() -> u64 {
-    Entry::command(LogId::ORIGIN, Bytes::from_static(b"add 1")).weight_bytes()
-}
-
-/// Proposes this many commands one after the other and delivers everything.
-fn propose_many(c: &mut Cluster, leader: u64, commands: u64) {
-    for _ in 0..commands {
-        c.propose(leader, "add 1");
-        c.deliver_all();
-    }
 }
 
 /// The commands that an idle leader accepts stay within its limit.
@@ -50,7 +39,7 @@ fn follower_with_a_slow_state_machine_holds_a_bounded_tail() {
     c.section("the state machine applies nothing for 300 commands").tests(&["limits"]);
     c.elect(1);
     c.apply_by_hand(2);
-    propose_many(&mut c, 1, 300);
+    propose(&mut c, 300);
     let status = c.status(2);
     assert_eq!(status.persisted_index.get(), 301, "the log does not wait for the state machine");
     let tail = status.tail_bytes;
@@ -60,7 +49,7 @@ fn follower_with_a_slow_state_machine_holds_a_bounded_tail() {
     }
     let applied = c.status(2).applied_index.get();
     assert!(applied > 100, "it applies what is read back: {applied}");
-    propose_many(&mut c, 1, 10);
+    propose(&mut c, 10);
     c.apply_at_once(2);
     c.heartbeat(1);
     c.deliver_all();
@@ -95,7 +84,7 @@ fn leader_with_a_slow_state_machine_refuses_commands_beyond_its_limit() {
     c.section("the state machine of the leader applies nothing").tests(&["limits"]);
     c.elect(1);
     c.apply_by_hand(1);
-    propose_many(&mut c, 1, 200);
+    propose(&mut c, 200);
     expect_bounded(&mut c, 1, 1);
     let refused = c.propose(1, "add 1");
     c.expect(refused).is_refused();
@@ -117,7 +106,7 @@ fn leader_with_a_slow_disk_refuses_commands_beyond_its_limit() {
     c.section("the disk of the leader completes nothing").tests(&["limits"]);
     c.elect(1);
     c.disk_by_hand(1);
-    propose_many(&mut c, 1, 200);
+    propose(&mut c, 200);
     expect_bounded(&mut c, 1, 1);
     let waiting: u64 = c
         .waiting_persists(1)
@@ -143,7 +132,7 @@ fn new_leadership_counts_unapplied_commands_of_the_last_one() {
     c.section("the state machine of the leader applies nothing").tests(&["limits"]);
     c.elect(1);
     c.apply_by_hand(1);
-    propose_many(&mut c, 1, 200);
+    propose(&mut c, 200);
     c.heartbeat(1);
     c.deliver_all();
     let first_leadership = c.status(1).last_log.index.get();
@@ -151,12 +140,12 @@ fn new_leadership_counts_unapplied_commands_of_the_last_one() {
         c.step_down(1);
         c.elect(1);
         c.deliver_all();
-        propose_many(&mut c, 1, 50);
+        propose(&mut c, 50);
         let accepted = c.status(1).last_log.index.get() - first_leadership - (term - 1);
         assert_eq!(accepted, 0, "the limit was reached in term 1");
     }
     c.apply_at_once(1);
-    propose_many(&mut c, 1, 3);
+    propose(&mut c, 3);
     assert_eq!(c.status(1).role, RoleKind::Leader);
     assert_eq!(c.status(1).unapplied_bytes, 0);
 }
@@ -173,7 +162,7 @@ fn leader_that_steps_down_no_longer_counts_ended_requests() {
         .tests(&["limits", "state_machine_command/unknown_outcome"]);
     c.elect(1);
     c.cut_off(1);
-    propose_many(&mut c, 1, 200);
+    propose(&mut c, 200);
     expect_bounded(&mut c, 1, 1);
     c.step_down(1);
     assert_eq!(c.status(1).unapplied_bytes, 0, "the requests have ended");
@@ -205,7 +194,7 @@ fn acknowledged_entries_leave_the_window() {
         Cluster::new(3).config(|settings| settings.limits.inflight_bytes_max = 2 * weight());
     c.elect(1);
     c.deliver_all();
-    propose_many(&mut c, 1, 5);
+    propose(&mut c, 5);
     for _ in 0..3 {
         c.propose(1, "add 1");
     }

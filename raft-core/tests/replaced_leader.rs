@@ -4,17 +4,16 @@ use std::time::Duration;
 
 use raft_testkit::{Cluster, any, append, append_response, heartbeat, leader_is};
 
+use crate::steps::led_by_node_1;
+
 const TIMEOUT: Duration = Duration::from_millis(300);
 
 fn led() -> Cluster {
-    let mut c = Cluster::new(3).keep(0).config(|settings| {
+    led_by_node_1(Cluster::new(3).keep(0).config(|settings| {
         settings.awaits_outcomes = true;
         settings.election_timeout_min = TIMEOUT;
         settings.check_quorum = false;
-    });
-    c.elect(1);
-    c.deliver_all();
-    c
+    }))
 }
 
 /// Node 2 is elected by node 3, and commits what it has.

@@ -5,6 +5,8 @@ use std::time::Duration;
 use raft_core::{FollowerProposals, FollowerReads, NodeId, RoleKind};
 use raft_testkit::{Cluster, Crash, RequestHandle, Timers, timeout_now, timeout_now_response};
 
+use crate::steps::led_by_node_1;
+
 /// Node 1 leads, and compacts entries that this node lacks. It gets a snapshot, to which its state machine
 /// is not restored before `apply_at_once`.
 fn restore_slowly(c: &mut Cluster, node: u64) {
@@ -28,10 +30,7 @@ fn heartbeats(c: &mut Cluster, count: usize) {
 }
 
 fn with_leader(cluster: Cluster) -> Cluster {
-    let mut c = cluster.keep(0);
-    c.elect(1);
-    c.deliver_all();
-    c
+    led_by_node_1(cluster.keep(0))
 }
 
 /// Clients would wait for minutes, although other nodes serve them.

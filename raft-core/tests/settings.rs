@@ -9,10 +9,7 @@ use raft_core::{
 use raft_testkit::{Cluster, Crash, Timers, append, append_response};
 
 use crate::single::Single;
-
-const fn millis(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
+use crate::steps::{leader, led_by_node_1, millis};
 
 fn timing(election: u64, heartbeat: u64) -> ClusterSettings {
     ClusterSettings {
@@ -29,10 +26,7 @@ fn timing_of(c: &Cluster, node: u64) -> (Duration, Duration) {
 }
 
 fn led(title: &str) -> Cluster {
-    let mut c = Cluster::new(3).scenario(title);
-    c.elect(1);
-    c.deliver_all();
-    c
+    led_by_node_1(Cluster::new(3).scenario(title))
 }
 
 /// A node that campaigns after the new timeout, while the leader sends heartbeats at the old
@@ -140,10 +134,6 @@ fn timers_begin_again_when_other_settings_are_in_force() {
     c.advance(millis(20));
     c.tick(1);
     assert_eq!(c.messages(&append()).len(), 2, "heartbeats");
-}
-
-fn leader(c: &Cluster) -> Option<u64> {
-    (1..=3).find(|&node| c.status(node).role == RoleKind::Leader)
 }
 
 #[test]

@@ -5,9 +5,7 @@ use std::time::Duration;
 use raft_core::RoleKind;
 use raft_testkit::{Cluster, Crash, Timers, pre_vote, pre_vote_response, vote, vote_response};
 
-fn millis(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
+use crate::steps::{leader, millis};
 
 /// A cluster whose disks take these times for each write, in milliseconds; 0 takes none.
 fn cluster_with_disks(seed: u64, write_millis: &[u64]) -> Cluster {
@@ -24,12 +22,6 @@ fn cluster_with_disks(seed: u64, write_millis: &[u64]) -> Cluster {
     c
 }
 
-fn leader(c: &mut Cluster) -> Option<u64> {
-    let nodes = 1..=c.size() as u64;
-    let mut leaders = nodes.filter(|&node| c.status(node).role == RoleKind::Leader);
-    leaders.next()
-}
-
 /// Waits for a leader within the given time and returns its term: the number of elections. The
 /// leader must then stay leader and commit; after its crash another must be elected in the same
 /// time.
@@ -39,7 +31,7 @@ fn elections_until_stable(seed: u64, write_millis: &[u64], within: Duration) -> 
     let term = c.status(first).term;
     let write = c.propose(first, "add 1");
     c.run_for(millis(5_000));
-    let now = (leader(&mut c), c.status(first).term);
+    let now = (leader(&c), c.status(first).term);
     assert_eq!(now, (Some(first), term), "seed {seed}, disks {write_millis:?}: it stays leader");
     c.expect(write).is_applied();
     c.crash(first, Crash::LoseUnsynced);
@@ -133,7 +125,7 @@ fn candidate_whose_own_vote_is_never_durable_steps_down() {
     c.unblock(3);
     c.disk_at_once(1);
     c.run_for(millis(3_000));
-    assert!(leader(&mut c).is_some(), "its disk works again, and so does the cluster");
+    assert!(leader(&c).is_some(), "its disk works again, and so does the cluster");
 }
 
 /// While a candidate waits for its disk it processes messages, and a later term ends its candidacy.

@@ -1,27 +1,18 @@
 //! A disk that reports neither success nor failure.
 
-use std::time::Duration;
-
 use raft_core::RoleKind;
 use raft_testkit::trace::record::RecordKind;
 use raft_testkit::{Cluster, RequestHandle, Timers, pre_vote, pre_vote_response};
 
-const fn millis(millis: u64) -> Duration {
-    Duration::from_millis(millis)
-}
+use crate::steps::{leaders, millis};
 
 /// Default timeouts: elections after 300 to 600 ms, a disk counts as stalled after 1.5 s.
 fn cluster_with_leader(size: usize, title: &str, description: &str) -> (Cluster, u64) {
     let mut c = Cluster::new(size).timers(Timers::On).scenario(title).described(description);
     c.section("a leader is elected");
     c.run_for(millis(2_000));
-    let leader = leaders(&mut c)[0];
+    let leader = leaders(&c)[0];
     (c, leader)
-}
-
-fn leaders(c: &mut Cluster) -> Vec<u64> {
-    let nodes = 1..=c.size() as u64;
-    nodes.filter(|&node| c.status(node).role == RoleKind::Leader).collect()
 }
 
 fn expect_applied(c: &mut Cluster, write: RequestHandle) {
@@ -55,21 +46,21 @@ fn leader_with_a_stalled_disk_steps_down_and_reports_the_cause() {
     let write = c.propose(old, "add 1");
     c.run_for(millis(1_400));
     let read = c.read(old);
-    assert_eq!(leaders(&mut c), [old], "1.4 s are less than the stall timeout");
+    assert_eq!(leaders(&c), [old], "1.4 s are less than the stall timeout");
     c.expect(write).is_pending();
     c.run_for(millis(1_600));
     let causes = causes_since(&c, records);
     assert!(causes.iter().any(|cause| cause == "disk stalled"), "{causes:?}");
     c.expect(write).is_unknown();
     c.expect(read).is_refused();
-    let [new] = leaders(&mut c)[..] else { panic!("another node leads") };
+    let [new] = leaders(&c)[..] else { panic!("another node leads") };
     assert_ne!(new, old);
     let write = c.propose(new, "add 10");
     expect_applied(&mut c, write);
 
     let term = c.status(new).term;
     c.run_for(millis(20_000));
-    assert_eq!((leaders(&mut c), c.status(new).term), (vec![new], term), "it does not campaign");
+    assert_eq!((leaders(&c), c.status(new).term), (vec![new], term), "it does not campaign");
     c.disk_at_once(old);
     c.run_for(millis(1_000));
     c.expect_converged();
@@ -93,7 +84,7 @@ fn leader_whose_writes_take_600_ms_stays_leader() {
         last = Some(c.propose(leader, "add 1"));
         c.run_for(millis(50));
     }
-    assert_eq!((leaders(&mut c), c.status(leader).term), (vec![leader], term));
+    assert_eq!((leaders(&c), c.status(leader).term), (vec![leader], term));
     c.run_for(millis(2_000));
     c.expect(last.expect("there were proposals")).is_applied();
 }
@@ -117,7 +108,7 @@ fn disk_pause_of_one_second_deposes_no_leader() {
         c.disk_at_once(node);
     }
     expect_applied(&mut c, write);
-    assert_eq!((leaders(&mut c), c.status(leader).term), (vec![leader], term));
+    assert_eq!((leaders(&c), c.status(leader).term), (vec![leader], term));
 }
 
 /// The only node of its cluster has no successor: it leads again once its disk makes progress, and
@@ -140,7 +131,7 @@ fn single_node_leads_again_once_its_disk_makes_progress() {
     c.expect(write).is_unknown();
     c.disk_at_once(1);
     c.run_for(millis(1_000));
-    assert_eq!(leaders(&mut c), [1]);
+    assert_eq!(leaders(&c), [1]);
 }
 
 /// No vote of a node with a stalled disk becomes durable, neither for others nor for itself.
@@ -161,7 +152,7 @@ fn node_with_a_stalled_disk_neither_requests_nor_grants_pre_votes() {
     c.disk_by_hand(stalled);
     c.propose(leader, "add 1");
     c.run_for(millis(2_000));
-    assert_eq!(leaders(&mut c), [leader], "the disk of a follower does not depose the leader");
+    assert_eq!(leaders(&c), [leader], "the disk of a follower does not depose the leader");
     c.block(leader);
     c.block(other);
     c.run_for(millis(5_000));

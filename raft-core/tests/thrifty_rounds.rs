@@ -5,14 +5,13 @@ use std::time::Duration;
 use raft_core::FollowerReads;
 use raft_testkit::{Cluster, Timers, append, append_response, heartbeat};
 
+use crate::steps::led_by_node_1;
+
 const TIMEOUT: Duration = Duration::from_millis(3);
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 fn thrifty(cluster: Cluster) -> Cluster {
-    let mut c = cluster.config(|settings| settings.thrifty_round_timeout = Some(TIMEOUT));
-    c.elect(1);
-    c.deliver_all();
-    c
+    led_by_node_1(cluster.config(|settings| settings.thrifty_round_timeout = Some(TIMEOUT)))
 }
 
 /// Node 1 sends heartbeats, and gets the responses of these followers in this order.

@@ -5,11 +5,10 @@ use raft_testkit::{
     Cluster, CommandOutcome, Crash, RequestHandle, append, append_response, read_index,
 };
 
+use crate::steps::led_by_node_1;
+
 fn led(voters: usize, spares: usize) -> Cluster {
-    let mut c = Cluster::new(voters).spares(spares);
-    c.elect(1);
-    c.deliver_all();
-    c
+    led_by_node_1(Cluster::new(voters).spares(spares))
 }
 
 /// The last entry in the log of a node.
