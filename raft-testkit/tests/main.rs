@@ -14,6 +14,7 @@ mod node_swarm;
 mod operator_swarm;
 mod outputs;
 mod pauses;
+mod program;
 mod readme;
 mod records;
 mod replay;

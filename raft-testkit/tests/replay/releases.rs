@@ -5,7 +5,6 @@
 //! gets at 2.5 s. From 5 s on the leader of term 2 is cut off, and at 6.5 s all are shut down.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use raft_core::{Input, Term};
@@ -14,6 +13,7 @@ use raft_testkit::replay::{IncidentKind, Point, Replay, Window};
 use raft_testkit::trace::format::Format;
 
 use super::recorded_nodes::Recorded;
+use crate::program::program;
 
 fn path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(name)
@@ -56,11 +56,7 @@ fn replay_says_where_the_core_acts_differently_and_goes_on_from_the_next_checkpo
     assert!(election.answer.contains("failed in that direction only"), "{}", election.answer);
     assert!(replay.length().abs_diff(Duration::from_millis(6500)).as_millis() < 10);
 
-    let output = Command::new(env!("CARGO_BIN_EXE_raft-testkit"))
-        .arg("replay")
-        .arg(altered())
-        .output()
-        .unwrap();
+    let output = program().arg("replay").arg(altered()).output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success(), "{printed}");
     assert!(

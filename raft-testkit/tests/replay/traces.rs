@@ -1,13 +1,12 @@
 //! The trace of an incident, and the command that shows it.
 
-use std::process::Command;
-
 use raft_testkit::replay::Window;
 use raft_testkit::trace::format::Format;
 use raft_testkit::trace::record::{Loss, RecordKind, Role, Trace};
 use raft_testkit::trace::view::TraceView;
 
 use super::recorded_nodes::Recorded;
+use crate::program::program;
 
 /// Nothing that node 1 sends arrives, and another node is elected.
 pub(super) fn cut_off(third: u64) -> Recorded {
@@ -91,8 +90,7 @@ fn command_begins_with_the_answer_and_says_what_is_wrong_with_its_arguments() {
     std::fs::write(&file, cut_off(3).files(&[1, 2, 3])).unwrap();
     std::fs::write(&other, "text").unwrap();
     let run = |path: &std::path::Path, options: &[&str]| {
-        let program = env!("CARGO_BIN_EXE_raft-testkit");
-        let output = Command::new(program).arg("replay").arg(path).args(options).output().unwrap();
+        let output = program().arg("replay").arg(path).args(options).output().unwrap();
         (
             output.status.code().unwrap(),
             String::from_utf8([output.stdout, output.stderr].concat()).unwrap(),

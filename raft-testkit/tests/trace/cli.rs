@@ -1,12 +1,13 @@
 //! The `raft-testkit` command as its users run it.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
 
 use raft_testkit::trace::format::Format;
 use raft_testkit::trace::record::{RecordKind, Trace};
 
 use super::hand_written::rewrite;
+use crate::program::program;
 
 struct Directory(tempfile::TempDir);
 
@@ -28,8 +29,7 @@ impl Directory {
 
 fn raft_testkit(arguments: &[&str], paths: &[&Path]) -> Output {
     let (verb, options) = arguments.split_first().expect("a verb");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_raft-testkit"));
-    command.arg(verb).args(paths).args(options).output().expect("the command starts")
+    program().arg(verb).args(paths).args(options).output().expect("the command starts")
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -143,12 +143,7 @@ fn run_exits_with_1_for_a_failed_scenario_and_with_2_for_a_file_that_is_none() {
     let directory = Directory::new();
     let path = directory.put("wrong.raft", &SCENARIO.replace("leader 1 term 1", "leader 2 term 1"));
     let traces = directory.0.path().join("traces");
-    let output = Command::new(env!("CARGO_BIN_EXE_raft-testkit"))
-        .env("RAFT_TRACES", &traces)
-        .arg("run")
-        .arg(&path)
-        .output()
-        .unwrap();
+    let output = program().env("RAFT_TRACES", &traces).arg("run").arg(&path).output().unwrap();
     let printed = text(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{printed}");
     assert!(traces.join("failures/wrong.html").is_file(), "the trace is written in every format");
@@ -167,8 +162,7 @@ fn run_exits_with_1_for_a_failed_scenario_and_with_2_for_a_file_that_is_none() {
 #[test]
 fn commands_in_the_documents_parse() {
     for command in tidy::commands_of("raft-testkit") {
-        let mut program = Command::new(env!("CARGO_BIN_EXE_raft-testkit"));
-        let output = program.args(&command.words()[1..]).arg("--help").output().unwrap();
+        let output = program().args(&command.words()[1..]).arg("--help").output().unwrap();
         assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
     }
 }

@@ -2,9 +2,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use raft_testkit::trace::format::Format;
+
+use crate::program::program;
 
 fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -38,7 +39,7 @@ fn every_command_of_the_document_runs() {
     assert!(commands.len() >= 6, "{commands:?}");
     for line in commands {
         let command = line.split('#').next().unwrap_or_default();
-        let output = Command::new(env!("CARGO_BIN_EXE_raft-testkit"))
+        let output = program()
             .current_dir(directory.path())
             .args(command.split_whitespace())
             .output()
