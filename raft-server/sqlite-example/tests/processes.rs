@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Instant;
 
@@ -14,7 +14,7 @@ const PROGRAM: &str = env!("CARGO_BIN_EXE_sqlite-example");
 
 /// A node, which is killed when this is dropped.
 struct Process {
-    child: Child,
+    child: bench_kit::Process,
     responses: Receiver<String>,
     changes: Receiver<String>,
 }
@@ -23,7 +23,8 @@ impl Process {
     fn start(root: &Path, node: usize, arguments: &[String]) -> Result<Self, BoxError> {
         let mut command = Command::new(PROGRAM);
         command.arg(root).arg(node.to_string()).args(arguments);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
+        let mut child =
+            bench_kit::Process::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
         let output = BufReader::new(child.stdout.take().ok_or("no output")?);
         let ((response, responses), (change, changes)) = (channel(), channel());
         std::thread::spawn(move || {
@@ -53,13 +54,6 @@ impl Process {
     }
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 #[test]
 fn rows_the_clock_and_the_changes_outlive_a_killed_leader() -> Result<(), BoxError> {
     let root = tempfile::tempdir()?;
@@ -84,7 +78,6 @@ fn rows_the_clock_and_the_changes_outlive_a_killed_leader() -> Result<(), BoxErr
 
     let mut restarted = Process::start(root.path(), leader, &addresses)?;
     assert_eq!(restarted.run("SELECT a FROM t")?, "ok [Integer(1)][Integer(2)]");
-    drop(restarted.child.stdin.take());
-    assert!(restarted.child.wait()?.success());
+    assert!(restarted.child.wait(WAIT_MAX).ok_or("it does not end with its input")?.success());
     Ok(())
 }
