@@ -10,7 +10,7 @@ use raft_core::{MemberInfo, Membership, NodeId, RoleKind};
 use raft_server_client::{Client, ClientConfig, Error, Retry};
 use raft_server_daemon::{Data, Server, start};
 use raft_server_fixtures::raw_client::RawClient;
-use raft_server_fixtures::setup::{StoppedOnDrop, WAIT_MAX, within};
+use raft_server_fixtures::setup::{StoppedOnDrop, WAIT_MAX, until_true, within};
 use raft_server_fixtures::tls::Issuer;
 use raft_server_node::Node;
 use raft_server_protocol::commands::{
@@ -412,12 +412,7 @@ async fn new_client_follows_the_advice_of_a_refusal_on_a_full_disk() {
     leader.disk.monitor.charge(u64::MAX, 0);
     let client = cluster.client(1);
     let deleting = tokio::spawn(async move { client.delete(delete("b")).await });
-    let refused = async {
-        while leader.disk.monitor.report().refused < 2 {
-            tokio::task::yield_now().await;
-        }
-    };
-    within(refused).await;
+    until_true(|| leader.disk.monitor.report().refused >= 2).await;
     leader.disk.set_free_bytes(2 * Disk::RESERVE_BYTES);
     assert_eq!(within(deleting).await.unwrap().unwrap().value.count, 1);
 }

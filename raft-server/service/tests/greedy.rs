@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use futures_util::FutureExt;
 use quinn::{Connection, ConnectionError, Endpoint};
 use raft_server_fixtures::raw_client::{RawClient, put_request};
-use raft_server_fixtures::setup::within;
+use raft_server_fixtures::setup::{until_true, within};
 use raft_server_protocol::commands::Put;
 use raft_server_protocol::wire::{Response, ResponseBody};
 use raft_storage::MemLogStore;
@@ -68,12 +68,7 @@ async fn large_requests_of_a_client_wait_until_there_is_space() {
     for client in [&mut first, &mut second] {
         client.send_bytes(begin).await;
     }
-    within(async {
-        while monitor.status().request_waits == 0 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await;
+    until_true(|| monitor.status().request_waits > 0).await;
     node.raw_client().await.ping(2).await;
     let complete = async |client: &mut RawClient| {
         client.send_bytes(end).await;

@@ -4,9 +4,9 @@ use futures_util::future::join_all;
 use raft_core::NodeId;
 use raft_server_client::{Client, Error, Retry};
 use raft_server_fixtures::raw_client::RawClient;
-use raft_server_fixtures::setup::{Setup, range_result, with_node, within};
+use raft_server_fixtures::setup::{Setup, put, range_result, with_node, within};
 use raft_server_protocol::commands::{
-    Command, DeleteRange, KeyRange, Op, Outcome, Projection, Put, QueryResult, QueryResultBody,
+    Command, DeleteRange, KeyRange, Op, Outcome, Projection, QueryResult, QueryResultBody,
     RangeRequest, Revision, Rules, SessionId, SessionSerial, StoreRefusal, Txn, TxnOp,
 };
 use raft_server_protocol::wire::{Consistency, Request, RequestBody, Response, ResponseBody};
@@ -18,10 +18,6 @@ use super::single::SingleNode;
 /// One more than a command may visit.
 const KEYS: u64 = Rules::CURRENT.visited_keys_max + 1;
 const KEYS_PER_TXN: usize = 128;
-
-fn put(key: &str) -> Put {
-    Put { key: key.to_owned().into(), value: "v".into(), prev_kv: false }
-}
 
 fn data() -> DeleteRange {
     DeleteRange { range: KeyRange::Prefix("data/".into()), prev_kv: false }

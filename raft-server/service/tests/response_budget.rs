@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use raft_server_fixtures::raw_client::{RawClient, frame};
-use raft_server_fixtures::setup::{WAIT_MAX, within};
+use raft_server_fixtures::setup::{WAIT_MAX, until_true};
 use raft_server_protocol::commands::{KeyRange, QueryResultBody, RangeRequest};
 use raft_server_protocol::wire::{Consistency, Request, RequestBody, Response, ResponseBody};
 use raft_server_service::native_port::{ClientApiMonitor, ClientApiStatus};
@@ -153,12 +153,7 @@ async fn client_that_reads_no_responses_does_not_delay_the_ranges_of_others() {
     let frames = |unread: &Pipeline| unread.0.connection.stats().frame_rx.stream;
     let before = frames(&unread);
     unread.request_all(0..7).await;
-    let writes = async {
-        while frames(&unread) == before {
-            tokio::task::yield_now().await;
-        }
-    };
-    within(writes).await;
+    until_true(|| frames(&unread) != before).await;
 
     // Less than the time after which the node closes a connection whose client does not read.
     let other = node.client_with(|config| config.timeout = WAIT_MAX / 3);

@@ -2,12 +2,10 @@
 
 use raft_core::{ClusterId, NodeId};
 use raft_server::certificates::Validity;
-use raft_server::kv::messages::etcd::watch_request::Request;
-use raft_server::kv::messages::etcd::{
-    Empty, RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse,
-};
+use raft_server::kv::messages::etcd::{Empty, RangeRequest, WatchCreateRequest, WatchResponse};
 use raft_server_etcd_client::methods::{Method, RANGE, SNAPSHOT, WATCH};
 use raft_server_etcd_client::{Code, Connection};
+use raft_server_fixtures::etcd_requests::creation;
 use raft_transport_quic::tls::PeerIdentity;
 use serde_json::json;
 
@@ -89,8 +87,7 @@ fn stream_that_is_not_read_delays_no_other_call_and_loses_nothing() {
     runtime().block_on(async {
         let (_nodes, connection) = connected("").await;
         let creations = [false, false, true, false].map(|prev_kv| {
-            let create = WatchCreateRequest { key: "k".into(), prev_kv, ..Default::default() };
-            WatchRequest { request: Some(Request::CreateRequest(create)) }
+            creation(WatchCreateRequest { key: "k".into(), prev_kv, ..Default::default() })
         });
         let mut watches = connection.stream(WATCH, &creations).await.unwrap();
         for _ in &creations {

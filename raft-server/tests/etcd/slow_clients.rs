@@ -3,12 +3,10 @@
 use futures_util::future::join_all;
 use prost::Message;
 use raft_server::kv::messages::etcd::request_op::Request;
-use raft_server::kv::messages::etcd::{
-    LeaseRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchCreateRequest,
-    WatchRequest, watch_request,
-};
+use raft_server::kv::messages::etcd::{LeaseRequest, PutRequest, WatchCreateRequest};
 use raft_server_etcd_client::encode;
 use raft_server_etcd_client::methods::{LEASE_KEEP_ALIVE, Method, TXN, WATCH};
+use raft_server_fixtures::etcd_requests::{creation, range, txn};
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -26,10 +24,7 @@ fn burst_of_keep_alives_is_answered_on_the_same_connection() {
 #[test]
 fn burst_of_new_watches_is_answered_on_the_same_connection() {
     let create = WatchCreateRequest { key: "a".into(), ..Default::default() };
-    answers_a_burst(
-        WATCH,
-        WatchRequest { request: Some(watch_request::Request::CreateRequest(create)) },
-    );
+    answers_a_burst(WATCH, creation(create));
 }
 
 /// Each message has a frame of its own, as with etcd's client for Go.
@@ -61,10 +56,7 @@ fn writes_with_large_responses_wait_until_their_client_has_read_earlier_ones() {
         connection
     });
     let put = Request::RequestPut(PutRequest { key: "seen".into(), ..Default::default() });
-    let all = RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
-    let success =
-        [put, Request::RequestRange(all)].map(|it| RequestOp { request: Some(it) }).into();
-    let txn = TxnRequest { success, ..Default::default() };
+    let txn = txn([put, Request::RequestRange(range("k", "l"))]);
     let (may_read, allowed) = tokio::sync::watch::channel(false);
     let write = |_| {
         let (connection, txn, mut allowed) = (connection.clone(), txn.clone(), allowed.clone());

@@ -1,12 +1,10 @@
 //! Responses that their client does not read.
 
 use futures_util::future::join_all;
-use raft_server::kv::messages::etcd::watch_request::Request;
-use raft_server::kv::messages::etcd::{
-    LeaderRequest, RangeRequest, WatchCreateRequest, WatchRequest,
-};
+use raft_server::kv::messages::etcd::{LeaderRequest, WatchCreateRequest};
 use raft_server_etcd_client::Code;
 use raft_server_etcd_client::methods::{OBSERVE, RANGE, RANGE_STREAM, WATCH};
+use raft_server_fixtures::etcd_requests::{creation, range};
 use tokio::time::timeout;
 
 use super::connection::{put, rest};
@@ -14,10 +12,6 @@ use super::nodes::Nodes;
 use crate::process::http::metric_in;
 use crate::process::poll::{TIME_MAX, until_blocking};
 use crate::runtime::runtime;
-
-fn range(key: &'static str, range_end: &'static str) -> RangeRequest {
-    RangeRequest { key: key.into(), range_end: range_end.into(), ..Default::default() }
-}
 
 /// With one part of the usual length each, the streams would exceed the budget of their identity.
 #[test]
@@ -29,7 +23,7 @@ fn unread_ranges_and_watches_hold_up_no_other_call_of_their_connection() {
     let test = async {
         let connection = nodes.connect_with_window(1, 1 << 16).await.unwrap();
         let create = WatchCreateRequest { key: "large".into(), ..Default::default() };
-        let create = [WatchRequest { request: Some(Request::CreateRequest(create)) }];
+        let create = [creation(create)];
         let (mut watches, mut streams, mut others) = (Vec::new(), Vec::new(), Vec::new());
         for _ in 0..4 {
             watches.push(connection.stream(WATCH, &create).await.unwrap());

@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt, stream};
 use raft_core::NodeId;
-use raft_server_fixtures::tls::CLUSTER;
-use raft_server_service::service::{Caller, Services};
-use raft_server_store::access::Access;
+use raft_server_fixtures::etcd_requests::{range, txn};
+use raft_server_service::service::Services;
 use raft_server_store::etcd_types::etcd::alarm_request::AlarmAction;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
@@ -19,12 +18,12 @@ use raft_server_store::etcd_types::etcd::{
 use raft_server_store::etcd_types::store::auth_change::Change;
 use raft_server_store::etcd_types::{Code, Error};
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
-use raft_transport_quic::tls::PeerIdentity;
 
 use super::coordination::{self, with_cluster};
+use super::identities::user;
 use super::nodes::{Certificates, NODES, Nodes, client_ip, node_ip, peer_address};
 use super::virtual_time::{in_virtual_time, pass};
-use super::waiting::{at, at_leader, put_many, txn};
+use super::waiting::{at, at_leader, put_many};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// The name in the certificate of the native client.
@@ -236,13 +235,4 @@ async fn last_index(services: &Services) -> u64 {
 
 fn put(key: &'static str, lease: i64) -> PutRequest {
     PutRequest { key: key.into(), lease, ..Default::default() }
-}
-
-fn range(key: &'static str, end: &'static str) -> RangeRequest {
-    RangeRequest { key: key.into(), range_end: end.into(), ..Default::default() }
-}
-
-fn user(name: &str) -> Caller {
-    let client = PeerIdentity::Client { cluster: CLUSTER, name: name.into() };
-    Caller::new(Access::default().grants(&client), client_ip(1), true)
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use raft_core::NodeId;
+use raft_server_fixtures::etcd_requests::creation;
 use raft_server_protocol::commands::{DeleteRange, KeyRange};
 use raft_server_service::service::Caller;
 use raft_server_store::access::Access;
-use raft_server_store::etcd_types::etcd::watch_request::Request;
-use raft_server_store::etcd_types::etcd::{WatchCreateRequest, WatchRequest};
+use raft_server_store::etcd_types::etcd::WatchCreateRequest;
 use tokio::time::timeout;
 
 use super::coordination::{put, with_cluster};
@@ -36,8 +36,7 @@ fn only_three_streams_of_an_identity_hold_a_large_revision() {
             ..Default::default()
         };
         let small = WatchCreateRequest { key: "small".into(), ..Default::default() };
-        let requests = [create, small]
-            .map(|it| Ok(WatchRequest { request: Some(Request::CreateRequest(it)) }));
+        let requests = [create, small].map(|it| Ok(creation(it)));
         let services = cluster.nodes.call(NodeId(1), async |services| services).await.unwrap();
         let open = |client| {
             let grants = Access::default().grants_without_certificate();

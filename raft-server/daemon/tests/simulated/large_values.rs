@@ -13,9 +13,10 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::coordination::{Cluster, put, with_cluster};
+use super::identities::caller;
 use super::slow_clients::connect;
 use super::virtual_time::pass;
-use super::waiting::{at, caller, while_slow};
+use super::waiting::{at, while_slow};
 
 /// Sends large writes to a node and then a small one. Returns how many of them were applied before it.
 ///

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use raft_core::{NodeId, Prng};
 use raft_server_protocol::wire::MemberChange;
-use raft_server_service::service::{Caller, Services};
-use raft_server_store::access::Access;
+use raft_server_service::service::Services;
 use raft_server_store::etcd_types::etcd::{
     MemberAddRequest, MemberListRequest, MemberRequest, PutRequest,
 };
 use tokio::time::timeout;
 
 use super::coordination::{Cluster, with_cluster};
-use super::nodes::{NODES, client_address, client_ip, peer_address};
+use super::identities::caller;
+use super::nodes::{NODES, client_address, peer_address};
 use super::situations::{Situations, run_seeds};
 use super::virtual_time::pass;
 
@@ -219,8 +219,4 @@ impl Members {
             Kind::Remove => Self { all: all - node, voters: voters - node },
         }
     }
-}
-
-fn caller() -> Caller {
-    Caller::new(Access::default().grants_without_certificate(), client_ip(1), true)
 }

@@ -40,6 +40,7 @@ mod faults;
 mod forwarding;
 mod gate;
 mod growth;
+mod identities;
 mod large_revisions;
 mod large_values;
 mod leased_puts;

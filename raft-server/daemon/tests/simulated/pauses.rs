@@ -11,14 +11,13 @@ use raft_server_fixtures::setup::{client, put, range, range_result};
 use raft_server_fixtures::tls::Issuer;
 use raft_server_protocol::commands::Revision;
 use raft_server_protocol::wire::{Refusal, RequestBody};
-use raft_server_service::service::Caller;
-use raft_server_store::access::Access;
 use raft_server_store::etcd_types::etcd::PutRequest;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::coordination::with_cluster;
+use super::identities::caller;
 use super::nodes::{client_address, client_ip, node_ip};
 use super::virtual_time::{in_virtual_time, pass};
 
@@ -216,8 +215,7 @@ fn writes_of_etcds_api_at_a_follower_outlast_a_pause_of_the_leader() {
     for seed in 0..4 {
         with_cluster(seed, async |cluster, reader| {
             let (nodes, follower) = (&cluster.nodes, cluster.follower());
-            let caller =
-                Caller::new(Access::default().grants_without_certificate(), client_ip(1), true);
+            let caller = caller();
             let write = async |value: u8| {
                 let put =
                     PutRequest { key: "a".into(), value: vec![value].into(), ..Default::default() };

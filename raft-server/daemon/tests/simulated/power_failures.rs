@@ -9,21 +9,20 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, stream};
 use raft_core::{NodeId, Prng};
 use raft_server_client::{self as native, Client};
-use raft_server_fixtures::tls::CLUSTER;
+use raft_server_fixtures::etcd_requests::creation;
 use raft_server_protocol::commands::{self, KeyRange};
 use raft_server_protocol::wire::{self, Consistency};
-use raft_server_service::service::{Caller, Services};
-use raft_server_store::access::Access;
+use raft_server_service::service::Services;
 use raft_server_store::etcd_types::etcd::{
     NameRequest, Permission, PutRequest, RangeRequest, RoleGrantPermissionRequest,
     RoleRevokePermissionRequest, UserAddOptions, UserAddRequest, UserGrantRoleRequest,
-    WatchCreateRequest, WatchRequest, WatchResponse, watch_request,
+    WatchCreateRequest, WatchResponse,
 };
 use raft_server_store::etcd_types::store::auth_change::Change;
 use raft_server_store::etcd_types::{Code, Error};
-use raft_transport_quic::tls::PeerIdentity;
 
 use super::coordination::{Cluster, with_cluster};
+use super::identities::user;
 use super::nodes::{Nodes, client_ip, node_ip};
 use super::situations::{Situations, run_seeds};
 use super::virtual_time::pass;
@@ -246,8 +245,7 @@ impl<'a> Reader<'a> {
         &self,
         key: &'static str,
     ) -> Option<(Answer, BoxStream<'static, Result<WatchResponse, Error>>)> {
-        let create = WatchCreateRequest { key: key.into(), ..Default::default() };
-        let request = WatchRequest { request: Some(watch_request::Request::CreateRequest(create)) };
+        let request = creation(WatchCreateRequest { key: key.into(), ..Default::default() });
         let watch =
             async |it: Services| it.watch(user(READER), stream::iter([Ok(request)])).boxed();
         let mut responses = self.nodes.call(self.node, watch).await.unwrap();
@@ -324,10 +322,4 @@ async fn write(nodes: &Nodes) -> i64 {
         pass(PAUSE).await;
     }
     unreachable!("the nodes are tried again and again")
-}
-
-/// The name in a certificate is that of a user.
-fn user(name: &str) -> Caller {
-    let client = PeerIdentity::Client { cluster: CLUSTER, name: name.into() };
-    Caller::new(Access::default().grants(&client), client_ip(1), true)
 }

@@ -6,17 +6,18 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt, stream};
 use raft_core::NodeId;
-use raft_server_service::service::{Caller, Services};
-use raft_server_store::access::Access;
+use raft_server_fixtures::etcd_requests::{range, txn};
+use raft_server_service::service::Services;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
-    LeaseGrantRequest, LeaseRequest, LockRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    LeaseGrantRequest, LeaseRequest, LockRequest, PutRequest, RangeRequest, TxnRequest,
     UnlockRequest,
 };
 use tokio::time::timeout;
 
 use super::coordination::{Cluster, with_cluster};
-use super::nodes::{client_ip, node_ip};
+use super::identities::caller;
+use super::nodes::node_ip;
 use super::virtual_time::pass;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -50,10 +51,7 @@ fn key_of_an_abandoned_lock_is_withdrawn_after_a_long_partition() {
 fn lease_is_renewed_at_a_member_that_has_not_applied_its_grant() {
     with_cluster(0, async |cluster, _| {
         let (leader, member) = (at_leader(cluster).await, at(cluster, cluster.follower()).await);
-        member
-            .range(&caller(), RangeRequest { key: "a".into(), ..Default::default() })
-            .await
-            .unwrap();
+        member.range(&caller(), range("a", "")).await.unwrap();
         cluster.nodes.slow_down_apply(cluster.follower(), 10 * SECOND);
         leader.lease_grant(&caller(), LeaseGrantRequest { ttl: 5, id: 1 }).await.unwrap();
         let requests = stream::iter([1, 2].map(|id| Ok(LeaseRequest { id })));
@@ -130,22 +128,12 @@ pub(super) async fn put_many(services: &Services, times: u32) {
 
 /// It counts the keys of [`put_many`].
 fn long_command() -> TxnRequest {
-    let page =
-        RangeRequest { key: "k".into(), range_end: "l".into(), limit: 1, ..Default::default() };
+    let page = RangeRequest { limit: 1, ..range("k", "l") };
     txn([Request::RequestPut(put("a".into())), Request::RequestRange(page)])
 }
 
 fn put(key: String) -> PutRequest {
     PutRequest { key: key.into(), ..Default::default() }
-}
-
-pub(super) fn txn(ops: impl IntoIterator<Item = Request>) -> TxnRequest {
-    let success = ops.into_iter().map(|it| RequestOp { request: Some(it) }).collect();
-    TxnRequest { success, ..Default::default() }
-}
-
-pub(super) fn caller() -> Caller {
-    Caller::new(Access::default().grants_without_certificate(), client_ip(1), true)
 }
 
 pub(super) async fn at(cluster: &Cluster, node: NodeId) -> Services {

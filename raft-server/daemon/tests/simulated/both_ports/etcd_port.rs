@@ -3,24 +3,23 @@
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt, stream};
+use raft_server_fixtures::etcd_requests::creation;
 use raft_server_protocol::commands::{
     Compare, DeleteRange, Deleted, Expected, KeyRange, KeyValue, Projection, Put, RangeRequest,
     RangeResult, Relation, Revision, Txn, TxnOp, TxnOpResult,
 };
 use raft_server_protocol::wire::{Event, EventKind, LeaseId, WatchRequest};
-use raft_server_service::service::{Caller, Services};
-use raft_server_store::access::Access;
+use raft_server_service::service::Services;
 use raft_server_store::etcd_types::etcd::compare::{CompareResult, CompareTarget, Operand};
 use raft_server_store::etcd_types::etcd::event::EventType;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::response_op::Response;
-use raft_server_store::etcd_types::etcd::watch_request::Request::CreateRequest;
 use raft_server_store::etcd_types::{Error, etcd};
 use tokio::time::timeout;
 
 use super::steps::{Outcome, Refusal, Step, UNKNOWN_LEASE};
 use super::{SILENCE, TTL};
-use crate::simulated::nodes::client_ip;
+use crate::simulated::identities::caller;
 
 /// A stream with one watch.
 pub(super) struct EtcdWatch(BoxStream<'static, Result<etcd::WatchResponse, Error>>);
@@ -35,8 +34,7 @@ impl EtcdWatch {
             prev_kv: request.prev_kv,
             ..Default::default()
         };
-        let request = etcd::WatchRequest { request: Some(CreateRequest(create)) };
-        Self(services.watch(caller(), stream::iter([Ok(request)])).boxed())
+        Self(services.watch(caller(), stream::iter([Ok(creation(create))])).boxed())
     }
 
     pub(super) async fn next(&mut self) -> Result<Vec<Event>, Refusal> {
@@ -127,10 +125,6 @@ async fn past_events(services: &Services, request: &WatchRequest) -> Result<Outc
         }
     }
     Ok(Outcome::Events(events))
-}
-
-fn caller() -> Caller {
-    Caller::new(Access::default().grants_without_certificate(), client_ip(1), true)
 }
 
 fn compare(compare: &Compare) -> etcd::Compare {

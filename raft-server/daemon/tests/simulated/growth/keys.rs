@@ -1,11 +1,12 @@
 //! The service KV, except for compactions.
 
+use raft_server_fixtures::etcd_requests::ops;
 use raft_server_protocol::commands::KeyRange;
 use raft_server_store::etcd_types::etcd::compare::{CompareResult, Operand};
 use raft_server_store::etcd_types::etcd::range_request::{SortOrder, SortTarget};
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
-    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    Compare, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
 };
 
 use super::meter::Growth::{Constant, Linear, Product, Scan};
@@ -112,10 +113,6 @@ pub(super) fn prefix(prefix: &str) -> RangeRequest {
 
 fn count(keys: &str) -> RangeRequest {
     RangeRequest { count_only: true, ..prefix(keys) }
-}
-
-pub(super) fn ops(requests: impl IntoIterator<Item = Request>) -> Vec<RequestOp> {
-    requests.into_iter().map(|request| RequestOp { request: Some(request) }).collect()
 }
 
 fn deletion(keys: &str) -> DeleteRangeRequest {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::future::{LocalBoxFuture, try_join_all};
 use raft_core::NodeId;
 use raft_server_client::{Client, Retry};
+use raft_server_fixtures::etcd_requests::txn;
 use raft_server_fixtures::tls::CLUSTER;
 use raft_server_service::service::{Caller, Services};
 use raft_server_store::access::{Access, Role};
@@ -18,7 +19,7 @@ use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
 use raft_transport_quic::tls::PeerIdentity;
 use tokio::time::timeout;
 
-use super::keys::{ops, put};
+use super::keys::put;
 use super::meter::{Comparison, Cost, Growth, Meter};
 use super::watches::{Stream, key};
 use crate::simulated::nodes::{Certificates, Nodes, client_ip};
@@ -154,8 +155,7 @@ impl<'a> World<'a> {
     pub(super) async fn write(&self, prefix: &str, hundreds: usize, lease: i64) {
         for first in 0..hundreds {
             let put = |number| PutRequest { lease, ..put(&format!("{prefix}{first}/{number}")) };
-            let success = ops((0..100).map(put).map(Request::RequestPut));
-            self.txn(TxnRequest { success, ..Default::default() }).await;
+            self.txn(txn((0..100).map(put).map(Request::RequestPut))).await;
         }
     }
 

@@ -21,7 +21,6 @@ use bytes::Bytes;
 use raft_core::{NodeId, Prng};
 use raft_server_fixtures::checks::{History, Violation};
 use raft_server_service::service::{Caller, Services};
-use raft_server_store::access::Access;
 use raft_server_store::etcd_types::store::Command;
 use raft_server_store::etcd_types::store::command::Op;
 use raft_testkit::node_swarm::{Conditions, LossyUdp, Shared};
@@ -32,7 +31,8 @@ use tokio::time::timeout;
 use self::locks::Locks;
 use self::writers::Workload;
 use super::faults::{Fault, Faults, join};
-use super::nodes::{Certificates, NODES, Nodes, client_ip, node_ip};
+use super::identities::caller;
+use super::nodes::{Certificates, NODES, Nodes, node_ip};
 use super::space::{self, Churn};
 use super::virtual_time::pass;
 
@@ -107,7 +107,7 @@ pub(super) async fn run_in(
         shared: Arc::clone(shared),
         nodes: Arc::clone(&nodes),
         network: network.clone(),
-        caller: Caller::new(Access::default().grants_without_certificate(), client_ip(1), true),
+        caller: caller(),
         workload: Workload::random(prng),
         history: Mutex::default(),
         compactions: Mutex::default(),

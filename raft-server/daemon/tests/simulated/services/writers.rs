@@ -5,10 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft_core::Prng;
 use raft_server_fixtures::checks::Written;
+use raft_server_fixtures::etcd_requests::txn;
 use raft_server_service::service::Services;
 use raft_server_store::etcd_types::etcd::request_op::Request;
 use raft_server_store::etcd_types::etcd::{
-    CompactionRequest, DeleteRangeRequest, KeyValue, PutRequest, RequestOp, TxnRequest,
+    CompactionRequest, DeleteRangeRequest, KeyValue, PutRequest,
 };
 use tokio::time::timeout;
 
@@ -72,8 +73,7 @@ impl Run {
         let first = self.shared.below(KEYS);
         let puts = [0, 5, 2].map(|step| self.put_of((first + step) % KEYS));
         let written = puts.clone().map(written).into();
-        let success = puts.map(|put| RequestOp { request: Some(Request::RequestPut(put)) }).into();
-        let txn = TxnRequest { success, ..Default::default() };
+        let txn = txn(puts.map(Request::RequestPut));
         Some((services.txn(&self.caller, txn).await.ok()?.header?.revision, written))
     }
 

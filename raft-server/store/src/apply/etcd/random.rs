@@ -9,6 +9,7 @@ use fastrand::Rng;
 use prost::Message;
 use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, Term};
+use raft_server_fixtures::etcd_requests::txn;
 use raft_server_protocol::commands;
 use raft_server_protocol::commands::Revision;
 use raft_server_protocol::settings::Retention;
@@ -17,7 +18,7 @@ use crate::etcd_types::etcd::event::EventType;
 use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::etcd::{
     CompactionRequest, DeleteRangeRequest, Empty, Event, KeyValue, LeaseRequest, PutRequest,
-    RangeRequest, RangeResponse, RequestOp, TxnRequest,
+    RangeRequest, RangeResponse, TxnRequest,
 };
 use crate::etcd_types::follow::step::Action;
 use crate::etcd_types::follow::{self, Events, Following, Step};
@@ -189,13 +190,6 @@ impl Model {
         kvs.truncate(limit);
         kvs.iter_mut().filter(|_| request.keys_only).for_each(|kv| kv.value.clear());
         RangeResponse { header: None, kvs, more, count }
-    }
-}
-
-fn txn(ops: impl IntoIterator<Item = Request>) -> TxnRequest {
-    TxnRequest {
-        success: ops.into_iter().map(|op| RequestOp { request: Some(op) }).collect(),
-        ..Default::default()
     }
 }
 

@@ -7,6 +7,7 @@ use fastrand::Rng;
 use prost::Message;
 use raft_core::ports::StateMachine;
 use raft_core::{LogId, LogIndex, Term};
+use raft_server_fixtures::etcd_requests::txn;
 use raft_server_protocol::commands;
 use raft_server_protocol::commands::{KeyRange, Revision};
 
@@ -19,8 +20,7 @@ use crate::etcd_types::Interval;
 use crate::etcd_types::etcd::request_op::Request;
 use crate::etcd_types::etcd::{
     CompactionRequest, DeleteRangeRequest, Event, KeyValue, LeaseRequest, NameRequest, Permission,
-    PutRequest, RequestOp, RoleGrantPermissionRequest, TxnRequest, UserAddOptions, UserAddRequest,
-    UserGrantRoleRequest,
+    PutRequest, RoleGrantPermissionRequest, UserAddOptions, UserAddRequest, UserGrantRoleRequest,
 };
 use crate::etcd_types::store::auth_change::Change;
 use crate::etcd_types::store::command::Op;
@@ -69,8 +69,7 @@ fn command(rng: &mut Rng, newest: Revision) -> Bytes {
             let other = PutRequest { key: key(rng), ..Default::default() };
             let mut ops = [put, other].map(Request::RequestPut).to_vec();
             ops.insert(rng.usize(..3), Request::RequestDeleteRange(delete));
-            let success = ops.into_iter().map(|op| RequestOp { request: Some(op) }).collect();
-            Op::Txn(TxnRequest { success, ..Default::default() })
+            Op::Txn(txn(ops))
         }
         _ => Op::Put(put),
     };
